@@ -11,6 +11,8 @@ mod agents;
 mod answering;
 #[path = "commands/checking.rs"]
 mod checking;
+#[path = "commands/disk.rs"]
+mod disk;
 #[path = "commands/faults.rs"]
 mod faults;
 #[path = "commands/first.rs"]

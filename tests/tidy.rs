@@ -10,6 +10,8 @@ use std::path::{Path, PathBuf};
 mod arrows;
 #[path = "tidy/drawing.rs"]
 mod drawing;
+#[path = "tidy/fences.rs"]
+mod fences;
 #[path = "tidy/sources.rs"]
 mod sources;
 
@@ -143,7 +145,7 @@ fn every_source_keeps_the_rules_of_the_house() {
 fn arrows_point_one_way() {
     let manifests = arrows::manifests(&files());
     hold(
-        "this dependency between crates is not allowed (ARCHITECTURE.md): move the code, or change its row in tests/tidy/arrows.rs and say why",
+        "this dependency between crates is not allowed (ARCHITECTURE.md): move the code, or change its row in tests/tidy/arrows.rs or fences.rs and say why",
         &arrows::violations(&manifests),
     );
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::File;
+use super::fences::{FENCES, IMPURE, PURE};
 
 /// Every crate of the workspace with those that it may depend on. Each may also depend on `tally-model`.
 /// Dependencies of tests and benchmarks do not count.
@@ -104,7 +105,9 @@ pub(crate) const ARROWS: &[(&str, &[&str])] = &[
         &["tally-capture", "tally-load", "tally-output", "tally-plan"],
     ),
     // Starts the user's programs.
-    ("tally-programs", &["tally-capture", "tally-chaos"]),
+    ("tally-programs", &["tally-capture", "tally-chaos", "tally-disk"]),
+    // A file system under a program; the only crate that knows FUSE.
+    ("tally-disk", &[]),
     // A proxy in front of a program; it depends on neither side.
     ("tally-proxy", &[]),
     (
@@ -112,6 +115,7 @@ pub(crate) const ARROWS: &[(&str, &[&str])] = &[
         &[
             "tally-capture",
             "tally-chaos",
+            "tally-disk",
             "tally-load",
             "tally-plan",
             "tally-programs",
@@ -188,6 +192,7 @@ pub(crate) const ARROWS: &[(&str, &[&str])] = &[
             "tally-request",
             "tally-tables",
             "tally-load",
+            "tally-disk",
             "tally-programs",
             "tally-capture",
             "tally-check",
@@ -212,88 +217,6 @@ pub(crate) const ARROWS: &[(&str, &[&str])] = &[
     ("tally-reports", &["tally-capture"]),
     // Real services and clusters for tests, behind a feature.
     ("tally-containers", &[]),
-];
-
-/// External crates with IO or an SDK, and the only crates of the workspace that may use each.
-const FENCES: &[(&str, &[&str])] = &[
-    ("axum", &["tally-http"]),
-    ("hyper", &["tally-listen", "tally-sqs-server"]),
-    ("hyper-util", &["tally-listen"]),
-    ("tower", &["tally-listen", "tally-sqs-server"]),
-    ("aws-config", &["tally-sqs"]),
-    ("aws-sdk-sqs", &["tally-sqs"]),
-    ("aws-smithy-http-client", &["tally-sqs"]),
-    ("rcgen", &["tally-listen"]),
-    ("tokio-rustls", &["tally-listen"]),
-    ("redb", &["tally-embedded"]),
-    ("prost", &["tally-wire", "tally-etcd"]),
-    (
-        "tonic",
-        &[
-            "tally-wire",
-            "tally-etcd",
-            "tally-grpc",
-            "tally-process",
-            "tally-local",
-            "tally-cluster",
-        ],
-    ),
-    (
-        "tonic-health",
-        &["tally-grpc", "tally-process", "tally-local", "tally-cluster"],
-    ),
-    ("kube", &["tally-kubernetes", "tally-workload"]),
-    ("k8s-openapi", &["tally-kubernetes", "tally-workload"]),
-    ("tonic-prost", &["tally-wire", "tally-etcd"]),
-    ("ed25519-dalek", &["tally-consensus"]),
-    ("rsa", &["tally-consensus"]),
-    // SQS identifies messages by MD5; it is not used for security.
-    ("md-5", &["tally-consensus", "tally-sqs-server"]),
-    ("plotters", &["tally-reports"]),
-    ("minijinja", &["tally-reports"]),
-    ("csv", &["tally-tables"]),
-    ("encoding_rs", &["tally-tables"]),
-    ("clap", &["tally", "tally-output"]),
-    ("clap_complete", &["tally"]),
-    ("clap_mangen", &["tally"]),
-    ("indicatif", &["tally-output"]),
-    ("miette", &["tally-output"]),
-    ("httparse", &["tally-load", "tally-platform"]),
-    ("zstd", &["tally-capture"]),
-    ("ruzstd", &["tally-load"]),
-    ("flate2", &["tally-load"]),
-    ("rustls", &["tally-load"]),
-    ("serde_json_path", &["tally-request"]),
-    ("prost-reflect", &["tally-request"]),
-    ("protox", &["tally-service"]),
-    ("testcontainers", &["tally-containers"]),
-];
-
-/// External crates that pure logic may not depend on: each brings a clock, a socket, a thread or a runtime.
-const IMPURE: &[&str] = &[
-    "tokio",
-    "tokio-util",
-    "tokio-stream",
-    "futures",
-    "tracing",
-    "rustix",
-    "socket2",
-    "thread-priority",
-    "tempfile",
-];
-
-/// Crates that do no IO themselves: all logic, and the parts of the harness that only compute.
-const PURE: &[&str] = &[
-    "tally-model",
-    "tally-expression",
-    "tally-consensus",
-    "tally-autoscale",
-    "tally-substrate",
-    "tally-roles",
-    "tally-simulated",
-    "tally-request",
-    "tally-plan",
-    "tally-workloads",
 ];
 
 /// The manifests of the members, by path.

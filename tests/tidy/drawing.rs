@@ -12,7 +12,7 @@ pub(crate) const GROUPS: &[Group] = &[
     (
         "Load and break a service",
         &[
-            "load", "trial", "platform", "service", "workload", "chaos", "programs", "proxy",
+            "load", "trial", "platform", "service", "workload", "chaos", "programs", "proxy", "disk",
         ],
     ),
     ("Plan a run", &["plan", "request", "workloads", "tables"]),

@@ -36,7 +36,7 @@ macro_rules! kinds {
             Lie(Lie),
             /// The way to a program of a service is broken.
             Network(Network),
-            /// The disk under Tally's own platform fails.
+            /// The disk under a program, or under Tally's own platform, fails.
             Disk(Disk),
             /// A clock of Tally's own platform is wrong.
             Clock(Clock),

@@ -80,6 +80,14 @@ pub struct Program {
     pub folder: Option<PathBuf>,
 }
 
+impl Program {
+    /// All that it is told: its command, and the values of its environment.
+    pub fn words(&self) -> impl Iterator<Item = &Template> {
+        let environment = self.environment.iter().map(|(_, value)| value);
+        self.command.iter().chain(environment)
+    }
+}
+
 /// How connections are made.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Connection {

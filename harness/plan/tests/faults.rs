@@ -166,6 +166,7 @@ fn told(target: &str, fault: &str) -> Vec<String> {
 fn faults_of_the_machine_hit_what_is_on_it() {
     const CONTROL: &str = "role = \"control-plane\"";
     const PROGRAM: &str = "[target]\ncommand = [\"./x\"]";
+    const STORE: &str = "[target]\ncommand = [\"./x\", \"{{ folder }}\"]";
     const HERE: &str = "[target]\nurl = \"http://127.0.0.1:81\"";
     const AWAY: &str = "[target]\nurl = \"http://192.0.2.1:81\"\n[safety]\nhosts = [\"192.0.2.1\"]";
     for (target, fault) in [
@@ -175,6 +176,8 @@ fn faults_of_the_machine_hit_what_is_on_it() {
         ("", format!("kind = \"clock\"\noffset = \"-1h\"\n{CONTROL}")),
         ("", "kind = \"busy\"\ncores = 2".to_owned()),
         (PROGRAM, "kind = \"busy\"".to_owned()),
+        (STORE, "kind = \"power-loss\"".to_owned()),
+        (STORE, "kind = \"disk-slow\"\ndelay = \"5ms\"".to_owned()),
         (HERE, "kind = \"busy\"".to_owned()),
         (PROGRAM, "kind = \"memory\"\nmost = \"64MiB\"".to_owned()),
     ] {
@@ -212,6 +215,12 @@ fn faults_of_the_machine_hit_what_is_on_it() {
         (PROGRAM, "kind = \"disk-full\"".to_owned(), "`disk-full`"),
         (PROGRAM, "kind = \"memory\"".to_owned(), "`most`"),
         (HERE, "kind = \"memory\"\nmost = \"64MiB\"".to_owned(), "`memory`"),
+        (HERE, "kind = \"power-loss\"".to_owned(), "`power-loss`"),
+        (
+            STORE,
+            "kind = \"power-loss\"\ncache = \"1s\"".to_owned(),
+            "`cache`",
+        ),
         (AWAY, "kind = \"busy\"".to_owned(), "`busy`"),
     ] {
         let told = told(target, &fault);

@@ -66,6 +66,7 @@ impl Commands {
                 environment: self.environment.clone(),
                 folder: self.folder.clone(),
                 data: None,
+                breakable_disk: false,
                 port: None,
             };
             Ok(Some(Line {

@@ -1,4 +1,6 @@
-//! Kills and pauses the user's programs, with proof that it happened and that it is over.
+//! Kills and pauses the user's programs, or makes their disks fail, with proof that it happened and that it is over.
+
+mod disk;
 
 use std::fmt;
 use std::time::{Duration, Instant};
@@ -8,6 +10,7 @@ use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 use tally_capture::Effect;
 use tally_chaos::{Aim as _, Fault, Order, Problem};
+use tally_disk::Harm;
 
 use crate::message;
 use crate::programs::{NotReady, Phase, Programs, State, View};
@@ -27,6 +30,8 @@ enum Kind {
     Pause,
     /// It may hold at most so many bytes in memory.
     Memory(u64),
+    Disk(Harm),
+    PowerLoss,
 }
 
 /// One instance that is hit, with what was known of it and all its processes as they were before.
@@ -38,7 +43,7 @@ struct Victim {
     tree: Vec<Process>,
 }
 
-/// A kill, a pause or a limit on the memory of one or several instances of a program.
+/// A kill, a pause, a failing disk or a limit on the memory of one or several instances of a program.
 ///
 /// `kill` is SIGKILL to all that the instance started; at the end of its time the program is started again, in the same folder and with
 /// the same arguments, and so on the same port. `pause` is SIGSTOP and SIGCONT.
@@ -79,9 +84,13 @@ impl<'a> ProgramFault<'a> {
             "kill" => Kind::Kill,
             "pause" => Kind::Pause,
             "memory" => Kind::Memory(u64::MAX),
+            "disk-full" => Kind::Disk(Harm::Full),
+            "disk-slow" => Kind::Disk(Harm::Slow(Duration::ZERO)),
+            "disk-fail" => Kind::Disk(Harm::Fail),
+            "power-loss" => Kind::PowerLoss,
             other => {
                 return Err(Problem(format!(
-                    "`{other}` cannot be done to a program; there are kill, pause and memory"
+                    "`{other}` cannot be done to a program; there are kill, pause, memory and faults of the disk"
                 )));
             }
         };
@@ -103,6 +112,14 @@ impl<'a> ProgramFault<'a> {
     pub fn with_at_most(self, bytes: u64) -> Self {
         Self {
             kind: Kind::Memory(bytes),
+            ..self
+        }
+    }
+
+    /// Of a fault of the kind `disk-slow`: how much longer each sync takes.
+    pub fn with_delay(self, delay: Duration) -> Self {
+        Self {
+            kind: Kind::Disk(Harm::Slow(delay)),
             ..self
         }
     }
@@ -137,6 +154,15 @@ impl<'a> ProgramFault<'a> {
             }
         };
         self.hit.iter().map(&mut one).collect()
+    }
+
+    /// How to tell that a victim runs as it did before.
+    fn is_back(&self) -> fn(&View, &View) -> bool {
+        match self.kind {
+            // It need not have ended at all.
+            Kind::Memory(_) | Kind::Disk(_) => |_, now| now.phase == Phase::Running,
+            Kind::Kill | Kind::Pause | Kind::PowerLoss => runs_again,
+        }
     }
 
     /// Brings back at once what is down or stopped.
@@ -174,7 +200,7 @@ impl<'a> ProgramFault<'a> {
     }
 
     /// How a killed victim was seen to be gone: by the kernel's word on all its processes, and by nobody listening any more.
-    fn gone(victim: &Victim, now: &View) -> Result<String, Problem> {
+    fn gone(&self, victim: &Victim, now: &View) -> Result<String, Problem> {
         let label = &victim.label;
         if let Some(alive) = victim.tree.iter().find(|process| process.still_lives()) {
             return Err(Problem(format!("process {} of `{label}` still lives", alive.id)));
@@ -188,7 +214,11 @@ impl<'a> ProgramFault<'a> {
             [ref one] => format!("process {}", one.id),
             _ => format!("all {} processes", victim.tree.len()),
         };
-        Ok(format!("{processes} of `{label}` gone"))
+        let gone = format!("{processes} of `{label}` gone");
+        if self.kind == Kind::PowerLoss {
+            return Ok(format!("{gone}; {}", disk::power_lost(label, now)?));
+        }
+        Ok(gone)
     }
 }
 
@@ -242,6 +272,8 @@ impl Fault for ProgramFault<'_> {
             Kind::Kill => message::Order::Kill(millis),
             Kind::Pause => message::Order::Pause(millis),
             Kind::Memory(most) => message::Order::Cap(most, millis),
+            Kind::Disk(harm) => message::Order::Disk(harm, millis),
+            Kind::PowerLoss => message::Order::PowerLoss(millis),
         };
         self.asked = (self.now)();
         self.over = Instant::now() + self.order.duration;
@@ -255,13 +287,21 @@ impl Fault for ProgramFault<'_> {
 
     fn confirm_effect(&mut self) -> Result<Effect, Problem> {
         let evidence: Vec<String> = match self.kind {
-            Kind::Kill => {
+            Kind::Disk(harm) => {
+                // The disk tells what it counted when it is healed.
+                let limit = self.order.duration + EFFECT;
+                let views = self.all("healed", limit, |before, now| now.disk_heals > before.disk_heals)?;
+                let hit = self.hit.iter().zip(&views);
+                hit.map(|(victim, view)| disk::hits(harm, &victim.label, view))
+                    .collect::<Result<_, _>>()?
+            }
+            Kind::Kill | Kind::PowerLoss => {
                 let views = self.all("killed", EFFECT, |before, now| now.kills > before.kills)?;
                 let gone = self
                     .hit
                     .iter()
                     .zip(&views)
-                    .map(|(victim, view)| Self::gone(victim, view));
+                    .map(|(victim, view)| self.gone(victim, view));
                 gone.collect::<Result<_, _>>()?
             }
             Kind::Pause => {
@@ -293,7 +333,7 @@ impl Fault for ProgramFault<'_> {
             }
             self.heal()?;
         }
-        self.all("brought back", self.order.duration + EFFECT, runs_again)
+        self.all("brought back", self.order.duration + EFFECT, self.is_back())
             .map(|_| ())
     }
 
@@ -309,10 +349,12 @@ impl Fault for ProgramFault<'_> {
         }
         let at = (self.now)();
         let back = self.hit.iter().map(|victim| {
-            let process = self.programs.view(victim.index).process.unwrap_or(0);
+            let now = self.programs.view(victim.index);
+            let process = now.process.unwrap_or(0);
             let how = match self.kind {
-                Kind::Kill | Kind::Memory(_) => "was started again",
-                Kind::Pause => "goes on",
+                Kind::Kill | Kind::Memory(_) | Kind::PowerLoss => "was started again",
+                Kind::Disk(_) if now.starts > victim.before.starts => "ended by itself, was started again",
+                Kind::Pause | Kind::Disk(_) => "goes on",
             };
             format!("`{}` {how} as process {process} and is ready", victim.label)
         });
@@ -327,11 +369,6 @@ impl Fault for ProgramFault<'_> {
             return Ok(());
         }
         self.heal()?;
-        let back = match self.kind {
-            // It need not have been killed at all.
-            Kind::Memory(_) => |_: &View, now: &View| now.phase == Phase::Running,
-            Kind::Kill | Kind::Pause => runs_again,
-        };
-        self.all("brought back", EFFECT, back).map(|_| ())
+        self.all("brought back", EFFECT, self.is_back()).map(|_| ())
     }
 }

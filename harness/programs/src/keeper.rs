@@ -4,7 +4,9 @@
 //! It gets its orders as lines on its standard input. When that closes, Tally no longer needs the program or was killed, so the keeper ends it.
 
 mod command;
+mod disk;
 mod log;
+mod output;
 mod watch;
 
 use std::ffi::CStr;
@@ -119,5 +121,17 @@ fn describe(status: ExitStatus) -> String {
         (Some(code), _) => format!("exit code {code}"),
         (None, Some(signal)) => format!("signal {signal}"),
         (None, None) => "ended".to_owned(),
+    }
+}
+
+/// What the system's refusal to execute a file means.
+fn refusal(error: &io::Error) -> String {
+    match error.raw_os_error().map(rustix::io::Errno::from_raw_os_error) {
+        Some(rustix::io::Errno::NOEXEC) => {
+            "it is neither a program for this machine nor a script that begins with `#!`".to_owned()
+        }
+        // The file itself was found.
+        Some(rustix::io::Errno::NOENT) => "the interpreter or loader that it names is not there".to_owned(),
+        _ => error.to_string(),
     }
 }

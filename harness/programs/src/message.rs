@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 
 use serde::{Deserialize, Serialize};
+use tally_disk::{Harm, Loss};
 
 /// The first line a keeper reads: what it keeps.
 #[derive(Debug, Serialize, Deserialize)]
@@ -23,6 +24,8 @@ pub(crate) struct Config {
     pub(crate) folder: Option<OsString>,
     /// Removed at the end.
     pub(crate) data: Option<OsString>,
+    /// Whether `data` is to be on a disk that faults can hit.
+    pub(crate) breakable_disk: bool,
     /// Where nobody else may answer once all of it is gone.
     pub(crate) port: Option<u16>,
     pub(crate) log: OsString,
@@ -77,6 +80,10 @@ pub(crate) enum Order {
     Pause(u64),
     /// For so many milliseconds (the second) let all of it hold at most so many bytes in memory: kill it above that, and start it again.
     Cap(u64, u64),
+    /// Make its disk fail for so many milliseconds.
+    Disk(Harm, u64),
+    /// As `Kill`, and take from its disk what was not synced.
+    PowerLoss(u64),
     /// End at once what is on of these.
     Heal,
 }
@@ -95,6 +102,12 @@ pub(crate) enum Event {
     Killed(String, bool),
     /// It held so many bytes in memory, more than it may, and is killed for that.
     Exceeded(u64),
+    /// Its disk works again, after it refused or delayed so many calls.
+    DiskHealed(u64),
+    /// It ended by itself on a disk that failed, and will be started again: how it ended.
+    GaveUp(String),
+    /// What its disk lost with the power, or why that could not be taken; told before `Killed`.
+    PowerLost(Result<Loss, String>),
     /// All of it is stopped: so many processes.
     Paused(usize),
     /// It goes on.

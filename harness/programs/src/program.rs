@@ -20,6 +20,8 @@ pub struct Program {
     pub folder: Option<PathBuf>,
     /// What it stores, which is removed once it is gone for good, also if whoever started it was killed.
     pub data: Option<PathBuf>,
+    /// Whether faults of the disk can hit `data`, which must be an empty folder then.
+    pub breakable_disk: bool,
     /// The port it listens on, as [`crate::reserve_port`] gave it; after a kill nobody must answer there.
     pub port: Option<u16>,
 }

@@ -110,6 +110,7 @@ impl Programs {
                 environment: program.environment.clone(),
                 folder: program.folder.clone().map(Into::into),
                 data: program.data.clone().map(Into::into),
+                breakable_disk: program.breakable_disk,
                 port: program.port.filter(|port| is_alone(programs, *port)),
                 log: log.clone().into(),
             };
@@ -123,7 +124,7 @@ impl Programs {
                 keeper: child.id(),
                 log,
                 line: Mutex::new(child.stdin.take()),
-                listener: Some(listen(child, all.instances.len(), &all.shared)),
+                listener: Some(listen(child, program, all.instances.len(), &all.shared)),
                 label,
             };
             all.instances.push(instance);
@@ -342,8 +343,9 @@ fn labels(programs: &[Program]) -> Result<Vec<String>, StartError> {
 }
 
 /// Hears the keeper until it ends.
-fn listen(mut child: Child, index: usize, shared: &Arc<Shared>) -> JoinHandle<()> {
+fn listen(mut child: Child, program: &Program, index: usize, shared: &Arc<Shared>) -> JoinHandle<()> {
     let shared = Arc::clone(shared);
+    let mount = program.data.clone().filter(|_| program.breakable_disk);
     std::thread::spawn(move || {
         let output = child.stdout.take().map(BufReader::new);
         let lines = output.into_iter().flat_map(BufRead::lines).map_while(Result::ok);
@@ -355,6 +357,9 @@ fn listen(mut child: Child, index: usize, shared: &Arc<Shared>) -> JoinHandle<()
         let is_well = ended.as_ref().is_ok_and(std::process::ExitStatus::success);
         if !is_well {
             leftover::end(child.id());
+            if let Some(mount) = &mount {
+                tally_disk::detach(mount);
+            }
         }
         if !is_well || !shared.ending.load(Ordering::Acquire) {
             let text = ended.map_or_else(|error| error.to_string(), |status| status.to_string());

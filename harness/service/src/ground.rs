@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tally_load::Options;
-use tally_plan::{Experiment, Plan, Program, Service, Url};
+use tally_plan::{Experiment, Plan, Service, Url};
 use tally_programs::{Commands, Programs, State, reserve_port};
 use tally_request::{Name, Scope, Template, Within};
 
 use crate::address;
+use crate::disks;
 use crate::door::Door;
 use crate::hurt;
 use crate::outside::Outside;
@@ -53,6 +54,7 @@ impl Ground {
         (scratch, logs): (&Path, &Path),
         called_off: &dyn Fn() -> bool,
     ) -> Result<Self, Problem> {
+        disks::must_be_possible(experiment)?;
         let mut scope = Scope {
             environment: std::env::vars_os()
                 .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
@@ -94,7 +96,7 @@ impl Ground {
         let programs = if service.programs.is_empty() {
             None
         } else {
-            Some(start(service, &scope, &ways, scratch, logs)?)
+            Some(start(experiment, service, &scope, &ways, scratch, logs)?)
         };
         let mut ground = Self {
             programs,
@@ -203,7 +205,7 @@ fn ports(service: &Service) -> Result<Vec<(String, u16)>, Problem> {
 fn names_of_ports(service: &Service) -> Vec<&str> {
     let mut names: Vec<&str> = Vec::new();
     for program in &service.programs {
-        for name in words(program).flat_map(Template::names) {
+        for name in program.words().flat_map(Template::names) {
             let name = match name {
                 Name::Port(None) => &program.name,
                 Name::Port(Some(other)) => other,
@@ -223,6 +225,7 @@ fn names_of_ports(service: &Service) -> Vec<&str> {
 /// # Errors
 /// What is wrong with which file, or with what refers to it.
 pub fn check_files(experiment: &Experiment, service: &Service) -> Result<(), Problem> {
+    disks::must_be_possible(experiment)?;
     for named in service.files() {
         if let Err(error) = std::fs::metadata(service.file(named)) {
             let what = format!("{} cannot be read: {error}", named.display());
@@ -253,13 +256,6 @@ pub fn check_files(experiment: &Experiment, service: &Service) -> Result<(), Pro
     }
     let plan = Plan::expand(experiment);
     Questions::bind(experiment, service, &plan, &scope, &authority, "0").map(drop)
-}
-
-fn words(program: &Program) -> impl Iterator<Item = &Template> {
-    program
-        .command
-        .iter()
-        .chain(program.environment.iter().map(|(_, value)| value))
 }
 
 /// The address of the last program.
@@ -316,6 +312,7 @@ pub(crate) fn word(template: &Template, scope: &Scope, place: &str) -> Result<St
 }
 
 fn start(
+    experiment: &Experiment,
     service: &Service,
     scope: &Scope,
     ways: &Ways,
@@ -335,6 +332,7 @@ fn start(
         programs.push(tally_programs::Program {
             name: program.name.clone(),
             data: scope.folder.as_ref().map(PathBuf::from),
+            breakable_disk: disks::may_be_hit(experiment, &program.name),
             command: program.command.iter().map(write).collect::<Result<_, _>>()?,
             environment: program
                 .environment

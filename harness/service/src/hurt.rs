@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use tally_capture::{Effect, FaultRecord};
 use tally_chaos::{Aim as _, BusyFault, Fault, Order, Planned, Problem, Programs};
-use tally_plan::{FaultKind, Neighbour, Plan, PlannedFault};
+use tally_plan::{Disk, FaultKind, Neighbour, Plan, PlannedFault};
 use tally_programs::{CommandFault, ProgramFault, State};
 
 use crate::ground::Ground;
@@ -50,10 +50,12 @@ pub(crate) fn play(
             _ => {
                 let programs = ground.programs.as_ref();
                 let programs = programs.ok_or("only programs that Tally starts can be hit")?;
-                let mut new = ProgramFault::new(programs, order, &ready, &now)?;
-                if let Some(FaultKind::Neighbour(Neighbour::Memory(most))) = fault.map(|fault| &fault.kind) {
-                    new = new.with_at_most(*most);
-                }
+                let new = ProgramFault::new(programs, order, &ready, &now)?;
+                let new = match fault.map(|fault| &fault.kind) {
+                    Some(FaultKind::Neighbour(Neighbour::Memory(most))) => new.with_at_most(*most),
+                    Some(FaultKind::Disk(Disk::Slow(delay))) => new.with_delay(*delay),
+                    _ => new,
+                };
                 Ok(Box::new(new.called_off_by(called_off)))
             }
         }

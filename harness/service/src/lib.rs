@@ -7,6 +7,7 @@
 mod address;
 mod answers;
 mod called;
+mod disks;
 mod door;
 mod ground;
 mod hurt;

@@ -60,6 +60,7 @@ pub(crate) fn run(global: &Global, output: &Output) -> Exit {
         processes(),
         realtime(),
         disk(&global.runs_dir),
+        fuse(),
         leftovers(),
         cluster_tools(),
     ];
@@ -205,6 +206,21 @@ fn disk(runs: &Path) -> Finding {
         found: format!("{} MiB", free >> 20),
         needed_for: "run directories",
         fix: "remove old runs, or use --runs-dir on another disk",
+    }
+}
+
+fn fuse() -> Finding {
+    let mounted = tally_disk::probe();
+    Finding {
+        check: "FUSE",
+        state: if mounted.is_ok() {
+            State::Ok
+        } else {
+            State::Limited
+        },
+        found: mounted.map_or_else(|error| error.to_string(), |()| "a disk can be mounted".to_owned()),
+        needed_for: "disk faults and power-loss of your own programs",
+        fix: tally_disk::NEEDS,
     }
 }
 

@@ -1,30 +1,29 @@
-//! Faults of the disk that Tally's own platform stores everything on: their keys, their words, and what they are.
-//! `platform/io/embedded` does them to its file.
+//! Faults of a disk: their keys, their words, and what they are. `platform/io/embedded` does them to the file of Tally's own platform,
+//! `harness/disk` to the folder of a user's program.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tally_request::{Name, Template};
 
 use crate::diagnose::Problems;
 use crate::read::{Reader, target};
 use crate::section::{Key, Kind, Word, optional};
 use crate::units::say_duration;
+use crate::{Program, Service};
 
-const FULL: Word = (
-    "disk-full",
-    "The disk of the control plane is full: nothing can be written.",
-);
+const FULL: Word = ("disk-full", "The disk is full: nothing can be written.");
 const SLOW: Word = (
     "disk-slow",
-    "The disk of the control plane is slow: everything that must be safe takes `delay` longer.",
+    "The disk is slow: everything that must be safe takes `delay` longer.",
 );
 const FAIL: Word = (
     "disk-fail",
-    "The disk of the control plane fails whenever it has to make something safe (fsync).",
+    "The disk fails whenever it has to make something safe (fsync).",
 );
 const POWER_LOSS: Word = (
     "power-loss",
-    "The machine of the control plane loses its power: the process is gone, and so is what it wrote and the disk had not made safe.",
+    "The machine loses its power: the process is gone, and so is what it wrote and the disk had not made safe.",
 );
 
 /// The kinds of harm.
@@ -34,7 +33,7 @@ pub(crate) const KINDS: &[Word] = &[FULL, SLOW, FAIL, POWER_LOSS];
 pub(crate) const KEYS: &[Key] = &[optional(
     "cache",
     Kind::Duration { min: 1, max: 10_000 },
-    "power-loss: for how long before it the disk calls data safe that is only in its cache, and so gets lost. Default 0s: what it calls safe is safe.",
+    "power-loss of Tally's own platform: for how long before it the disk calls data safe that is only in its cache, and so gets lost. Default 0s: what it calls safe is safe.",
 )];
 
 /// How the disk fails.
@@ -65,7 +64,7 @@ impl Disk {
     /// For people: what its name does not say.
     pub(crate) fn says(self) -> String {
         match self {
-            Self::Slow(delay) => format!("{} more for each write", say_duration(delay)),
+            Self::Slow(delay) => format!("{} more for each sync", say_duration(delay)),
             Self::PowerLoss(cache) if !cache.is_zero() => {
                 format!("with the last {} that the disk called safe", say_duration(cache))
             }
@@ -94,8 +93,37 @@ pub(crate) fn read(reader: &Reader<'_>, name: &str, problems: &mut Problems) -> 
             problems
                 .at(&reader.place, "F0202", "nothing is slow here")
                 .label("in this table")
-                .help("add how much longer each write takes: `delay = \"50ms\"`");
+                .help("add how much longer each sync takes: `delay = \"50ms\"`");
             None
         }
+    }
+}
+
+/// Refuses a fault that the programs `hit` could not feel: only their `{{ folder }}` is on the disk that fails.
+pub(crate) fn check(
+    disk: Disk,
+    reader: &Reader<'_>,
+    service: &Service,
+    hit: &[String],
+    problems: &mut Problems,
+) {
+    let help = "the disk of a program keeps what it has called safe: leave it out";
+    if matches!(disk, Disk::PowerLoss(_)) {
+        target::refuse(reader, &["cache"], help, problems);
+    }
+    let has_folder = |program: &&Program| {
+        let mut names = program.words().flat_map(Template::names);
+        names.any(|name| matches!(name, Name::Folder))
+    };
+    let storing: Vec<&Program> = service.programs.iter().filter(has_folder).collect();
+    if let Some(name) = hit
+        .iter()
+        .find(|name| storing.iter().all(|program| program.name != **name))
+    {
+        let what = format!("`{}` cannot reach the data of `{name}`", disk.name());
+        problems
+            .at(&reader.place_of("kind"), "F0701", what)
+            .label("nobody would feel it")
+            .help("let Tally start the program, and have its `command` keep the data in `{{ folder }}`");
     }
 }

@@ -39,9 +39,7 @@ impl Service {
 
 /// Names of the ports that a program is told.
 fn ports(program: &Program) -> impl Iterator<Item = &str> {
-    let environment = program.environment.iter().map(|(_, value)| value);
-    let templates = program.command.iter().chain(environment);
-    let names = templates.flat_map(tally_request::Template::names);
+    let names = program.words().flat_map(tally_request::Template::names);
     names.filter_map(|name| match name {
         Name::Port(Some(port)) => Some(port.as_str()),
         _ => None,

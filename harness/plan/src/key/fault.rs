@@ -9,7 +9,7 @@ const OTHER_KINDS: &[(&str, &str)] = &[
     ("net", "`slow` has delay, bandwidth and loss"),
     (
         "disk",
-        "`disk-full`, `disk-slow` and `disk-fail` are there for Tally's own platform; a `command` of your own can do it to others",
+        "there are `disk-full`, `disk-slow`, `disk-fail` and `power-loss`",
     ),
     ("power", "`power-loss` is what you look for"),
     ("byzantine", "`corrupt` has a member lie, `how` says in which way"),

@@ -30,6 +30,7 @@ pub(crate) fn of_service(reader: &Reader<'_>, service: &Service, problems: &mut 
         Some(FaultKind::Neighbour(neighbour)) => {
             neighbour::check(*neighbour, reader, service, problems);
         }
+        Some(FaultKind::Disk(kind)) => disk::check(*kind, reader, service, &among, problems),
         Some(FaultKind::Kill | FaultKind::Pause) if service.programs.is_empty() => {
             problems
                 .at(
@@ -75,7 +76,9 @@ fn service_kind(reader: &Reader<'_>, problems: &mut Problems) -> Option<FaultKin
         target::refuse(reader, keys, &help, problems);
     };
     refuse(&names(lie::KEYS), problems);
-    refuse(&names(disk::KEYS), problems);
+    if !is_one_of(name, disk::KINDS) {
+        refuse(&names(disk::KEYS), problems);
+    }
     refuse(&names(clock::KEYS), problems);
     if name != command::COMMAND.0 {
         refuse(&names(command::KEYS), problems);
@@ -85,6 +88,12 @@ fn service_kind(reader: &Reader<'_>, problems: &mut Problems) -> Option<FaultKin
         return neighbour::read(reader, name, problems).map(FaultKind::Neighbour);
     }
     refuse(&names(neighbour::KEYS), problems);
+    if is_one_of(name, disk::KINDS) {
+        let mut of_networks = names(network::KEYS);
+        of_networks.retain(|key| *key != "delay");
+        refuse(&of_networks, problems);
+        return disk::read(reader, name, problems).map(FaultKind::Disk);
+    }
     if let Some(kind) = FaultKind::plain(name, Subject::Service) {
         refuse(&names(network::KEYS), problems);
         return Some(kind);
@@ -105,7 +114,7 @@ fn service_kind(reader: &Reader<'_>, problems: &mut Problems) -> Option<FaultKin
         )
         .label("not for a service")
         .help(format!(
-            "a program of your own can be hit by {}, the way to it by `slow`, `silence` and others, and all by `command`",
+            "a program of your own can be hit by {}, its disk by `power-loss`, the way to it by `slow`, `silence` and others, and all by `command`",
             FaultKind::suffered_by(Subject::Service)
         ));
     None

@@ -11,8 +11,10 @@ use tokio::net::unix::pipe::Receiver as PipeReceiver;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc::Receiver;
 
+use super::disk::KeptDisk;
 use super::log::Log;
-use super::{GRACE, MARK, describe, tell};
+use super::output::copy;
+use super::{GRACE, MARK, describe, refusal, tell};
 use crate::message::{Config, Event, Order};
 use crate::port;
 use crate::tree::{self, Process};
@@ -25,9 +27,6 @@ const GONE: Duration = Duration::from_secs(5);
 const WEIGH: Duration = Duration::from_millis(20);
 /// How long a program is gone that held too much; as with systemd, somebody starts it again.
 const RESTART: Duration = Duration::from_secs(1);
-/// Bytes read at once, and in one round, so that a program that writes without end holds up nothing.
-const READ: usize = 64 << 10;
-const ROUND: usize = 16 * READ;
 
 /// What is wished of the program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,6 +46,7 @@ enum Wish {
 struct Watch {
     config: Config,
     wish: Wish,
+    disk: KeptDisk,
     /// The most bytes that all of it may hold in memory, and until when.
     cap: Option<(u64, Instant)>,
     /// The process that was started, until it is reaped.
@@ -66,7 +66,15 @@ pub(super) async fn keep(config: Config, mut orders: Receiver<Order>) -> io::Res
     let mut children = signal(SignalKind::child())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let (reader, writer) = io::pipe()?;
+    let disk = match KeptDisk::mount(&config) {
+        Ok(disk) => disk,
+        Err(why) => {
+            tell(&Event::Refused(why));
+            return Ok(());
+        }
+    };
     let mut watch = Watch {
+        disk,
         wish: Wish::Run,
         cap: None,
         first: None,
@@ -79,7 +87,7 @@ pub(super) async fn keep(config: Config, mut orders: Receiver<Order>) -> io::Res
     };
     watch.start();
     loop {
-        let due = watch.due();
+        let due = watch.due().into_iter().chain(watch.disk.due()).min();
         let ends = matches!(watch.wish, Wish::End { .. });
         tokio::select! {
             order = orders.recv(), if !ends => watch.obey(order),
@@ -95,6 +103,7 @@ pub(super) async fn keep(config: Config, mut orders: Receiver<Order>) -> io::Res
             break;
         }
     }
+    drop(watch.disk);
     if let Some(data) = &watch.config.data {
         forget(Path::new(data));
     }
@@ -116,23 +125,6 @@ async fn sleep_until(due: Option<Instant>) {
     match due {
         Some(due) => tokio::time::sleep_until(due.into()).await,
         None => std::future::pending().await,
-    }
-}
-
-/// Copies what was written, as much as one round allows.
-fn copy(mut read: impl FnMut(&mut [u8]) -> io::Result<usize>, log: &mut Log) {
-    let mut buffer = vec![0; READ];
-    let mut copied = 0;
-    while copied < ROUND {
-        match read(&mut buffer) {
-            Ok(length) if length > 0 => {
-                log.write(&buffer[..length]);
-                copied += length;
-            }
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            // Nothing more is there.
-            Ok(_) | Err(_) => return,
-        }
     }
 }
 
@@ -178,6 +170,9 @@ impl Watch {
     fn obey(&mut self, order: Option<Order>) {
         let now = Instant::now();
         let until = |millis| now + Duration::from_millis(millis);
+        if matches!(order, None | Some(Order::Heal)) {
+            self.disk.heal(now);
+        }
         match (order, self.wish) {
             (None, wish) => {
                 Self::signal(Signal::TERM);
@@ -191,6 +186,13 @@ impl Watch {
                     until: until(millis),
                     told: false,
                 };
+            }
+            (Some(Order::PowerLoss(millis)), Wish::Run | Wish::Pause { .. }) => {
+                self.disk.cut_power();
+                self.obey(Some(Order::Kill(millis)));
+            }
+            (Some(Order::Disk(harm, millis)), Wish::Run | Wish::Pause { .. }) => {
+                self.disk.hurt(harm, until(millis));
             }
             (Some(Order::Pause(millis)), Wish::Run) => {
                 self.wish = Wish::Pause {
@@ -235,6 +237,9 @@ impl Watch {
     fn look(&mut self) -> bool {
         let is_empty = self.reap();
         let now = Instant::now();
+        if self.disk.due().is_some_and(|due| now >= due) {
+            self.disk.heal(now);
+        }
         let wish = self.wish;
         match wish {
             Wish::Run | Wish::Pause { .. } if self.is_over(is_empty) => {}
@@ -256,6 +261,7 @@ impl Watch {
             Wish::Run if self.cap.is_some() => self.weigh(now),
             Wish::Down { until, told } if is_empty => {
                 if !told {
+                    self.disk.program_is_gone();
                     let ended = self.ended.map_or_else(String::new, describe);
                     self.log.remark(&format!("killed ({ended})"));
                     tell(&Event::Killed(ended, self.config.port.is_some_and(port::is_open)));
@@ -308,8 +314,14 @@ impl Watch {
         copy(|buffer| self.pipe.read(buffer), &mut self.log);
         let text = describe(ended);
         self.log.remark(&format!("ended by itself: {text}"));
-        self.wish = Wish::Nothing;
-        tell(&Event::Ended(text, self.log.last_lines()));
+        // Stopping is a right answer to a disk that fails: a later sync may succeed without the data.
+        if let Some(until) = self.disk.restart_at(Instant::now()) {
+            self.wish = Wish::Down { until, told: true };
+            tell(&Event::GaveUp(text));
+        } else {
+            self.wish = Wish::Nothing;
+            tell(&Event::Ended(text, self.log.last_lines()));
+        }
         true
     }
 
@@ -343,17 +355,5 @@ pub(super) fn send(to: &[Process], signal: Signal) {
     for process in to.iter().filter_map(|process| Pid::from_raw(process.id as i32)) {
         // One that is gone meanwhile needs no signal.
         let _gone = kill_process(process, signal);
-    }
-}
-
-/// What the system's refusal to execute a file means.
-fn refusal(error: &io::Error) -> String {
-    match error.raw_os_error().map(rustix::io::Errno::from_raw_os_error) {
-        Some(rustix::io::Errno::NOEXEC) => {
-            "it is neither a program for this machine nor a script that begins with `#!`".to_owned()
-        }
-        // The file itself was found.
-        Some(rustix::io::Errno::NOENT) => "the interpreter or loader that it names is not there".to_owned(),
-        _ => error.to_string(),
     }
 }

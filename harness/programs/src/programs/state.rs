@@ -3,6 +3,8 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use tally_disk::Loss;
+
 use crate::Crash;
 use crate::message::Event;
 
@@ -106,6 +108,11 @@ pub(crate) struct View {
     /// How often it was killed because it held too much in memory, and how many bytes that were the last time.
     pub(crate) excesses: u32,
     pub(crate) held: u64,
+    /// How often its disk was healed, and how many calls it had hit the last time.
+    pub(crate) disk_heals: u32,
+    pub(crate) disk_hits: u64,
+    /// What the last loss of power took.
+    pub(crate) loss: Option<Result<Loss, String>>,
     /// Processes that the last pause stopped.
     pub(crate) stopped: usize,
     /// Somebody still listened on its port after the last kill.
@@ -137,6 +144,16 @@ impl View {
                 self.excesses += 1;
                 self.held = bytes;
             }
+            Event::DiskHealed(hits) => {
+                self.disk_heals += 1;
+                self.disk_hits = hits;
+            }
+            Event::GaveUp(how) => {
+                self.phase = Phase::Killed;
+                self.process = None;
+                self.ended = Some(how);
+            }
+            Event::PowerLost(loss) => self.loss = Some(loss),
             Event::Paused(stopped) => {
                 self.pauses += 1;
                 self.stopped = stopped;
@@ -153,7 +170,9 @@ impl View {
     /// The keeper itself failed or was killed.
     pub(super) fn lose(&mut self, how: &str) {
         let reason = format!("its keeper is gone ({how}), and it was ended for that");
-        self.refused = (self.phase == Phase::Starting).then(|| reason.clone());
+        if self.phase == Phase::Starting {
+            self.refused = Some(reason.clone());
+        }
         self.end(reason, Vec::new());
     }
 

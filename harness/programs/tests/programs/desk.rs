@@ -42,6 +42,7 @@ pub(crate) fn shell(name: &str, script: &str, folder: &Path) -> Program {
         environment: Vec::new(),
         folder: Some(folder.to_owned()),
         data: Some(folder.join("stored/data")),
+        breakable_disk: false,
         port: None,
     }
 }

@@ -1,0 +1,342 @@
+//! Answers the kernel's calls. Locks are left to the kernel, which keeps them itself for a file system that does not ask for them.
+
+use std::ffi::OsStr;
+use std::io;
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use fuser::{
+    BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
+    LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty,
+    ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags,
+};
+use rustix::fs::{FallocateFlags, FileType as Kind};
+
+use crate::volume::Volume;
+
+/// How long the kernel may believe an answer. Not at all: a loss of power changes files behind its back.
+const VALID: Duration = Duration::ZERO;
+
+pub(crate) struct Calls(pub(crate) Arc<Volume>);
+
+fn entry(reply: ReplyEntry, found: io::Result<FileAttr>) {
+    match found {
+        Ok(attributes) => reply.entry(&VALID, &attributes, Generation(0)),
+        Err(error) => reply.error(error.into()),
+    }
+}
+
+fn attributes(reply: ReplyAttr, found: io::Result<FileAttr>) {
+    match found {
+        Ok(attributes) => reply.attr(&VALID, &attributes),
+        Err(error) => reply.error(error.into()),
+    }
+}
+
+fn empty(reply: ReplyEmpty, done: io::Result<()>) {
+    match done {
+        Ok(()) => reply.ok(),
+        Err(error) => reply.error(error.into()),
+    }
+}
+
+fn time(given: TimeOrNow) -> SystemTime {
+    match given {
+        TimeOrNow::SpecificTime(time) => time,
+        TimeOrNow::Now => SystemTime::now(),
+    }
+}
+
+impl Filesystem for Calls {
+    fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
+        entry(reply, self.0.tree().look_up(parent, name));
+    }
+
+    fn forget(&self, _: &Request, number: INodeNo, lookups: u64) {
+        self.0.tree().forget(number, lookups);
+    }
+
+    fn getattr(&self, _: &Request, number: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
+        attributes(reply, self.0.tree().inode(number).map(|inode| inode.stat()));
+    }
+
+    fn setattr(
+        &self,
+        _: &Request,
+        number: INodeNo,
+        mode: Option<u32>,
+        uid: Option<u32>,
+        gid: Option<u32>,
+        size: Option<u64>,
+        atime: Option<TimeOrNow>,
+        mtime: Option<TimeOrNow>,
+        _: Option<SystemTime>,
+        _: Option<FileHandle>,
+        _: Option<SystemTime>,
+        _: Option<SystemTime>,
+        _: Option<SystemTime>,
+        _: Option<BsdFileFlags>,
+        _: bool,
+        reply: ReplyAttr,
+    ) {
+        let changed = self.0.tree().inode(number).and_then(|inode| {
+            if let Some(size) = size {
+                inode.content.resize(size)?;
+                inode.touch();
+            }
+            let old = inode.attributes;
+            inode.attributes = FileAttr {
+                perm: mode.map_or(old.perm, |mode| (mode & 0o7777) as u16),
+                uid: uid.unwrap_or(old.uid),
+                gid: gid.unwrap_or(old.gid),
+                atime: atime.map_or(old.atime, time),
+                mtime: mtime.map_or(old.mtime, time),
+                ..old
+            };
+            Ok(inode.stat())
+        });
+        attributes(reply, changed);
+    }
+
+    fn readlink(&self, _: &Request, number: INodeNo, reply: ReplyData) {
+        match self.0.tree().inode(number) {
+            Ok(inode) => reply.data(inode.target.as_os_str().as_bytes()),
+            Err(error) => reply.error(error.into()),
+        }
+    }
+
+    fn mknod(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: u32,
+        _: u32,
+        _: u32,
+        owner: Owner,
+        reply: ReplyEntry,
+    ) {
+        let kind = match Kind::from_raw_mode(mode) {
+            Kind::RegularFile => FileType::RegularFile,
+            Kind::Fifo => FileType::NamedPipe,
+            Kind::Socket => FileType::Socket,
+            _ => return reply.error(Errno::EPERM),
+        };
+        entry(
+            reply,
+            self.0.add(parent, name, |tree| Ok(tree.make(kind, mode, owner))),
+        );
+    }
+
+    fn mkdir(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: u32,
+        _: u32,
+        owner: Owner,
+        reply: ReplyEntry,
+    ) {
+        entry(
+            reply,
+            self.0.add(parent, name, |tree| {
+                Ok(tree.make(FileType::Directory, mode, owner))
+            }),
+        );
+    }
+
+    fn symlink(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        target: &Path,
+        owner: Owner,
+        reply: ReplyEntry,
+    ) {
+        let made = self.0.add(parent, name, |tree| {
+            let link = tree.make(FileType::Symlink, 0o777, owner);
+            link.target = target.to_owned();
+            Ok(link)
+        });
+        entry(reply, made);
+    }
+
+    fn link(&self, _: &Request, number: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
+        entry(reply, self.0.add(parent, name, |tree| tree.inode(number)));
+    }
+
+    fn create(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: u32,
+        _: u32,
+        _: i32,
+        _: bool,
+        owner: Owner,
+        reply: ReplyCreate,
+    ) {
+        let kind = FileType::RegularFile;
+        match self.0.add(parent, name, |tree| Ok(tree.make(kind, mode, owner))) {
+            Ok(made) => reply.created(&VALID, &made, Generation(0), FileHandle(0), FopenFlags::empty()),
+            Err(error) => reply.error(error.into()),
+        }
+    }
+
+    fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        empty(reply, self.0.tree().remove(parent, name));
+    }
+
+    fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        empty(reply, self.0.tree().remove(parent, name));
+    }
+
+    fn rename(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        new_parent: INodeNo,
+        new_name: &OsStr,
+        flags: RenameFlags,
+        _: Option<Owner>,
+        reply: ReplyEmpty,
+    ) {
+        if !RenameFlags::RENAME_NOREPLACE.contains(flags) {
+            return reply.error(Errno::EINVAL);
+        }
+        empty(
+            reply,
+            self.0.tree().rename((parent, name), (new_parent, new_name)),
+        );
+    }
+
+    /// Without `FOPEN_KEEP_CACHE`, so that the kernel drops pages that it has from before a loss of power.
+    fn open(&self, _: &Request, _: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
+        reply.opened(FileHandle(0), FopenFlags::empty());
+    }
+
+    fn read(
+        &self,
+        _: &Request,
+        number: INodeNo,
+        _: FileHandle,
+        offset: u64,
+        size: u32,
+        _: OpenFlags,
+        _: Option<LockOwner>,
+        reply: ReplyData,
+    ) {
+        let read = self
+            .0
+            .tree()
+            .inode(number)
+            .and_then(|inode| inode.content.read(offset, size.into()));
+        match read {
+            Ok(bytes) => reply.data(&bytes),
+            Err(error) => reply.error(error.into()),
+        }
+    }
+
+    fn write(
+        &self,
+        _: &Request,
+        number: INodeNo,
+        _: FileHandle,
+        offset: u64,
+        bytes: &[u8],
+        _: WriteFlags,
+        _: OpenFlags,
+        _: Option<LockOwner>,
+        reply: ReplyWrite,
+    ) {
+        match self.0.write(number, offset, bytes) {
+            Ok(()) => reply.written(bytes.len() as u32),
+            Err(error) => reply.error(error.into()),
+        }
+    }
+
+    fn fallocate(
+        &self,
+        _: &Request,
+        number: INodeNo,
+        _: FileHandle,
+        offset: u64,
+        length: u64,
+        mode: i32,
+        reply: ReplyEmpty,
+    ) {
+        let least = match FallocateFlags::from_bits_retain(mode as u32) {
+            FallocateFlags::KEEP_SIZE => 0,
+            mode if mode.is_empty() => offset + length,
+            _ => return reply.error(Errno::EOPNOTSUPP),
+        };
+        empty(reply, self.0.allocate(number, least));
+    }
+
+    fn flush(&self, _: &Request, _: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
+        reply.ok();
+    }
+
+    /// The kernel also calls it for `msync`, and after each write with `O_SYNC` or `O_DSYNC`.
+    fn fsync(&self, _: &Request, number: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
+        empty(reply, self.0.sync(number));
+    }
+
+    fn fsyncdir(&self, _: &Request, _: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
+        empty(reply, self.0.health.before_sync());
+    }
+
+    fn opendir(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+        reply.opened(self.0.open_listing(), FopenFlags::empty());
+    }
+
+    fn readdir(
+        &self,
+        _: &Request,
+        number: INodeNo,
+        handle: FileHandle,
+        offset: u64,
+        mut reply: ReplyDirectory,
+    ) {
+        let listing = match self.0.listing(number, handle, offset == 0) {
+            Ok(listing) => listing,
+            Err(error) => return reply.error(error.into()),
+        };
+        for (index, (name, number, kind)) in listing.iter().enumerate().skip(offset as usize) {
+            let is_full = reply.add(*number, index as u64 + 1, *kind, name);
+            if is_full {
+                break;
+            }
+        }
+        reply.ok();
+    }
+
+    fn releasedir(&self, _: &Request, _: INodeNo, handle: FileHandle, _: OpenFlags, reply: ReplyEmpty) {
+        self.0.close_listing(handle);
+        reply.ok();
+    }
+
+    fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
+        let Ok(real) = rustix::fs::fstatvfs(&self.0.tree().folder) else {
+            return reply.error(Errno::EIO);
+        };
+        let free = if self.0.health.is_full() { 0 } else { real.f_bavail };
+        let (block, longest_name) = (real.f_frsize as u32, real.f_namemax as u32);
+        reply.statfs(
+            real.f_blocks,
+            free,
+            free,
+            real.f_files,
+            real.f_ffree,
+            block,
+            longest_name,
+            block,
+        );
+    }
+}

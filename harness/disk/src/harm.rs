@@ -1,0 +1,78 @@
+//! What is wrong with the disk at the moment, and how many calls have felt it.
+
+use std::io;
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use rustix::io::Errno;
+use serde::{Deserialize, Serialize};
+
+/// How a disk fails while it has power.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Harm {
+    /// Writes and new names fail with `ENOSPC`.
+    Full,
+    /// Every sync takes so much longer.
+    Slow(Duration),
+    /// Every sync fails with `EIO`.
+    Fail,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Health {
+    state: Mutex<State>,
+    changed: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    harm: Option<Harm>,
+    hits: u64,
+}
+
+impl Health {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Begins a harm, or ends it. Returns how many calls the one before it hit.
+    pub(crate) fn set(&self, harm: Option<Harm>) -> u64 {
+        let before = std::mem::replace(&mut *self.state(), State { harm, hits: 0 });
+        self.changed.notify_all();
+        before.hits
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.state().harm == Some(Harm::Full)
+    }
+
+    /// To be passed by every call that needs space.
+    pub(crate) fn before_write(&self) -> io::Result<()> {
+        let mut state = self.state();
+        if state.harm != Some(Harm::Full) {
+            return Ok(());
+        }
+        state.hits += 1;
+        Err(Errno::NOSPC.into())
+    }
+
+    /// To be passed by every sync. A delay ends with its harm: a process cannot even be killed while its call is being answered.
+    pub(crate) fn before_sync(&self) -> io::Result<()> {
+        let mut state = self.state();
+        match state.harm {
+            Some(Harm::Fail) => {
+                state.hits += 1;
+                Err(Errno::IO.into())
+            }
+            harm @ Some(Harm::Slow(delay)) => {
+                state.hits += 1;
+                drop(
+                    self.changed
+                        .wait_timeout_while(state, delay, |state| state.harm == harm),
+                );
+                Ok(())
+            }
+            Some(Harm::Full) | None => Ok(()),
+        }
+    }
+}

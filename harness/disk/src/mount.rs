@@ -1,0 +1,93 @@
+//! Mounts a disk, harms it, and takes it away.
+
+use std::fs::File;
+use std::io;
+use std::path::Path;
+use std::process::Command;
+use std::sync::Arc;
+
+use fuser::{BackgroundSession, Config, MountOption, Owner, SessionACL};
+use rustix::io::Errno;
+use rustix::mount::{UnmountFlags, unmount};
+use rustix::process::{getegid, geteuid};
+
+use crate::calls::Calls;
+use crate::harm::Harm;
+use crate::tree::{Loss, Tree};
+use crate::volume::Volume;
+
+/// What to do where no disk can be mounted.
+pub const NEEDS: &str =
+    "install the package fuse3; a container needs `--device /dev/fuse --cap-add SYS_ADMIN`";
+/// Calls that are answered at a time. Each slow sync takes up one.
+const THREADS: usize = 16;
+
+/// A disk that is mounted until this is dropped. Everything on it is gone then.
+#[derive(Debug)]
+pub struct Disk {
+    volume: Arc<Volume>,
+    _session: BackgroundSession,
+}
+
+impl Disk {
+    /// Mounts an empty disk over an empty folder.
+    ///
+    /// # Errors
+    /// If this machine has no FUSE, or this user may not use it.
+    pub fn mount(folder: &Path) -> io::Result<Self> {
+        let owner = Owner {
+            uid: geteuid().as_raw(),
+            gid: getegid().as_raw(),
+        };
+        let volume = Arc::new(Volume::new(Tree::new(File::open(folder)?, owner)));
+        let mut config = Config::default();
+        config.mount_options = vec![
+            MountOption::FSName("tally".to_owned()),
+            MountOption::DefaultPermissions,
+        ];
+        config.n_threads = Some(THREADS);
+        // Servers that root starts often go on as another user. The rights of each file still hold.
+        if geteuid().is_root() {
+            config.acl = SessionACL::All;
+        }
+        Ok(Self {
+            _session: fuser::spawn_mount(Calls(Arc::clone(&volume)), folder, &config)?,
+            volume,
+        })
+    }
+
+    /// Makes it fail until it is healed.
+    pub fn hurt(&self, harm: Harm) {
+        self.volume.health.set(Some(harm));
+    }
+
+    /// Makes it work again. Returns how many calls were refused or delayed.
+    pub fn heal(&self) -> u64 {
+        self.volume.health.set(None)
+    }
+
+    /// Takes from every file what was not synced. No process may have one open, or it would go on reading the kernel's cache.
+    ///
+    /// # Errors
+    /// Those of the real disk.
+    pub fn lose_power(&self) -> io::Result<Loss> {
+        self.volume.tree().roll_back()
+    }
+}
+
+/// Tries whether a disk can be mounted here.
+///
+/// # Errors
+/// Why not.
+pub fn probe() -> io::Result<()> {
+    let folder = tempfile::tempdir()?;
+    Disk::mount(folder.path()).map(drop)
+}
+
+/// Takes away the mount of a process that was killed. If that fails, so will the removal of the folder, which is reported.
+pub fn detach(folder: &Path) {
+    if unmount(folder, UnmountFlags::DETACH) == Err(Errno::PERM) {
+        let by = |helper| Command::new(helper).args(["-u", "-z", "--"]).arg(folder).output();
+        let _reported_later = by("fusermount3").or_else(|_| by("fusermount"));
+    }
+}

@@ -1,0 +1,201 @@
+//! Inodes and their names. A name is safe as soon as it is made: a loss of power takes bytes only.
+//!
+//! The kernel checks rights, kinds and loops before it asks (`fs/namei.c`), so only what it cannot know is checked here.
+
+use std::collections::BTreeMap;
+use std::ffi::{OsStr, OsString};
+use std::fs::File;
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use fuser::{FileAttr, FileType, INodeNo, Owner};
+use rustix::io::Errno;
+use serde::{Deserialize, Serialize};
+
+use crate::content::Content;
+
+/// What a loss of power took.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Loss {
+    /// Bytes that were ever written to the disk.
+    pub written: u64,
+    /// Those that were not synced, and are gone.
+    pub bytes: u64,
+    /// Files that they were in.
+    pub files: u64,
+}
+
+#[derive(Debug)]
+pub(crate) struct Inode {
+    pub(crate) attributes: FileAttr,
+    /// Of a regular file.
+    pub(crate) content: Content,
+    /// Of a folder.
+    pub(crate) entries: BTreeMap<OsString, INodeNo>,
+    /// Of a symbolic link.
+    pub(crate) target: PathBuf,
+    /// The folder in which it was named last.
+    pub(crate) parent: INodeNo,
+    /// References of the kernel. A file without a name lives as long as there are some.
+    lookups: u64,
+}
+
+impl Inode {
+    pub(crate) fn stat(&self) -> FileAttr {
+        let size = self.content.length() + self.target.as_os_str().len() as u64;
+        FileAttr {
+            size,
+            blocks: size.div_ceil(512),
+            ..self.attributes
+        }
+    }
+
+    pub(crate) fn touch(&mut self) {
+        let now = SystemTime::now();
+        (self.attributes.mtime, self.attributes.ctime) = (now, now);
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Tree {
+    /// The covered folder, which has the contents.
+    pub(crate) folder: Arc<File>,
+    inodes: BTreeMap<u64, Inode>,
+    newest: u64,
+    written: u64,
+}
+
+impl Tree {
+    /// An empty one, whose root only `owner` may enter.
+    pub(crate) fn new(folder: File, owner: Owner) -> Self {
+        let mut tree = Self {
+            folder: Arc::new(folder),
+            inodes: BTreeMap::new(),
+            newest: 0,
+            written: 0,
+        };
+        tree.make(FileType::Directory, 0o700, owner).attributes.nlink = 1;
+        tree
+    }
+
+    pub(crate) fn inode(&mut self, number: INodeNo) -> io::Result<&mut Inode> {
+        Ok(self.inodes.get_mut(&number.0).ok_or(Errno::NOENT)?)
+    }
+
+    /// A new inode, without a name yet.
+    pub(crate) fn make(&mut self, kind: FileType, mode: u32, owner: Owner) -> &mut Inode {
+        self.newest += 1;
+        let (number, now) = (self.newest, SystemTime::now());
+        let attributes = FileAttr {
+            ino: INodeNo(number),
+            size: 0,
+            blocks: 0,
+            atime: now,
+            mtime: now,
+            ctime: now,
+            crtime: now,
+            kind,
+            perm: (mode & 0o7777) as u16,
+            nlink: 0,
+            uid: owner.uid,
+            gid: owner.gid,
+            rdev: 0,
+            blksize: 4096,
+            flags: 0,
+        };
+        self.inodes.entry(number).or_insert(Inode {
+            attributes,
+            content: Content::new(Arc::clone(&self.folder), number),
+            entries: BTreeMap::new(),
+            target: PathBuf::new(),
+            parent: INodeNo::ROOT,
+            lookups: 0,
+        })
+    }
+
+    fn find(&mut self, parent: INodeNo, name: &OsStr) -> io::Result<INodeNo> {
+        Ok(*self.inode(parent)?.entries.get(name).ok_or(Errno::NOENT)?)
+    }
+
+    /// Finds a name for the kernel, which holds one more reference then.
+    pub(crate) fn look_up(&mut self, parent: INodeNo, name: &OsStr) -> io::Result<FileAttr> {
+        let number = self.find(parent, name)?;
+        let inode = self.inode(number)?;
+        inode.lookups += 1;
+        Ok(inode.stat())
+    }
+
+    /// The kernel gives up references.
+    pub(crate) fn forget(&mut self, number: INodeNo, lookups: u64) {
+        let Ok(inode) = self.inode(number) else { return };
+        inode.lookups = inode.lookups.saturating_sub(lookups);
+        if inode.lookups == 0 && inode.attributes.nlink == 0 {
+            self.inodes.remove(&number.0);
+        }
+    }
+
+    pub(crate) fn link(&mut self, number: INodeNo, parent: INodeNo, name: &OsStr) -> io::Result<()> {
+        let inode = self.inode(number)?;
+        inode.attributes.nlink += 1;
+        inode.parent = parent;
+        let folder = self.inode(parent)?;
+        folder.entries.insert(name.to_owned(), number);
+        folder.touch();
+        Ok(())
+    }
+
+    /// Removes the name of a file or of an empty folder.
+    pub(crate) fn remove(&mut self, parent: INodeNo, name: &OsStr) -> io::Result<()> {
+        let number = self.find(parent, name)?;
+        if !self.inode(number)?.entries.is_empty() {
+            return Err(Errno::NOTEMPTY.into());
+        }
+        self.unlink(number, parent, name)
+    }
+
+    fn unlink(&mut self, number: INodeNo, parent: INodeNo, name: &OsStr) -> io::Result<()> {
+        let folder = self.inode(parent)?;
+        folder.entries.remove(name);
+        folder.touch();
+        self.inode(number)?.attributes.nlink -= 1;
+        self.forget(number, 0);
+        Ok(())
+    }
+
+    pub(crate) fn rename(&mut self, from: (INodeNo, &OsStr), to: (INodeNo, &OsStr)) -> io::Result<()> {
+        let number = self.find(from.0, from.1)?;
+        if self.find(to.0, to.1).is_ok() {
+            self.remove(to.0, to.1)?;
+        }
+        self.link(number, to.0, to.1)?;
+        self.unlink(number, from.0, from.1)
+    }
+
+    pub(crate) fn write(&mut self, number: INodeNo, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        let inode = self.inode(number)?;
+        inode.content.write(offset, bytes)?;
+        inode.touch();
+        self.written += bytes.len() as u64;
+        Ok(())
+    }
+
+    /// Makes every file what it was at its last sync.
+    pub(crate) fn roll_back(&mut self) -> io::Result<Loss> {
+        let mut loss = Loss {
+            written: self.written,
+            ..Loss::default()
+        };
+        for inode in self
+            .inodes
+            .values_mut()
+            .filter(|inode| inode.attributes.nlink > 0)
+        {
+            let bytes = inode.content.roll_back()?;
+            loss.bytes += bytes;
+            loss.files += u64::from(bytes > 0);
+        }
+        Ok(loss)
+    }
+}

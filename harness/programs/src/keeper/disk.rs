@@ -1,0 +1,75 @@
+//! The disk of a program that a fault will hit. The keeper serves it, so that it outlives each life of the program and ends with the last.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use tally_disk::{Disk, Harm};
+
+use super::tell;
+use crate::message::{Config, Event};
+
+/// How long after the last error of its disk a program may take to give up.
+const GIVING_UP: Duration = Duration::from_secs(1);
+
+/// Does nothing for a program whose disk is never hit.
+#[derive(Debug, Default)]
+pub(super) struct KeptDisk {
+    disk: Option<Disk>,
+    /// When the present harm ends.
+    harmed: Option<Instant>,
+    /// Until when the end of the program is put down to a harm that is over.
+    excused: Option<Instant>,
+    /// The power goes as soon as the program is gone.
+    loses_power: bool,
+}
+
+impl KeptDisk {
+    /// Mounts one if the program needs it; else says why it cannot be started.
+    pub(super) fn mount(config: &Config) -> Result<Self, String> {
+        let folder = config.data.as_ref().filter(|_| config.breakable_disk);
+        let disk = folder.map(|folder| Disk::mount(Path::new(folder))).transpose();
+        Ok(Self {
+            disk: disk.map_err(|error| format!("its disk was not mounted: {error}"))?,
+            ..Self::default()
+        })
+    }
+
+    pub(super) fn hurt(&mut self, harm: Harm, until: Instant) {
+        if let Some(disk) = &self.disk {
+            disk.hurt(harm);
+            self.harmed = Some(until);
+        }
+    }
+
+    /// When it has to be healed.
+    pub(super) const fn due(&self) -> Option<Instant> {
+        self.harmed
+    }
+
+    pub(super) fn heal(&mut self, now: Instant) {
+        if let (Some(disk), Some(_)) = (&self.disk, self.harmed.take()) {
+            let hits = disk.heal();
+            self.excused = (hits > 0).then(|| now + GIVING_UP);
+            tell(&Event::DiskHealed(hits));
+        }
+    }
+
+    /// When to start a program again that has just ended; none if its disk gave it no reason to end.
+    pub(super) fn restart_at(&mut self, now: Instant) -> Option<Instant> {
+        let is_excused = self.excused.take().is_some_and(|until| now < until);
+        self.harmed.or(is_excused.then_some(now))
+    }
+
+    pub(super) const fn cut_power(&mut self) {
+        self.loses_power = true;
+    }
+
+    /// To be called when no process of the program is left.
+    pub(super) fn program_is_gone(&mut self) {
+        if let (Some(disk), true) = (&self.disk, std::mem::take(&mut self.loses_power)) {
+            tell(&Event::PowerLost(
+                disk.lose_power().map_err(|error| error.to_string()),
+            ));
+        }
+    }
+}
