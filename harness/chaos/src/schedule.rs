@@ -1,5 +1,6 @@
 //! Injects the faults of a trial, each at its time on its own thread.
 
+use std::thread::ScopedJoinHandle;
 use std::time::{Duration, Instant};
 
 use tally_capture::FaultRecord;
@@ -16,6 +17,24 @@ pub struct Planned<A = Programs> {
     pub order: Order<A>,
     /// Nanoseconds since the trial began.
     pub at: u64,
+    /// Faults of one schedule are never on at the same time.
+    pub schedule: Option<String>,
+}
+
+impl<A> Planned<A> {
+    /// Whether it may begin while the faults `open` are not healed.
+    ///
+    /// # Errors
+    /// If one of them is of its schedule: both together could be more than the system has to tolerate.
+    pub fn may_begin<'a>(&'a self, mut open: impl Iterator<Item = &'a Self>) -> Result<(), crate::Problem> {
+        match open.find(|other| self.schedule.is_some() && other.schedule == self.schedule) {
+            Some(other) => Err(crate::Problem(format!(
+                "left out, because `{}` of its schedule was not over yet; lengthen `every`",
+                other.order.name
+            ))),
+            None => Ok(()),
+        }
+    }
 }
 
 /// Injects all faults and returns their records in the given order. A cancelled trial begins no further ones.
@@ -30,22 +49,24 @@ pub fn run<'f, A: Aim + Clone + Sync, F: Fault + 'f>(
     let mut turns: Vec<(usize, &Planned<A>)> = faults.iter().enumerate().collect();
     turns.sort_by_key(|(_, planned)| planned.at);
     std::thread::scope(|scope| {
-        let begun = turns.into_iter().map_while(|(place, planned)| {
+        let mut begun: Vec<(usize, ScopedJoinHandle<'_, FaultRecord>)> = Vec::new();
+        'turns: for (place, planned) in turns {
             let due = start + Duration::from_nanos(planned.at);
             while Instant::now() < due {
                 if called_off() {
-                    return None;
+                    break 'turns;
                 }
                 std::thread::sleep(LOOK.min(due.saturating_duration_since(Instant::now())));
             }
+            let open = begun.iter().filter(|(_, thread)| !thread.is_finished());
+            let may = planned.may_begin(open.map(|(place, _)| &faults[*place]));
             let play = move || {
-                let record = one(planned, now, make);
+                let record = one(planned, now, may.and_then(|()| make(planned.order.clone())));
                 tell(&record);
                 record
             };
-            Some((place, scope.spawn(play)))
-        });
-        let begun: Vec<_> = begun.collect();
+            begun.push((place, scope.spawn(play)));
+        }
         let ended = begun.into_iter();
         let mut records: Vec<_> = ended
             .filter_map(|(place, thread)| Some((place, thread.join().ok()?)))
@@ -55,12 +76,12 @@ pub fn run<'f, A: Aim + Clone + Sync, F: Fault + 'f>(
     })
 }
 
-fn one<'f, A: Aim + Clone, F: Fault + 'f>(
+fn one<A: Aim>(
     planned: &Planned<A>,
     now: &(dyn Fn() -> u64 + Sync),
-    make: &(dyn Fn(Order<A>) -> Result<F, crate::Problem> + Sync),
+    made: Result<impl Fault, crate::Problem>,
 ) -> FaultRecord {
-    match make(planned.order.clone()) {
+    match made {
         Ok(mut fault) => play(&mut fault, &planned.order, planned.at, &|| now()),
         Err(problem) => {
             let Order {
@@ -76,5 +97,37 @@ fn one<'f, A: Aim + Clone, F: Fault + 'f>(
                 ..FaultRecord::planned(name, kind, aim.name(), planned.at, duration)
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Barrier;
+
+    use super::*;
+
+    /// While a fault is on, the next of its schedule is left out and says why; one of no schedule begins.
+    #[test]
+    fn a_schedule_has_one_fault_at_a_time() {
+        let faults = [("a", Some("s")), ("b", Some("s")), ("c", None)].map(|(name, schedule)| Planned {
+            order: Order {
+                name: name.to_owned(),
+                kind: "kill".to_owned(),
+                aim: Programs(Vec::new()),
+                count: 1,
+                duration: Duration::ZERO,
+                seed: 0,
+            },
+            at: 0,
+            schedule: schedule.map(str::to_owned),
+        });
+        let all_there = Barrier::new(faults.len());
+        let make = |_| Err::<Box<dyn Fault>, _>("begun".into());
+        let records = run(&faults, Instant::now(), &|| false, &|| 0, &make, &|_| {
+            all_there.wait();
+        });
+        let told: Vec<String> = records.into_iter().filter_map(|record| record.problem).collect();
+        assert_eq!([&told[0], &told[2]], ["begun", "begun"]);
+        assert!(told[1].contains("`a` of its schedule"), "{told:?}");
     }
 }

@@ -3,6 +3,7 @@
 use tally_model::{Drift, nanos};
 use tally_workloads::{Arrivals, ExpressionStream, Pattern, Span, Stream};
 
+use crate::fault::schedule;
 use crate::{ClosedLoad, Experiment, Load, MAX_SHOTS, Plan, PlannedFault, PlannedLoad, Shots};
 
 impl Plan {
@@ -85,7 +86,7 @@ fn faults(experiment: &Experiment) -> Vec<PlannedFault> {
         .faults
         .iter()
         .flat_map(|fault| {
-            let times = fault.times(experiment.phases.measure).enumerate();
+            let times = schedule::times(experiment, fault).into_iter().enumerate();
             times.map(move |(time, at)| (fault, time, at))
         })
         .map(|(fault, time, at)| {
@@ -99,6 +100,8 @@ fn faults(experiment: &Experiment) -> Vec<PlannedFault> {
                 role: fault.role,
                 pick: fault.pick,
                 operation: fault.operation,
+                member: fault.member,
+                schedule: fault.schedule.clone(),
                 part: fault.part.clone(),
                 program: fault.program.clone(),
                 among: fault.among.clone(),

@@ -188,6 +188,7 @@ fn timeline(experiment: &Experiment, plan: &Plan, out: &mut String) -> std::fmt:
     }
     for fault in &plan.faults {
         let whom = match (fault.role, fault.operation) {
+            _ if let Some(member) = fault.member => member.to_string(),
             _ if fault.among.len() > 1 => format!("{} of {}", fault.pick.name(), fault.among.join(", ")),
             _ if fault.program.is_some() => fault.program.clone().unwrap_or_default(),
             (tally_model::FaultType::ControlPlane, _) => match &fault.part {

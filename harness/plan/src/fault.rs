@@ -6,13 +6,14 @@ pub(crate) mod disk;
 pub(crate) mod lie;
 pub(crate) mod neighbour;
 pub(crate) mod network;
+pub(crate) mod schedule;
 pub(crate) mod ways;
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tally_capture::Subject;
-use tally_model::{FaultType, Operation};
+use tally_model::{FaultType, NodeId, Operation};
 
 use crate::section::{Key, Word, join};
 
@@ -191,7 +192,7 @@ pub enum Pick {
     One,
     /// As many as can fail without harm: at most f replicas of a set, fewer than half of the workers of an operation or of the programs named.
     Minority,
-    /// More than half of the programs named, and no more than that.
+    /// More than half of the programs named or of the replicas of a set, and no more than that.
     Majority,
     /// All of them.
     All,
@@ -232,6 +233,9 @@ pub struct Fault {
     pub pick: Pick,
     /// Only at sets of this operation.
     pub operation: Option<Operation>,
+    /// The victim, if the file names it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub member: Option<NodeId>,
     /// Only this role of the control plane, where its roles are pods of their own; none for all of them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub part: Option<String>,
@@ -248,6 +252,9 @@ pub struct Fault {
     /// From one beginning to the next, until the measure phase ends; none for a fault that comes once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub every: Option<Duration>,
+    /// The schedule in which it takes turns with other faults.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<String>,
 }
 
 impl Fault {

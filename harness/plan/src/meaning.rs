@@ -9,6 +9,7 @@ use tally_model::{FaultType, Protocol};
 use tally_workloads::Pattern;
 
 use crate::diagnose::{Place, Problems};
+use crate::fault::schedule;
 use crate::plan::MAX_SHOTS;
 use crate::units::say_duration;
 use crate::{Experiment, Fault, Function, role_name};
@@ -61,6 +62,7 @@ pub(crate) fn check(experiment: &Experiment, places: &Places, problems: &mut Pro
     for (fault, place) in experiment.faults.iter().zip(&places.faults) {
         one_fault(experiment, fault, place, &places.drain, problems);
         again(fault, experiment.phases.measure, place, problems);
+        schedule::check(experiment, fault, &place.every, problems);
     }
     overlaps(experiment, places, problems);
     amount(experiment, places, problems);
@@ -225,7 +227,11 @@ fn overlaps(experiment: &Experiment, places: &Places, problems: &mut Problems) {
                 fault.operation.is_none() || other.operation.is_none() || fault.operation == other.operation;
             let programs = other.program == fault.program
                 || other.among.iter().any(|program| fault.among.contains(program));
-            other.role == fault.role && programs && operations
+            let members = fault
+                .member
+                .zip(other.member)
+                .is_none_or(|(own, theirs)| own == theirs);
+            other.role == fault.role && programs && operations && members && !fault.shares_schedule(other)
         };
         let end = |other: &Fault, at: Duration| at.saturating_add(other.length);
         // When the other one is over that is on while this one begins, or begins before this one is over.

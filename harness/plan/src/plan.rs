@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use tally_model::{FaultType, Operation, Outcome, nanos};
+use tally_model::{FaultType, NodeId, Operation, Outcome, nanos};
 use tally_workloads::{ExpressionStream, Fingerprint, Pattern, Shape, Stream};
 
 use crate::shots::{Shot, Shots};
@@ -116,6 +116,9 @@ pub struct PlannedFault {
     pub pick: Pick,
     /// Only at sets of this operation.
     pub operation: Option<Operation>,
+    /// The victim, if the file names it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub member: Option<NodeId>,
     /// Only this role of the control plane.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub part: Option<String>,
@@ -126,6 +129,9 @@ pub struct PlannedFault {
     /// Programs from which `pick` selects some; empty if `program` names the only one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub among: Vec<String>,
+    /// The schedule that drew it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<String>,
     /// When it is injected.
     pub start: u64,
     /// When it has to be healed.

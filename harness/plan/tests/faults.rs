@@ -50,6 +50,42 @@ fn a_fault_comes_again_until_the_phase_ends() {
     );
 }
 
+/// Each time has exactly one fault, each fault comes equally often, and the seed decides the order.
+#[test]
+fn a_schedule_draws_one_fault_for_each_time() {
+    let turns = "every = \"3s\"\nschedule = \"s\"";
+    let text = experiment(&format!(
+        "kind = \"kill\"\n{turns}\n[[fault]]\nname = \"g\"\nkind = \"pause\"\nat = \"2s\"\nfor = \"2s\"\n{turns}"
+    ));
+    let order = |seed: u32| {
+        let plan = Plan::expand(&parse(&format!("seed = {seed}\n{text}")).unwrap());
+        let starts: Vec<u64> = plan
+            .faults
+            .iter()
+            .map(|fault| fault.start / 1_000_000_000)
+            .collect();
+        assert_eq!(starts, [3, 6, 9, 12, 15, 18]);
+        assert_eq!(plan.windows(&When::During(Some("g".to_owned()))).len(), 3);
+        plan.faults
+            .into_iter()
+            .map(|fault| fault.name)
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(order(1), order(1));
+    assert!((2..9).any(|seed| order(seed) != order(1)));
+    for (wrong, told) in [
+        (text.replacen("\"3s\"", "\"4s\"", 1), "do not share their times"),
+        (text.replace("\"3s\"", "\"30s\""), "time for 1"),
+        (text.replacen("\"s\"", "\"t\"", 1), "only this fault"),
+    ] {
+        let problems = parse(&wrong).unwrap_err();
+        assert!(
+            problems.iter().any(|one| one.message.contains(told)),
+            "{problems:?}"
+        );
+    }
+}
+
 /// A minority is less than half, a majority just more, and neither is ever wrong about the whole.
 #[test]
 fn picks_are_of_those_that_there_are() {
@@ -109,6 +145,8 @@ fn problems_of_member(fault: &str) -> Vec<String> {
 fn a_fault_of_a_members_network_is_read() {
     for fault in [
         "kind = \"partition\"\nrole = \"follower\"\npick = \"minority\"",
+        "kind = \"partition\"\nrole = \"follower\"\npick = \"majority\"",
+        "kind = \"partition\"\nmember = \"add-0/replica-2\"",
         "kind = \"silence\"\nrole = \"leader\"\nway = \"back\"",
         "kind = \"slow\"\nrole = \"worker\"\npick = \"all\"\nduplicate = 0.5\nreorder = 1",
         "kind = \"slow\"\nrole = \"worker\"\ndelay = \"5ms\"\njitter = \"5ms\"\nloss = 0.1",
@@ -116,6 +154,15 @@ fn a_fault_of_a_members_network_is_read() {
         assert_eq!(problems_of_member(fault), [""; 0], "{fault}");
     }
     for (fault, named) in [
+        (
+            "kind = \"kill\"\nrole = \"leader\"\npick = \"majority\"",
+            "`majority`",
+        ),
+        ("kind = \"kill\"\nmember = \"add-0\"", "`add-0`"),
+        (
+            "kind = \"kill\"\nmember = \"add-0/worker\"\npick = \"one\"",
+            "`pick`",
+        ),
         ("kind = \"reset\"\nrole = \"worker\"", "`reset`"),
         (
             "kind = \"slow\"\nrole = \"worker\"\nbandwidth = \"1KiB\"",

@@ -12,7 +12,7 @@ mod member;
 mod planned;
 
 use tally_local::GroundFault;
-use tally_model::{FaultType, Operation};
+use tally_model::{FaultType, NodeId, Operation};
 
 pub(crate) use cluster::{ClusterFault, ClusterField};
 pub(crate) use control_plane::ControlPlaneFault;
@@ -35,6 +35,8 @@ pub struct Aim {
     pub role: FaultType,
     /// Only in sets of this operation.
     pub operation: Option<Operation>,
+    /// Only this member, whether it leads or not.
+    pub member: Option<NodeId>,
     /// Only this role of the control plane, where its roles are pods of their own.
     pub part: Option<String>,
     /// What happens to them.
@@ -73,6 +75,7 @@ impl tally_chaos::Aim for Aim {
     fn name(&self) -> String {
         match &self.does {
             Does::Neighbour { machine, .. } => machine.clone(),
+            _ if matches!(self.member, Some(NodeId::Replica(..))) => "replica".to_owned(),
             _ => tally_plan::role_name(self.role).to_owned(),
         }
     }

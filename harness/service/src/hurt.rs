@@ -74,6 +74,7 @@ fn planned(fault: &PlannedFault) -> Planned {
             seed: fault.choice,
         },
         at: fault.start,
+        schedule: fault.schedule.clone(),
     }
 }
 

@@ -40,7 +40,10 @@ const PICKS: &[Word] = &[
         "minority",
         "As many as can fail without harm: f replicas of a set, fewer than half of the workers of an operation, or of a list of programs.",
     ),
-    ("majority", "Just more than half of a list of programs."),
+    (
+        "majority",
+        "Just more than half of a list of programs, or of the replicas of a set, which then cannot agree.",
+    ),
     (
         "all",
         "All of a list of programs; with `kill`, `pause` and `slow` all members of a role.",
@@ -92,7 +95,12 @@ const OF_ALL: &[Key] = &[
                 "`kind = \"node-kill\"` kills the machine of whoever is hit",
             )],
         },
-        "Which members of Tally's own platform are hit; always needed there.",
+        "Which members of Tally's own platform are hit; needed there unless `member` names one.",
+    ),
+    optional(
+        "member",
+        Kind::Text,
+        "One member of Tally's own platform by name, in place of `role`: `add-0/worker`, `add-0/replica-2`.",
     ),
     optional(
         "program",
@@ -145,5 +153,10 @@ const OF_ALL: &[Key] = &[
         "every",
         Kind::Duration { min: 1, max: DAY },
         "Repeats the fault until the measure phase ends; this is the time from start to start. Default once.",
+    ),
+    optional(
+        "schedule",
+        Kind::Name,
+        "Faults with the same schedule, `at` and `every` take turns: each time the seed draws one of them.",
     ),
 ];

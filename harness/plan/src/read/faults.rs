@@ -1,7 +1,9 @@
-//! `[[fault]]`.
+//! `[[fault]]` of a service.
+
+pub(super) mod platform;
 
 use tally_capture::Subject;
-use tally_model::{FaultType, Operation};
+use tally_model::FaultType;
 
 use crate::diagnose::{Problems, one_of};
 use crate::fault::{clock, command, disk, lie, neighbour, network, ways};
@@ -14,7 +16,12 @@ pub(crate) fn of_service(reader: &Reader<'_>, service: &Service, problems: &mut 
     let name = reader.name("name", problems);
     let kind = service_kind(reader, problems);
     let help = "name one of the programs with `program`, or leave it out";
-    target::refuse(reader, &["role", "operation", "part", "selector"], help, problems);
+    target::refuse(
+        reader,
+        &["role", "operation", "part", "member", "selector"],
+        help,
+        problems,
+    );
     let (at, length) = (reader.duration("at", problems), reader.duration("for", problems));
     let every = reader.duration("every", problems);
     let is_way = matches!(kind, Some(FaultKind::Network(_)));
@@ -59,12 +66,14 @@ pub(crate) fn of_service(reader: &Reader<'_>, service: &Service, problems: &mut 
         role: FaultType::ControlPlane,
         pick,
         operation: None,
+        member: None,
         part: None,
         program: (!among.is_empty()).then(|| among.join(", ")),
         among,
         at: at?,
         length: length?,
         every,
+        schedule: reader.name("schedule", problems).map(str::to_owned),
     })
 }
 
@@ -180,200 +189,4 @@ fn pick(reader: &Reader<'_>, among: &[String], problems: &mut Problems) -> Pick 
             .help("name three or more: `program = [\"a\", \"b\", \"c\"]`");
     }
     pick
-}
-
-/// What can be done to all members of a role at once.
-const HITS_ALL: &[&str] = &["kill", "pause", "slow"];
-
-/// Reads a fault of Tally's own platform.
-pub(crate) fn read(reader: &Reader<'_>, problems: &mut Problems) -> Option<Fault> {
-    let of_machine = neighbour::is_of_machine(
-        reader
-            .has("kind")
-            .then(|| reader.text("kind", problems))
-            .flatten(),
-    );
-    if !reader.has("role") && !of_machine {
-        problems
-            .at(&reader.place, "F0202", "`role` is missing in [[fault]]")
-            .label("in this table")
-            .help("add `role = \"worker\"`: to whom");
-    }
-    target::refuse(reader, &["program", "selector"], target::NEEDS, problems);
-    target::refuse(reader, &names(command::KEYS), target::NEEDS, problems);
-    let name = reader.name("name", problems);
-    let kind = platform_kind(reader, problems);
-    let role = reader.choice("role", problems).map(|role| match role {
-        "leader" => FaultType::Leader,
-        "follower" => FaultType::Follower,
-        "control-plane" => FaultType::ControlPlane,
-        _ => FaultType::Worker,
-    });
-    let pick = match reader.choice("pick", problems) {
-        Some("minority") => Pick::Minority,
-        // What was accepted outlives all of these.
-        Some("all") if kind.as_ref().is_some_and(|kind| HITS_ALL.contains(&kind.name())) => Pick::All,
-        Some(all @ ("majority" | "all")) => {
-            problems
-                .at(
-                    &reader.place_of("pick"),
-                    "F0210",
-                    format!("`{all}` is for programs of a service of your own"),
-                )
-                .label("not for the platform")
-                .help("`minority` is what its sets can lose without harm; `kill`, `pause` and `slow` can also hit `all`");
-            Pick::One
-        }
-        _ => Pick::One,
-    };
-    let operation = reader
-        .choice("operation", problems)
-        .and_then(Operation::from_text);
-    let part = reader.choice("part", problems).map(str::to_owned);
-    let at = reader.duration("at", problems);
-    let length = reader.duration("for", problems);
-    if let (Some(kind), Some(role)) = (&kind, role) {
-        must_suit(kind, role, reader, problems);
-    }
-    if role == Some(FaultType::ControlPlane) {
-        for key in ["operation", "pick"].iter().filter(|key| reader.has(key)) {
-            problems
-                .at(
-                    &reader.key_place(key),
-                    "F0210",
-                    format!("`{key}` means nothing for `role = \"control-plane\"`"),
-                )
-                .label("without effect")
-                .help("leave it out: there is one control plane");
-        }
-    }
-    if role.is_some_and(|role| role != FaultType::ControlPlane) && reader.has("part") {
-        problems
-            .at(
-                &reader.key_place("part"),
-                "F0210",
-                "`part` means nothing but for `role = \"control-plane\"`".to_owned(),
-            )
-            .label("without effect")
-            .help("leave it out, or aim at the control plane");
-    }
-    Some(Fault {
-        name: name?.to_owned(),
-        kind: kind?,
-        role: if of_machine {
-            FaultType::ControlPlane
-        } else {
-            role?
-        },
-        pick,
-        operation,
-        part,
-        program: of_machine.then(|| MACHINE.to_owned()),
-        among: if of_machine {
-            vec![MACHINE.to_owned()]
-        } else {
-            Vec::new()
-        },
-        at: at?,
-        length: length?,
-        every: reader.duration("every", problems),
-    })
-}
-
-/// Refuses what cannot be done to a role.
-fn must_suit(kind: &FaultKind, role: FaultType, reader: &Reader<'_>, problems: &mut Problems) {
-    let is_control = role == FaultType::ControlPlane;
-    if is_control && matches!(kind, FaultKind::Corrupt | FaultKind::Lie(_)) {
-        problems
-            .at(
-                &reader.key_place("kind"),
-                "F0210",
-                "a control plane cannot be corrupted",
-            )
-            .label("nothing masks it")
-            .help("corrupt a `worker`, a `leader` or a `follower`");
-    }
-    if role == FaultType::Worker && matches!(kind, FaultKind::Lie(_)) {
-        problems
-            .at(
-                &reader.place_of("how"),
-                "F0210",
-                "a worker lies by wrong results alone",
-            )
-            .label("not for a worker")
-            .help("leave `how` out, or corrupt a `leader` or a `follower`");
-    }
-    if matches!(kind, FaultKind::Disk(_) | FaultKind::Clock(_)) && !is_control {
-        problems
-            .at(
-                &reader.place_of("role"),
-                "F0210",
-                "only the control plane stores something and lives by the wall clock",
-            )
-            .label("has no such thing")
-            .help("write `role = \"control-plane\"`");
-    }
-    if is_control && matches!(kind, FaultKind::Network(_)) {
-        problems
-            .at(
-                &reader.key_place("kind"),
-                "F0210",
-                "only the network of workers and replicas can be broken",
-            )
-            .label("not for the control plane")
-            .help("`pause` makes the control plane silent; cut off a `worker`, a `leader` or a `follower`");
-    }
-}
-
-/// What is done to a member of the platform.
-fn platform_kind(reader: &Reader<'_>, problems: &mut Problems) -> Option<FaultKind> {
-    let name = reader.choice("kind", problems)?;
-    let help = format!("it does not belong to `kind = \"{name}\"`: leave it out");
-    let is_disk = disk::KINDS.iter().any(|(known, _)| *known == name);
-    if !is_disk {
-        target::refuse(reader, &names(disk::KEYS), &help, problems);
-    }
-    if name != clock::CLOCK.0 {
-        target::refuse(reader, &names(clock::KEYS), &help, problems);
-    }
-    if name != lie::CORRUPT {
-        target::refuse(reader, &names(lie::KEYS), &help, problems);
-    }
-    if neighbour::is_of_machine(Some(name)) {
-        target::refuse(reader, &names(network::KEYS), &help, problems);
-        return neighbour::read(reader, name, problems).map(FaultKind::Neighbour);
-    }
-    if !neighbour::KINDS.iter().any(|(known, _)| *known == name) {
-        target::refuse(reader, &names(neighbour::KEYS), &help, problems);
-    }
-    if network::KINDS.iter().any(|(known, _)| *known == name) {
-        return network::of_member(reader, name, problems).map(FaultKind::Network);
-    }
-    let mut of_networks = names(network::KEYS);
-    of_networks.retain(|key| !is_disk || *key != "delay");
-    target::refuse(reader, &of_networks, &help, problems);
-    if is_disk {
-        return disk::read(reader, name, problems).map(FaultKind::Disk);
-    }
-    if name == clock::CLOCK.0 {
-        return clock::read(reader, problems).map(FaultKind::Clock);
-    }
-    if name == lie::CORRUPT {
-        return Some(lie::read(reader, problems));
-    }
-    let kind = FaultKind::plain(name, Subject::Platform);
-    if kind.is_none() {
-        problems
-            .at(
-                &reader.place_of("kind"),
-                "F0210",
-                format!("`{name}` is for services of your own"),
-            )
-            .label("not for the platform")
-            .help(format!(
-                "its members can be hit by {}, and their network by `slow`, `silence` and `partition`",
-                FaultKind::suffered_by(Subject::Platform)
-            ));
-    }
-    kind
 }

@@ -139,7 +139,7 @@ fn read_faults(
             }) => workload::fault(table, workload, problems),
             Some(service) => faults::of_service(table, service, problems),
             None if top.has("target") => None,
-            None => faults::read(table, problems),
+            None => faults::platform::read(table, problems),
         };
         if let Some(fault) = fault {
             places.faults.push(FaultPlaces {

@@ -110,7 +110,7 @@ pub(crate) fn fault(reader: &Reader<'_>, workload: &Workload, problems: &mut Pro
             ));
     }
     let help = "the pods of a workload are chosen by `selector`: leave it out";
-    let others = ["role", "pick", "operation", "part", "program"];
+    let others = ["role", "pick", "operation", "part", "member", "program"];
     for keys in [&others[..], &names(&fault::KEYS)] {
         target::refuse(reader, keys, help, problems);
     }
@@ -128,11 +128,13 @@ pub(crate) fn fault(reader: &Reader<'_>, workload: &Workload, problems: &mut Pro
         role: FaultType::ControlPlane,
         pick: Pick::One,
         operation: None,
+        member: None,
         part: None,
         program: Some(whom.clone()),
         among: vec![whom],
         at: at?,
         length: length?,
         every: reader.duration("every", problems),
+        schedule: reader.name("schedule", problems).map(str::to_owned),
     })
 }

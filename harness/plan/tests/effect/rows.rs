@@ -272,6 +272,8 @@ pub(crate) fn tables() -> Vec<(&'static str, String, String)> {
         fault("fault.name", "\"f\"", "\"g\""),
         fault("fault.kind", "\"kill\"", "\"pause\""),
         fault("fault.role", "\"worker\"", "\"leader\""),
+        fault("fault.member", "role = \"worker\"", "member = \"add-0/worker\""),
+        ("fault.schedule", in_turns("a"), in_turns("b")),
         fault("fault.at", "at = \"1s\"", "at = \"2s\""),
         fault("fault.for", "for = \"1s\"", "for = \"2s\""),
         with("fault.pick", FAULT, "pick = \"minority\""),
@@ -327,4 +329,10 @@ pub(crate) fn tables() -> Vec<(&'static str, String, String)> {
         with("safety", "", "[safety]\nmax_fault = \"2s\""),
         with("safety.max_fault", "", "[safety]\nmax_fault = \"2s\""),
     ]
+}
+
+/// Two faults of one schedule.
+fn in_turns(schedule: &str) -> String {
+    let first = format!("{FAULT}\nevery = \"2s\"\nschedule = \"{schedule}\"\n");
+    format!("{first}{}", first.replace("\"f\"", "\"g\""))
 }

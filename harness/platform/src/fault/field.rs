@@ -66,7 +66,10 @@ pub fn choose(order: &Order, sets: &[SetRecord]) -> Result<Vec<Victim>, Problem>
     for set in ready {
         let mut members: Vec<_> = set
             .members()
-            .filter(|member| set.role_of(member.node) == Some(role))
+            .filter(|member| match order.aim.member {
+                Some(named) => member.node == named,
+                None => set.role_of(member.node) == Some(role),
+            })
             .collect();
         members.shuffle(&mut random);
         for member in members.into_iter().take(order.count - victims.len()) {
@@ -84,6 +87,9 @@ pub fn choose(order: &Order, sets: &[SetRecord]) -> Result<Vec<Victim>, Problem>
         }
     }
     if victims.is_empty() {
+        if let Some(named) = order.aim.member {
+            return Err(Problem(format!("{named} is in no ready set")));
+        }
         let of = wanted.map_or(String::new(), |operation| format!(" of operation {operation}"));
         return Err(Problem(format!("no ready set{of} has a {}", role.name())));
     }
@@ -160,6 +166,7 @@ mod tests {
             aim: Aim {
                 role,
                 operation: None,
+                member: None,
                 part: None,
                 does: Does::AsNamed,
             },
@@ -186,6 +193,16 @@ mod tests {
                 NodeId::Replica(sets[0].id, 1)
             );
         }
+    }
+
+    /// A named member is hit even if it leads, and nobody is hit in the place of one that is not there.
+    #[test]
+    fn a_member_is_hit_by_its_name() {
+        let sets = [set(0, SetState::Ready), set(1, SetState::Ready)];
+        let mut named = order(FaultType::Follower, 1);
+        named.aim.member = "add-1/replica-1".parse().ok();
+        assert_eq!(choose(&named, &sets).unwrap()[0].pod, "add-1-replica-1-2");
+        assert!(choose(&named, &sets[..1]).is_err());
     }
 
     /// Followers are of one set as long as it has some: that is the minority which it can lose.

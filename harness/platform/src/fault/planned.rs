@@ -19,14 +19,14 @@ const LATE: u32 = 250;
 /// Every second replica talks with the other self of one that equivocates. The worker does not.
 const HALF: u16 = 0x2aaa;
 
-/// The order for a planned fault, with no more victims than the platform must tolerate.
+/// The order for a planned fault, with no more victims than the platform must tolerate unless the file asks for more.
 pub fn order(platform: &PlatformConfig, fault: &PlannedFault) -> Planned {
     let sets = platform.bounds.max as usize * 4;
     let faulty = usize::from(platform.faulty()).max(1);
     let count = match fault.pick {
         Pick::One => 1,
-        // A majority is read for programs alone.
-        Pick::Minority | Pick::Majority => faulty.min(sets),
+        Pick::Minority => faulty.min(sets),
+        Pick::Majority => Pick::Majority.of(platform.replicas.into()),
         Pick::All => sets * usize::from(platform.replicas).max(1),
     };
     Planned {
@@ -36,6 +36,7 @@ pub fn order(platform: &PlatformConfig, fault: &PlannedFault) -> Planned {
             aim: Aim {
                 role: fault.role,
                 operation: fault.operation,
+                member: fault.member,
                 part: fault.part.clone(),
                 does: does(fault),
             },
@@ -44,6 +45,7 @@ pub fn order(platform: &PlatformConfig, fault: &PlannedFault) -> Planned {
             seed: fault.choice,
         },
         at: fault.start,
+        schedule: fault.schedule.clone(),
     }
 }
 

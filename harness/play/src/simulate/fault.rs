@@ -82,8 +82,24 @@ impl Fault {
         self.planned.order.kind != "kill"
     }
 
-    /// Does what is due.
-    pub(super) fn look(&mut self, world: &mut World, zero: Zero) {
+    /// Does what is due of all `faults`.
+    pub(super) fn look_at_all(faults: &mut [Self], world: &mut World, zero: Zero) {
+        for index in 0..faults.len() {
+            let fault = &faults[index];
+            let open = faults
+                .iter()
+                .filter(|other| matches!(other.state, State::On | State::Over));
+            if fault.is_waiting()
+                && zero.at(world.now()) >= fault.planned.at
+                && let Err(problem) = fault.planned.may_begin(open.map(|other| &other.planned))
+            {
+                faults[index].fail(problem.0);
+            }
+            faults[index].look(world, zero);
+        }
+    }
+
+    fn look(&mut self, world: &mut World, zero: Zero) {
         let now = zero.at(world.now());
         if matches!(self.state, State::Waiting) && now >= self.planned.at {
             self.begin(world, now);

@@ -187,9 +187,7 @@ impl Stage<'_> {
                 ));
             }
             self.watch(now)?;
-            for fault in &mut self.faults {
-                fault.look(&mut self.world, self.zero);
-            }
+            Fault::look_at_all(&mut self.faults, &mut self.world, self.zero);
             let owed = self.world.open_requests() > 0 || self.world.has_more_requests();
             let healing = self.faults.iter().any(|fault| fault.due(now).is_some());
             let stopped = self.setup.watch.stop().map(|stop| stop.at);
