@@ -9,4 +9,4 @@ mod schedule;
 
 pub use busy::BusyFault;
 pub use fault::{Aim, Fault, Order, Problem, Programs, play, wait_until};
-pub use schedule::{Planned, run};
+pub use schedule::{Planned, run, sleep_until};

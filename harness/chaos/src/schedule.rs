@@ -37,6 +37,17 @@ impl<A> Planned<A> {
     }
 }
 
+/// Waits for a moment. False if `called_off` said so before it came.
+pub fn sleep_until(due: Instant, called_off: &dyn Fn() -> bool) -> bool {
+    while let Some(left) = due.checked_duration_since(Instant::now()) {
+        if called_off() {
+            return false;
+        }
+        std::thread::sleep(left.min(LOOK));
+    }
+    true
+}
+
 /// Injects all faults and returns their records in the given order. A cancelled trial begins no further ones.
 pub fn run<'f, A: Aim + Clone + Sync, F: Fault + 'f>(
     faults: &[Planned<A>],
@@ -50,13 +61,10 @@ pub fn run<'f, A: Aim + Clone + Sync, F: Fault + 'f>(
     turns.sort_by_key(|(_, planned)| planned.at);
     std::thread::scope(|scope| {
         let mut begun: Vec<(usize, ScopedJoinHandle<'_, FaultRecord>)> = Vec::new();
-        'turns: for (place, planned) in turns {
+        for (place, planned) in turns {
             let due = start + Duration::from_nanos(planned.at);
-            while Instant::now() < due {
-                if called_off() {
-                    break 'turns;
-                }
-                std::thread::sleep(LOOK.min(due.saturating_duration_since(Instant::now())));
+            if !sleep_until(due, called_off) {
+                break;
             }
             let open = begun.iter().filter(|(_, thread)| !thread.is_finished());
             let may = planned.may_begin(open.map(|(place, _)| &faults[*place]));

@@ -152,6 +152,13 @@ pub(crate) const KEYS: [Key; lie::KEYS.len()
 ]);
 
 impl FaultKind {
+    /// The victim is cut off from all others, in both directions.
+    pub const PARTITION: Self = Self::Network(Network {
+        does: Breach::Partition,
+        way: Way::Both,
+        from: None,
+    });
+
     /// True for what only a platform on this machine can suffer, neither one on a cluster nor one in virtual time.
     pub const fn needs_this_machine(&self) -> bool {
         matches!(self, Self::Disk(_) | Self::Clock(_) | Self::Neighbour(_))

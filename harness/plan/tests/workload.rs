@@ -108,7 +108,7 @@ fn what_a_workload_cannot_have_is_refused() {
             "`manifest`",
         ),
         ("pod-delete", "kill", "`kill`"),
-        ("pod-delete", "partition", "`partition`"),
+        ("pod-delete", "silence", "`silence`"),
         ("selector = \"app=checkout\"", "role = \"worker\"", "`role`"),
     ] {
         let text = CHECKOUT.replacen(from, to, 1);

@@ -328,9 +328,7 @@ impl Fault for ProgramFault<'_> {
     fn recover(&mut self) -> Result<(), Problem> {
         if matches!(self.kind, Kind::Memory(_)) {
             // It may be killed again until then.
-            while Instant::now() < self.over && !(self.called_off)() {
-                std::thread::sleep(LOOK.min(self.over.saturating_duration_since(Instant::now())));
-            }
+            tally_chaos::sleep_until(self.over, self.called_off);
             self.heal()?;
         }
         self.all("brought back", self.order.duration + EFFECT, self.is_back())

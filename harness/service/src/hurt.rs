@@ -27,7 +27,7 @@ pub(crate) fn play(
     let ready = |state: &State| ground.door().is_ready(state);
     let make = |order: Order| -> Result<Box<dyn Fault + '_>, Problem> {
         if let Some(outside) = &ground.outside {
-            return outside.fault(order, &now);
+            return outside.fault(order, &now, called_off);
         }
         let fault = plan.faults.iter().find(|fault| fault.name == order.name);
         match fault.map(|fault| (fault, &fault.kind)) {

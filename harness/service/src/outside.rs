@@ -16,7 +16,7 @@ pub trait Outside: Debug + Send + Sync {
     /// If it cannot be recorded.
     fn begin(&self, start: Instant, trial: &Path) -> Result<(), Problem>;
 
-    /// A fault as ordered; `now` tells nanoseconds since the trial began.
+    /// A fault as ordered; `now` tells nanoseconds since the trial began. It ends early once `called_off` says so.
     ///
     /// # Errors
     /// If there is no such fault.
@@ -24,5 +24,6 @@ pub trait Outside: Debug + Send + Sync {
         &'a self,
         order: Order,
         now: &'a (dyn Fn() -> u64 + Sync),
+        called_off: &'a (dyn Fn() -> bool + Sync),
     ) -> Result<Box<dyn Fault + 'a>, tally_chaos::Problem>;
 }

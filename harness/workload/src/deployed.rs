@@ -19,6 +19,7 @@ use crate::fault::PodLoss;
 use crate::found::{Found, object};
 use crate::hold::{self, Hold};
 use crate::node_kill::NodeKill;
+use crate::partition::Partition;
 use crate::pods::selector;
 use crate::restore::{self, Note};
 use crate::rights;
@@ -329,12 +330,15 @@ impl Outside for Deployed {
         &'a self,
         order: Order,
         now: &'a (dyn Fn() -> u64 + Sync),
+        called_off: &'a (dyn Fn() -> bool + Sync),
     ) -> Result<Box<dyn Fault + 'a>, tally_chaos::Problem> {
         let is = |kind: FaultKind| order.kind == kind.name();
         Ok(if is(FaultKind::Rollout) {
             Box::new(Rollout::new(self, order, now))
         } else if is(FaultKind::NodeKill) {
-            Box::new(NodeKill::new(self, order, now))
+            Box::new(NodeKill::new(self, order, now, called_off))
+        } else if is(FaultKind::PARTITION) {
+            Box::new(Partition::new(self, order, now, called_off))
         } else {
             Box::new(PodLoss::new(self, order, now))
         })

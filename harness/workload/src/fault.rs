@@ -16,7 +16,7 @@ use crate::view::Now;
 /// How long a deletion may take to be seen.
 const EFFECT: Duration = Duration::from_mins(1);
 /// How long after its end a fault may take to be made up for.
-const HEALED: Duration = Duration::from_mins(2);
+pub(crate) const HEALED: Duration = Duration::from_mins(2);
 
 /// The loss of one pod.
 pub(crate) struct PodLoss<'a> {
@@ -42,7 +42,7 @@ impl<'a> PodLoss<'a> {
     }
 }
 
-fn api(deployed: &Deployed) -> Api<Pod> {
+pub(crate) fn api(deployed: &Deployed) -> Api<Pod> {
     let client = deployed.server.client.clone();
     Api::namespaced(client, &deployed.workload.object.namespace)
 }
@@ -80,7 +80,7 @@ pub(crate) fn among<'a>(
 }
 
 /// The pod that is hit: one of those that are ready, if enough of them stay. It counts as lost from then on.
-fn victim(
+pub(crate) fn victim(
     now: &mut Now,
     chosen: Option<&BTreeSet<String>>,
     least: u32,

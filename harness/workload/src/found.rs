@@ -46,6 +46,9 @@ impl Found {
         } else {
             Vec::new()
         };
+        if faults.contains(&FaultKind::PARTITION) {
+            machine::can_cut_off(server, object)?;
+        }
         let mut found = Self {
             machines,
             door,

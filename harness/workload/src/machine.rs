@@ -1,4 +1,4 @@
-//! The machines of a cluster, and which of them the fault `node-kill` may kill.
+//! The machines of a cluster, and which of them the faults `node-kill` and `partition` can reach.
 
 use std::collections::BTreeMap;
 
@@ -91,17 +91,19 @@ fn needed_for(machine: &Machine, all: &[Machine], door: &str) -> Option<&'static
     is_door.then_some("the load comes by it")
 }
 
+fn must_be_of_kind(fault: &str, all: &[Machine]) -> Result<(), Problem> {
+    match all.iter().find(|machine| !machine.provider.starts_with(KIND)) {
+        Some(Machine { name, .. }) => Err(Problem::input(
+            format!("`{fault}` needs machines that kind made with Docker, and `{name}` is none of them"),
+            "use `evict`, which takes a pod from its machine on every cluster",
+        )),
+        None => Ok(()),
+    }
+}
+
 /// The machines that may be killed, among `all` of the cluster; the load goes to the host `door`.
 fn spare<'a>(all: &'a [Machine], workload: &Workload, door: &str) -> Result<Vec<&'a Machine>, Problem> {
-    if let Some(other) = all.iter().find(|machine| !machine.provider.starts_with(KIND)) {
-        return Err(Problem::Input {
-            what: format!(
-                "`node-kill` kills machines that kind made with Docker, and `{}` is none of them",
-                other.name
-            ),
-            help: "use `evict`, which takes a pod from its machine on every cluster".to_owned(),
-        });
-    }
+    must_be_of_kind("node-kill", all)?;
     let more = "give the cluster one more worker: a line `- role: worker` in `nodes` of kind's configuration";
     let homes: Vec<&Machine> = all.iter().filter(|machine| machine.takes_pods).collect();
     let (kept, spare): (Vec<&Machine>, Vec<&Machine>) = homes
@@ -145,26 +147,46 @@ pub(crate) fn find(
     object: &DynamicObject,
     door: &str,
 ) -> Result<Vec<String>, Problem> {
+    let all = list(server, object)?;
+    let spare = spare(&all, workload, door)?.into_iter();
+    spare
+        .map(|machine| must_be_here("node-kill", machine).map(|()| machine.name.clone()))
+        .collect()
+}
+
+/// Refuses `partition` where a pod of the workload `object` could not be cut off, or not alone.
+pub(crate) fn can_cut_off(server: &Server, object: &DynamicObject) -> Result<(), Problem> {
+    if object.data["spec"]["template"]["spec"]["hostNetwork"] == true {
+        return Err(Problem::input(
+            "`partition` would cut off a whole machine, because the pods have `hostNetwork`",
+            "use `node-kill`",
+        ));
+    }
+    let all = list(server, object)?;
+    must_be_of_kind("partition", &all)?;
+    all.iter()
+        .try_for_each(|machine| must_be_here("partition", machine))
+}
+
+fn list(server: &Server, object: &DynamicObject) -> Result<Vec<Machine>, Problem> {
     let api: Api<Node> = Api::all(server.client.clone());
     let listed = server.call("list nodes", api.list(&ListParams::default()));
     let listed = listed.map_err(|error| Problem::Setup(error.to_string()))?;
     let pod = &object.data["spec"]["template"]["spec"];
-    let all: Vec<Machine> = listed.items.iter().map(|node| Machine::read(node, pod)).collect();
-    let spare = spare(&all, workload, door)?;
-    for machine in &spare {
-        // Two kind clusters on two machines can have the same names.
-        let why = match docker::machine_id(&machine.name) {
-            Ok(id) if id == machine.id => continue,
-            Ok(_) => "the container of that name belongs to another cluster".to_owned(),
-            Err(why) => why,
-        };
-        return Err(Problem::Input {
-            what: format!("`node-kill` cannot reach the machine `{}`: {why}", machine.name),
-            help: "run Tally where kind runs, as somebody who may use Docker: `docker ps` lists the machines"
-                .to_owned(),
-        });
-    }
-    Ok(spare.into_iter().map(|machine| machine.name.clone()).collect())
+    Ok(listed.items.iter().map(|node| Machine::read(node, pod)).collect())
+}
+
+/// Two kind clusters on two machines can have the same names.
+fn must_be_here(fault: &str, machine: &Machine) -> Result<(), Problem> {
+    let why = match docker::machine_id(&machine.name) {
+        Ok(id) if id == machine.id => return Ok(()),
+        Ok(_) => "the container of that name belongs to another cluster".to_owned(),
+        Err(why) => why,
+    };
+    Err(Problem::input(
+        format!("`{fault}` cannot reach the machine `{}`: {why}", machine.name),
+        "run Tally where kind runs, as somebody who may use Docker: `docker ps` lists the machines",
+    ))
 }
 
 #[cfg(test)]

@@ -25,6 +25,7 @@ pub(crate) struct NodeKill<'a> {
     deployed: &'a Deployed,
     order: Order,
     now: &'a (dyn Fn() -> u64 + Sync),
+    called_off: &'a (dyn Fn() -> bool + Sync),
     loss: Loss,
     outage: Option<Outage>,
     asked: u64,
@@ -42,11 +43,17 @@ struct Loss {
 }
 
 impl<'a> NodeKill<'a> {
-    pub(crate) fn new(deployed: &'a Deployed, order: Order, now: &'a (dyn Fn() -> u64 + Sync)) -> Self {
+    pub(crate) fn new(
+        deployed: &'a Deployed,
+        order: Order,
+        now: &'a (dyn Fn() -> u64 + Sync),
+        called_off: &'a (dyn Fn() -> bool + Sync),
+    ) -> Self {
         Self {
             deployed,
             order,
             now,
+            called_off,
             loss: Loss::default(),
             outage: None,
             asked: 0,
@@ -182,7 +189,7 @@ impl Fault for NodeKill<'_> {
     }
 
     fn recover(&mut self) -> Result<(), Problem> {
-        std::thread::sleep(self.over.saturating_duration_since(Instant::now()));
+        tally_chaos::sleep_until(self.over, self.called_off);
         self.end()
     }
 

@@ -59,33 +59,7 @@ fn needed(service: &Service, workload: &Workload, faults: &[FaultKind]) -> Vec<R
     if service.url.is_none() {
         needed.push((&["list"], "", "services", "to find the way to it"));
     }
-    for (fault, verbs, group, resource, reason) in [
-        (
-            FaultKind::PodDelete,
-            &["delete"],
-            "",
-            "pods",
-            "for the fault pod-delete",
-        ),
-        (
-            FaultKind::Evict,
-            &["create"],
-            "",
-            "pods/eviction",
-            "for the fault evict",
-        ),
-        (
-            FaultKind::Rollout,
-            &["patch"],
-            "apps",
-            kind,
-            "for the fault rollout",
-        ),
-    ] {
-        if faults.contains(&fault) {
-            needed.push((verbs, group, resource, reason));
-        }
-    }
+    needed.extend(of_faults(faults, kind));
     if workload.scaler.is_some() {
         let scale = if kind == "deployments" {
             "deployments/scale"
@@ -120,7 +94,7 @@ fn needed(service: &Service, workload: &Workload, faults: &[FaultKind]) -> Vec<R
         })
         .map(|(verb, group, resource, reason)| one(verb, group, resource, reason))
         .collect();
-    let about_nodes = nodes(service.url.is_none(), faults.contains(&FaultKind::NodeKill));
+    let about_nodes = nodes(service.url.is_none(), faults);
     rights.extend(about_nodes.into_iter().map(|(verb, reason)| Right {
         namespace: None,
         ..one(verb, "", "nodes", reason)
@@ -132,13 +106,41 @@ fn needed(service: &Service, workload: &Workload, faults: &[FaultKind]) -> Vec<R
     rights
 }
 
+/// Verbs, API group, resource and reason.
+type Need = (&'static [&'static str], &'static str, &'static str, &'static str);
+
+/// What `faults` do in the namespace of a workload whose resource is `kind`.
+fn of_faults(faults: &[FaultKind], kind: &'static str) -> impl Iterator<Item = Need> {
+    let all: [(FaultKind, Need); 4] = [
+        (
+            FaultKind::PodDelete,
+            (&["delete"], "", "pods", "for the fault pod-delete"),
+        ),
+        (
+            FaultKind::PARTITION,
+            (&["get"], "", "pods", "for the fault partition"),
+        ),
+        (
+            FaultKind::Evict,
+            (&["create"], "", "pods/eviction", "for the fault evict"),
+        ),
+        (
+            FaultKind::Rollout,
+            (&["patch"], "apps", kind, "for the fault rollout"),
+        ),
+    ];
+    all.into_iter()
+        .filter_map(|(fault, need)| faults.contains(&fault).then_some(need))
+}
+
 /// What is done with the machines of the cluster, and why: one gives its address, and one may be killed.
-fn nodes(finds: bool, kills: bool) -> Vec<(&'static str, &'static str)> {
+fn nodes(finds: bool, faults: &[FaultKind]) -> Vec<(&'static str, &'static str)> {
     let why = "for the fault node-kill";
-    match (finds, kills) {
+    match (finds, faults.contains(&FaultKind::NodeKill)) {
         (true, false) => vec![("list", "to find an address of the cluster")],
         (true, true) => vec![("list", "to find an address of the cluster"), ("watch", why)],
         (false, true) => vec![("list", why), ("watch", why)],
+        (false, false) if faults.contains(&FaultKind::PARTITION) => vec![("list", "for the fault partition")],
         (false, false) => Vec::new(),
     }
 }
@@ -246,6 +248,7 @@ mod tests {
             (FaultKind::PodDelete, "delete pods in shop"),
             (FaultKind::Evict, "create pods/eviction in shop"),
             (FaultKind::Rollout, "patch deployments.apps in shop"),
+            (FaultKind::PARTITION, "get pods in shop"),
             (FaultKind::NodeKill, "watch nodes of the cluster"),
         ] {
             let with = rights(std::slice::from_ref(&fault));

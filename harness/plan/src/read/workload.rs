@@ -17,11 +17,6 @@ const OWN: &[&str] = &["service", "port", "manifest", "scaler"];
 const NEEDS: &str =
     "it belongs to a workload on Kubernetes: add `workload = \"shop/deployment/checkout\"`, or leave it out";
 
-/// Faults after which nothing arrives. A NetworkPolicy does that only on clusters whose network enforces it, and nothing tells which do.
-const CUTS_OFF: &[&str] = &["partition", "silence"];
-/// What comes closest to them.
-const INSTEAD: &str = "; `node-kill` also leaves pods without a word for a while";
-
 /// Reads the tested workload; [`safety`] adds `[safety]`.
 pub(crate) fn read(target: &Reader<'_>, problems: &mut Problems) -> Option<Workload> {
     if !target.has("workload") {
@@ -94,7 +89,10 @@ pub(crate) fn safety(
 pub(crate) fn fault(reader: &Reader<'_>, workload: &Workload, problems: &mut Problems) -> Option<Fault> {
     let name = reader.name("name", problems);
     let named = reader.choice("kind", problems);
-    let kind = named.and_then(|name| FaultKind::plain(name, Subject::Workload));
+    let kind = named.and_then(|name| match name {
+        "partition" => Some(FaultKind::PARTITION),
+        _ => FaultKind::plain(name, Subject::Workload),
+    });
     if let (Some(other), None) = (named, &kind) {
         problems
             .at(
@@ -104,9 +102,8 @@ pub(crate) fn fault(reader: &Reader<'_>, workload: &Workload, problems: &mut Pro
             )
             .label("not for a workload")
             .help(format!(
-                "it can be hit by {}{}",
+                "it can be hit by `partition`, {}",
                 FaultKind::suffered_by(Subject::Workload),
-                if CUTS_OFF.contains(&other) { INSTEAD } else { "" }
             ));
     }
     let help = "the pods of a workload are chosen by `selector`: leave it out";

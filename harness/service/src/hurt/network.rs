@@ -232,12 +232,7 @@ impl Fault for NetworkFault<'_> {
     }
 
     fn recover(&mut self) -> Result<(), Problem> {
-        while !(self.called_off)() {
-            let Some(rest) = self.until.checked_duration_since(Instant::now()) else {
-                break;
-            };
-            std::thread::sleep(rest.min(LOOK));
-        }
+        tally_chaos::sleep_until(self.until, self.called_off);
         self.heal();
         Ok(())
     }
