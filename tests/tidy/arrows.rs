@@ -152,6 +152,7 @@ pub(crate) const ARROWS: &[(&str, &[&str])] = &[
             "tally-plan",
             "tally-runtime",
             "tally-service",
+            "tally-tables",
             "tally-trial",
         ],
     ),

@@ -27,9 +27,17 @@ fn write(experiment: &Experiment, plan: &Plan, out: &mut String) -> std::fmt::Re
     let phases = experiment.phases;
     writeln!(out, "{}: {}", experiment.name, experiment.title)?;
     writeln!(out, "seed {}, plan {}", experiment.seed, plan.fingerprint)?;
-    let total = phases.total().saturating_mul(experiment.trials);
-    let trials = if experiment.trials == 1 {
+    // A lone arm is compared with the file as it stands.
+    let arms = experiment
+        .compare
+        .as_ref()
+        .map_or(1, |compare| compare.arms.len().max(2) as u32);
+    let played = experiment.trials.saturating_mul(arms);
+    let total = phases.total().saturating_mul(played);
+    let trials = if played == 1 {
         "1 trial".to_owned()
+    } else if arms > 1 {
+        format!("{} trials of each of {arms} arms", experiment.trials)
     } else {
         format!("{} trials", experiment.trials)
     };
@@ -47,7 +55,7 @@ fn write(experiment: &Experiment, plan: &Plan, out: &mut String) -> std::fmt::Re
         writeln!(out, "(fewer than 6 trials give values without intervals)")?;
     }
     match &experiment.service {
-        Some(service) => service::write(service, out)?,
+        Some(service) => service::write(service, played, out)?,
         None => writeln!(out, "\nPlatform\n  {}", platform(&experiment.platform))?,
     }
     timeline(experiment, plan, out)?;

@@ -122,3 +122,19 @@ fn what_a_workload_cannot_have_is_refused() {
         );
     }
 }
+
+/// An arm names its manifest without `target.`, and the time that is told is that of all arms and of the rests between their trials.
+#[test]
+fn arms_are_read_and_counted() {
+    let experiment = parse(include_str!("../../../tests/workload/arms.toml")).unwrap();
+    assert_eq!(
+        experiment.compare.as_ref().unwrap().changes[1][0].0,
+        "target.manifest"
+    );
+    let told = tally_plan::explain(&experiment);
+    assert!(
+        told.contains("6 trials of each of 2 arms, 17 min in all"),
+        "{told}"
+    );
+    assert!(told.contains("about 66 min more"), "{told}");
+}

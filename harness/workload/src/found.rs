@@ -59,11 +59,7 @@ impl Found {
         let there = found.autoscaler.as_ref();
         let wanted = match (&workload.manifest, &workload.scaler) {
             (Some(file), _) => {
-                let path = service.file(file);
-                let text = std::fs::read_to_string(&path).map_err(|error| Problem::Input {
-                    what: format!("{}: {error}", path.display()),
-                    help: "`manifest` is a file beside the experiment".to_owned(),
-                })?;
+                let text = manifest::text(&service.file(file))?;
                 Some(manifest::read(&text, workload, there)?)
             }
             (None, Some(_)) => Some(scaler::parked(there.ok_or_else(|| Problem::Input {

@@ -1,5 +1,7 @@
 //! `manifest` in [target]: replaces the autoscaler of a workload for the length of a trial.
 
+use std::path::Path;
+
 use kube::ResourceExt;
 use kube::core::DynamicObject;
 use serde_json::Value;
@@ -10,6 +12,14 @@ use crate::watch::scales;
 
 /// What a manifest has to be.
 const SHAPE: &str = "write a HorizontalPodAutoscaler as `kubectl apply` takes it";
+
+/// The text of a manifest, in whatever encoding it was saved: `kubectl get -o yaml >FILE` writes UTF-16 in Windows PowerShell.
+pub(crate) fn text(file: &Path) -> Result<String, Problem> {
+    let unread = |why: String, help| Problem::input(format!("{}: {why}", file.display()), help);
+    let bytes = std::fs::read(file)
+        .map_err(|error| unread(error.to_string(), "`manifest` is a file beside the experiment"))?;
+    tally_tables::text(&bytes).map_err(|error| unread(error.to_string(), "save it as UTF-8"))
+}
 
 /// The `spec` of the autoscaler that a manifest describes.
 ///
@@ -204,6 +214,15 @@ spec:
                 "{problem}"
             );
         }
+    }
+
+    #[test]
+    fn a_manifest_may_be_saved_as_utf_16() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let marked = format!("\u{feff}{}", FAST.replace('\n', "\r\n"));
+        let bytes: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        std::fs::write(&file, bytes).unwrap();
+        assert_eq!(of(&text(file.path()).unwrap()), of(FAST));
     }
 
     /// Whoever would undo the change is named by the sign that he leaves.

@@ -68,8 +68,7 @@ pub(crate) fn rehearse(
     };
     let tried = match found {
         Some(found) => {
-            let back = server.call("try to put it back", api.replace(&name, &parameters(true), found));
-            back.map_err(told)?;
+            api_replace(server, &api, &name, found, true).map_err(told)?;
             api_replace(server, &api, &name, &changed(found, wanted), true).map_err(told)?
         }
         None => {
@@ -95,10 +94,10 @@ fn api_replace(
     dry_run: bool,
 ) -> Result<DynamicObject, tally_kubernetes::Error> {
     let call = format!("change autoscaler {name}");
-    server.call(
-        call,
-        api.replace(name, &parameters(dry_run), &typed(object, server)),
-    )
+    // Its controller writes the status at any moment, and would make the version that was read too old.
+    let mut object = typed(object, server);
+    object.metadata.resource_version = None;
+    server.call(call, api.replace(name, &parameters(dry_run), &object))
 }
 
 /// In the version that the server offers, whose fields are the same.

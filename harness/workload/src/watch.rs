@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use futures::StreamExt as _;
@@ -60,15 +61,14 @@ pub(crate) async fn looks(
     labels: String,
     view: Arc<View>,
 ) {
-    let was_high = std::sync::atomic::AtomicBool::new(false);
+    let was_high = AtomicBool::new(false);
     follow(&api, &name, |object| {
         let heard = Instant::now();
         let (samples, labels, view, was_high) = (&samples, &labels, &view, &was_high);
         async move {
             let (spec, status) = (&object.data["spec"], &object.data["status"]);
             let pressure = pressure(spec, status);
-            let is_high = pressure.is_some_and(|pressure| pressure > 1.0);
-            let rose = is_high && !was_high.swap(is_high, std::sync::atomic::Ordering::AcqRel);
+            let rose = has_risen(pressure, was_high);
             // Asked for once a rise: it is what the autoscaler has just read.
             let age = if rose { age(samples, labels).await } else { None };
             let rule = WorkloadFact::Rule {
@@ -86,6 +86,13 @@ pub(crate) async fn looks(
         }
     })
     .await;
+}
+
+/// Whether a metric is above its target and was not at the look before.
+fn has_risen(pressure: Option<f64>, was_high: &AtomicBool) -> bool {
+    let is_high = pressure.is_some_and(|pressure| pressure > 1.0);
+    let was_high = was_high.swap(is_high, Ordering::AcqRel);
+    is_high && !was_high
 }
 
 fn conditions(status: &Value) -> Vec<HpaCondition> {
@@ -169,4 +176,17 @@ pub(crate) fn scales(autoscaler: &DynamicObject, kind: &str, name: &str) -> bool
     let target = &autoscaler.data["spec"]["scaleTargetRef"];
     let group = target["apiVersion"].as_str().unwrap_or("apps/v1");
     target["kind"] == json!(kind) && target["name"] == json!(name) && group.starts_with("apps/")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A metric that is still high from the trial before must not hide the rise in this one.
+    #[test]
+    fn every_rise_is_noticed_once() {
+        let was_high = AtomicBool::new(false);
+        let rises = [2.0, 2.0, 0.5, 3.0].map(|pressure| has_risen(Some(pressure), &was_high));
+        assert_eq!(rises, [true, false, false, true]);
+    }
 }

@@ -1,11 +1,16 @@
 //! Explains the service of an experiment: where it is, what is started, requested and checked.
 
 use std::fmt::Write as _;
+use std::time::Duration;
 
+use crate::units::say_duration;
 use crate::{Ask, RowOrder, Service};
 
-/// Writes the section about it.
-pub(super) fn write(service: &Service, out: &mut String) -> std::fmt::Result {
+/// How long a HorizontalPodAutoscaler remembers load unless `behavior` says otherwise, and the looks that it takes after that.
+const REST: Duration = Duration::from_mins(6);
+
+/// Writes the section about it; `trials` are those of all arms.
+pub(super) fn write(service: &Service, trials: u32, out: &mut String) -> std::fmt::Result {
     writeln!(out, "\nService")?;
     for program in &service.programs {
         let words: Vec<&str> = program
@@ -23,6 +28,14 @@ pub(super) fn write(service: &Service, out: &mut String) -> std::fmt::Result {
     if let Some(workload) = &service.workload {
         let contexts = workload.contexts.join(" or ");
         writeln!(out, "  it is {} on {contexts}", workload.object)?;
+        if trials > 1 {
+            writeln!(
+                out,
+                "  between trials its autoscaler must forget the load: about {} more in all, less with a shorter \
+                 scaleDown.stabilizationWindowSeconds",
+                say_duration(REST.saturating_mul(trials - 1))
+            )?;
+        }
         if let Some(manifest) = &workload.manifest {
             writeln!(
                 out,

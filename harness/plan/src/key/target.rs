@@ -43,7 +43,7 @@ pub(crate) static TARGET: Section = Section {
         optional(
             "manifest",
             Kind::Text,
-            "workload: file of objects that are applied before a trial and put back after it.",
+            "workload: file of a HorizontalPodAutoscaler that takes the place of its own during a trial.",
         ),
         optional(
             "scaler",

@@ -9,6 +9,9 @@ use crate::{Compare, CompareOrder};
 /// Keys that all arms share, and that are told by a flag or by the file as a whole.
 const SHARED: [&str; 5] = ["version", "name", "seed", "trials", "compare"];
 
+/// Keys of `[target]` in which arms usually differ. An arm may leave out `target.` before them.
+const OF_TARGET: [&str; 3] = ["manifest", "command", "url"];
+
 /// Reads the table.
 pub(crate) fn read(table: &Reader<'_>, problems: &mut Problems) -> Compare {
     let (mut arms, mut changes) = (Vec::new(), Vec::new());
@@ -81,7 +84,9 @@ fn changed(arm: &Entry, problems: &mut Problems) -> Vec<(String, String)> {
 /// Every value with its path. Recursion ends at 80 levels, the limit of the TOML parser itself.
 fn flatten(entries: &[Entry], path: &str, changes: &mut Vec<(String, String)>) {
     for entry in entries {
-        let key = if path.is_empty() {
+        let key = if path.is_empty() && OF_TARGET.contains(&entry.key.as_str()) {
+            format!("target.{}", entry.key)
+        } else if path.is_empty() {
             entry.key.clone()
         } else {
             format!("{path}.{}", entry.key)
