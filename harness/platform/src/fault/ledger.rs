@@ -123,8 +123,11 @@ fn explain_member(
     };
     let own = first(&|set| sets.contains(set));
     // A set that lost too many is ready again and answers nothing: its tasks go to another one.
-    let other = || first(&|set| sets.iter().any(|own| own.operation == set.operation));
-    let (at, evidence) = match (own, own.or_else(other)) {
+    let of_layer = |set: &SetId| sets.iter().any(|own| own.operation == set.operation);
+    // A spare set may get no task for a long time, which says nothing about its repair.
+    let spare = caught_up(answered, &of_layer, back).filter(|done| own.is_some_and(|own| *done < own));
+    let (at, evidence) = match (own, first(&of_layer)) {
+        _ if let Some(done) = spare => (done, "the set is ready again, and no request waits for it"),
         (Some(done), _) => (done, "first answer by the repaired set"),
         (None, Some(done)) => (done, "first answer by another set in its place"),
         (None, None) => (back, "the set is ready again; no task came its way"),
@@ -133,6 +136,22 @@ fn explain_member(
         at,
         evidence: evidence.into(),
     });
+}
+
+/// When those sets had answered the first request that was due since `back`, and all that were due before it.
+fn caught_up(answered: &[Answered], is_meant: &dyn Fn(&SetId) -> bool, back: u64) -> Option<u64> {
+    let meant = answered
+        .iter()
+        .filter(|request| request.sets.iter().any(is_meant));
+    let next = meant
+        .clone()
+        .map(|request| request.intended)
+        .filter(|due| *due >= back)
+        .min()?;
+    meant
+        .filter(|request| request.intended <= next)
+        .filter_map(|request| request.done)
+        .max()
 }
 
 /// When every lost member was replaced: its set is ready or, if the set went on without it, the replacement is.
@@ -279,6 +298,35 @@ mod tests {
         let mut records = [fault("follower", "add-0/replica-1")];
         explain(&mut records, &observations, &[answered(150, 0), answered(800, 1)]);
         assert_eq!(records[0].recovered.as_ref().map(|effect| effect.at), Some(800));
+    }
+
+    /// The time until a repaired set is needed is no part of its recovery, but the time that a request waits for it is.
+    #[test]
+    fn an_idle_set_has_recovered_when_nothing_waits_for_it() {
+        let observations = [
+            seen(200, Step::FaultRaised, "add-1/worker"),
+            seen(300, Step::PodReady, "add-1/worker"),
+        ];
+        let answered = |intended, done, number| Answered {
+            intended,
+            done: Some(done),
+            sets: vec![SetId {
+                operation: Operation::Add,
+                number,
+            }],
+        };
+        for (needed, recovered) in [(8_990, 320), (110, 9_000)] {
+            let mut records = [fault("worker", "add-1/worker")];
+            explain(
+                &mut records,
+                &observations,
+                &[answered(310, 320, 0), answered(needed, 9_000, 1)],
+            );
+            assert_eq!(
+                records[0].recovered.as_ref().map(|effect| effect.at),
+                Some(recovered)
+            );
+        }
     }
 
     /// A set that was made anew has another number: that its fault was noticed and healed is all there is to see.
