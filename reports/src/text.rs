@@ -239,7 +239,7 @@ fn sparks(trial: &TrialReport, page: &mut Paint) {
         )
     } else {
         (
-            "longest a second",
+            "max per second",
             seconds.iter().map(|second| second.max).collect(),
         )
     };

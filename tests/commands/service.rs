@@ -54,7 +54,8 @@ fn the_lost_writes_of_the_page_are_found() {
     let file = desk.write("orders.toml", &blocks("your-own-service.md", "toml")[0]);
     let done = desk.tally(&["run", &file]).expect(4);
     assert!(done.out.contains("before `crash`"), "{}", done.out);
-    desk.tally(&["check", "latest"]).expect(4);
+    let again = desk.tally(&["check", "latest"]).expect(4);
+    assert!(again.out.contains("lost: request "), "{}", again.out);
     desk.tally(&["report", "latest"]).expect(0);
 }
 

@@ -110,7 +110,7 @@ class Writing(http.server.BaseHTTPRequestHandler):
 http.server.ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Writing).serve_forever()
 "#;
 
-/// A program that is stopped for two seconds answers nobody for two seconds: as long as its own notes say.
+/// A program that is stopped for ten seconds answers nobody for ten seconds: as long as its own notes say.
 #[test]
 fn a_stop_reads_as_long_as_the_program_noted() {
     if std::process::Command::new("python3").arg("-V").output().is_err() {
@@ -121,10 +121,10 @@ fn a_stop_reads_as_long_as_the_program_noted() {
         let program = desk.write("writing.py", WRITING);
         let notes = desk.path("answered").display().to_string();
         format!(
-            "version = 1\nname = \"stop\"\nphases = {{ warmup = \"500ms\", measure = \"5s\", drain = \"5s\" }}\n\
-             [target]\ncommand = [\"python3\", \"{program}\", \"{{{{ port }}}}\", \"{notes}\"]\n\
+            "version = 1\nname = \"stop\"\nphases = {{ warmup = \"500ms\", measure = \"12s\", drain = \"5s\" }}\n\
+             [target]\ncommand = [\"python3\", \"{program}\", \"{{{{ port }}}}\", \"{notes}\"]\nconnections = 4\ntimeout = \"30s\"\n\
              [[load]]\nname = \"all\"\npattern = \"constant\"\nrate = \"100/s\"\nrequest = \"GET /\"\n\
-             [[fault]]\nname = \"stop\"\nkind = \"pause\"\nat = \"1s\"\nfor = \"2s\"\n"
+             [[fault]]\nname = \"stop\"\nkind = \"pause\"\nat = \"1s\"\nfor = \"10s\"\n"
         )
     };
     judged("stop", text, |desk, trial| {
@@ -134,7 +134,7 @@ fn a_stop_reads_as_long_as_the_program_noted() {
         let gaps = times.windows(2).map(|pair| pair[1] - pair[0]);
         let truth = gaps.fold(0.0, f64::max) / MS;
         let gap = trial["summary"]["faults"][0]["answer_gap"].as_f64().unwrap() / MS;
-        close("the gap that the program noted", truth, 2_000.0, 100.0)?;
+        close("the gap that the program noted", truth, 10_000.0, 500.0)?;
         close("`answer_gap`", gap, truth, 20.0)
     });
 }

@@ -22,6 +22,6 @@ pub use checking::{check_options, is_unsafe_in_part, plan_of};
 pub use experiment::{Finished, Settings, play};
 pub use interrupt::Interrupt;
 pub use judge::is_only_owed;
-pub use outcome::check_line;
+pub use outcome::{check_examples, check_line};
 pub use repeat::{seed, with_seed};
 pub use watch::Watch;

@@ -300,7 +300,7 @@ fn safety(comparison: &Comparison) -> String {
             list(&broken)
         ),
         (true, true) if comparison.of_service => format!(
-            "{} requests were acknowledged, and not all of them were asked for again.",
+            "{} requests were acknowledged; whether all were kept was not checked.",
             unit::count(accepted)
         ),
         (true, true) => "Not every trial's answers were checked.".into(),

@@ -27,7 +27,7 @@ pub(crate) struct Load {
     /// Load before that, which is not measured.
     #[arg(long, value_name = "TIME", default_value = "0s")]
     pub(crate) warmup: String,
-    /// Must hold, or the exit code is 1: `p99(latency) < 300ms`. Without any, `success_rate >= 99%`.
+    /// Must hold, or the exit code is 1: `p99(latency) < 300ms`. `success_rate >= 99%` is added unless one names `success_rate`.
     #[arg(long, value_name = "CONDITION")]
     pub(crate) expect: Vec<String>,
     /// Must be true of every answer: `status == 201 && json('$.key') == id`. Without any, a status below 400.

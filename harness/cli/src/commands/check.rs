@@ -66,6 +66,9 @@ fn one(run: &RunReader, args: &Check, output: &Output) -> Checked {
         exit = exit.worse(judge(&report, status));
         let line = tally_play::run::check_line(&report);
         output.line(&format!("{} trial {}: {line}", run.id(), trial.number()));
+        for example in tally_play::run::check_examples(&report) {
+            output.line(&format!("  {example}"));
+        }
         if report.gaps.unrecorded > 0 {
             let missing = report.gaps.unrecorded;
             output.line(&format!("  {missing} planned request(s) have no line"));

@@ -12,6 +12,8 @@ use tally_output::{Exit, Output};
 /// A CI job that runs every experiment of the folder.
 const CI: &str = "\
 # A job that fails when an experiment does not pass. Exit codes: 1 fail, 3 inconclusive, 4 unsafe (`tally --help`).
+set -e
+cd \"$(dirname \"$0\")\"
 tally doctor
 tally validate *.toml
 tally run *.toml

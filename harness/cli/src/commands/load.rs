@@ -66,7 +66,9 @@ fn experiment(args: &Load) -> Result<String, Wrong> {
             ("that", text(that)),
         ])
     });
-    let usual = args.expect.is_empty().then(|| USUAL.to_owned());
+    // Latency is that of answered requests, so a bound on it alone would pass a service that answers few.
+    let has_own = args.expect.iter().any(|that| that.contains("success_rate"));
+    let usual = (!has_own).then(|| USUAL.to_owned());
     let expected = args.expect.iter().cloned().chain(usual);
     let mut keys = vec![
         ("version", Value::Integer(1)),
@@ -292,6 +294,14 @@ mod tests {
         assert_eq!(service.url.unwrap().to_string(), "http://127.0.0.1:8080/");
         assert_eq!(experiment.expectations[0].that, "p99(latency) < 300ms");
         assert_eq!(experiment.phases.measure.as_secs(), 30);
+    }
+
+    #[test]
+    fn success_is_expected_unless_the_user_says_how_much() {
+        for (that, usual) in [("max(latency) < 1s", true), ("success_rate > 50%", false)] {
+            let text = written(&["http://127.0.0.1:8080/", "--expect", that]).unwrap();
+            assert_eq!(text.contains(USUAL), usual, "{text}");
+        }
     }
 
     /// A URL of gRPC, or a description of the service, makes a call of it: its body is a message, not a form.

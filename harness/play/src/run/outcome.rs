@@ -34,8 +34,8 @@ pub fn check_line(report: &CheckReport) -> String {
     )
 }
 
-/// The checker's findings as a report shows them.
-pub(super) fn report_correctness(check: &CheckReport) -> Correctness {
+/// Some of the requests that the checker found, each with what is wrong with it.
+pub fn check_examples(check: &CheckReport) -> Vec<String> {
     let named = [
         ("lost", &check.lost),
         ("overdue", &check.overdue),
@@ -51,7 +51,7 @@ pub(super) fn report_correctness(check: &CheckReport) -> Correctness {
         .flaws
         .iter()
         .map(|(name, finding)| (name.as_str(), finding));
-    let examples = named
+    named
         .into_iter()
         .chain(flaws)
         .flat_map(|(name, finding)| finding.examples.iter().map(move |example| (name, example)))
@@ -61,7 +61,11 @@ pub(super) fn report_correctness(check: &CheckReport) -> Correctness {
             u64::MAX => format!("{name}: {}", example.detail),
             n => format!("{name}: request {n}: {}", example.detail),
         })
-        .collect();
+        .collect()
+}
+
+/// The checker's findings as a report shows them.
+pub(super) fn report_correctness(check: &CheckReport) -> Correctness {
     let mut gaps = Vec::new();
     let mut gap = |on: bool, words: &str| {
         if on {
@@ -115,7 +119,7 @@ pub(super) fn report_correctness(check: &CheckReport) -> Correctness {
             .map(|(name, finding)| (name.clone(), finding.count))
             .collect(),
         gaps,
-        examples,
+        examples: check_examples(check),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Writes the result of a run in one to four sentences: first the cause of the verdict, then the observations. What an exit code means
+//! Writes the result of a run in a few sentences: first the cause of the verdict, then the observations. What an exit code means
 //! in any run is in `tally_output::Exit`.
 
 use tally_capture::{Function, Metric};
@@ -6,7 +6,7 @@ use tally_reports::{Correctness, ExpectationLine, TrialReport, Warning};
 
 use tally_output::Exit;
 
-/// One to four sentences about a run.
+/// A few sentences about a run.
 pub(super) fn sentence(
     exit: Exit,
     expectations: &[ExpectationLine],
@@ -114,7 +114,13 @@ fn answers(exit: Exit, trials: &[TrialReport]) -> Option<String> {
         ),
     };
     if of_service {
-        return Some(format!("{accepted} requests were acknowledged{found}."));
+        let measured = trials.iter().filter_map(|trial| trial.summary.window("always"));
+        let missed = measured.map(|window| window.counts.sent.saturating_sub(window.counts.answered));
+        let others = match missed.sum::<u64>() {
+            0 => String::new(),
+            count => format!(" {count} more failed, were refused or got no answer."),
+        };
+        return Some(format!("{accepted} requests were acknowledged{found}.{others}"));
     }
     Some(format!(
         "{answered} of {accepted} accepted requests were answered{found}."
@@ -244,6 +250,20 @@ mod tests {
             &[warning("trial 1 has no result: other settings")],
         );
         assert_eq!(told, "There is no result: other settings.");
+    }
+
+    /// A pass does not hide how many requests a service did not answer.
+    #[test]
+    fn failed_requests_of_a_service_are_told() {
+        let mut trial = trial(38, true);
+        trial.correctness.as_mut().unwrap().unmet = Some(0);
+        let counts = &mut trial.summary.windows[0].counts;
+        (counts.sent, counts.answered) = (150, 38);
+        let told = sentence(Exit::Pass, &[], &[trial], &[]);
+        assert!(
+            told.starts_with("38 requests were acknowledged. 112 more failed"),
+            "{told}"
+        );
     }
 
     /// All requests of a trial are not those of its fault.

@@ -210,7 +210,7 @@ fn tell(args: &Import, made: &Made, output: &Output) -> Exit {
     if let Some(file) = &args.secrets {
         // A shell looks for a name without a folder on its path.
         let folder = if file.components().count() == 1 { "./" } else { "" };
-        output.note(&format!("`. {folder}{}` sets it", file.display()));
+        output.note(&format!("`. {folder}{}` sets every one", file.display()));
     }
     exit
 }
