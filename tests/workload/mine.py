@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A pod for each tenth of a processor that is used, and as many as were needed at any time of the last minute."""
+"""A pod for each 6 % of a processor that are used, and as many as were needed at any time of the last minute."""
 
 import json
 import sys
