@@ -147,7 +147,7 @@ fn void(evidence: &Evidence<'_>, warnings: &mut Vec<(String, String)>) {
                     generator.beyond,
                     generator.bound as f64 / 1e6
                 ),
-                "close other programs, lower the rate, or allow real-time scheduling",
+                "close other programs, lower the rate, or allow real-time scheduling; a slow service may need more `connections`",
             ),
             Flaw::NoMoreRequests => (
                 format!(

@@ -40,7 +40,9 @@ fn cause(
         Exit::Fail => {
             let mut failed = expectations.iter().filter(|line| line.held == Some(false));
             let Some(line) = failed.next() else {
-                return Some(if of_service(trials) {
+                return Some(if broken(trials).is_empty() {
+                    "A program ended by itself.".to_owned()
+                } else if of_service(trials) {
                     format!("Answers were not as they must be: {}.", broken(trials))
                 } else {
                     format!("The platform broke a promise: {}.", broken(trials))
@@ -250,6 +252,12 @@ mod tests {
             &[warning("trial 1 has no result: other settings")],
         );
         assert_eq!(told, "There is no result: other settings.");
+    }
+
+    #[test]
+    fn a_crash_is_not_put_down_to_the_answers() {
+        let told = sentence(Exit::Fail, &[], &[trial(8, true)], &[]);
+        assert!(told.starts_with("A program ended by itself."), "{told}");
     }
 
     /// A pass does not hide how many requests a service did not answer.
