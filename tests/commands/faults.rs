@@ -66,3 +66,36 @@ fn a_fault_that_is_not_proven_is_inconclusive() {
         assert!(done.out.contains(told), "{}", done.out);
     }
 }
+
+/// A majority and a named member of the platform are hit in turns. A turn that comes before the repair is left out.
+#[test]
+fn faults_of_a_schedule_never_overlap() {
+    let desk = Desk::new();
+    let play = |measure: &str, times: &str| {
+        let turns = format!("schedule = \"s\"\nat = \"0s\"\n{times}");
+        let text = format!(
+            "version = 1\nname = \"x\"\nphases = {{ measure = \"{measure}\", drain = \"60s\" }}\n\
+             platform = {{ scaler = \"fixed-1\" }}\n\
+             [[load]]\nname = \"a\"\npattern = \"constant\"\nrate = \"30/s\"\nexpr = {{ kind = \"flat\" }}\n\
+             [[fault]]\nname = \"most\"\nkind = \"pause\"\nrole = \"follower\"\npick = \"majority\"\noperation = \"add\"\n{turns}\n\
+             [[fault]]\nname = \"named\"\nkind = \"kill\"\nmember = \"mul-1/replica-0\"\n{turns}\n"
+        );
+        desk.tally(&["run", &desk.write("x.toml", &text), "--target", "sim", "--json"])
+    };
+    let told = play("6s", "for = \"1s\"\nevery = \"3s\"").expect(0).json();
+    let faults = told["experiments"][0]["report"]["trials"][0]["faults"]
+        .as_array()
+        .unwrap();
+    let mut hit: Vec<&str> = faults
+        .iter()
+        .filter_map(|fault| fault["target"].as_str())
+        .collect();
+    hit.sort_unstable();
+    assert_eq!((hit[0].matches("add-1/").count(), hit[1]), (3, "mul-1/replica-0"));
+    let hurried = play("1s", "for = \"10ms\"\nevery = \"20ms\"").expect(3);
+    assert!(
+        hurried.out.contains("of its schedule was not over"),
+        "{}",
+        hurried.out
+    );
+}

@@ -17,8 +17,7 @@ use crate::tree::{Loss, Tree};
 use crate::volume::Volume;
 
 /// What to do where no disk can be mounted.
-pub const NEEDS: &str =
-    "install the package fuse3; a container needs `--device /dev/fuse --cap-add SYS_ADMIN`";
+pub const NEEDS: &str = "install the package fuse3 and let this user open /dev/fuse; a container needs `--device /dev/fuse --cap-add SYS_ADMIN`";
 /// Calls that are answered at a time. Each slow sync takes up one.
 const THREADS: usize = 16;
 

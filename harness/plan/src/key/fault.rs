@@ -100,7 +100,7 @@ const OF_ALL: &[Key] = &[
     optional(
         "member",
         Kind::Text,
-        "One member of Tally's own platform by name, in place of `role`: `add-0/worker`, `add-0/replica-2`.",
+        "One member of Tally's own platform by name, in place of `role`: `add-1/worker`, `add-1/replica-2`.",
     ),
     optional(
         "program",

@@ -119,7 +119,7 @@ fn member(reader: &Reader<'_>, of_machine: bool, problems: &mut Problems) -> Opt
         problems
             .at(&reader.place_of("member"), "F0301", what)
             .label("here")
-            .help("write its set and its place there: `add-0/worker`, `add-0/replica-2`");
+            .help("write its set and its place there: `add-1/worker`, `add-1/replica-2`");
     }
     member
 }
