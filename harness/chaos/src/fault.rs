@@ -122,9 +122,20 @@ pub fn play<A: Aim>(
     planned: u64,
     now: &dyn Fn() -> u64,
 ) -> FaultRecord {
+    play_after(fault, order, planned, now, || ())
+}
+
+/// Like [`play`], and calls `wait` between setting up and injecting.
+pub(crate) fn play_after<A: Aim>(
+    fault: &mut dyn Fault,
+    order: &Order<A>,
+    planned: u64,
+    now: &dyn Fn() -> u64,
+    wait: impl FnOnce(),
+) -> FaultRecord {
     let duration = order.duration.as_nanos() as u64;
     let mut record = FaultRecord::planned(&order.name, &order.kind, order.aim.name(), planned, duration);
-    if let Err(problem) = steps(fault, &mut record, now) {
+    if let Err(problem) = steps(fault, &mut record, now, wait) {
         record.problem = Some(problem.0);
     }
     if let Err(problem) = fault.clean_up() {
@@ -137,8 +148,14 @@ pub fn play<A: Aim>(
     record
 }
 
-fn steps(fault: &mut dyn Fault, record: &mut FaultRecord, now: &dyn Fn() -> u64) -> Result<(), Problem> {
+fn steps(
+    fault: &mut dyn Fault,
+    record: &mut FaultRecord,
+    now: &dyn Fn() -> u64,
+    wait: impl FnOnce(),
+) -> Result<(), Problem> {
     record.target = fault.set_up()?;
+    wait();
     record.requested = Some(now());
     fault.inject()?;
     record.effective = Some(fault.confirm_effect()?);

@@ -1,11 +1,12 @@
 //! Injects the faults of a trial, each at its time on its own thread.
 
+use std::sync::{Arc, Barrier};
 use std::thread::ScopedJoinHandle;
 use std::time::{Duration, Instant};
 
 use tally_capture::FaultRecord;
 
-use crate::fault::{Aim, Fault, Order, Programs, play};
+use crate::fault::{Aim, Fault, Order, Programs, play_after};
 
 /// How often a waiting fault checks whether the trial was cancelled.
 const LOOK: Duration = Duration::from_millis(20);
@@ -48,6 +49,16 @@ pub fn sleep_until(due: Instant, called_off: &dyn Fn() -> bool) -> bool {
     true
 }
 
+/// Faults of one moment all choose their victims before the first is injected, which may kill whoever the others have to ask. Dropping
+/// this waits for the others, so one that fails early holds nobody up.
+struct Rendezvous(Arc<Barrier>);
+
+impl Drop for Rendezvous {
+    fn drop(&mut self) {
+        self.0.wait();
+    }
+}
+
 /// Injects all faults and returns their records in the given order. A cancelled trial begins no further ones.
 pub fn run<'f, A: Aim + Clone + Sync, F: Fault + 'f>(
     faults: &[Planned<A>],
@@ -61,19 +72,23 @@ pub fn run<'f, A: Aim + Clone + Sync, F: Fault + 'f>(
     turns.sort_by_key(|(_, planned)| planned.at);
     std::thread::scope(|scope| {
         let mut begun: Vec<(usize, ScopedJoinHandle<'_, FaultRecord>)> = Vec::new();
-        for (place, planned) in turns {
-            let due = start + Duration::from_nanos(planned.at);
-            if !sleep_until(due, called_off) {
+        for moment in turns.chunk_by(|(_, one), (_, other)| one.at == other.at) {
+            if !sleep_until(start + Duration::from_nanos(moment[0].1.at), called_off) {
                 break;
             }
-            let open = begun.iter().filter(|(_, thread)| !thread.is_finished());
-            let may = planned.may_begin(open.map(|(place, _)| &faults[*place]));
-            let play = move || {
-                let record = one(planned, now, may.and_then(|()| make(planned.order.clone())));
-                tell(&record);
-                record
-            };
-            begun.push((place, scope.spawn(play)));
+            let barrier = Arc::new(Barrier::new(moment.len()));
+            for &(place, planned) in moment {
+                let open = begun.iter().filter(|(_, thread)| !thread.is_finished());
+                let may = planned.may_begin(open.map(|(place, _)| &faults[*place]));
+                let others = Rendezvous(Arc::clone(&barrier));
+                let play = move || {
+                    let made = may.and_then(|()| make(planned.order.clone()));
+                    let record = one(planned, now, made, others);
+                    tell(&record);
+                    record
+                };
+                begun.push((place, scope.spawn(play)));
+            }
         }
         let ended = begun.into_iter();
         let mut records: Vec<_> = ended
@@ -88,9 +103,10 @@ fn one<A: Aim>(
     planned: &Planned<A>,
     now: &(dyn Fn() -> u64 + Sync),
     made: Result<impl Fault, crate::Problem>,
+    others: Rendezvous,
 ) -> FaultRecord {
     match made {
-        Ok(mut fault) => play(&mut fault, &planned.order, planned.at, &|| now()),
+        Ok(mut fault) => play_after(&mut fault, &planned.order, planned.at, &|| now(), || drop(others)),
         Err(problem) => {
             let Order {
                 name,
@@ -110,14 +126,40 @@ fn one<A: Aim>(
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Barrier;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use tally_capture::Effect;
 
     use super::*;
+    use crate::Problem;
 
-    /// While a fault is on, the next of its schedule is left out and says why; one of no schedule begins.
-    #[test]
-    fn a_schedule_has_one_fault_at_a_time() {
-        let faults = [("a", Some("s")), ("b", Some("s")), ("c", None)].map(|(name, schedule)| Planned {
+    /// Says in place of an injection how many were set up by then.
+    struct Counting<'a>(&'a AtomicUsize);
+
+    impl Fault for Counting<'_> {
+        fn set_up(&mut self) -> Result<String, Problem> {
+            Ok(self.0.fetch_add(1, Ordering::SeqCst).to_string())
+        }
+        fn inject(&mut self) -> Result<(), Problem> {
+            Err(Problem(format!("{} set up", self.0.load(Ordering::SeqCst))))
+        }
+        fn confirm_effect(&mut self) -> Result<Effect, Problem> {
+            Err("not injected".into())
+        }
+        fn recover(&mut self) -> Result<(), Problem> {
+            Ok(())
+        }
+        fn confirm_recovery(&mut self) -> Result<Effect, Problem> {
+            self.confirm_effect()
+        }
+        fn clean_up(&mut self) -> Result<(), Problem> {
+            Ok(())
+        }
+    }
+
+    /// What becomes of faults of one moment, each with its name and schedule.
+    fn told<const N: usize>(faults: [(&str, Option<&str>); N]) -> Vec<String> {
+        let faults = faults.map(|(name, schedule)| Planned {
             order: Order {
                 name: name.to_owned(),
                 kind: "kill".to_owned(),
@@ -129,13 +171,22 @@ mod tests {
             at: 0,
             schedule: schedule.map(str::to_owned),
         });
-        let all_there = Barrier::new(faults.len());
-        let make = |_| Err::<Box<dyn Fault>, _>("begun".into());
-        let records = run(&faults, Instant::now(), &|| false, &|| 0, &make, &|_| {
-            all_there.wait();
-        });
-        let told: Vec<String> = records.into_iter().filter_map(|record| record.problem).collect();
-        assert_eq!([&told[0], &told[2]], ["begun", "begun"]);
+        let set_up = AtomicUsize::new(0);
+        let make = |_| Ok(Counting(&set_up));
+        let records = run(&faults, Instant::now(), &|| false, &|| 0, &make, &|_| ());
+        records.into_iter().filter_map(|record| record.problem).collect()
+    }
+
+    #[test]
+    fn faults_of_one_moment_are_all_set_up_before_the_first_is_injected() {
+        assert_eq!(told([("a", None); 8]), ["8 set up"; 8]);
+    }
+
+    /// While a fault is on, the next of its schedule is left out and says why; one of no schedule begins.
+    #[test]
+    fn a_schedule_has_one_fault_at_a_time() {
+        let told = told([("a", Some("s")), ("b", Some("s")), ("c", None)]);
+        assert_eq!([&told[0], &told[2]], ["2 set up"; 2]);
         assert!(told[1].contains("`a` of its schedule"), "{told:?}");
     }
 }
