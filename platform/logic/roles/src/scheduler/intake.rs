@@ -33,7 +33,7 @@ impl Scheduler {
     }
 
     /// Receives from the dead-letter queue, if suspected requests can be tested.
-    fn receive_dead(&mut self, out: &mut Vec<Command>) {
+    pub(super) fn receive_dead(&mut self, out: &mut Vec<Command>) {
         let room = self.suspects.room();
         if room > 0 {
             self.receive(QueueName::Dead, room, out);

@@ -121,11 +121,15 @@ impl Scheduler {
 
     /// Begins the next test run if there is room for the request's tasks.
     pub(super) fn begin_next_test(&mut self, out: &mut Vec<Command>) {
+        let was_full = self.suspects.room() == 0;
         if self.suspects.noting.is_none()
             && self.requests.room() > 0
             && let Some(suspect) = self.suspects.waiting.pop_front()
         {
             self.note(suspect, Precondition::Absent, out);
+            if was_full {
+                self.receive_dead(out);
+            }
         }
     }
 

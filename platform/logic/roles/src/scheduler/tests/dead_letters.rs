@@ -79,6 +79,32 @@ fn a_request_that_outlived_its_receivers_is_computed() {
     assert_eq!(deleted(&bench.take(), QueueName::Dead), [dead]);
 }
 
+/// More suspects than may wait are left in the queue, and are received as soon as there is room again.
+#[test]
+fn the_dead_letter_queue_is_read_again_when_there_is_room() {
+    let mut bench = Bench::new(|_| {});
+    let receives = |command: &Command| {
+        matches!(
+            command,
+            Command::Port(PortCommand::Receive {
+                queue: QueueName::Dead,
+                ..
+            })
+        )
+    };
+    bench.deliver(QueueName::Dead, request());
+    let (token, ..) = begun(&mut bench);
+    let mut message: RequestMessage = serde_json::from_str(&request()).unwrap();
+    for _ in 0..crate::scheduler::BATCH {
+        bench.take();
+        message.id.0 += 1;
+        bench.deliver(QueueName::Dead, serde_json::to_string(&message).unwrap());
+    }
+    assert!(!bench.take().iter().any(receives), "there is no room");
+    bench.port(PortEvent::PutDone(token, Ok(Put::Written(7))));
+    assert!(bench.take().iter().any(receives), "the rest stays there for ever");
+}
+
 /// Its message stays invisible for as long as that takes.
 #[test]
 fn a_heard_request_keeps_its_lease() {
