@@ -167,13 +167,15 @@ pub(crate) fn restarts(scale: &Scale) -> Vec<Figure> {
     let (times, unknown) = recoveries(&trials);
     let samples = trials.iter().flat_map(|trial| {
         let faults = trial.faults.iter().filter(|fault| fault.role == "control-plane");
-        faults.filter_map(|fault| {
+        // By the clients' count: due before the fault, and answered after it.
+        faults.map(|fault| {
             let before = trial
-                .samples
+                .summary
+                .seconds
                 .iter()
-                .rev()
-                .find(|sample| sample.at <= fault.planned);
-            before.map(|sample| sample.pending)
+                .filter(|second| second.second < fault.planned / 1_000_000_000);
+            let answered: u64 = before.clone().map(|second| second.answered).sum();
+            answered.saturating_sub(before.map(|second| second.completed).sum())
         })
     });
     let waiting = samples.min().unwrap_or(0);
