@@ -27,10 +27,12 @@ fn write(experiment: &Experiment, plan: &Plan, out: &mut String) -> std::fmt::Re
     let phases = experiment.phases;
     writeln!(out, "{}: {}", experiment.name, experiment.title)?;
     writeln!(out, "seed {}, plan {}", experiment.seed, plan.fingerprint)?;
-    // A lone arm is compared with the file as it stands.
+    // Only tables of arms tell how many are played: to a list of names the file's own policy may be added. A lone table is
+    // compared with the file as it stands.
     let arms = experiment
         .compare
         .as_ref()
+        .filter(|compare| !compare.changes.is_empty())
         .map_or(1, |compare| compare.arms.len().max(2) as u32);
     let played = experiment.trials.saturating_mul(arms);
     let total = phases.total().saturating_mul(played);

@@ -277,7 +277,7 @@ fn explain(contests: &[Contest], output: &Output) -> Exit {
         let Some(first) = contest.experiments.first().and_then(|pairs| pairs.first()) else {
             continue;
         };
-        output.line(&tally_plan::explain(first));
+        output.line(&super::run::explain_one_arm(first));
         let labels: Vec<&str> = contest.arms.iter().map(|arm| arm.label.as_str()).collect();
         output.line(&format!(
             "Played on {} arms: {}, in this order:",

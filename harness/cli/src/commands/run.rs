@@ -85,7 +85,7 @@ pub(crate) fn run(args: &Run, global: &Global, output: &Output) -> Exit {
     }
     if args.dry_run {
         for (_, experiment) in &experiments {
-            output.line(&tally_plan::explain(experiment));
+            output.line(&explain_one_arm(experiment));
         }
         output.document(&json!({ "dry_run": true, "experiments": experiments.len() }));
         return Exit::Pass;
@@ -209,4 +209,11 @@ pub(crate) fn pairs(set: &[String], output: &Output) -> Option<Vec<(String, Stri
         pairs.push((key.trim().to_owned(), value.trim().to_owned()));
     }
     Some(pairs)
+}
+
+/// Explains an experiment without its `[compare]`, which flags may have overridden.
+pub(super) fn explain_one_arm(experiment: &Experiment) -> String {
+    let mut alone = experiment.clone();
+    alone.compare = None;
+    tally_plan::explain(&alone)
 }
