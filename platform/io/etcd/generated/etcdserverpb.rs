@@ -26,6 +26,8 @@ pub struct RangeRequest {
     /// By key, unless a target is named.
     #[prost(enumeration = "range_request::SortOrder", tag = "5")]
     pub sort_order: i32,
+    #[prost(bool, tag = "8")]
+    pub keys_only: bool,
 }
 /// Nested message and enum types in `RangeRequest`.
 pub mod range_request {

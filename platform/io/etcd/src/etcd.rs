@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Response, Status};
@@ -14,6 +14,9 @@ use crate::{Error, EtcdConfig};
 
 /// How often a silent connection is asked whether it still is one, and how long the answer may take.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
+/// Calls that one process has at etcd at a time. etcd also carries out writes that nobody waits for any more, so without a limit the
+/// retries of a slow moment keep it overloaded for good.
+const CALLS: usize = 128;
 
 /// The metadata of one platform in etcd. Clones share the connection, which reconnects by itself.
 #[derive(Clone)]
@@ -22,6 +25,7 @@ pub struct Etcd(pub(crate) Arc<Inner>);
 pub(crate) struct Inner {
     pub(crate) channel: Channel,
     pub(crate) config: EtcdConfig,
+    calls: Semaphore,
 }
 
 impl std::fmt::Debug for Etcd {
@@ -46,7 +50,11 @@ impl Etcd {
             .map(|address| endpoint(address, config.timeout));
         let endpoints = endpoints.collect::<Result<Vec<_>, _>>()?;
         let channel = Channel::balance_list(endpoints.into_iter());
-        let etcd = Self(Arc::new(Inner { channel, config }));
+        let etcd = Self(Arc::new(Inner {
+            channel,
+            config,
+            calls: Semaphore::new(CALLS),
+        }));
         let mut kv = etcd.kv();
         let anything = RangeRequest {
             key: etcd.key("").into_bytes(),
@@ -73,12 +81,14 @@ impl Etcd {
         std::str::from_utf8(key).ok()?.strip_prefix(&self.0.config.prefix)
     }
 
-    /// A call that must answer within the configured time.
+    /// A call that must get its turn within the configured time, and then answer within it.
     pub(crate) async fn within<T>(
         &self,
         name: &'static str,
         call: impl Future<Output = Result<Response<T>, Status>>,
     ) -> Result<T, Error> {
+        let turn = tokio::time::timeout(self.0.config.timeout, self.0.calls.acquire()).await;
+        let _turn = turn.map_err(|_| Error::Timeout { call: name })?;
         match tokio::time::timeout(self.0.config.timeout, call).await {
             Ok(Ok(answer)) => Ok(answer.into_inner()),
             Ok(Err(status)) => Err(Error::call(name, &status)),

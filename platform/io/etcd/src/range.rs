@@ -38,6 +38,7 @@ impl Etcd {
                 limit: page as i64,
                 revision: snapshot.revision,
                 sort_order: SortOrder::Ascend.into(),
+                keys_only: false,
             };
             let mut kv = self.kv();
             let answer = self.within("range", kv.range(request)).await?;

@@ -8,6 +8,7 @@ use crate::api::alarm_request::AlarmAction;
 use crate::api::maintenance_client::MaintenanceClient;
 use crate::api::{
     AlarmRequest, AlarmResponse, AlarmType, CompactionRequest, DefragmentRequest, DeleteRangeRequest,
+    RangeRequest,
 };
 use crate::etcd::endpoint;
 use crate::range::after_prefix;
@@ -15,6 +16,13 @@ use crate::{Error, Etcd};
 
 /// For a call that goes through all that etcd holds.
 const LONG: Duration = Duration::from_mins(1);
+/// Keys that are deleted at a time. etcd 3.4 keeps the writes since its last commit in a buffer that never shrinks, and copies all of it
+/// for each read and transaction (`bucketBuffer.Copy` in its backend). One large deletion would slow down every later platform.
+const PAGE: i64 = 700;
+/// Longer than the 100 ms between two such commits.
+const COMMIT: Duration = Duration::from_millis(120);
+/// After so many the rest goes at once, because the gateway has to answer its liveness probe within 25 s.
+const PAGES: usize = 100;
 
 impl Etcd {
     /// Deletes every key that begins with `root`, except those of this platform. If etcd refuses writes because it is full,
@@ -27,13 +35,7 @@ impl Etcd {
         let (root, own_end) = (root.as_bytes(), after_prefix(own));
         let mut deleted = 0;
         for (key, range_end) in [(root, own), (own_end.as_slice(), after_prefix(root).as_slice())] {
-            let request = DeleteRangeRequest {
-                key: key.to_vec(),
-                range_end: range_end.to_vec(),
-            };
-            deleted += patiently("delete", self.kv().delete_range(request))
-                .await?
-                .deleted;
+            deleted += self.delete_in_pages(key, range_end).await?;
         }
         if deleted > 0 {
             tracing::info!(keys = deleted, "what earlier platforms left in etcd was removed");
@@ -43,6 +45,36 @@ impl Etcd {
             self.give_up_space(full).await?;
         }
         Ok(())
+    }
+
+    /// Deletes a range; returns the number of its keys.
+    async fn delete_in_pages(&self, from: &[u8], end: &[u8]) -> Result<i64, Error> {
+        let delete = async |range_end: Vec<u8>| {
+            let request = DeleteRangeRequest {
+                key: from.to_vec(),
+                range_end,
+            };
+            Ok(patiently("delete", self.kv().delete_range(request))
+                .await?
+                .deleted)
+        };
+        let mut deleted = 0;
+        for _ in 0..PAGES {
+            let request = RangeRequest {
+                key: from.to_vec(),
+                range_end: end.to_vec(),
+                limit: PAGE,
+                keys_only: true,
+                ..RangeRequest::default()
+            };
+            let mut page = patiently("range", self.kv().range(request)).await?;
+            let Some(last) = page.kvs.pop().filter(|_| page.more) else {
+                break;
+            };
+            deleted += delete(last.key).await?;
+            tokio::time::sleep(COMMIT).await;
+        }
+        delete(end.to_vec()).await.map(|rest| deleted + rest)
     }
 
     /// The members that have raised the alarm.

@@ -260,3 +260,32 @@ async fn a_full_etcd_is_given_room() {
         assert!(other.list("", usize::MAX).await.unwrap().is_empty());
     }
 }
+
+/// Claim: what others left goes in small steps, each a revision: one large deletion would make all later calls of etcd dearer.
+#[tokio::test]
+async fn leftovers_are_deleted_in_pages() {
+    let Some(server) = Server::start().await else {
+        return;
+    };
+    let before = connect(&server).await;
+    let config = EtcdConfig {
+        endpoints: vec![server.endpoint()],
+        prefix: "tally/z/".into(),
+        ..EtcdConfig::default()
+    };
+    let own = Etcd::connect(config).await.unwrap();
+    let mut writes = tokio::task::JoinSet::new();
+    for number in 0..1_500 {
+        let before = before.clone();
+        writes.spawn(async move { write(&before, &number.to_string(), "1").await });
+    }
+    writes.join_all().await;
+    let revision = async || match own.put("mark", String::new(), Precondition::Any).await.unwrap() {
+        Put::Written(revision) => revision,
+        Put::Refused(_) => panic!("refused"),
+    };
+    let first = revision().await;
+    own.make_room("tally/").await.unwrap();
+    assert_eq!(revision().await - first - 1, 3);
+    assert_eq!(before.list("", usize::MAX).await.unwrap().len(), 1);
+}

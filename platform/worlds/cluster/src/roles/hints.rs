@@ -25,6 +25,8 @@ const ARRIVALS: &str = "arrivals/";
 const LOST: &str = "lost/";
 /// Pause after the store failed.
 const PAUSE: Duration = Duration::from_millis(200);
+/// The least time between two rounds of arrivals. Each hint is a durable write, and costs the store as much as accepting a request.
+const APART: Duration = Duration::from_millis(100);
 /// Broken streams that may wait to be told; more are found by probes.
 const LOST_MAX: usize = 1_024;
 
@@ -85,6 +87,7 @@ async fn publish<W: World>(context: RoleContext<W>, counters: Arc<Counters>) {
                 counters.changed.notify_one();
             }
         }
+        tokio::time::sleep(APART).await;
     }
 }
 
