@@ -1,0 +1,195 @@
+//! Tests what is concluded from observations and answers.
+
+use tally_model::{Instant, Operation};
+
+use super::*;
+
+fn fault(role: &str, target: &str) -> FaultRecord {
+    FaultRecord {
+        name: "f".into(),
+        kind: "kill".into(),
+        role: role.into(),
+        target: target.into(),
+        planned: 90,
+        duration: 1_000,
+        requested: Some(95),
+        effective: Some(Effect {
+            at: 100,
+            evidence: "gone".into(),
+        }),
+        symptom: None,
+        detected: None,
+        recovered: None,
+        healed: Some(Effect {
+            at: 900,
+            evidence: "back".into(),
+        }),
+        problem: None,
+    }
+}
+
+fn seen(at: u64, step: Step, node: &str) -> Observation {
+    Observation::new(Instant::from_nanos(at), step).with_node(node.parse().unwrap())
+}
+
+/// Observations of other nodes, or from before the fault, explain nothing.
+#[test]
+fn only_later_facts_about_the_victim_count() {
+    let set = SetId {
+        operation: Operation::Add,
+        number: 0,
+    };
+    let observations = [
+        seen(50, Step::FaultRaised, "add-0/worker"),
+        seen(150, Step::FaultRaised, "add-1/worker"),
+        seen(200, Step::FaultRaised, "add-0/worker"),
+        Observation::new(Instant::from_nanos(700), Step::SetReady).with_set(set),
+    ];
+    let answered = [
+        Answered {
+            intended: 10,
+            done: Some(20),
+            sets: vec![set],
+        },
+        Answered {
+            intended: 300,
+            done: Some(800),
+            sets: vec![set],
+        },
+    ];
+    let mut records = [fault("worker", "add-0/worker")];
+    explain(&mut records, &observations, &answered);
+    assert_eq!(records[0].detected.as_ref().map(|effect| effect.at), Some(200));
+    assert_eq!(records[0].recovered.as_ref().map(|effect| effect.at), Some(800));
+}
+
+/// A set that is ready and answers nothing has not recovered: what counts is who answers in its place.
+#[test]
+fn a_set_that_answers_nothing_has_not_recovered() {
+    let set = |number| SetId {
+        operation: Operation::Add,
+        number,
+    };
+    let observations = [
+        seen(200, Step::FaultRaised, "add-0/replica-1"),
+        seen(300, Step::PodReady, "add-0/replica-1"),
+    ];
+    let answered = |done, number| Answered {
+        intended: 110,
+        done: Some(done),
+        sets: vec![set(number)],
+    };
+    let mut records = [fault("follower", "add-0/replica-1")];
+    explain(&mut records, &observations, &[answered(150, 0), answered(800, 1)]);
+    assert_eq!(records[0].recovered.as_ref().map(|effect| effect.at), Some(800));
+}
+
+/// The time until a repaired set is needed is no part of its recovery, but the time that a request waits for it is.
+#[test]
+fn an_idle_set_has_recovered_when_nothing_waits_for_it() {
+    let observations = [
+        seen(200, Step::FaultRaised, "add-1/worker"),
+        seen(300, Step::PodReady, "add-1/worker"),
+    ];
+    let answered = |intended, done, number| Answered {
+        intended,
+        done: Some(done),
+        sets: vec![SetId {
+            operation: Operation::Add,
+            number,
+        }],
+    };
+    for (needed, recovered) in [(8_990, 320), (110, 9_000)] {
+        let mut records = [fault("worker", "add-1/worker")];
+        explain(
+            &mut records,
+            &observations,
+            &[answered(310, 320, 0), answered(needed, 9_000, 1)],
+        );
+        assert_eq!(
+            records[0].recovered.as_ref().map(|effect| effect.at),
+            Some(recovered)
+        );
+    }
+}
+
+/// A set that was made anew has another number: that its fault was noticed and healed is all there is to see.
+#[test]
+fn a_set_made_anew_is_recovered_when_it_is_healed() {
+    let observations = [seen(200, Step::FaultRaised, "add-0/worker")];
+    let mut records = [fault("worker", "add-0/worker")];
+    explain(&mut records, &observations, &[]);
+    let healed = records[0].healed.as_ref().map(|effect| effect.at);
+    assert!(healed.is_some());
+    assert_eq!(records[0].recovered.as_ref().map(|effect| effect.at), healed);
+}
+
+/// A fault that was neither noticed nor repaired stays open.
+#[test]
+fn nothing_is_filled_in_without_evidence() {
+    let mut records = [fault("worker", "add-0/worker")];
+    records[0].healed = None;
+    explain(&mut records, &[], &[]);
+    assert_eq!(records[0].detected, None);
+    assert_eq!(records[0].recovered, None);
+}
+
+/// The control plane is back with the first answer after its restart.
+#[test]
+fn a_control_plane_recovers_with_the_first_answer() {
+    let observations = [seen(600, Step::RoleStarted, "control")];
+    let answered = [
+        Answered {
+            intended: 10,
+            done: Some(20),
+            sets: Vec::new(),
+        },
+        Answered {
+            intended: 110,
+            done: Some(650),
+            sets: Vec::new(),
+        },
+    ];
+    let mut records = [fault("control-plane", "control-plane")];
+    explain(&mut records, &observations, &answered);
+    assert_eq!(records[0].detected.as_ref().map(|effect| effect.at), Some(600));
+    assert_eq!(records[0].recovered.as_ref().map(|effect| effect.at), Some(650));
+    // A slow disk was over before another fault ended the process.
+    let healed = Some(Effect {
+        at: 500,
+        evidence: "durable again".into(),
+    });
+    let mut records = [FaultRecord {
+        kind: "disk-slow".into(),
+        healed,
+        ..fault("control-plane", "control-plane")
+    }];
+    explain(&mut records, &observations, &answered);
+    assert_eq!(records[0].detected.as_ref().map(|effect| effect.at), Some(500));
+}
+
+/// An answer that a set computed before it was lost may be read much later. That is no sign of its repair.
+#[test]
+fn an_old_answer_of_a_lost_set_is_no_recovery() {
+    let observations = [
+        seen(200, Step::FaultRaised, "add-0/worker"),
+        seen(250, Step::DrainStarted, "add-0/worker"),
+    ];
+    let answered = |done, number| Answered {
+        intended: 10,
+        done: Some(done),
+        sets: vec![SetId {
+            operation: Operation::Add,
+            number,
+        }],
+    };
+    for read in [910, 9_000] {
+        let mut records = [fault("worker", "add-0/worker")];
+        explain(
+            &mut records,
+            &observations,
+            &[answered(950, 1), answered(read, 0)],
+        );
+        assert_eq!(records[0].recovered.as_ref().map(|effect| effect.at), Some(950));
+    }
+}
