@@ -222,9 +222,17 @@ impl Cluster for Processes {
 
     async fn create_pod(&self, spec: &PodSpec) -> Result<Pod, Error> {
         let (pod, new) = self.admit(spec)?;
-        if new && let Err(error) = self.start(spec).await {
-            self.table(|table| table.pods.remove(&pod.name));
-            return Err(error);
+        if new {
+            let (processes, spec) = (self.clone(), spec.clone());
+            // In a task of its own: this call is dropped if the control plane is killed, and the pod would be starting for ever.
+            let started = tokio::spawn(async move {
+                let started = processes.start(&spec).await;
+                started.inspect_err(|_| drop(processes.table(|table| table.pods.remove(&spec.name()))))
+            });
+            started.await.map_err(|error| Error::Spawn {
+                name: pod.name.clone(),
+                source: error.into(),
+            })??;
         }
         Ok(self.get_pod(&pod.name).await?.unwrap_or(pod))
     }
@@ -316,5 +324,35 @@ impl Source<PodEvent> for PodChanges {
             }
             Some(events)
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+    use std::task::{Context, Waker};
+    use std::time::Duration;
+
+    use super::*;
+
+    /// A control plane that is killed while it asks for a pod leaves none behind that is starting for ever.
+    #[tokio::test]
+    async fn a_pod_starts_although_its_caller_is_gone() {
+        let folder = tempfile::tempdir().unwrap();
+        let processes = Processes::new(folder.path().join("log"));
+        let mut changes = processes.0.changes.subscribe();
+        let config = serde_json::json!({
+            "platform": tally_model::PlatformConfig::default(), "cluster": "", "secret": "", "data": folder.path(),
+        });
+        let spec = PodSpec {
+            node: "add-1/worker".parse().unwrap(),
+            incarnation: 0,
+            config: config.to_string(),
+        };
+        let asked = pin!(processes.create_pod(&spec)).poll(&mut Context::from_waker(Waker::noop()));
+        assert!(asked.is_pending(), "{asked:?}");
+        // The child is this test program, which may end before it has read its line. Then the pod is taken back.
+        let changed = tokio::time::timeout(Duration::from_secs(20), changes.recv()).await;
+        assert!(changed.is_ok() || processes.all().is_empty());
     }
 }
