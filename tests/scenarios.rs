@@ -7,7 +7,7 @@
 #[allow(dead_code, reason = "shared with tests that use more of it")]
 mod program;
 
-use program::{Desk, turn};
+use program::{Desk, in_turns, turn};
 use serde_json::Value;
 
 /// The report's own example, dependent and independent operations, and every kind of outcome.
@@ -140,8 +140,7 @@ fn pass(source: &str, name: &str, changes: &[&str]) -> Desk {
 /// Every protocol, suite and dispatch gives the same right answers, one each, with certificates if the protocol has them.
 #[test]
 fn every_combination_gives_the_same_right_answers() {
-    let _turn = turn();
-    for (protocol, suite, dispatch) in [
+    let combinations = [
         ("none", "modern", "event"),
         ("none", "modern", "report"),
         ("none", "modern", "whole"),
@@ -151,7 +150,8 @@ fn every_combination_gives_the_same_right_answers() {
         ("collect", "modern", "event"),
         ("collect", "modern", "report"),
         ("collect", "report", "event"),
-    ] {
+    ];
+    in_turns(combinations, |(protocol, suite, dispatch)| {
         let changes = [
             format!("platform.protocol={protocol}"),
             format!("platform.suite={suite}"),
@@ -167,7 +167,7 @@ fn every_combination_gives_the_same_right_answers() {
             "{changes:?}: {audited} certificates"
         );
         assert!(check[0]["answered"].as_u64().unwrap() >= 20, "{check:#}");
-    }
+    });
 }
 
 /// In the report's mode, a fault reported on the event bus pauses the dispatcher for the configured time; requests that
@@ -195,35 +195,37 @@ fn a_fault_pauses_the_dispatcher_of_the_report() {
 /// report's rule it never shrinks.
 #[test]
 fn the_platform_grows_with_a_burst_and_shrinks_by_the_threshold_alone() {
-    let _turn = turn();
-    for (scaler, shrinks) in [("threshold", true), ("threshold-report", false)] {
-        let desk = pass(GROWTH, "growth", &[&format!("platform.scaler={scaler}")]);
-        let series = lines(&desk, "growth", "series.jsonl");
-        let sets = |sample: &Value| sample["ready"][0].as_u64().unwrap();
-        let most = series.iter().map(sets).max().unwrap();
-        assert!(
-            (2..=3).contains(&most),
-            "{scaler}: at most {most} sets for additions"
-        );
-        let quiet = series
-            .iter()
-            .map(|sample| sample["ready"][1].as_u64().unwrap())
-            .max();
-        assert_eq!(
-            quiet,
-            Some(1),
-            "{scaler}: nobody subtracts, so nothing grows there"
-        );
-        let events = lines(&desk, "growth", "events.jsonl");
-        let (drained, deleted) = (moments(&events, "drain_started"), moments(&events, "set_deleted"));
-        assert_eq!(!deleted.is_empty(), shrinks, "{scaler}: {deleted:?}");
-        for event in events.iter().filter(|event| event["step"] == "set_deleted") {
-            let began = events
+    in_turns(
+        [("threshold", true), ("threshold-report", false)],
+        |(scaler, shrinks)| {
+            let desk = pass(GROWTH, "growth", &[&format!("platform.scaler={scaler}")]);
+            let series = lines(&desk, "growth", "series.jsonl");
+            let sets = |sample: &Value| sample["ready"][0].as_u64().unwrap();
+            let most = series.iter().map(sets).max().unwrap();
+            assert!(
+                (2..=3).contains(&most),
+                "{scaler}: at most {most} sets for additions"
+            );
+            let quiet = series
                 .iter()
-                .find(|other| other["step"] == "drain_started" && other["set"] == event["set"])
-                .unwrap_or_else(|| panic!("{scaler}: {event} without a drain"));
-            assert!(began["at"].as_u64().unwrap() <= event["at"].as_u64().unwrap());
-        }
-        assert!(drained.len() >= deleted.len());
-    }
+                .map(|sample| sample["ready"][1].as_u64().unwrap())
+                .max();
+            assert_eq!(
+                quiet,
+                Some(1),
+                "{scaler}: nobody subtracts, so nothing grows there"
+            );
+            let events = lines(&desk, "growth", "events.jsonl");
+            let (drained, deleted) = (moments(&events, "drain_started"), moments(&events, "set_deleted"));
+            assert_eq!(!deleted.is_empty(), shrinks, "{scaler}: {deleted:?}");
+            for event in events.iter().filter(|event| event["step"] == "set_deleted") {
+                let began = events
+                    .iter()
+                    .find(|other| other["step"] == "drain_started" && other["set"] == event["set"])
+                    .unwrap_or_else(|| panic!("{scaler}: {event} without a drain"));
+                assert!(began["at"].as_u64().unwrap() <= event["at"].as_u64().unwrap());
+            }
+            assert!(drained.len() >= deleted.len());
+        },
+    );
 }

@@ -3,7 +3,7 @@
 use serde_json::Value;
 use tally_capture::{FrameDecoder, FrameReader, HistoryLine, parse_line, split_lines};
 
-use super::program::{Desk, turn};
+use super::program::{Desk, turn_alone};
 use super::{MS, close, judged};
 
 /// One set of four replicas, of which two are killed at once.
@@ -84,7 +84,7 @@ fn repaired(desk: &Desk, end: f64) -> f64 {
 /// Clients wait for as long as the platform itself put no answer together, and that ends when it notes that a set serves again.
 #[test]
 fn two_of_four_replicas_are_missed_until_they_are_made_up_for() {
-    let _turn = turn();
+    let _turn = turn_alone();
     judged(
         "outage",
         |_| TWO_OF_FOUR.to_owned(),

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use serde_json::Value;
 
 use super::answering::{Answering, response};
-use super::program::{Desk, turn};
+use super::program::{Desk, turn_alone};
 
 /// Orders that the server forgets, and others that it changes.
 const FORGOTTEN: [u64; 3] = [7, 21, 40];
@@ -15,7 +15,7 @@ const CHANGED: [u64; 2] = [11, 30];
 /// Three orders are forgotten and two are changed: as many are lost and wrong, and the exit code is 4.
 #[test]
 fn every_planted_loss_is_counted() {
-    let _turn = turn();
+    let _turn = turn_alone();
     let orders = Arc::new(Mutex::new(BTreeMap::<String, u64>::new()));
     let server = Answering::on("127.0.0.1:0", move |request| {
         let mut words = request.split(' ');

@@ -4,13 +4,13 @@ use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use super::answering::{Answering, response};
-use super::program::turn;
+use super::program::turn_alone;
 use super::{MS, close, judged, latency};
 
 /// 50 ms put into the way are 50 ms more at the median. It may be off by as much as the same machine made it without the fault.
 #[test]
 fn a_delay_reads_as_long_as_it_is() {
-    let _turn = turn();
+    let _turn = turn_alone();
     let server = Answering::on("127.0.0.1:0", |_| response("200 OK", "", b""));
     let url = format!("http://{}", server.address);
     let text = format!(
@@ -44,7 +44,7 @@ fn a_delay_reads_as_long_as_it_is() {
 #[test]
 fn a_frozen_second_gives_the_closed_form() {
     const RATE: u64 = 100;
-    let _turn = turn();
+    let _turn = turn_alone();
     let text = |_: &_| {
         let thaw = OnceLock::new();
         // The warm-up lasts a second, and its requests are numbered too.
@@ -117,7 +117,7 @@ fn a_stop_reads_as_long_as_the_program_noted() {
     if std::process::Command::new("python3").arg("-V").output().is_err() {
         return eprintln!("python3 is not installed: NOT tested here");
     }
-    let _turn = turn();
+    let _turn = turn_alone();
     let text = |desk: &super::Desk| {
         let program = desk.write("writing.py", WRITING);
         let notes = desk.path("answered").display().to_string();

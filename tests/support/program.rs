@@ -6,7 +6,7 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -17,34 +17,58 @@ const PATIENCE: Duration = Duration::from_mins(2);
 /// Between two looks at something that cannot be waited on.
 const LOOK: Duration = Duration::from_millis(10);
 
-/// Services that are loaded at a time.
-const SERVICES: u32 = 3;
+/// Places that are free, and the signal that one was given back.
+type Places = (Mutex<u32>, Condvar);
 
-static TURN: Mutex<()> = Mutex::new(());
-static SERVICE_TURNS: (Mutex<u32>, Condvar) = (Mutex::new(SERVICES), Condvar::new());
+/// Platforms at a time. Each has two dozen processes, which mostly wait.
+const PLATFORMS: u32 = 3;
 
-/// Tests that start a platform take turns: two dozen processes at a time are enough for two processors.
-pub(crate) fn turn() -> MutexGuard<'static, ()> {
-    TURN.lock().unwrap_or_else(PoisonError::into_inner)
-}
+static PLATFORM_TURNS: Places = (Mutex::new(PLATFORMS), Condvar::new());
+static SERVICE_TURNS: Places = (Mutex::new(3), Condvar::new());
 
-/// A place among the services that are loaded beside a platform: each has few processes and mostly waits.
-pub(crate) struct ServiceTurn(());
+/// Places that are taken until this is dropped.
+pub(crate) struct Turn(&'static Places, u32);
 
-/// Waits for a place.
-pub(crate) fn service_turn() -> ServiceTurn {
-    let (free, changed) = &SERVICE_TURNS;
+fn take(places: &'static Places, count: u32) -> Turn {
+    let (free, changed) = places;
     let free = free.lock().unwrap_or_else(PoisonError::into_inner);
-    let one = changed.wait_while(free, |free| *free == 0);
-    *one.unwrap_or_else(PoisonError::into_inner) -= 1;
-    ServiceTurn(())
+    let enough = changed.wait_while(free, |free| *free < count);
+    *enough.unwrap_or_else(PoisonError::into_inner) -= count;
+    Turn(places, count)
 }
 
-impl Drop for ServiceTurn {
+/// Waits until a platform may be started.
+pub(crate) fn turn() -> Turn {
+    take(&PLATFORM_TURNS, 1)
+}
+
+/// Plays all cases, each with a platform of its own, as many at a time as may be.
+pub(crate) fn in_turns<T: Send>(cases: impl IntoIterator<Item = T>, play: impl Fn(T) + Sync) {
+    std::thread::scope(|scope| {
+        for case in cases {
+            scope.spawn(|| {
+                let _turn = turn();
+                play(case);
+            });
+        }
+    });
+}
+
+/// Waits until no other platform runs, for a test that needs the processors.
+pub(crate) fn turn_alone() -> Turn {
+    take(&PLATFORM_TURNS, PLATFORMS)
+}
+
+/// Waits until a service may be loaded.
+pub(crate) fn service_turn() -> Turn {
+    take(&SERVICE_TURNS, 1)
+}
+
+impl Drop for Turn {
     fn drop(&mut self) {
-        let (free, changed) = &SERVICE_TURNS;
-        *free.lock().unwrap_or_else(PoisonError::into_inner) += 1;
-        changed.notify_one();
+        let (free, changed) = self.0;
+        *free.lock().unwrap_or_else(PoisonError::into_inner) += self.1;
+        changed.notify_all();
     }
 }
 
