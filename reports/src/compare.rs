@@ -112,6 +112,9 @@ pub struct TrialLine {
     pub verdict: String,
     /// Whether it counts; of one that does not no number is compared.
     pub valid: bool,
+    /// Why it does not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub void: Option<String>,
 }
 
 impl Comparison {
@@ -313,6 +316,7 @@ fn arm(contestant: &Contestant, trials: &[Entry<'_>]) -> Arm {
                 plan: entry.plan().to_owned(),
                 verdict: entry.run.report.verdict.clone(),
                 valid: entry.counts(),
+                void: entry.trial.standing().reason(),
             })
             .collect(),
         unsafe_answers: (known().count() == trials.len()).then(|| broken.sum()),

@@ -146,6 +146,7 @@ fn latency(report: &RunReport, page: &mut Paint) {
             .filter(|window| {
                 !matches!(window.name.as_str(), "steady" | "before") || !report.trials[0].faults.is_empty()
             })
+            .filter(|window| window.name != "during" || report.trials[0].faults.len() != 1)
             .take(LINES)
             .map(|window| (phrase::window(&window.name), window))
             .collect()
@@ -323,7 +324,10 @@ fn generator(trial: &TrialReport, page: &mut Paint) {
 }
 
 fn tail(report: &RunReport, page: &mut Paint) {
-    if !report.warnings.is_empty() {
+    // If nothing was played, the sentence at the top has said why.
+    let is_said =
+        report.trials.is_empty() && matches!(&report.warnings[..], [only] if only.code == "not-played");
+    if !report.warnings.is_empty() && !is_said {
         page.gap();
         page.heading(&format!("warnings ({})", report.warnings.len()));
         for warning in report.warnings.iter().take(LINES) {

@@ -53,6 +53,13 @@ pub(crate) fn notes(summary: &WorkloadSummary) -> Vec<String> {
             unit::nanos(bound)
         ));
     }
+    if summary
+        .rises
+        .iter()
+        .any(|rise| rise.at(WorkloadStage::Started).is_some() && rise.image_there.is_none())
+    {
+        notes.push("No event told when the image was there; that time is part of `started`.".to_owned());
+    }
     if summary.autoscaler.is_none() {
         notes.push("No autoscaler scales it, so nobody saw a metric.".to_owned());
     }
@@ -115,6 +122,7 @@ mod tests {
                 "-",
                 "-",
                 "-",
+                "-",
                 "never left"
             ]
         );
@@ -124,7 +132,7 @@ mod tests {
         one.stages[2] = Some(25_000_000_000);
         let row = rise(&one);
         assert_eq!(
-            (row[0].as_str(), row[3].as_str(), row[8].as_str()),
+            (row[0].as_str(), row[3].as_str(), row[9].as_str()),
             ("2 to 4", "15 s", "-")
         );
         assert_eq!(row.len(), stages().len());

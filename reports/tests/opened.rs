@@ -139,6 +139,7 @@ fn of_workload() -> RunReport {
                 second(24),
                 second(29),
             ],
+            image_there: None,
             metric_age: second(15),
             bound: second(1),
             felt: true,

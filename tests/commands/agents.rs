@@ -4,6 +4,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use super::SMALL;
+use super::answering::{Answering, response};
 use super::program::{Desk, Job, send, turn, until};
 
 /// Open load for a minute, answered at once.
@@ -153,4 +154,42 @@ fn agents_where_none_can_be_are_refused() {
         assert!(done.err.contains(remedy), "{flags:?}: {}", done.err);
     }
     assert!(desk.directories("runs").is_empty());
+}
+
+/// Agents of a service get its table and variables, send each request once, and what they saw acknowledged is asked for again.
+#[test]
+fn agents_load_a_service() {
+    let server = Answering::on("127.0.0.1:0", |request| {
+        let is_forgotten = request.starts_with("GET /orders/7 ");
+        response(if is_forgotten { "404 Not Found" } else { "200 OK" }, "", b"")
+    });
+    let desk = Desk::new();
+    desk.write("users.csv", "user\nann\nbob\n");
+    let text = r#"
+version = 1
+name = "shared"
+phases = { warmup = "0s", measure = "1s", drain = "5s" }
+target = { url = "http://ADDRESS" }
+load = [{ name = "a", pattern = "constant", rate = "20/s", data = "users.csv", request = "PUT /{{ n }}/{{ row.user }}/{{ env.SHOP }}{{ env.DOOR }}" }]
+check = [{ name = "kept", when = "after", request = "GET /orders/{{ n }}", that = "status == 200" }]
+"#;
+    let file = desk.write(
+        "shared.toml",
+        &text.replace("ADDRESS", &server.address.to_string()),
+    );
+    let line = ["run", &file, "--agents", "3"];
+    let unset = desk.tally(&line).expect(2);
+    assert!(unset.err.contains("`DOOR` and no `SHOP`"), "{}", unset.err);
+    let environment = [("SHOP", "east".as_ref()), ("DOOR", "2".as_ref())];
+    let done = desk.start_with(&line, &environment).wait().expect(4);
+    assert!(done.out.contains("of 20 acknowledged, 1 lost"), "{}", done.out);
+    let asked = server.asked();
+    for n in 0..20 {
+        let start = format!("PUT /{n}/{}/east2 ", ["ann", "bob"][n % 2]);
+        assert_eq!(
+            asked.iter().filter(|one| one.starts_with(&start)).count(),
+            1,
+            "{start}"
+        );
+    }
 }

@@ -295,3 +295,13 @@ fn an_audit_of_all_looks_at_every_certificate() {
     };
     assert_ne!(audited(&[]), audited(&["--audit-all"]));
 }
+
+/// Words that reports use are explained, too.
+#[test]
+fn words_of_the_glossary_are_explained() {
+    let told = Desk::new().tally(&["explain", "void"]).expect(0).out;
+    assert!(
+        told.contains("its times do not count") && !told.contains(".md"),
+        "{told}"
+    );
+}

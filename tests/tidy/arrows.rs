@@ -104,6 +104,7 @@ pub(crate) const ARROWS: &[(&str, &[&str])] = &[
         "tally-trial",
         &["tally-capture", "tally-load", "tally-output", "tally-plan"],
     ),
+    ("tally-agents", &["tally-load", "tally-plan", "tally-trial"]),
     // Starts the user's programs.
     ("tally-programs", &["tally-capture", "tally-chaos", "tally-disk"]),
     // A file system under a program; the only crate that knows FUSE.
@@ -113,6 +114,7 @@ pub(crate) const ARROWS: &[(&str, &[&str])] = &[
     (
         "tally-service",
         &[
+            "tally-agents",
             "tally-capture",
             "tally-chaos",
             "tally-disk",
@@ -129,6 +131,7 @@ pub(crate) const ARROWS: &[(&str, &[&str])] = &[
     (
         "tally-platform",
         &[
+            "tally-agents",
             "tally-capture",
             "tally-chaos",
             "tally-cluster",
@@ -146,6 +149,7 @@ pub(crate) const ARROWS: &[(&str, &[&str])] = &[
     (
         "tally-workload",
         &[
+            "tally-agents",
             "tally-capture",
             "tally-chaos",
             "tally-kubernetes",
@@ -164,6 +168,7 @@ pub(crate) const ARROWS: &[(&str, &[&str])] = &[
     (
         "tally-play",
         &[
+            "tally-agents",
             "tally-autoscale",
             "tally-capture",
             "tally-chaos",
@@ -186,6 +191,7 @@ pub(crate) const ARROWS: &[(&str, &[&str])] = &[
     (
         "tally",
         &[
+            "tally-agents",
             "tally-consensus",
             "tally-autoscale",
             "tally-expression",

@@ -12,7 +12,8 @@ pub(crate) const GROUPS: &[Group] = &[
     (
         "Load and break a service",
         &[
-            "load", "trial", "platform", "service", "workload", "chaos", "programs", "proxy", "disk",
+            "load", "agents", "trial", "platform", "service", "workload", "chaos", "programs", "proxy",
+            "disk",
         ],
     ),
     ("Plan a run", &["plan", "request", "workloads", "tables"]),

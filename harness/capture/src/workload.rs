@@ -63,7 +63,7 @@ pub enum WorkloadFact {
     Rule {
         /// The object's name.
         name: String,
-        /// Its `spec`, as the server has it.
+        /// Its `spec`, as the server has it; null once it is deleted.
         spec: Value,
     },
     /// What its autoscaler says, when that has changed.
@@ -83,6 +83,11 @@ pub enum WorkloadFact {
     },
     /// A pod of the workload, when it has changed.
     Pod(PodState),
+    /// The kubelet has the image of one container of a pod.
+    Pulled {
+        /// The uid of the pod.
+        uid: String,
+    },
     /// A pod that is gone.
     Gone {
         /// Its uid.

@@ -232,6 +232,9 @@ pub(crate) struct Doctor {
     /// An experiment with a workload on Kubernetes: check that you have every right that it needs there.
     #[arg(value_name = "EXPERIMENT")]
     pub(crate) file: Option<PathBuf>,
+    /// Also check the rights that `tally run --in-cluster` needs.
+    #[arg(long, requires = "file")]
+    pub(crate) in_cluster: bool,
 }
 
 #[derive(Debug, Args)]
@@ -268,6 +271,19 @@ pub(crate) struct HpaReplay {
     /// Another HorizontalPodAutoscaler to try on the load of the runs, which are of a workload. May be repeated.
     #[arg(long, value_name = "FILE")]
     pub(crate) manifest: Vec<PathBuf>,
+    /// Also try each autoscaler with a controller that looks this often, in seconds. Kubernetes looks every 15.
+    #[arg(long, value_name = "SECONDS", value_parser = seconds)]
+    pub(crate) sync_period: Option<u64>,
+    /// Also try these policies, with the recorded bounds and target.
+    #[arg(long, value_name = "NAME,...", value_delimiter = ',', value_parser = ["kalman", "keda", "kpa"])]
+    pub(crate) policy: Vec<String>,
+}
+
+fn seconds(text: &str) -> Result<u64, &'static str> {
+    let seconds = text.strip_suffix('s').unwrap_or(text).parse().ok();
+    seconds
+        .filter(|seconds| (1..=3_600).contains(seconds))
+        .ok_or("write 1s to 3600s")
 }
 
 #[derive(Debug, Args)]

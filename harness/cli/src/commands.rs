@@ -81,7 +81,7 @@ fn perform(cli: Cli, output: &Output) -> Exit {
             check::run(&args, &cli.global, output)
         }
         Command::Doctor(args) => match &args.file {
-            Some(file) => workload::rights(file, output),
+            Some(file) => workload::rights(file, args.in_cluster, output),
             None => doctor::run(&cli.global, output),
         },
         Command::Init(args) => init::run(&args, output),

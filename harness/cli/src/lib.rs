@@ -7,9 +7,9 @@ mod commands;
 
 use std::process::ExitCode;
 
+pub use tally_agents::AGENTS_MAX;
 pub use tally_output::Exit;
 use tally_output::refuse;
-pub use tally_platform::agents::AGENTS_MAX;
 #[doc(hidden)]
 pub use tally_platform::{Rehearsed, rehearse};
 pub use tally_play::{Played, run_experiment};

@@ -25,7 +25,11 @@ pub fn explain(experiment: &Experiment) -> String {
 
 fn write(experiment: &Experiment, plan: &Plan, out: &mut String) -> std::fmt::Result {
     let phases = experiment.phases;
-    writeln!(out, "{}: {}", experiment.name, experiment.title)?;
+    if experiment.title == experiment.name {
+        writeln!(out, "{}", experiment.name)?;
+    } else {
+        writeln!(out, "{}: {}", experiment.name, experiment.title)?;
+    }
     writeln!(out, "seed {}, plan {}", experiment.seed, plan.fingerprint)?;
     // Only tables of arms tell how many are played: to a list of names the file's own policy may be added. A lone table is
     // compared with the file as it stands.

@@ -3,6 +3,7 @@
 pub(crate) mod clock;
 pub(crate) mod command;
 pub(crate) mod disk;
+mod family;
 pub(crate) mod lie;
 pub(crate) mod neighbour;
 pub(crate) mod network;
@@ -15,91 +16,30 @@ use serde::{Deserialize, Serialize};
 use tally_capture::Subject;
 use tally_model::{FaultType, NodeId, Operation};
 
+use crate::Service;
+use crate::diagnose::Problems;
+use crate::read::Reader;
 use crate::section::{Key, Word, join};
+use family::{Family, kinds};
 
 pub use clock::Clock;
-pub use command::Commands;
+pub use command::Command;
 pub use disk::Disk;
 pub use lie::Lie;
 pub use neighbour::{MACHINE, Neighbour};
 pub use network::{Breach, Network, Way};
 pub use ways::LOAD;
 
-/// Defines [`FaultKind`]. A kind without keys of its own is a line: its name, who can suffer it, whether only on a cluster.
-macro_rules! kinds {
-    ($($(#[doc = $help:literal])+ $variant:ident = $name:literal, $subjects:expr, $needs_a_cluster:literal;)+) => {
-        /// A kind of harm, with what there is to say about it.
-        #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-        #[serde(rename_all = "lowercase")]
-        pub enum FaultKind {
-            $($(#[doc = $help])+ #[serde(rename = $name)] $variant,)+
-            /// A replica lies, but not by wrong results.
-            Lie(Lie),
-            /// The way to a program of a service is broken.
-            Network(Network),
-            /// The disk under a program, or under Tally's own platform, fails.
-            Disk(Disk),
-            /// A clock of Tally's own platform is wrong.
-            Clock(Clock),
-            /// Others on the same machine need what the victim needs.
-            Neighbour(Neighbour),
-            /// Commands of the user's own.
-            Command(Commands),
-        }
-
-        impl FaultKind {
-            /// The kinds without keys of their own, each with what it means.
-            const PLAIN: &'static [Word] = &[$(($name, concat!($($help),+).trim_ascii_start())),+];
-
-            /// The one of that name that `subject` can suffer.
-            pub(crate) fn plain(name: &str, subject: Subject) -> Option<Self> {
-                let kinds = [$(($name, $subjects, Self::$variant)),+];
-                let found = kinds.into_iter().find(|(known, ..)| *known == name);
-                found.filter(|(_, subjects, _)| subjects.contains(&subject)).map(|(.., kind)| kind)
-            }
-
-            /// Their names, of those that `subject` can suffer, for people: `kill` and `pause`.
-            pub(crate) fn suffered_by(subject: Subject) -> String {
-                let kinds = [$(($name, $subjects)),+];
-                let own = kinds.into_iter().filter(|(_, subjects)| subjects.contains(&subject));
-                let names: Vec<String> = own.map(|(name, _)| format!("`{name}`")).collect();
-                match &names[..] {
-                    [most @ .., last] if !most.is_empty() => format!("{} and {last}", most.join(", ")),
-                    _ => names.concat(),
-                }
-            }
-
-            /// True for what only a cluster can suffer.
-            pub const fn needs_a_cluster(&self) -> bool {
-                match self {
-                    $(Self::$variant => $needs_a_cluster,)+
-                    Self::Lie(_) | Self::Network(_) | Self::Disk(_) | Self::Clock(_) | Self::Neighbour(_) | Self::Command(_) => false,
-                }
-            }
-
-            /// The name used in files.
-            pub const fn name(&self) -> &'static str {
-                match self {
-                    $(Self::$variant => $name,)+
-                    Self::Lie(_) => lie::CORRUPT,
-                    Self::Network(network) => network.name(),
-                    Self::Disk(disk) => disk.name(),
-                    Self::Clock(_) => clock::CLOCK.0,
-                    Self::Neighbour(neighbour) => neighbour.name(),
-                    Self::Command(_) => command::COMMAND.0,
-                }
-            }
-        }
-    };
-}
-
 const PLATFORM: &[Subject] = &[Subject::Platform];
 const PROCESSES: &[Subject] = &[Subject::Platform, Subject::Service];
 const PODS: &[Subject] = &[Subject::Platform, Subject::Workload];
 const WORKLOAD: &[Subject] = &[Subject::Workload];
 
+// Every kind of fault. One with keys of its own has a file in `fault/` and a name in the first list. One without is a line: its name, who
+// can suffer it, and whether only on a cluster.
 kinds! {
-    /// The process is killed (SIGKILL) and started again at the end if the platform has not done so.
+    [Lie, Network, Disk, Neighbour, Clock, Command]
+    /// The process is killed (SIGKILL). Your program is started again when `for` is over; the platform replaces its members itself.
     Kill = "kill", PROCESSES, false;
     /// The process stands still (SIGSTOP) and goes on at the end: no connection breaks, only waiting tells.
     Pause = "pause", PROCESSES, false;
@@ -115,16 +55,6 @@ kinds! {
     NodeKill = "node-kill", PODS, true;
 }
 
-/// Every kind, with what it means.
-pub(crate) const KINDS: [Word;
-    FaultKind::PLAIN.len() + network::KINDS.len() + disk::KINDS.len() + neighbour::KINDS.len() + 2] =
-    join(&[
-        FaultKind::PLAIN,
-        network::KINDS,
-        disk::KINDS,
-        neighbour::KINDS,
-        &[clock::CLOCK, command::COMMAND],
-    ]);
 /// The name of every kind, and whether only a cluster can suffer it.
 pub fn fault_kinds() -> impl Iterator<Item = (&'static str, bool)> {
     KINDS.iter().map(|(name, _)| {
@@ -136,21 +66,6 @@ pub fn fault_kinds() -> impl Iterator<Item = (&'static str, bool)> {
     })
 }
 
-/// The keys that belong to some kinds.
-pub(crate) const KEYS: [Key; lie::KEYS.len()
-    + network::KEYS.len()
-    + disk::KEYS.len()
-    + clock::KEYS.len()
-    + neighbour::KEYS.len()
-    + command::KEYS.len()] = join(&[
-    lie::KEYS,
-    network::KEYS,
-    disk::KEYS,
-    clock::KEYS,
-    neighbour::KEYS,
-    command::KEYS,
-]);
-
 impl FaultKind {
     /// The victim is cut off from all others, in both directions.
     pub const PARTITION: Self = Self::Network(Network {
@@ -159,35 +74,38 @@ impl FaultKind {
         from: None,
     });
 
-    /// True for what only a platform on this machine can suffer, neither one on a cluster nor one in virtual time.
-    pub const fn needs_this_machine(&self) -> bool {
-        matches!(self, Self::Disk(_) | Self::Clock(_) | Self::Neighbour(_))
-    }
-
-    /// True for what slows work down and interrupts none.
-    pub(crate) const fn only_delays(&self) -> bool {
-        matches!(
-            self,
-            Self::Disk(Disk::Slow(_)) | Self::Neighbour(Neighbour::Busy(_))
-        )
-    }
-
-    /// For people: in parentheses what its name does not say, or nothing.
-    pub(crate) fn says(&self) -> String {
-        let more = match self {
-            Self::Lie(lie) => lie.name().to_owned(),
-            Self::Network(network) => network.says(),
-            Self::Disk(disk) => disk.says(),
-            Self::Clock(clock) => clock.says(),
-            Self::Neighbour(neighbour) => neighbour.says(),
-            Self::Command(commands) => commands.says(),
-            _ => String::new(),
-        };
-        if more.is_empty() {
-            more
-        } else {
-            format!(" ({more})")
+    /// Reads `kind` of a fault of `subject` with the keys that belong to it, and refuses those of other kinds.
+    pub(crate) fn read(reader: &Reader<'_>, subject: Subject, problems: &mut Problems) -> Option<Self> {
+        let name = reader.choice("kind", problems)?;
+        if !Self::hits(name, subject) {
+            let whom = match subject {
+                Subject::Platform => "Tally's own platform",
+                Subject::Service => "a service of your own",
+                Subject::Workload => "a workload on Kubernetes",
+            };
+            let kinds: Vec<&str> = KINDS
+                .iter()
+                .map(|(kind, _)| *kind)
+                .filter(|kind| Self::hits(kind, subject))
+                .collect();
+            problems
+                .at(
+                    &reader.place_of("kind"),
+                    "F0210",
+                    format!("`{name}` is not there for {whom}"),
+                )
+                .label("not for this target")
+                .help(format!("it can be hit by `{}`", kinds.join("`, `")));
+            return None;
         }
+        let others: Vec<&str> = KEYS
+            .iter()
+            .map(|key| key.name)
+            .filter(|key| !Self::takes(name, key))
+            .collect();
+        let help = format!("it does not belong to `kind = \"{name}\"`: leave it out");
+        crate::read::target::refuse(reader, &others, &help, problems);
+        Self::with_keys(reader, name, subject, problems)
     }
 }
 

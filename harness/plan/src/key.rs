@@ -191,6 +191,11 @@ pub(crate) static SAFETY: Section = Section {
             Kind::Integer { min: 0, max: 10_000 },
             "Pods of a workload that a fault leaves ready, or it is not injected. Default 1.",
         ),
+        optional(
+            "recreate_autoscaler",
+            Kind::Flag,
+            "Before each trial, delete the workload's autoscaler and create it again, so that it forgets earlier load sooner. Default false.",
+        ),
     ],
     instead: &[("rollback", "every fault ends by itself")],
 };

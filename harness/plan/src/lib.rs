@@ -35,7 +35,7 @@ pub use expectation::{
 pub use experiment::{Compare, CompareOrder, Expectation, Experiment, Load, Phases, Safety, When};
 pub use explain::explain;
 pub use fault::{
-    Breach, Clock, Commands, Disk, Fault, FaultKind, LOAD, Lie, MACHINE, Neighbour, Network, Pick, Way,
+    Breach, Clock, Command, Disk, Fault, FaultKind, LOAD, Lie, MACHINE, Neighbour, Network, Pick, Way,
     fault_kinds, role_name,
 };
 pub use grpc::Proto;

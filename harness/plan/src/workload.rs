@@ -19,6 +19,18 @@ pub struct Workload {
     /// Objects that are applied before a trial and put back after it, from the folder of the experiment file on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub manifest: Option<PathBuf>,
+    /// A change of its autoscaler for a trial, as `kubectl patch` takes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub patch: Option<String>,
+    /// Whether the load goes to its pods through the API server.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub port_forward: bool,
+    /// The image of agents on the cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub agent_image: Option<String>,
+    /// Whether its autoscaler is deleted and made anew before a trial, so that it forgets earlier load.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub recreate_autoscaler: bool,
     /// A program that takes the place of its autoscaler for a trial, with its arguments after spaces, from the folder of the experiment
     /// file on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -27,6 +39,30 @@ pub struct Workload {
     pub contexts: Vec<String>,
     /// Pods that a fault leaves ready.
     pub min_ready: u32,
+}
+
+impl Workload {
+    /// As it is found, on no cluster yet.
+    pub const fn new(object: WorkloadName) -> Self {
+        Self {
+            object,
+            service: None,
+            port: None,
+            manifest: None,
+            patch: None,
+            port_forward: false,
+            agent_image: None,
+            recreate_autoscaler: false,
+            scaler: None,
+            contexts: Vec::new(),
+            min_ready: 1,
+        }
+    }
+
+    /// Whether a trial changes its autoscaler.
+    pub const fn changes_autoscaler(&self) -> bool {
+        self.manifest.is_some() || self.patch.is_some() || self.scaler.is_some() || self.recreate_autoscaler
+    }
 }
 
 /// `NAMESPACE/KIND/NAME`.

@@ -1,36 +1,51 @@
-//! Agents: processes that each send a share of the plan and report everything to the harness as it happens.
-//!
-//! ```text
-//! harness  --orders, one line of JSON each-->  standard input of `tally serve agent`
-//!          <--frames: what was sent, heard--   its standard output
-//! ```
-//!
-//! The pipes lead to a child process on this machine, or to a pod through the Kubernetes API. Reports of agents go into the
-//! same recorder as the harness's own requests, so such a run is recorded like any other. All agents follow the plan from a
-//! common start time; answers do not change what they send.
+//! What agents that load the platform tell the harness.
 
 mod agent;
 #[cfg(test)]
 mod exact;
-mod group;
-mod hosts;
-mod member;
-mod message;
-mod outbox;
-mod wanted;
 
-pub use agent::serve;
-pub(crate) use group::{AgentGroup, Brief};
-pub(crate) use hosts::AgentHosts;
+use tally_agents::Data;
+use tally_model::RequestId;
 
-/// Who sends the load instead of the harness.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Agents {
-    /// How many, at most [`AGENTS_MAX`].
-    pub count: u32,
-    /// As Jobs on the cluster, not as children of this process.
-    pub in_cluster: bool,
+use crate::gateway::Answer;
+
+pub use agent::work;
+
+/// One thing that happened at an agent.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Frame {
+    Sent(tally_load::Sent),
+    Answer(Answer),
+    /// Answers may have been missed; so many are known to be.
+    Missed(u64),
 }
 
-/// Agents of one run at most; the quota of deploy/base/quotas.yaml has room for as many.
-pub const AGENTS_MAX: u32 = 32;
+impl Frame {
+    fn data(&self) -> Data {
+        let (kind, body) = match self {
+            // It has only numbers, which always serialise.
+            Self::Sent(sent) => (1, serde_json::to_vec(sent).unwrap_or_default()),
+            Self::Answer(Answer { id, at_ns, json }) => {
+                (2, [&at_ns.to_le_bytes()[..], &id.0.to_le_bytes(), json].concat())
+            }
+            Self::Missed(dropped) => (3, dropped.to_le_bytes().to_vec()),
+        };
+        Data { kind, body }
+    }
+
+    pub(crate) fn read(Data { kind, body }: &Data) -> Option<Self> {
+        match kind {
+            1 => serde_json::from_slice(body).ok().map(Self::Sent),
+            2 => {
+                let (at, rest) = body.split_first_chunk()?;
+                let (id, json) = rest.split_first_chunk()?;
+                Some(Self::Answer(Answer {
+                    id: RequestId(u128::from_le_bytes(*id)),
+                    at_ns: u64::from_le_bytes(*at),
+                    json: json.to_vec(),
+                }))
+            }
+            _ => Some(Self::Missed(u64::from_le_bytes(*body.first_chunk()?))),
+        }
+    }
+}

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
+use tally_agents::Zero;
 use tally_plan::{Plan, Share};
 use tally_trial::{LaneReport, Problem};
 
@@ -33,39 +34,6 @@ pub(crate) trait Listener: Sync {
     /// Reports that answers may have been missed, because the stream was interrupted or the gateway dropped some. Returns
     /// at once.
     fn missed(&self, dropped: u64);
-}
-
-/// The start of a trial by the monotonic and the wall clock of this machine.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Zero {
-    pub start: Instant,
-    /// Nanoseconds since 1970.
-    pub wall: u64,
-}
-
-impl Zero {
-    /// `ahead` from now.
-    pub(crate) fn after(ahead: Duration) -> Self {
-        Self {
-            start: Instant::now() + ahead,
-            wall: wall() + ahead.as_nanos() as u64,
-        }
-    }
-
-    /// The start at a time of the wall clock; none if that has passed.
-    pub(crate) fn at(wall_at: u64) -> Option<Self> {
-        let ahead = wall_at.checked_sub(wall())?;
-        Some(Self {
-            start: Instant::now() + Duration::from_nanos(ahead),
-            wall: wall_at,
-        })
-    }
-}
-
-/// This machine's wall clock, in nanoseconds since 1970.
-pub(crate) fn wall() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| since.as_nanos() as u64)
 }
 
 /// See the module.

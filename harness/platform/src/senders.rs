@@ -4,9 +4,11 @@ use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::Receiver;
 use std::sync::{Mutex, PoisonError};
 
+use tally_agents::{Data, Playing, Zero};
 use tally_trial::{LaneReport, Problem};
 
-use super::driver::{Listener, LoadDriver, Zero};
+use super::agents::Frame;
+use super::driver::{Listener, LoadDriver};
 use super::gateway::{AnswerStream, StreamEvent};
 
 /// Senders with a fixed start time. Both methods run at the same time.
@@ -65,5 +67,36 @@ impl Senders for Here {
 
     fn lost(&self) -> Vec<String> {
         Vec::new()
+    }
+}
+
+impl Senders for Playing<'_> {
+    fn zero(&self) -> Zero {
+        self.zero()
+    }
+
+    fn send(&self, _told: &dyn Listener) -> Result<Vec<LaneReport>, Problem> {
+        Ok(self.reports())
+    }
+
+    fn hear(&self, told: &dyn Listener, over: &AtomicBool) {
+        let pass_on = |data: &Data| {
+            match Frame::read(data) {
+                Some(Frame::Sent(sent)) => told.sent(&sent),
+                Some(Frame::Answer(answer)) => told.answer(&answer),
+                Some(Frame::Missed(dropped)) => told.missed(dropped),
+                None => return false,
+            }
+            true
+        };
+        self.hear(&pass_on, over);
+    }
+
+    fn end(&self, interrupted: &dyn Fn() -> bool, over: &AtomicBool) {
+        self.end(interrupted, over);
+    }
+
+    fn lost(&self) -> Vec<String> {
+        self.lost()
     }
 }

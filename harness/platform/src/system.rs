@@ -4,10 +4,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tally_agents::{AgentGroup, Agents, Brief};
 use tally_local::Options;
 use tally_trial::{Ended, Problem, Stage, System, Trial};
 
-use super::agents::{AgentGroup, Agents, Brief};
 use super::attached::attached;
 use super::deploy::{Arm, ClusterTarget, start};
 use super::own_policy::placed;
@@ -81,10 +81,13 @@ impl Platform {
         let brief = Brief {
             experiment: trial.experiment,
             plan: trial.plan,
+            address: world.http(),
+            details: serde_json::Value::Null,
             tag: &tag,
             trial: trial.number,
         };
-        let gather = |agents: Agents| agents.gather(world, &brief, stage);
+        let gather =
+            |agents: Agents| agents.gather(&brief, |longest| world.hosts(agents.count, longest), stage);
         self.agents.map(gather).transpose()
     }
 

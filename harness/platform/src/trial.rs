@@ -5,14 +5,14 @@ use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use tally_agents::{AgentGroup, Zero};
 use tally_capture::{FaultRecord, TrialWriter};
 use tally_load::LoadError;
 use tally_model::PlatformConfig;
 use tally_plan::{Plan, Share};
 use tally_trial::{LaneReport, Memory, Played, Problem, Stage};
 
-use super::agents::AgentGroup;
-use super::driver::{Listener, LoadDriver, Zero};
+use super::driver::{Listener, LoadDriver};
 use super::events::in_trial_time;
 use super::fault::{self, Order, Planned};
 use super::gateway::Answer;
@@ -56,7 +56,7 @@ pub(super) fn play(
         target: setup.world.http(),
         tag: setup.tag.clone(),
         trial: setup.number,
-        agents: setup.group.as_ref().map_or(0, AgentGroup::len),
+        agents: setup.group.as_ref().map_or(0, AgentGroup::count),
     };
     let driver = LoadDriver::new(&setup.plan, &address, Share::ALL).map_err(LoadError::from)?;
     let recorder = Recorder::new(writer, driver.lookup(), !setup.plan.faults.is_empty());

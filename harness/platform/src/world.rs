@@ -7,11 +7,11 @@ mod local;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use tally_agents::AgentHosts;
 use tally_capture::HpaLine;
 use tally_chaos::{Fault, Problem};
 use tally_model::{Observation, SetRecord};
 
-use crate::agents::AgentHosts;
 use crate::fault::Order;
 use crate::gateway::Client;
 

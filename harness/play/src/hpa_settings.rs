@@ -6,6 +6,7 @@
 //! less than the load wanted.
 
 mod course;
+mod policies;
 mod record;
 #[cfg(test)]
 mod tests;
@@ -17,7 +18,7 @@ use tally_autoscale::hpa::{
     AverageObject, Compat, Metric, PodReading, PodSample, PodState, PodTarget, Scale, Selector,
 };
 use tally_capture::WorkloadLine;
-use tally_model::Instant;
+use tally_model::{Instant, Scaler};
 
 use course::Course;
 use record::{Look, Record};
@@ -32,6 +33,17 @@ pub struct Settings {
     pub name: String,
     /// The `spec` of a HorizontalPodAutoscaler.
     pub spec: Value,
+}
+
+/// Everything that is to be tried.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Others {
+    /// Other autoscalers.
+    pub settings: Vec<Settings>,
+    /// Seconds between the looks of another controller, at least 1.
+    pub sync_period: Option<u64>,
+    /// Policies that are no HorizontalPodAutoscaler.
+    pub policies: Vec<Scaler>,
 }
 
 /// A recorded autoscaler and what others would have done.
@@ -72,7 +84,7 @@ pub struct Row {
 ///
 /// # Errors
 /// What is missing in the record, or what of some settings cannot be modelled.
-pub fn try_settings(lines: &[WorkloadLine], others: &[Settings]) -> Result<Tried, String> {
+pub fn try_settings(lines: &[WorkloadLine], others: &Others) -> Result<Tried, String> {
     let record = Record::of(lines)?;
     let compat = Compat::parse(&record.version).ok_or_else(|| {
         let known = Compat::NAMES;
@@ -84,15 +96,25 @@ pub fn try_settings(lines: &[WorkloadLine], others: &[Settings]) -> Result<Tried
     let found = AverageObject::read(&record.spec, compat)?;
     let alike = agreement(&found, &record);
     let mut rows = vec![record.course.row("what happened", &record, &found)];
-    rows.push(Course::play(&found, &record)?.row("the same, by the model", &record, &found));
-    for other in others {
-        let fails = |problem: String| format!("{}: {problem}", other.name);
-        let object = AverageObject::read(&other.spec, compat).map_err(fails)?;
-        rows.push(
-            Course::play(&object, &record)
-                .map_err(fails)?
-                .row(&other.name, &record, &found),
-        );
+    let same = Settings {
+        name: "the same, by the model".to_owned(),
+        spec: record.spec.clone(),
+    };
+    for Settings { name, spec } in [&same].into_iter().chain(&others.settings) {
+        let fails = |problem: String| format!("{name}: {problem}");
+        let object = AverageObject::read(spec, compat).map_err(fails)?;
+        let play = |period| Course::play(&object, &record, period).map_err(fails);
+        rows.push(play(None)?.row(name, &record, &found));
+        if let Some(seconds) = others.sync_period {
+            rows.push(play(Some(seconds * 1_000_000_000))?.row(
+                &format!("{name}, every {seconds} s"),
+                &record,
+                &found,
+            ));
+        }
+    }
+    for scaler in &others.policies {
+        rows.push(policies::play(*scaler, &found, &record)?.row(&scaler.to_string(), &record, &found));
     }
     Ok(Tried {
         autoscaler: record.name.clone(),

@@ -93,6 +93,11 @@ impl Schema {
         Files { all }.schema()
     }
 
+    /// As [`Schema::decode`] reads it.
+    pub fn encode(&self) -> Vec<u8> {
+        self.pool.encode_to_vec()
+    }
+
     /// Finds `shop.Orders/Create`, or `shop.Orders.Create`.
     ///
     /// # Errors

@@ -13,6 +13,7 @@ use crate::address;
 use crate::disks;
 use crate::door::Door;
 use crate::hurt;
+use crate::inputs;
 use crate::outside::Outside;
 use crate::questions::Questions;
 use crate::questions::flawed;
@@ -35,6 +36,10 @@ pub(crate) struct Ground {
     pub(crate) logs: PathBuf,
     /// Who runs it, if that is not this machine.
     pub(crate) outside: Option<Arc<dyn Outside>>,
+    /// Where it is asked.
+    pub(crate) url: Url,
+    /// What its requests were made with.
+    pub(crate) scope: Scope,
     door: Door,
     scratch: PathBuf,
 }
@@ -56,9 +61,7 @@ impl Ground {
     ) -> Result<Self, Problem> {
         disks::must_be_possible(experiment)?;
         let mut scope = Scope {
-            environment: std::env::vars_os()
-                .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-                .collect(),
+            environment: inputs::environment(service)?,
             ports: ports(service)?,
             schema: service
                 .proto
@@ -82,7 +85,10 @@ impl Ground {
             address::own(url.port)
         };
         // Everything that can be wrong with the file is told before anything is started.
-        let bind = |scope: &Scope| Questions::bind(experiment, service, plan, scope, &url.authority(), tag);
+        let bind = |scope: &Scope| {
+            let inputs = inputs::read(service, plan, &url.authority())?;
+            Questions::bind(experiment, service, plan, inputs, scope, &url.authority(), tag)
+        };
         // Only a running server can tell its methods if no file does.
         let is_untold = service.is_called() && scope.schema.is_none();
         let questions = if is_untold {
@@ -105,6 +111,8 @@ impl Ground {
             commands,
             logs: logs.to_owned(),
             outside: None,
+            url: url.clone(),
+            scope,
             door,
             scratch: scratch.to_owned(),
         };
@@ -113,8 +121,9 @@ impl Ground {
             .map_err(Problem::Setup);
         let ready = ready.and_then(|()| {
             if is_untold {
-                scope.schema = Some(schema::ask(service, &url, ground.door.endpoint(), &scope)?);
-                ground.questions = bind(&scope)?;
+                ground.scope.schema =
+                    Some(schema::ask(service, &url, ground.door.endpoint(), &ground.scope)?);
+                ground.questions = bind(&ground.scope)?;
             }
             Ok(())
         });
@@ -255,7 +264,8 @@ pub fn check_files(experiment: &Experiment, service: &Service) -> Result<(), Pro
         own_first(&mut scope, &last.name);
     }
     let plan = Plan::expand(experiment);
-    Questions::bind(experiment, service, &plan, &scope, &authority, "0").map(drop)
+    let inputs = inputs::read(service, &plan, &authority)?;
+    Questions::bind(experiment, service, &plan, inputs, &scope, &authority, "0").map(drop)
 }
 
 /// The address of the last program.

@@ -1,7 +1,7 @@
 //! Hands the requests of a trial to the load generator: those of open loads together, those of each closed load separately.
 
 use tally_load::{Loop, Shot, Source};
-use tally_plan::Plan;
+use tally_plan::{Plan, Share};
 
 use crate::questions::{Questions, Which};
 
@@ -60,18 +60,22 @@ pub(crate) struct Requests<'a> {
     pub(crate) numbers: &'a Numbers<'a>,
     /// Which closed load; none for the open ones.
     closed: Option<usize>,
+    share: Share,
 }
 
 impl<'a> Requests<'a> {
-    /// A source for the open loads together, and one for each closed load.
-    pub(crate) fn all(questions: &'a Questions, numbers: &'a Numbers<'a>) -> Vec<Self> {
+    /// A source for the open loads together, and one for each closed load, as far as `share` has a part in them.
+    pub(crate) fn all(questions: &'a Questions, numbers: &'a Numbers<'a>, share: Share) -> Vec<Self> {
         let one = |closed| Self {
             questions,
             numbers,
             closed,
+            share,
         };
-        let open = (!numbers.plan.shots.is_empty()).then(|| one(None));
-        let closed = (0..numbers.plan.closed.len()).map(|place| one(Some(place)));
+        let open = (share.len(numbers.plan.shots.len() as u64) > 0).then(|| one(None));
+        let closed = (0..numbers.plan.closed.len())
+            .filter(|place| share.len(numbers.plan.closed[*place].users.into()) > 0)
+            .map(|place| one(Some(place)));
         open.into_iter().chain(closed).collect()
     }
 
@@ -79,7 +83,7 @@ impl<'a> Requests<'a> {
         match self.closed {
             None => Loop::Open,
             Some(place) => Loop::Closed {
-                users: self.numbers.plan.closed[place].users,
+                users: self.share.len(self.numbers.plan.closed[place].users.into()) as u32,
                 wait_for_answer: false,
             },
         }
@@ -88,21 +92,21 @@ impl<'a> Requests<'a> {
 
 impl Source for Requests<'_> {
     fn len(&self) -> usize {
-        match self.closed {
-            None => self.numbers.plan.shots.len(),
-            Some(_) => MOST_CLOSED as usize,
-        }
+        self.share.len(match self.closed {
+            None => self.numbers.plan.shots.len() as u64,
+            Some(_) => MOST_CLOSED.into(),
+        }) as usize
     }
 
     fn shot(&self, index: usize) -> Shot {
-        let plan = self.numbers.plan;
+        let (plan, index) = (self.numbers.plan, self.share.nth(index as u64));
         match self.closed {
             None => Shot {
-                n: index as u64,
-                due_ns: plan.shots.get(index as u64).map_or(0, |shot| shot.due),
+                n: index,
+                due_ns: plan.shots.get(index).map_or(0, |shot| shot.due),
             },
             Some(place) => Shot {
-                n: plan.shots.len() as u64 + place as u64 * u64::from(MOST_CLOSED) + index as u64,
+                n: plan.shots.len() as u64 + place as u64 * u64::from(MOST_CLOSED) + index,
                 due_ns: plan.closed[place].think,
             },
         }

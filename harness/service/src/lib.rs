@@ -5,12 +5,14 @@
 //! files.
 
 mod address;
+mod agent;
 mod answers;
 mod called;
 mod disks;
 mod door;
 mod ground;
 mod hurt;
+mod inputs;
 mod lane;
 mod outside;
 mod questions;
@@ -18,10 +20,12 @@ mod read_back;
 mod recorder;
 mod rows;
 mod schema;
+mod sender;
 mod system;
 mod trial;
 mod ways;
 
+pub use agent::work;
 pub use ground::check_files;
 pub use outside::Outside;
 pub use schema::keep_imports;

@@ -2,8 +2,9 @@
 
 use std::fmt::Debug;
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
+use tally_agents::AgentHosts;
 use tally_chaos::{Fault, Order};
 
 use tally_trial::Problem;
@@ -15,6 +16,12 @@ pub trait Outside: Debug + Send + Sync {
     /// # Errors
     /// If it cannot be recorded.
     fn begin(&self, start: Instant, trial: &Path) -> Result<(), Problem>;
+
+    /// Places for so many agents beside the service, which may run for `longest`.
+    ///
+    /// # Errors
+    /// If they do not start.
+    fn hosts(&self, agents: u32, longest: Duration) -> Result<Box<dyn AgentHosts>, String>;
 
     /// A fault as ordered; `now` tells nanoseconds since the trial began. It ends early once `called_off` says so.
     ///

@@ -1,13 +1,13 @@
 //! What each request of a trial asks. That follows from its load and its number there.
 
-use std::path::Path;
-
+use serde::{Deserialize, Serialize};
 use tally_capture::Access;
-use tally_plan::{Experiment, Plan, Register, Service, Url};
+use tally_plan::{Experiment, Plan, Register, Service};
 use tally_request::{
     Answer, BoundCheck, BoundRequest, BoundTemplate, Call, Check, Flaw, Request, Scope, Values, Within,
 };
 
+use crate::inputs::Input;
 use crate::rows::Rows;
 use tally_trial::Problem;
 
@@ -52,7 +52,7 @@ pub(crate) struct Questions {
 }
 
 /// Which request: the load, its place there, and its number in the trial.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Which {
     pub(crate) load: u16,
     pub(crate) ordinal: u32,
@@ -118,62 +118,34 @@ fn demand_ok(checks: &mut Vec<(String, BoundCheck)>) -> Result<(), Problem> {
     Ok(())
 }
 
-/// The requests of a file, all of which go to the service.
-fn targets(service: &Service, named: &Path, authority: &str) -> Result<Vec<Request>, Problem> {
-    let file = service.file(named);
-    let shown = named.display();
-    let folder = file.parent().map(Path::to_path_buf).unwrap_or_default();
-    let read = |name: &str| {
-        let body = std::fs::read_to_string(folder.join(name));
-        body.map_err(|error| format!("the body `{}` cannot be read: {error}", name.escape_debug()))
-    };
-    let help = "write `GET http://127.0.0.1:8080/a`, then headers and `@body-file`, and a blank line between requests";
-    let bytes = std::fs::read(&file)
-        .map_err(|error| Problem::input(format!("{shown} cannot be read: {error}"), help))?;
-    let text =
-        tally_tables::text(&bytes).map_err(|problem| Problem::input(format!("{shown}: {problem}"), help))?;
-    let all = tally_request::targets(&text, &read)
-        .map_err(|why| Problem::input(format!("{shown}: {why}"), help))?;
-    let of_service =
-        |host: &str| host.is_empty() || Url::parse(host).is_ok_and(|url| url.authority() == authority);
-    match all.iter().find(|target| !of_service(&target.host)) {
-        Some(other) => Err(Problem::input(
-            format!(
-                "{shown}: line {} asks {}, not {authority}",
-                other.line,
-                other.host.escape_debug()
-            ),
-            "a load asks one service: give each of them a file of its own",
-        )),
-        None => Ok(all.into_iter().map(|target| target.request).collect()),
-    }
-}
-
 impl Questions {
-    /// Reads the files that the loads name and looks everything up.
+    /// Looks up everything that is the same for all requests of a load.
     pub(crate) fn bind(
         experiment: &Experiment,
         service: &Service,
         plan: &Plan,
+        inputs: Vec<Input>,
         scope: &Scope,
         authority: &str,
         tag: &str,
     ) -> Result<Self, Problem> {
         let mut loads = Vec::new();
-        for (load, (ask, planned)) in experiment.loads.iter().zip(service.asks.iter().zip(&plan.loads)) {
-            let rows = match &ask.data {
-                Some(data) => Rows::read(data, &service.file(&data.file), planned.requests, plan.seed)?,
-                None => Rows::default(),
-            };
+        let all = experiment
+            .loads
+            .iter()
+            .zip(&service.asks)
+            .zip(&plan.loads)
+            .zip(inputs);
+        for (((load, ask), planned), input) in all {
+            let Input {
+                requests: asked,
+                rows,
+            } = input;
             let scope = Scope {
                 columns: rows.columns.clone(),
                 ..scope.clone()
             };
             let place = |what: &str| format!("{what} of the load `{}`", load.name);
-            let asked = match &ask.targets {
-                Some(file) => targets(service, file, authority)?,
-                None => ask.requests.clone(),
-            };
             let requests = asked.iter().map(|request| {
                 let bound = request.bind(&scope, authority, &service.headers);
                 bound.map_err(|flaw| flawed(&place("the request"), flaw))

@@ -256,7 +256,15 @@ impl ReadBack<'_> {
             detail: if is_there {
                 String::new()
             } else {
-                format!("`{}`: {why}; acknowledged {}", again.name, moment(one, fault))
+                let id = self
+                    .ground
+                    .questions
+                    .values(one.which, |values| values.id.to_owned());
+                format!(
+                    "`{}`: {why}; acknowledged {}; id {id}",
+                    again.name,
+                    moment(one, fault)
+                )
             },
             fault: fault.map(|fault| fault.name.clone()),
             early: false,

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use serde::{Deserialize, Serialize};
 use tally_plan::{Data, RowOrder};
 use tally_tables::Table;
 
@@ -13,7 +14,7 @@ const MOST: usize = 2_000_000;
 const MOST_BYTES: usize = 1 << 30;
 
 /// A table in memory.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Rows {
     pub(crate) columns: Vec<String>,
     rows: Vec<Vec<String>>,

@@ -2,20 +2,21 @@
 
 use std::sync::Arc;
 
+use tally_agents::{AgentGroup, Agents, Brief};
 use tally_plan::Service;
 use tally_trial::{Ended, Problem, Stage, System, Trial};
 
 use crate::ground::Ground;
 use crate::outside::Outside;
-use crate::trial;
+use crate::{agent, trial};
 
-/// A service that Tally starts, or that runs somewhere already.
+/// A service that Tally starts, or that runs somewhere already, and who loads it if this process does not.
 #[derive(Clone, Copy, Debug)]
-pub struct Local<'a>(pub &'a Service);
+pub struct Local<'a>(pub &'a Service, pub Option<Agents>);
 
 impl System for Local<'_> {
     fn play(&self, trial: &Trial<'_>, stage: &dyn Stage) -> Ended {
-        play(self.0, None, trial, stage)
+        play(self.0, None, self.1, trial, stage)
     }
 }
 
@@ -23,15 +24,16 @@ impl System for Local<'_> {
 pub fn play(
     service: &Service,
     outside: Option<Arc<dyn Outside>>,
+    agents: Option<Agents>,
     trial: &Trial<'_>,
     stage: &dyn Stage,
 ) -> Ended {
     // The data of its programs; removed at the end.
     let scratch = trial.folder("data");
     stage.owns(&scratch);
+    let tag = format!("{}-{}", trial.tag(), trial.number);
     let prepared = trial.record().and_then(|writer| {
         let logs = writer.directory().join("logs");
-        let tag = format!("{}-{}", trial.tag(), trial.number);
         let is_ended = || stage.is_ended();
         let ground = Ground::prepare(
             trial.experiment,
@@ -52,9 +54,33 @@ pub fn play(
         None => ground,
     };
     stage.step("the service is ready");
-    let played = trial::play(&ground, service, trial.plan, writer, stage);
+    let gather = |agents: Agents| {
+        let brief = Brief {
+            experiment: trial.experiment,
+            plan: trial.plan,
+            address: ground.door().endpoint().address,
+            tag: &tag,
+            trial: trial.number,
+            details: agent::details(&ground, service, trial.plan)?,
+        };
+        let jobs = |longest| {
+            ground
+                .outside
+                .as_ref()
+                .ok_or("the service is on no cluster")?
+                .hosts(agents.count, longest)
+        };
+        agents.gather(&brief, jobs, stage).map_err(Problem::Setup)
+    };
+    let (played, left) = match agents.map(gather).transpose() {
+        Ok(group) => (
+            trial::play(&ground, service, trial.plan, group.as_ref(), writer, stage),
+            group.map_or(Ok(()), AgentGroup::disband),
+        ),
+        Err(problem) => (Err(problem), Ok(())),
+    };
     Ended {
         played,
-        left: ground.stop(),
+        left: left.and(ground.stop()),
     }
 }

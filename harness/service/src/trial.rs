@@ -5,29 +5,22 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
+use tally_agents::{AgentGroup, Data, Playing};
 use tally_capture::{Fate, FaultRecord, Sample, TrialWriter};
-use tally_load::{Control, Exchange, Loop, Options, RetryPolicy};
-use tally_plan::{Plan, Service};
+use tally_plan::{Plan, Service, Share};
 use tally_trial::{LaneReport, Memory, Played, Problem, Stage};
 
-use crate::answers::judged;
 use crate::ground::Ground;
 use crate::hurt;
-use crate::lane::{Numbers, Requests};
+use crate::lane::Numbers;
 use crate::read_back::{Pace, ReadBack};
 use crate::recorder::{Counts, Recorder};
+use crate::sender::{Judged, Sender};
 
 /// Between preparation and the first request.
 const LEAD: Duration = Duration::from_millis(100);
-/// Between two looks at what cannot be waited for.
-const LOOK: Duration = Duration::from_millis(10);
-/// How long a connection lives where others stand behind the same address: a Service chooses a pod for each connection, and kept ones never
-/// reach new pods.
-const LIFE: Duration = Duration::from_secs(10);
 /// Between two looks at memory.
 const SAMPLES: Duration = Duration::from_millis(200);
-/// Answers that may wait to be judged.
-const WAITING: usize = 16_384;
 /// How long is still asked for what was acknowledged when the trial was ended early.
 const HURRIED: Duration = Duration::from_secs(4);
 /// The most acknowledged requests that are asked for after one fault.
@@ -43,31 +36,33 @@ pub(crate) fn play(
     ground: &Ground,
     service: &Service,
     plan: &Plan,
+    agents: Option<&AgentGroup>,
     writer: TrialWriter,
     stage: &dyn Stage,
 ) -> Result<Played, Problem> {
     let folder = writer.directory().to_owned();
     let numbers = Numbers::of(plan);
-    let requests = Requests::all(&ground.questions, &numbers);
-    let controls = requests
-        .iter()
-        .map(|_| Control::new(1))
-        .collect::<Result<Vec<_>, _>>();
+    let agents = agents
+        .map(AgentGroup::begin)
+        .transpose()
+        .map_err(Problem::Setup)?;
     let trial = Trial {
         ground,
         service,
         plan,
         stage,
         recorder: Recorder::new(writer),
-        controls: controls.map_err(tally_load::LoadError::from)?,
         answered: Mutex::default(),
         hurried: OnceLock::new(),
-        start: Instant::now() + LEAD,
+        start: agents
+            .as_ref()
+            .map_or_else(|| Instant::now() + LEAD, |agents| agents.zero().start),
+        agents,
     };
     if let Some(outside) = &ground.outside {
         outside.begin(trial.start, &folder)?;
     }
-    let played = trial.run(&requests);
+    let played = trial.run(&numbers);
     let written = trial.recorder.finish();
     let played = played?;
     written?;
@@ -80,8 +75,8 @@ struct Trial<'a> {
     plan: &'a Plan,
     stage: &'a dyn Stage,
     recorder: Recorder,
-    /// One for each run of the generator.
-    controls: Vec<Control>,
+    /// Who sends, if this process does not.
+    agents: Option<Playing<'a>>,
     /// Due time and end of what was acknowledged, if there are faults.
     answered: Mutex<Vec<(u64, u64)>>,
     /// When it was first seen that the trial was ended early.
@@ -98,7 +93,7 @@ impl Trial<'_> {
         self.recorder.write(TrialWriter::flush);
     }
 
-    fn run(&self, requests: &[Requests<'_>]) -> Result<Played, Problem> {
+    fn run(&self, numbers: &Numbers<'_>) -> Result<Played, Problem> {
         let (over, sent) = (AtomicBool::new(false), AtomicBool::new(false));
         std::thread::scope(|scope| {
             let (over, sent) = (&over, &sent);
@@ -108,23 +103,9 @@ impl Trial<'_> {
             let glancing = scope.spawn(move || self.glance(&faults, sent));
             let (load, lasts) = sync_channel::<()>(0);
             let watching = scope.spawn(move || self.stage.watch(&|| self.flush(), &|| self.now(), &lasts));
-            let sending: Vec<_> = requests
-                .iter()
-                .zip(&self.controls)
-                .map(|(requests, control)| scope.spawn(move || self.send(requests, control)))
-                .collect();
-            while sending.iter().any(|thread| !thread.is_finished()) {
-                self.end_lanes(requests);
-                self.tell("load");
-                std::thread::sleep(LOOK);
-            }
+            let lanes = self.send(numbers);
             drop(load);
             sent.store(true, Ordering::Release);
-            let lanes = sending.into_iter().map(|thread| {
-                let joined = thread.join();
-                joined.unwrap_or(Err(Problem::Panicked("the sending thread")))
-            });
-            let lanes = lanes.collect::<Result<Vec<_>, _>>();
             let faults = hurting.join().map_err(|_| Problem::Panicked("the chaos thread"));
             let glanced = glancing.join();
             let read = faults.as_ref().map_or(Ok(()), |faults| self.read_back(faults));
@@ -150,6 +131,7 @@ impl Trial<'_> {
             Ok(Played {
                 faults,
                 lanes: lanes?,
+                lost: self.agents.as_ref().map_or_else(Vec::new, Playing::lost),
                 memory: Memory {
                     control_plane: 0,
                     member,
@@ -163,70 +145,48 @@ impl Trial<'_> {
         })
     }
 
-    /// Closed loads end with the measure phase, all of them with the trial.
-    fn end_lanes(&self, requests: &[Requests<'_>]) {
-        let ended = self.stage.is_ended();
-        let measured = self.start.elapsed() >= Duration::from_nanos(self.plan.measure_end());
-        for (requests, control) in requests.iter().zip(&self.controls) {
-            if ended || (measured && requests.mode() != Loop::Open) {
-                control.stop();
-            }
-        }
-    }
-
-    fn send(&self, requests: &Requests<'_>, control: &Control) -> Result<LaneReport, Problem> {
-        let connection = &self.service.connection;
-        let (most, is_outside) = (connection.most as usize, self.ground.outside.is_some());
-        let (sender, answers) = sync_channel::<Exchange>(WAITING);
-        let mode = requests.mode();
-        let options = Options {
-            start: self.start,
-            mode,
-            seed: self.plan.seed,
-            // Who has connections ready never waits for one, and would not feel that a Service leads to a machine that is gone.
-            connections_min: if is_outside { 0 } else { most.min(16) },
-            connections_max: most,
-            life: is_outside.then_some(LIFE),
-            // Room for every attempt, and for waiting until a connection is free.
-            deadline: connection.timeout * u32::from(connection.attempts) + Duration::from_secs(1),
-            retry: RetryPolicy {
-                attempts: connection.attempts,
-                attempt_timeout: connection.timeout,
-                busy: false,
-                ..RetryPolicy::default()
-            },
-            exchanges: Some(sender),
-            keep: false,
-            ..self.ground.options()
+    /// Sends the load, or hears the agents that do, until the last request is over.
+    fn send(&self, numbers: &Numbers<'_>) -> Result<Vec<LaneReport>, Problem> {
+        let is_ended = || {
+            self.tell("load");
+            self.stage.is_ended()
         };
+        let Some(agents) = &self.agents else {
+            let sender = Sender {
+                service: self.service,
+                plan: self.plan,
+                numbers,
+                questions: &self.ground.questions,
+                endpoint: self.ground.door().endpoint(),
+                share: Share::ALL,
+                start: self.start,
+                tell: &|judged| self.hear(judged),
+            };
+            return sender.send(&is_ended);
+        };
+        let record = |data: &Data| {
+            serde_json::from_slice(&data.body)
+                .map(|judged| self.hear(judged))
+                .is_ok()
+        };
+        let over = AtomicBool::new(false);
         std::thread::scope(|scope| {
-            let judging = scope.spawn(move || {
-                while let Ok(exchange) = answers.recv() {
-                    self.hear(requests, &exchange);
-                }
-            });
-            let report = tally_load::run(&options, requests, control);
-            // Closes the channel, so that whoever listens ends when all is told.
-            drop(options);
-            judging
-                .join()
-                .map_err(|_| Problem::Panicked("the judging thread"))?;
-            Ok(LaneReport {
-                agent: None,
-                open: mode == Loop::Open,
-                report: report?,
-            })
+            scope.spawn(|| agents.hear(&record, &over));
+            scope.spawn(|| agents.end(&is_ended, &over));
+            let reports = agents.reports();
+            over.store(true, Ordering::Release);
+            Ok(reports)
         })
     }
 
-    fn hear(&self, requests: &Requests<'_>, exchange: &Exchange) {
-        let is_closed = requests.mode() != Loop::Open;
-        if is_closed && exchange.sent.sent_ns.is_none() {
-            // A closed load has more requests than its time allows; what it did not send was not due.
-            return;
-        }
-        let which = requests.numbers.which(exchange.sent.n);
-        let (asked, captured) = judged(requests.questions, which, exchange);
+    fn hear(
+        &self,
+        Judged {
+            which,
+            asked,
+            captured,
+        }: Judged,
+    ) {
         if let (Fate::Ok, Some(done), false) = (asked.fate, asked.done, self.plan.faults.is_empty()) {
             let mut answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
             answered.push((asked.intended, done));

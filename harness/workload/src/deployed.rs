@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 
 use kube::core::DynamicObject;
 use kube::{Api, ResourceExt};
-use serde_json::json;
+use serde_json::{Value, json};
+use tally_agents::AgentHosts;
 use tally_capture::WorkloadFact;
 use tally_chaos::{Fault, Order};
 use tally_plan::{FaultKind, Service, Url, Workload};
@@ -15,30 +16,24 @@ use tally_runtime::Program;
 use tally_service::{Outside, Problem};
 use tokio::task::AbortHandle;
 
-use crate::fault::PodLoss;
+use crate::change::Change;
+use crate::door::Door;
+use crate::fault;
 use crate::found::{Found, object};
 use crate::hold::{self, Hold};
-use crate::node_kill::NodeKill;
-use crate::partition::Partition;
 use crate::pods::selector;
 use crate::restore::{self, Note};
 use crate::rights;
-use crate::rollout::Rollout;
 use crate::scaler::{PATIENCE, Scaler, bounds};
 use crate::server::Server;
 use crate::view::{Now, View};
 use crate::watch::{self, Makers};
+use crate::{forward, jobs};
 
 /// What pods use, as the metrics API has it.
 const SAMPLES: [&str; 4] = ["metrics.k8s.io", "v1beta1", "PodMetrics", "pods"];
 /// How long the first lists may take.
 const LISTED: Duration = Duration::from_secs(20);
-/// An autoscaler looks every 15 s; after two looks it has seen what there is.
-const CALM: Duration = Duration::from_secs(35);
-/// How long a workload may take to rest: an autoscaler remembers load for five minutes unless told otherwise, and then scales down in steps.
-const REST: Duration = Duration::from_mins(15);
-/// Between two looks at the clock.
-const LOOK: Duration = Duration::from_secs(1);
 
 /// A workload that is held and watched until this is finished or dropped.
 #[derive(Debug)]
@@ -46,15 +41,15 @@ pub struct Deployed {
     pub(crate) server: Server,
     pub(crate) workload: Workload,
     pub(crate) view: Arc<View>,
-    door: Url,
+    pub(crate) door: Door,
     /// Which pods are its own.
-    labels: String,
+    pub(crate) selector: Value,
     /// Those that a fault may kill.
     pub(crate) machines: Vec<String>,
     /// As it was found.
     autoscaler: Option<DynamicObject>,
-    /// The one that takes its place for the trial.
-    wanted: Option<DynamicObject>,
+    /// What the trial does to it.
+    pub(crate) change: Option<Change>,
     /// The user's program that decides instead.
     program: Option<Program>,
     held: Mutex<Held>,
@@ -78,23 +73,13 @@ impl Deployed {
     ///
     /// # Errors
     /// What is not there, not allowed or cannot be reached, with its remedy; nothing of the trial was changed by then.
-    pub fn find(service: &Service, faults: &[FaultKind]) -> Result<(Self, Vec<String>), Problem> {
+    pub fn find(
+        service: &Service,
+        faults: &[FaultKind],
+        in_cluster: bool,
+    ) -> Result<(Self, Vec<String>), Problem> {
         let Some(workload) = &service.workload else {
             return Err(Problem::Setup("no workload is to be tested".to_owned()));
-        };
-        let server = Server::connect(workload)?;
-        let rights = rights::ask(&server, service, workload, faults)?;
-        rights::must_be_there(&rights, &server)?;
-        let object = object(&server, workload)?;
-        let (hold, put) = Hold::take(&server, &workload.object)?;
-        let found = match Found::of(&server, service, workload, &object, faults) {
-            Ok(found) => found,
-            Err(problem) => {
-                if let Err(left) = hold.release(&server) {
-                    tracing::warn!(left, "a lease is left");
-                }
-                return Err(problem);
-            }
         };
         let program = workload.scaler.as_deref();
         let program = program
@@ -104,23 +89,41 @@ impl Deployed {
             what,
             help: "`scaler` is a program beside the experiment, such as ./mine.py".to_owned(),
         })?;
+        let server = Server::connect(workload)?;
+        let rights = rights::ask(&server, service, workload, faults, in_cluster)?;
+        rights::must_be_there(&rights, &server)?;
+        let object = object(&server, workload)?;
+        let (hold, put) = Hold::take(&server, &workload.object)?;
+        let found = match Found::of(&server, service, workload, &object, faults, in_cluster) {
+            Ok(found) => found,
+            Err(problem) => {
+                if let Err(left) = hold.release(&server) {
+                    tracing::warn!(left, "a lease is left");
+                }
+                return Err(problem);
+            }
+        };
         let deployed = Self {
             program,
             view: Arc::default(),
             workload: workload.clone(),
             door: found.door,
             autoscaler: found.autoscaler,
-            wanted: found.wanted,
+            change: found.change,
             held: Mutex::new(Held {
                 hold: Some(hold),
-                note: found.note,
                 ..Held::default()
             }),
             machines: found.machines,
-            labels: selector(&object.data["spec"]["selector"]),
+            selector: object.data["spec"]["selector"].clone(),
             server,
         };
-        deployed.watch(&object);
+        deployed.watch(
+            &object,
+            rights
+                .iter()
+                .all(|right| right.allowed || right.resource != "events"),
+        );
         let listed = |now: &Now| (now.listed && now.size.is_some()).then_some(());
         deployed.view.wait(LISTED, listed).ok_or_else(|| {
             Problem::Setup(format!(
@@ -130,14 +133,54 @@ impl Deployed {
         })?;
         let missing = rights.iter().filter(|right| !right.allowed);
         let missing = missing.map(|right| format!("you may not {right}: the report goes without"));
-        let told = put.into_iter().chain(missing).chain([deployed.sentence()]);
+        let changed = deployed.autoscaler.as_ref().filter(|_| deployed.change.is_some());
+        let helm = changed.and_then(|found| found.annotations().get("meta.helm.sh/release-name"));
+        let helm = helm.map(|release| {
+            format!("do not upgrade the Helm release `{release}` meanwhile: that puts its autoscaler back")
+        });
+        let told = put
+            .into_iter()
+            .chain(missing)
+            .chain(helm)
+            .chain([deployed.sentence()]);
         let told = told.collect();
         Ok((deployed, told))
     }
 
-    /// Where its load goes.
-    pub const fn door(&self) -> &Url {
-        &self.door
+    /// `service` with the address at which this machine reaches it.
+    ///
+    /// # Errors
+    /// If no port is free for a port-forward.
+    pub fn reached(&self, service: &Service) -> Result<Service, Problem> {
+        let mut service = service.clone();
+        if service.url.is_none() {
+            // The file names the cluster, which allows the hosts that the cluster reports.
+            service.hosts.push(self.door.url.host.clone());
+            service.url = Some(self.door.url.clone());
+        }
+        if let Some(port) = self.door.forwarded {
+            let opened = forward::open(fault::api(self), port, Arc::clone(&self.view));
+            let address = self
+                .server
+                .runtime
+                .block_on(opened)
+                .map_err(|error| Problem::Setup(format!("no port-forward: {error}")))?;
+            service.connection.connect_to = Some(Url {
+                host: address.ip().to_string(),
+                port: address.port(),
+                ..self.door.url.clone()
+            });
+        }
+        Ok(service)
+    }
+
+    /// Writes down how to undo a change, before it is made.
+    pub(crate) fn note(&self, change: &Change) -> Result<(), Problem> {
+        let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
+        held.note = Some(change.note.clone());
+        held.hold
+            .as_ref()
+            .map_or(Ok(()), |hold| hold.note(&self.server, &change.note))
     }
 
     /// `shop/deployment/checkout on kind-shop: 2 pod(s) ready, autoscaler checkout, asked at http://...`
@@ -153,49 +196,6 @@ impl Deployed {
         )
     }
 
-    /// Applies the manifest, if there is one, and waits until the workload rests, so that every trial begins alike. `tell` hears what is
-    /// waited for.
-    ///
-    /// # Errors
-    /// If the manifest is not taken, or the workload does not rest.
-    pub fn prepare(&self, called_off: &dyn Fn() -> bool, tell: &mut dyn FnMut(&str)) -> Result<(), Problem> {
-        if let Some(wanted) = &self.wanted {
-            let held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
-            if let (Some(hold), Some(note)) = (&held.hold, &held.note) {
-                hold.note(&self.server, note)?;
-            }
-            restore::apply(&self.server, &self.workload.object, wanted)?;
-            self.view.with(|now| now.since = Some(Instant::now()));
-            if let Some(scaler) = self.scaler() {
-                // As an autoscaler at rest has it.
-                let least = scaler.bounds[0];
-                let set = self.server.call("ask for the least pods", scaler.set(least));
-                set.map_err(|error| Problem::Setup(error.to_string()))?;
-            }
-        }
-        let began = Instant::now();
-        let mut told = String::new();
-        loop {
-            // Nobody tells that time has passed, so it is looked at once a second, too.
-            let unrest = |now: &Now| now.unrest(Instant::now(), CALM);
-            let rests = self.view.wait(LOOK, |now| unrest(now).is_none().then_some(()));
-            if rests.is_some() || called_off() {
-                return Ok(());
-            }
-            let why = self.view.with(|now| unrest(now)).unwrap_or_default();
-            if began.elapsed() > REST {
-                return Err(Problem::Setup(format!(
-                    "{} does not come to rest within {REST:?}: {why}",
-                    self.workload.object
-                )));
-            }
-            if why != told {
-                tell(&format!("waiting until {} rests: {why}", self.workload.object));
-                told = why;
-            }
-        }
-    }
-
     /// Whoever carries out what the user's program decides, if there is one.
     fn scaler(&self) -> Option<Scaler> {
         let (server, name) = (&self.server, &self.workload.object);
@@ -204,16 +204,16 @@ impl Deployed {
             workloads: server.workloads(name),
             name: name.name.clone(),
             samples: server.objects(&name.namespace, SAMPLES),
-            labels: self.labels.clone(),
+            labels: selector(&self.selector),
             bounds: bounds(self.autoscaler.as_ref()?),
             view: Arc::clone(&self.view),
         })
     }
 
-    fn watch(&self, object: &DynamicObject) {
+    fn watch(&self, object: &DynamicObject, has_events: bool) {
         let (server, name) = (&self.server, &self.workload.object);
         let runtime = &server.runtime;
-        let labels = self.labels.clone();
+        let labels = selector(&self.selector);
         let view = || Arc::clone(&self.view);
         runtime.spawn(watch::sizes(server.workloads(name), name.name.clone(), view()));
         let makers = Makers {
@@ -223,17 +223,17 @@ impl Deployed {
         };
         let pods = Api::namespaced(server.client.clone(), &name.namespace);
         runtime.spawn(watch::pods(pods, labels.clone(), makers, view()));
-        if let Some(autoscaler) = self
-            .autoscaler
-            .as_ref()
-            .or(self.wanted.as_ref())
-            .filter(|_| self.program.is_none())
-        {
+        if has_events {
+            runtime.spawn(watch::images(
+                server.objects(&name.namespace, ["", "v1", "Event", "events"]),
+                view(),
+            ));
+        }
+        if (self.autoscaler.is_some() || self.change.is_some()) && self.program.is_none() {
             self.view.with(|now| now.is_scaled = true);
             let samples = server.objects(&name.namespace, SAMPLES);
             let autoscalers = server.autoscalers(&name.namespace);
-            let name = autoscaler.name_any();
-            runtime.spawn(watch::looks(autoscalers, name, samples, labels, view()));
+            runtime.spawn(watch::looks(autoscalers, name.clone(), samples, labels, view()));
         }
     }
 
@@ -326,21 +326,16 @@ impl Outside for Deployed {
         Ok(())
     }
 
+    fn hosts(&self, agents: u32, longest: Duration) -> Result<Box<dyn AgentHosts>, String> {
+        jobs::start(self, agents, longest)
+    }
+
     fn fault<'a>(
         &'a self,
         order: Order,
         now: &'a (dyn Fn() -> u64 + Sync),
         called_off: &'a (dyn Fn() -> bool + Sync),
     ) -> Result<Box<dyn Fault + 'a>, tally_chaos::Problem> {
-        let is = |kind: FaultKind| order.kind == kind.name();
-        Ok(if is(FaultKind::Rollout) {
-            Box::new(Rollout::new(self, order, now))
-        } else if is(FaultKind::NodeKill) {
-            Box::new(NodeKill::new(self, order, now, called_off))
-        } else if is(FaultKind::PARTITION) {
-            Box::new(Partition::new(self, order, now, called_off))
-        } else {
-            Box::new(PodLoss::new(self, order, now))
-        })
+        fault::make(self, order, now, called_off)
     }
 }

@@ -1,6 +1,9 @@
 //! Finds the address at which this machine reaches a workload, through its Service.
 
+use std::net::{IpAddr, SocketAddr};
+
 use k8s_openapi::api::core::v1::{Service, ServicePort};
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 use serde_json::Value;
@@ -10,11 +13,68 @@ use tally_service::Problem;
 
 use crate::server::Server;
 
-/// Finds the URL to which the load is sent. `labels` are those of the workload's pods.
+/// The way to a workload.
+#[derive(Clone, Debug)]
+pub(crate) struct Door {
+    /// What is asked for.
+    pub(crate) url: Url,
+    /// The port of its pods, if this machine reaches them only through the API server.
+    pub(crate) forwarded: Option<u16>,
+    /// Where agents on the cluster reach it, if not by the URL.
+    pub(crate) inside: Option<SocketAddr>,
+}
+
+impl From<Url> for Door {
+    fn from(url: Url) -> Self {
+        Self {
+            url,
+            forwarded: None,
+            inside: None,
+        }
+    }
+}
+
+impl std::fmt::Display for Door {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let way = match (self.inside, self.forwarded) {
+            (Some(_), _) => " from inside the cluster",
+            (None, Some(_)) => " through a port-forward, whose delay is in every latency",
+            (None, None) => "",
+        };
+        write!(f, "{}{way}", self.url)
+    }
+}
+
+/// Finds where the load is sent. `template` is that of the workload's pods.
 ///
 /// # Errors
-/// If there is no Service, several, or none that can be reached from here; each with its remedy.
-pub(crate) fn find(server: &Server, workload: &Workload, labels: &Value) -> Result<Url, Problem> {
+/// If there is no Service, several, or none that can be reached; each with its remedy.
+pub(crate) fn find(
+    server: &Server,
+    tested: &tally_plan::Service,
+    workload: &Workload,
+    template: &Value,
+    in_cluster: bool,
+) -> Result<Door, Problem> {
+    if in_cluster && workload.port_forward {
+        return Err(Problem::input(
+            "the load takes one way, `port_forward` or --in-cluster",
+            "leave one out",
+        ));
+    }
+    if let Some(url) = &tested.url {
+        let host = &tested.connection.connect_to.as_ref().unwrap_or(url).host;
+        let is_here = host.eq_ignore_ascii_case("localhost")
+            || host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
+        if in_cluster && is_here {
+            return Err(Problem::input(
+                format!("agents on the cluster cannot reach {host}"),
+                "leave `url` out, and they ask the Service",
+            ));
+        }
+        return Ok(url.clone().into());
+    }
+    let labels = &template["metadata"]["labels"];
     let namespace = &workload.object.namespace;
     let api: Api<Service> = Api::namespaced(server.client.clone(), namespace);
     let listed = server.call("list services", api.list(&ListParams::default()));
@@ -27,16 +87,38 @@ pub(crate) fn find(server: &Server, workload: &Workload, labels: &Value) -> Resu
     let service = choose(leading, workload)?;
     let port = port(service, workload)?;
     let secure = port.port == 443 || port.name.as_deref() == Some("https");
+    let name = service.name_any();
+    if in_cluster || workload.port_forward {
+        let address = service
+            .spec
+            .as_ref()
+            .and_then(|spec| spec.cluster_ip.as_ref()?.parse().ok());
+        if in_cluster && address.is_none() {
+            return Err(Problem::input(
+                format!("Service `{name}` is headless"),
+                "name one with a cluster IP: `service` in [target]",
+            ));
+        }
+        let forwarded = pod_port(port, template)
+            .ok_or_else(|| refused("no container has the port that the Service names"))?;
+        return Ok(Door {
+            url: url(secure, format!("{name}.{namespace}.svc"), port.port),
+            forwarded: Some(forwarded),
+            inside: address
+                .filter(|_| in_cluster)
+                .map(|address| SocketAddr::new(address, port.port as u16)),
+        });
+    }
     if let Some(host) = balancer(service) {
-        return Ok(url(secure, host, port.port));
+        return Ok(url(secure, host, port.port).into());
     }
     let Some(open) = port.node_port else {
-        let name = service.name_any();
         let patch = r#"{"spec":{"type":"NodePort"}}"#;
         return Err(Problem::Input {
             what: format!("Service `{name}` has no node port, so nobody outside of the cluster reaches it"),
             help: format!(
-                "name what your users come by (`url = \"https://...\"` in [target]), or open one: \
+                "name what your users come by (`url = \"https://...\"` in [target]), run with --in-cluster, take a first look with \
+                 `port_forward = true`, or open one: \
                  kubectl --context {} -n {namespace} patch service {name} -p '{patch}'",
                 server.context
             ),
@@ -53,7 +135,21 @@ pub(crate) fn find(server: &Server, workload: &Workload, labels: &Value) -> Resu
     let host = addresses
         .next()
         .ok_or_else(|| refused("no machine of the cluster is ready"))?;
-    Ok(url(secure, host, open))
+    Ok(url(secure, host, open).into())
+}
+
+/// The port of the pods to which a port of a Service leads.
+fn pod_port(port: &ServicePort, template: &Value) -> Option<u16> {
+    let number = match &port.target_port {
+        None => port.port.into(),
+        Some(IntOrString::Int(number)) => (*number).into(),
+        Some(IntOrString::String(name)) => {
+            let containers = template["spec"]["containers"].as_array()?.iter();
+            let mut ports = containers.filter_map(|one| one["ports"].as_array()).flatten();
+            ports.find(|one| one["name"] == *name)?["containerPort"].as_i64()?
+        }
+    };
+    u16::try_from(number).ok()
 }
 
 fn refused(why: &str) -> Problem {
@@ -181,13 +277,9 @@ mod tests {
 
     fn workload(service: Option<&str>, port: Option<&str>) -> Workload {
         Workload {
-            object: tally_plan::WorkloadName::parse("shop/deployment/a").unwrap(),
             service: service.map(str::to_owned),
             port: port.map(str::to_owned),
-            manifest: None,
-            scaler: None,
-            contexts: Vec::new(),
-            min_ready: 1,
+            ..Workload::new(tally_plan::WorkloadName::parse("shop/deployment/a").unwrap())
         }
     }
 

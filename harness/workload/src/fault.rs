@@ -1,267 +1,54 @@
-//! `pod-delete` and `evict`: a pod goes as with `kubectl delete pod` or `kubectl drain`, and the watch tells what became of it.
+//! The faults of a workload: which file does each, and which rights it needs.
 
-use std::collections::BTreeSet;
-use std::time::Duration;
+mod node_kill;
+mod partition;
+mod pod_loss;
+mod rollout;
 
-use k8s_openapi::api::core::v1::Pod;
-use kube::Api;
-use kube::api::{DeleteParams, EvictParams, ListParams, Preconditions};
-use tally_capture::{Effect, PodState};
-use tally_chaos::{Aim as _, Fault, Order, Problem};
+use tally_chaos::{Fault, Order, Problem};
 use tally_plan::FaultKind;
 
 use crate::deployed::Deployed;
-use crate::view::Now;
+use crate::rights::Need;
 
-/// How long a deletion may take to be seen.
-const EFFECT: Duration = Duration::from_mins(1);
-/// How long after its end a fault may take to be made up for.
-pub(crate) const HEALED: Duration = Duration::from_mins(2);
+pub(crate) use pod_loss::api;
 
-/// The loss of one pod.
-pub(crate) struct PodLoss<'a> {
+/// The fault of an order.
+pub(crate) fn make<'a>(
     deployed: &'a Deployed,
     order: Order,
     now: &'a (dyn Fn() -> u64 + Sync),
-    victim: PodState,
-    /// Uids of the pods before it: none of them was made in the place of another.
-    there: BTreeSet<String>,
-    asked: u64,
+    called_off: &'a (dyn Fn() -> bool + Sync),
+) -> Result<Box<dyn Fault + 'a>, Problem> {
+    Ok(match order.kind.as_str() {
+        "pod-delete" | "evict" => Box::new(pod_loss::PodLoss::new(deployed, order, now)),
+        "rollout" => Box::new(rollout::Rollout::new(deployed, order, now)),
+        "node-kill" => Box::new(node_kill::NodeKill::new(deployed, order, now, called_off)),
+        "partition" => Box::new(partition::Partition::new(deployed, order, now, called_off)),
+        other => return Err(Problem(format!("`{other}` cannot be done to a workload"))),
+    })
 }
 
-impl<'a> PodLoss<'a> {
-    pub(crate) fn new(deployed: &'a Deployed, order: Order, now: &'a (dyn Fn() -> u64 + Sync)) -> Self {
-        Self {
-            deployed,
-            order,
-            now,
-            victim: PodState::default(),
-            there: BTreeSet::new(),
-            asked: 0,
-        }
-    }
-}
-
-pub(crate) fn api(deployed: &Deployed) -> Api<Pod> {
-    let client = deployed.server.client.clone();
-    Api::namespaced(client, &deployed.workload.object.namespace)
-}
-
-/// Uids of the pods that the labels of an order choose; none if it is about any pod of the workload.
-pub(crate) fn chosen(deployed: &Deployed, order: &Order) -> Result<Option<BTreeSet<String>>, Problem> {
-    let labels = order.aim.name();
-    if labels == deployed.workload.object.to_string() {
-        return Ok(None);
-    }
-    let (api, list) = (api(deployed), ListParams::default().labels(&labels));
-    let listed = deployed
-        .server
-        .call(format!("list pods with {labels}"), api.list(&list));
-    let listed = listed.map_err(|error| Problem(error.to_string()))?;
-    let uids = listed.items.into_iter().filter_map(|pod| pod.metadata.uid);
-    Ok(Some(uids.collect()))
-}
-
-/// The ready pods that can be hit, by name.
-pub(crate) fn among<'a>(
-    now: &'a Now,
-    chosen: Option<&BTreeSet<String>>,
-) -> Result<Vec<&'a PodState>, Problem> {
-    let is_chosen = |pod: &&PodState| chosen.is_none_or(|chosen| chosen.contains(&pod.uid));
-    let mut among: Vec<&PodState> = now.ready().filter(is_chosen).collect();
-    among.sort_by(|one, other| one.name.cmp(&other.name));
-    if among.is_empty() {
-        return Err(Problem(format!(
-            "none of the {} ready pods of the workload has those labels",
-            now.ready().count()
-        )));
-    }
-    Ok(among)
-}
-
-/// The pod that is hit: one of those that are ready, if enough of them stay. It counts as lost from then on.
-pub(crate) fn victim(
-    now: &mut Now,
-    chosen: Option<&BTreeSet<String>>,
-    least: u32,
-    seed: u64,
-) -> Result<PodState, Problem> {
-    let among = among(now, chosen)?;
-    let ready = now.ready().count();
-    if ready <= least as usize {
-        return Err(Problem(format!(
-            "{ready} pods are ready, and `min_ready = {least}` of them must stay"
-        )));
-    }
-    let victim = among[(seed % among.len() as u64) as usize].clone();
-    now.hit.insert(victim.uid.clone());
-    Ok(victim)
-}
-
-/// What shows that a pod is lost; none while it is as before.
-fn lost(now: &Now, victim: &PodState) -> Option<String> {
-    match now.pods.get(&victim.uid) {
-        None => Some(format!("pod {} is gone", victim.name)),
-        Some(pod) if pod.leaving => Some(format!("pod {} is being deleted", victim.name)),
-        Some(_) => None,
-    }
-}
-
-/// What shows that it was made up for: another pod is ready, or no more are asked for than are ready without it.
-fn replaced(now: &Now, victim: &PodState, there: &BTreeSet<String>) -> Option<String> {
-    if now.pods.get(&victim.uid).is_some_and(|pod| !pod.leaving) {
-        return None;
-    }
-    let ready = now.ready().count();
-    if let Some(next) = now.ready().find(|pod| !there.contains(&pod.uid)) {
-        return Some(format!("pod {} is ready, {ready} in all", next.name));
-    }
-    let wanted = now.size.map_or(u32::MAX, |[wanted, ..]| wanted);
-    (ready >= wanted as usize).then(|| format!("{ready} pods are ready, and no more are asked for"))
-}
-
-impl Fault for PodLoss<'_> {
-    fn set_up(&mut self) -> Result<String, Problem> {
-        let chosen = chosen(self.deployed, &self.order)?;
-        let least = self.deployed.workload.min_ready;
-        let seed = self.order.seed;
-        self.victim = self
-            .deployed
-            .view
-            .with(|now| victim(now, chosen.as_ref(), least, seed))?;
-        Ok(self.victim.name.clone())
-    }
-
-    fn inject(&mut self) -> Result<(), Problem> {
-        self.there = self.deployed.view.with(|now| now.pods.keys().cloned().collect());
-        self.asked = (self.now)();
-        // By uid, so that a pod that was replaced meanwhile under the same name is left alone.
-        let parameters = DeleteParams {
-            preconditions: Some(Preconditions {
-                uid: Some(self.victim.uid.clone()),
-                resource_version: None,
-            }),
-            ..DeleteParams::default()
-        };
-        let api = api(self.deployed);
-        let name = &self.victim.name;
-        let server = &self.deployed.server;
-        if self.order.kind == FaultKind::Evict.name() {
-            let parameters = EvictParams {
-                delete_options: Some(parameters),
-                ..EvictParams::default()
-            };
-            // Refused with 429 where a PodDisruptionBudget forbids it.
-            let evicted = server.call(format!("evict pod {name}"), api.evict(name, &parameters));
-            return evicted.map(|_| ()).map_err(|error| Problem(error.to_string()));
-        }
-        let deleted = server.call(format!("delete pod {name}"), api.delete(name, &parameters));
-        deleted.map(|_| ()).map_err(|error| Problem(error.to_string()))
-    }
-
-    fn confirm_effect(&mut self) -> Result<Effect, Problem> {
-        let seen = self.deployed.view.wait(EFFECT, |now| lost(now, &self.victim));
-        let evidence = seen.ok_or_else(|| Problem(format!("not seen within {EFFECT:?}")))?;
-        // It lies between asking and now: the earlier end makes times to recover upper bounds.
-        Ok(Effect {
-            at: self.asked,
-            evidence,
-        })
-    }
-
-    fn recover(&mut self) -> Result<(), Problem> {
-        // The workload's controller does that.
-        Ok(())
-    }
-
-    fn confirm_recovery(&mut self) -> Result<Effect, Problem> {
-        let limit = self.order.duration + HEALED;
-        let seen = self
-            .deployed
-            .view
-            .wait(limit, |now| replaced(now, &self.victim, &self.there));
-        let evidence = seen.ok_or_else(|| Problem(format!("no other pod was ready within {limit:?}")))?;
-        Ok(Effect {
-            at: (self.now)(),
-            evidence,
-        })
-    }
-
-    fn clean_up(&mut self) -> Result<(), Problem> {
-        // It is gone, or it was refused and takes requests as before.
-        self.deployed.view.with(|now| now.hit.remove(&self.victim.uid));
-        Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn now(pods: &[(&str, bool)], wanted: u32) -> Now {
-        let mut now = Now::default();
-        now.size = Some([wanted, 0, 0]);
-        for (name, ready) in pods {
-            let pod = PodState {
-                name: (*name).into(),
-                uid: (*name).into(),
-                ready: *ready,
-                ..PodState::default()
-            };
-            now.pods.insert(pod.uid.clone(), pod);
-        }
-        now
-    }
-
-    /// Nobody is hit who does not take requests, whom the labels do not choose, or who must stay.
-    #[test]
-    fn only_a_pod_that_can_be_spared_is_hit() {
-        let name = |chosen: Option<&[&str]>, least, seed| {
-            let chosen = chosen.map(|uids| uids.iter().map(|uid| (*uid).to_owned()).collect());
-            let mut two = now(&[("a", true), ("b", true), ("c", false)], 3);
-            victim(&mut two, chosen.as_ref(), least, seed).map(|pod| pod.name)
-        };
-        assert_eq!(name(None, 1, 0), Ok("a".to_owned()));
-        assert_eq!(name(None, 1, 5), Ok("b".to_owned()));
-        assert_eq!(name(Some(&["b", "stranger"]), 1, 4), Ok("b".to_owned()));
-        assert!(name(Some(&["c"]), 1, 0).is_err());
-        assert!(name(None, 2, 0).is_err_and(|Problem(why)| why.contains("min_ready = 2")));
-    }
-
-    /// Two faults at once leave as many pods as one: the API still calls the first victim ready when the second one is chosen.
-    #[test]
-    fn a_pod_that_is_about_to_go_is_not_counted() {
-        let mut two = now(&[("a", true), ("b", true)], 2);
-        assert_eq!(
-            victim(&mut two, None, 1, 0).map(|pod| pod.name),
-            Ok("a".to_owned())
-        );
-        let second = victim(&mut two, None, 1, 0);
-        assert!(
-            second.is_err_and(|Problem(why)| why.starts_with("1 pods are ready")),
-            "{two:?}"
-        );
-    }
-
-    /// The effect is the victim's end, the recovery another pod; one that was there before is none.
-    #[test]
-    fn a_deletion_is_proved_by_the_pods_themselves() {
-        let before = now(&[("a", true), ("b", true)], 2);
-        let hit = before.pods["a"].clone();
-        let there = before.pods.keys().cloned().collect();
-        assert_eq!(
-            (lost(&before, &hit), replaced(&before, &hit, &there)),
-            (None, None)
-        );
-        let fewer = now(&[("b", true)], 2);
-        assert!(lost(&fewer, &hit).is_some());
-        assert_eq!(replaced(&fewer, &hit, &there), None);
-        assert_eq!(
-            replaced(&now(&[("b", true), ("c", false)], 2), &hit, &there),
-            None
-        );
-        for healed in [now(&[("b", true), ("c", true)], 2), now(&[("b", true)], 1)] {
-            assert!(replaced(&healed, &hit, &there).is_some(), "{healed:?}");
-        }
-    }
+/// What `faults` do in the namespace of a workload whose resource is `kind`.
+pub(crate) fn rights(faults: &[FaultKind], kind: &'static str) -> impl Iterator<Item = Need> {
+    let all: [(FaultKind, Need); _] = [
+        (
+            FaultKind::PodDelete,
+            (&["delete"], "", "pods", "for the fault pod-delete"),
+        ),
+        (
+            FaultKind::PARTITION,
+            (&["get"], "", "pods", "for the fault partition"),
+        ),
+        (
+            FaultKind::Evict,
+            (&["create"], "", "pods/eviction", "for the fault evict"),
+        ),
+        (
+            FaultKind::Rollout,
+            (&["patch"], "apps", kind, "for the fault rollout"),
+        ),
+    ];
+    all.into_iter()
+        .filter_map(|(fault, need)| faults.contains(&fault).then_some(need))
 }

@@ -3,21 +3,21 @@
 use kube::ResourceExt;
 use kube::api::ListParams;
 use kube::core::DynamicObject;
-use tally_plan::{FaultKind, Service, Url, Workload};
+use tally_plan::{FaultKind, Service, Workload};
 use tally_service::Problem;
 
-use crate::restore::{self, Note};
+use crate::autoscaler::{Autoscalers, Kind};
+use crate::change::Change;
+use crate::door::Door;
 use crate::server::Server;
-use crate::{door, machine, manifest, scaler, watch};
+use crate::{door, hold, machine, rights, watch};
 
 /// What belongs to a workload.
 pub(crate) struct Found {
-    pub(crate) door: Url,
+    pub(crate) door: Door,
     pub(crate) autoscaler: Option<DynamicObject>,
-    /// The autoscaler of the manifest.
-    pub(crate) wanted: Option<DynamicObject>,
-    /// What has to be put back after it.
-    pub(crate) note: Option<Note>,
+    /// What the trial does to it.
+    pub(crate) change: Option<Change>,
     /// Machines that a fault may kill; empty if none is to.
     pub(crate) machines: Vec<String>,
 }
@@ -30,58 +30,93 @@ impl Found {
         workload: &Workload,
         object: &DynamicObject,
         faults: &[FaultKind],
+        in_cluster: bool,
     ) -> Result<Self, Problem> {
         let autoscaler = autoscaler(server, workload)?;
         // A rollout keeps pods ready as the workload's own strategy says.
         if faults.iter().any(|fault| *fault != FaultKind::Rollout) {
             can_be_hurt(workload, object, autoscaler.as_ref())?;
         }
-        let labels = &object.data["spec"]["template"]["metadata"]["labels"];
-        let door = match &service.url {
-            Some(url) => url.clone(),
-            None => door::find(server, workload, labels)?,
-        };
+        let door = door::find(
+            server,
+            service,
+            workload,
+            &object.data["spec"]["template"],
+            in_cluster,
+        )?;
         let machines = if faults.contains(&FaultKind::NodeKill) {
-            machine::find(server, workload, object, &door.host)?
+            machine::find(server, workload, object, &door.url.host)?
         } else {
             Vec::new()
         };
         if faults.contains(&FaultKind::PARTITION) {
             machine::can_cut_off(server, object)?;
         }
-        let mut found = Self {
-            machines,
+        let maker = match &autoscaler {
+            // A program cannot take the place of KEDA, which is told as for any other owner.
+            Some(made) if workload.changes_autoscaler() && workload.scaler.is_none() => {
+                scaled_object(server, workload, made)?
+            }
+            _ => None,
+        };
+        let change = Change::plan(server, service, workload, maker.as_ref().or(autoscaler.as_ref()))?;
+        Ok(Self {
             door,
             autoscaler,
-            wanted: None,
-            note: None,
-        };
-        let there = found.autoscaler.as_ref();
-        let wanted = match (&workload.manifest, &workload.scaler) {
-            (Some(file), _) => {
-                let text = manifest::text(&service.file(file))?;
-                Some(manifest::read(&text, workload, there)?)
-            }
-            (None, Some(_)) => Some(scaler::parked(there.ok_or_else(|| Problem::Input {
-                what: format!(
-                    "{} has no autoscaler whose place a program could take",
-                    workload.object
-                ),
-                help: "its bounds hold for the program, too: kubectl autoscale".to_owned(),
-            })?)),
-            (None, None) => None,
-        };
-        if let Some(wanted) = wanted {
-            if let Some((who, help)) = there.and_then(manifest::owner) {
-                let name = wanted.name_any();
-                let what = format!("autoscaler `{name}` cannot be changed for a trial: {who}");
-                return Err(Problem::Input { what, help });
-            }
-            found.note = Some(restore::rehearse(server, &workload.object, there, &wanted)?);
-            found.wanted = Some(wanted);
-        }
-        Ok(found)
+            change,
+            machines,
+        })
     }
+}
+
+/// Looks whether a trial of `service` could begin, so that no arm of a comparison is refused after others were played. Only what a killed
+/// run left changed is put back, and told.
+///
+/// # Errors
+/// What is not there, not allowed or not taken, with its remedy.
+pub fn check(service: &Service, faults: &[FaultKind], in_cluster: bool) -> Result<Option<String>, Problem> {
+    let Some(workload) = &service.workload else {
+        return Ok(None);
+    };
+    let server = Server::connect(workload)?;
+    rights::must_be_there(
+        &rights::ask(&server, service, workload, faults, in_cluster)?,
+        &server,
+    )?;
+    let object = object(&server, workload)?;
+    let put = hold::clear(&server, &workload.object)?;
+    Found::of(&server, service, workload, &object, faults, in_cluster).map(|_| put)
+}
+
+/// The ScaledObject that made an autoscaler, if one did.
+fn scaled_object(
+    server: &Server,
+    workload: &Workload,
+    made: &DynamicObject,
+) -> Result<Option<DynamicObject>, Problem> {
+    let Some(owner) = made
+        .owner_references()
+        .iter()
+        .find(|owner| owner.kind == "ScaledObject")
+    else {
+        return Ok(None);
+    };
+    let api = Autoscalers::new(server, &workload.object.namespace, Kind::ScaledObject);
+    api.get(&owner.name)
+        .map_err(|error| Problem::Setup(error.to_string()))
+}
+
+/// Whether KEDA scales the workload, or will in the trial. What cannot be read is told elsewhere.
+pub(crate) fn involves_keda(server: &Server, service: &Service, workload: &Workload) -> bool {
+    let there = autoscaler(server, workload).ok().flatten();
+    there
+        .iter()
+        .flat_map(ResourceExt::owner_references)
+        .any(|owner| owner.kind == "ScaledObject")
+        || workload
+            .manifest
+            .iter()
+            .any(|file| crate::is_of_keda(&service.file(file)))
 }
 
 /// Refuses faults that would take the last pods that must stay.

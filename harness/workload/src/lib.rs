@@ -1,25 +1,27 @@
 //! A trial of a user's workload on Kubernetes: finds it, watches it, takes pods and machines from it, and puts it back as it was.
 //!
 //! [`Deployed::find`] looks for everything that belongs to the workload. [`Deployed::prepare`] changes what the trial needs, and waits until
-//! pods and autoscaler are at rest. The trial sends its load to [`Deployed::door`], and uses `tally_service::Outside` to announce its start
+//! pods and autoscaler are at rest. The trial sends its load to [`Deployed::reached`], and uses `tally_service::Outside` to announce its start
 //! and to order faults. [`Deployed::finish`] puts everything back.
 
+mod autoscaler;
+mod change;
 mod deployed;
 mod docker;
 mod door;
 mod fault;
 mod firewall;
+mod forward;
 mod found;
 mod hold;
+mod jobs;
 mod machine;
 mod manifest;
-mod node_kill;
-mod partition;
 mod pods;
+mod prepare;
 mod pressure;
 mod restore;
 mod rights;
-mod rollout;
 mod scaler;
 mod server;
 mod system;
@@ -27,7 +29,8 @@ mod view;
 mod watch;
 
 pub use deployed::{Deployed, clean_up};
-pub use manifest::autoscaler_spec;
+pub use found::check;
+pub use manifest::{autoscaler_spec, is_of_keda};
 pub use rights::{Right, rights};
 pub use system::Workload;
 pub use tally_service::Problem;

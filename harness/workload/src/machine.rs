@@ -219,13 +219,8 @@ mod tests {
 
     fn told(all: &[Machine], least: u32) -> Result<String, String> {
         let workload = Workload {
-            object: WorkloadName::parse("shop/deployment/a").unwrap(),
-            service: None,
-            port: None,
-            manifest: None,
-            scaler: None,
-            contexts: Vec::new(),
             min_ready: least,
+            ..Workload::new(WorkloadName::parse("shop/deployment/a").unwrap())
         };
         match spare(all, &workload, "ip-of-control") {
             Ok(spare) => Ok(spare

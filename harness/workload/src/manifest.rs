@@ -8,10 +8,11 @@ use serde_json::Value;
 use tally_plan::Workload;
 use tally_service::Problem;
 
+use crate::autoscaler::Kind;
 use crate::watch::scales;
 
 /// What a manifest has to be.
-const SHAPE: &str = "write a HorizontalPodAutoscaler as `kubectl apply` takes it";
+const SHAPE: &str = "write a HorizontalPodAutoscaler or a ScaledObject as `kubectl apply` takes it";
 
 /// The text of a manifest, in whatever encoding it was saved: `kubectl get -o yaml >FILE` writes UTF-16 in Windows PowerShell.
 pub(crate) fn text(file: &Path) -> Result<String, Problem> {
@@ -26,7 +27,17 @@ pub(crate) fn text(file: &Path) -> Result<String, Problem> {
 /// # Errors
 /// If it describes none, with what to write.
 pub fn autoscaler_spec(text: &str) -> Result<Value, (String, String)> {
-    document(text).map(|mut document| document["spec"].take())
+    let mut document = document(text)?;
+    if document["kind"] == "ScaledObject" {
+        let help = "name the HorizontalPodAutoscaler that KEDA makes of it, or try --policy keda";
+        return Err(("a ScaledObject cannot be modelled".to_owned(), help.to_owned()));
+    }
+    Ok(document["spec"].take())
+}
+
+/// Whether a manifest has a ScaledObject.
+pub fn is_of_keda(file: &Path) -> bool {
+    text(file).is_ok_and(|text| text.contains("ScaledObject"))
 }
 
 /// The one object of a manifest, if it is an autoscaler of a version with metrics; else what is wrong, and what to write.
@@ -45,9 +56,12 @@ fn document(text: &str) -> Result<Value, (String, String)> {
             .to_string()
     };
     let (kind, version) = (word("kind"), word("apiVersion"));
+    if kind == "ScaledObject" {
+        return Ok(document);
+    }
     if kind != "HorizontalPodAutoscaler" {
         return Err((
-            format!("`{kind}` is no HorizontalPodAutoscaler"),
+            format!("`{kind}` is no HorizontalPodAutoscaler and no ScaledObject"),
             "only the autoscaler of a workload can be changed for a trial".to_owned(),
         ));
     }
@@ -106,7 +120,9 @@ pub(crate) fn read(
             format!("write `namespace: {}`, or leave it out", object.namespace),
         );
     }
-    let there = found.map(ResourceExt::name_any);
+    let there = found
+        .filter(|found| Kind::of(found) == Kind::of(&wanted))
+        .map(ResourceExt::name_any);
     if let Some(there) = there.filter(|there| *there != wanted.name_any()) {
         return wrong(
             format!(
@@ -123,6 +139,10 @@ pub(crate) fn read(
 /// Who would undo a change of an object, and what to do about it; none if nobody would.
 pub(crate) fn owner(found: &DynamicObject) -> Option<(String, String)> {
     let name = found.name_any();
+    let kind = match Kind::of(found) {
+        Kind::HorizontalPodAutoscaler => "hpa",
+        Kind::ScaledObject => "scaledobject",
+    };
     let note = |key: &str| found.annotations().get(key).or_else(|| found.labels().get(key));
     let maker = found
         .owner_references()
@@ -134,8 +154,7 @@ pub(crate) fn owner(found: &DynamicObject) -> Option<(String, String)> {
                 "{} `{}` makes it and puts it back at once",
                 maker.kind, maker.name
             ),
-            "leave `manifest` out, or test a copy of the workload that has an autoscaler of its own"
-                .to_owned(),
+            "test it unchanged, or test a copy of the workload that has an autoscaler of its own".to_owned(),
         ));
     }
     if note("argocd.argoproj.io/tracking-id")
@@ -153,7 +172,9 @@ pub(crate) fn owner(found: &DynamicObject) -> Option<(String, String)> {
     (is_of_flux.is_some() && !is_paused).then(|| {
         (
             "Flux puts it back at its next look".to_owned(),
-            format!("pause it: kubectl annotate hpa {name} kustomize.toolkit.fluxcd.io/reconcile=disabled"),
+            format!(
+                "pause it: kubectl annotate {kind} {name} kustomize.toolkit.fluxcd.io/reconcile=disabled"
+            ),
         )
     })
 }
@@ -174,13 +195,8 @@ spec:
 
     fn of(text: &str) -> Result<DynamicObject, String> {
         let workload = Workload {
-            object: tally_plan::WorkloadName::parse("shop/deployment/checkout").unwrap(),
-            service: None,
-            port: None,
             manifest: Some("fast.yaml".into()),
-            scaler: None,
-            contexts: Vec::new(),
-            min_ready: 1,
+            ..Workload::new(tally_plan::WorkloadName::parse("shop/deployment/checkout").unwrap())
         };
         let found = json!({ "metadata": { "name": "checkout" } });
         let found = serde_json::from_value(found).unwrap();
@@ -214,6 +230,18 @@ spec:
                 "{problem}"
             );
         }
+    }
+
+    /// It need not name the kind of a Deployment, nor be called like the autoscaler that it displaces.
+    #[test]
+    fn a_scaled_object_is_an_autoscaler() {
+        let text = "apiVersion: keda.sh/v1alpha1\nkind: ScaledObject\nmetadata: {name: by-queue}\nspec: {scaleTargetRef: {name: checkout}}";
+        assert_eq!(Kind::of(&of(text).unwrap()), Kind::ScaledObject);
+        assert!(
+            of(&text.replace("checkout", "cart"))
+                .unwrap_err()
+                .contains("another object")
+        );
     }
 
     #[test]

@@ -1,133 +1,28 @@
-//! Changes an autoscaler for a trial, and puts it back as it was found.
+//! Puts an autoscaler back as it was found.
 
 use kube::ResourceExt as _;
-use kube::api::{DeleteParams, PostParams};
 use kube::core::DynamicObject;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tally_plan::WorkloadName;
-use tally_service::Problem;
 
+use crate::autoscaler::{Autoscalers, Kind, MANAGER};
 use crate::server::Server;
 
 /// What has to be put back.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Note {
     /// The autoscaler's name.
-    name: String,
+    pub(crate) name: String,
+    #[serde(default)]
+    pub(crate) kind: Kind,
     /// As it was found; none if there was none.
-    found: Option<DynamicObject>,
+    pub(crate) found: Option<DynamicObject>,
     /// The `spec` that the trial gives it, as the server completes it.
-    ours: Value,
-}
-
-/// Who changes it, for `managedFields`.
-const MANAGER: &str = "tally";
-
-fn parameters(dry_run: bool) -> PostParams {
-    PostParams {
-        dry_run,
-        field_manager: Some(MANAGER.to_owned()),
-    }
-}
-
-/// What is told of an object that is written: no status, and nothing that names the moment.
-fn bare(object: &DynamicObject) -> DynamicObject {
-    let mut bare = object.clone();
-    bare.metadata.resource_version = None;
-    bare.metadata.uid = None;
-    bare.metadata.creation_timestamp = None;
-    bare.metadata.self_link = None;
-    bare.data = json!({ "spec": object.data["spec"] });
-    bare
-}
-
-/// `live` with the spec of `wanted`; labels and annotations that `wanted` has are its own, others stay.
-fn changed(live: &DynamicObject, wanted: &DynamicObject) -> DynamicObject {
-    let mut next = live.clone();
-    next.labels_mut().extend(wanted.labels().clone());
-    next.annotations_mut().extend(wanted.annotations().clone());
-    next.data = json!({ "spec": wanted.data["spec"] });
-    next
-}
-
-/// Tries on the server, without changing anything, that `wanted` can take the place of `found`, and the other way round.
-///
-/// # Errors
-/// What the server has against it.
-pub(crate) fn rehearse(
-    server: &Server,
-    workload: &WorkloadName,
-    found: Option<&DynamicObject>,
-    wanted: &DynamicObject,
-) -> Result<Note, Problem> {
-    let (api, name) = (server.autoscalers(&workload.namespace), wanted.name_any());
-    let told = |error: tally_kubernetes::Error| Problem::Input {
-        what: format!("the cluster does not take the autoscaler of the manifest: {error}"),
-        help: "try it: kubectl apply --dry-run=server -f FILE".to_owned(),
-    };
-    let tried = match found {
-        Some(found) => {
-            api_replace(server, &api, &name, found, true).map_err(told)?;
-            api_replace(server, &api, &name, &changed(found, wanted), true).map_err(told)?
-        }
-        None => {
-            let next = typed(wanted, server);
-            let call = format!("try autoscaler {name}");
-            server
-                .call(call, api.create(&parameters(true), &next))
-                .map_err(told)?
-        }
-    };
-    Ok(Note {
-        name,
-        found: found.map(bare),
-        ours: tried.data["spec"].clone(),
-    })
-}
-
-fn api_replace(
-    server: &Server,
-    api: &kube::Api<DynamicObject>,
-    name: &str,
-    object: &DynamicObject,
-    dry_run: bool,
-) -> Result<DynamicObject, tally_kubernetes::Error> {
-    let call = format!("change autoscaler {name}");
-    // Its controller writes the status at any moment, and would make the version that was read too old.
-    let mut object = typed(object, server);
-    object.metadata.resource_version = None;
-    server.call(call, api.replace(name, &parameters(dry_run), &object))
-}
-
-/// In the version that the server offers, whose fields are the same.
-fn typed(object: &DynamicObject, server: &Server) -> DynamicObject {
-    let mut typed = object.clone();
-    typed.types = Some(kube::core::TypeMeta {
-        api_version: format!("autoscaling/{}", server.autoscaling),
-        kind: "HorizontalPodAutoscaler".to_owned(),
-    });
-    typed
-}
-
-/// Gives the workload the autoscaler of a manifest; the note is written by then.
-///
-/// # Errors
-/// The server's.
-pub(crate) fn apply(server: &Server, workload: &WorkloadName, wanted: &DynamicObject) -> Result<(), Problem> {
-    let (api, name) = (server.autoscalers(&workload.namespace), wanted.name_any());
-    let told = |error: tally_kubernetes::Error| Problem::Setup(error.to_string());
-    let live = server
-        .call(format!("get autoscaler {name}"), api.get_opt(&name))
-        .map_err(told)?;
-    let applied = match live {
-        Some(live) => api_replace(server, &api, &name, &changed(&live, wanted), false),
-        None => {
-            let call = format!("create autoscaler {name}");
-            server.call(call, api.create(&parameters(false), &typed(wanted, server)))
-        }
-    };
-    applied.map(|_| ()).map_err(told)
+    pub(crate) ours: Value,
+    /// The autoscaler of the other kind that is deleted to make room for it.
+    #[serde(default)]
+    pub(crate) displaced: Option<Box<Self>>,
 }
 
 /// What is to be done to put an autoscaler back.
@@ -174,48 +69,61 @@ impl Put {
 /// # Errors
 /// If that is still to be done.
 pub(crate) fn put_back(server: &Server, workload: &WorkloadName, note: &Note) -> Result<Put, String> {
-    let (api, name) = (server.autoscalers(&workload.namespace), &note.name);
-    let told =
-        |error: tally_kubernetes::Error| format!("autoscaler `{name}` is not as it was found: {error}");
-    let live = server
-        .call(format!("get autoscaler {name}"), api.get_opt(name))
-        .map_err(told)?;
-    let spec = live.as_ref().map(|live| &live.data["spec"]);
-    match (way(note, spec), &note.found, live) {
+    let put = one(server, workload, note)
+        .map_err(|error| format!("autoscaler `{}` is not as it was found: {error}", note.name))?;
+    match &note.displaced {
+        // The note is the only copy of the displaced one, so it has to stay.
+        Some(displaced) if put.is_left => Err(format!(
+            "{}; delete it to make room for `{}`",
+            put.text, displaced.name
+        )),
+        Some(displaced) => put_back(server, workload, displaced),
+        None => Ok(put),
+    }
+}
+
+fn one(server: &Server, workload: &WorkloadName, note: &Note) -> Result<Put, tally_kubernetes::Error> {
+    let (api, name) = (
+        Autoscalers::new(server, &workload.namespace, note.kind),
+        &note.name,
+    );
+    let mut live = api.get(name)?;
+    // A run may have been killed while it waited for the deletion.
+    if let Some(leaving) = live.take_if(|live| live.metadata.deletion_timestamp.is_some()) {
+        api.delete(&leaving)?;
+    }
+    let mut managers = live.iter().flat_map(|live| live.managed_fields());
+    let is_touched = managers.any(|one| one.manager.as_deref() == Some(MANAGER));
+    match (
+        way(note, live.as_ref().map(|live| &live.data["spec"])),
+        &note.found,
+        &live,
+    ) {
         (Way::Leave, found, _) => {
-            let found = found
-                .as_ref()
-                .map_or(Value::Null, |found| found.data["spec"].clone());
-            let text = format!(
-                "autoscaler `{name}` was changed by somebody else during the trial and is left so; it was found with the spec {found}"
-            );
+            let mut text =
+                format!("autoscaler `{name}` was changed by somebody else during the trial and is left so");
+            // The triggers of a ScaledObject may hold passwords.
+            if let (Some(found), Kind::HorizontalPodAutoscaler) = (found, note.kind) {
+                text.push_str(&format!("; it was found with the spec {}", found.data["spec"]));
+            }
             return Ok(Put { text, is_left: true });
         }
-        (Way::Create, Some(found), _) => {
-            let mut fresh = typed(found, server);
-            fresh.metadata.managed_fields = None;
-            let call = format!("create autoscaler {name}");
-            server
-                .call(call, api.create(&parameters(false), &fresh))
-                .map_err(told)?;
-        }
-        (Way::Delete, ..) => {
-            let call = format!("delete autoscaler {name}");
-            server
-                .call(call, api.delete(name, &DeleteParams::default()))
-                .map_err(told)?;
-        }
-        (Way::Replace, Some(found), Some(live)) => {
-            let mut back = live;
-            back.metadata.labels = found.metadata.labels.clone();
-            back.metadata.annotations = found.metadata.annotations.clone();
-            back.data = json!({ "spec": found.data["spec"] });
-            let mut back = api_replace(server, &api, name, &back, false).map_err(told)?;
-            // Once more without a change, so that the fields belong to whom they belonged to.
-            back.metadata.managed_fields = found.metadata.managed_fields.clone();
-            api_replace(server, &api, name, &back, false).map_err(told)?;
+        (Way::Create, Some(found), _) => drop(api.create(found)?),
+        (Way::Delete, _, Some(live)) => api.delete(live)?,
+        (way, Some(found), Some(_)) if way == Way::Replace || is_touched => {
+            api.update(name, |live| {
+                live.metadata.labels = found.metadata.labels.clone();
+                live.metadata.annotations = found.metadata.annotations.clone();
+                live.data = json!({ "spec": found.data["spec"] });
+            })?;
         }
         _ => return Ok(Put::back(format!("autoscaler `{name}` is as it was found"))),
+    }
+    if let Some(found) = &note.found {
+        // Once more without a change, so that the fields belong to whom they belonged to.
+        api.update(name, |live| {
+            live.metadata.managed_fields = found.metadata.managed_fields.clone();
+        })?;
     }
     Ok(Put::back(format!(
         "autoscaler `{name}` was put back as it was found"
@@ -225,6 +133,7 @@ pub(crate) fn put_back(server: &Server, workload: &WorkloadName, note: &Note) ->
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::autoscaler::bare;
 
     fn object(max: u32) -> DynamicObject {
         let object = json!({
@@ -242,6 +151,7 @@ mod tests {
             name: "h".into(),
             found: Some(bare(&object(4))),
             ours: spec(9),
+            ..Note::default()
         };
         for (live, wanted) in [
             (Some(9), Way::Replace),
@@ -268,6 +178,7 @@ mod tests {
             name: "h".into(),
             found: Some(bare(&object(4))),
             ours: json!({}),
+            ..Note::default()
         };
         let text = serde_json::to_string(&note).unwrap();
         assert!(

@@ -33,8 +33,15 @@ pub struct Right {
 
 const READ: &[&str] = &["get", "list", "watch"];
 
+/// What a trial uses that its file does not show.
+#[derive(Clone, Copy, Debug, Default)]
+struct Uses {
+    in_cluster: bool,
+    keda: bool,
+}
+
 /// Everything that a trial of `service` does, nothing of it known to be allowed. `faults` are the kinds of its faults.
-fn needed(service: &Service, workload: &Workload, faults: &[FaultKind]) -> Vec<Right> {
+fn needed(service: &Service, workload: &Workload, faults: &[FaultKind], uses: Uses) -> Vec<Right> {
     let kind = workload.object.kind.plural();
     let autoscalers = "horizontalpodautoscalers";
     let mut needed: Vec<(&[&str], &str, &str, &str)> = vec![
@@ -59,23 +66,15 @@ fn needed(service: &Service, workload: &Workload, faults: &[FaultKind]) -> Vec<R
     if service.url.is_none() {
         needed.push((&["list"], "", "services", "to find the way to it"));
     }
-    needed.extend(of_faults(faults, kind));
-    if workload.scaler.is_some() {
+    needed.extend(crate::fault::rights(faults, kind));
+    needed.extend(of_options(service, workload, uses));
+    if workload.scaler.is_some() || workload.recreate_autoscaler {
         let scale = if kind == "deployments" {
             "deployments/scale"
         } else {
             "statefulsets/scale"
         };
-        needed.push((&["patch"], "apps", scale, "to do what your program says"));
-    }
-    if workload.manifest.is_some() || workload.scaler.is_some() {
-        let verbs = &["get", "create", "update", "delete"];
-        needed.push((
-            verbs,
-            "autoscaling",
-            autoscalers,
-            "to change its autoscaler and put it back",
-        ));
+        needed.push((&["patch"], "apps", scale, "to set the number of its pods"));
     }
     let namespace = Some(workload.object.namespace.clone());
     let one = |verb, group, resource, reason| Right {
@@ -94,7 +93,10 @@ fn needed(service: &Service, workload: &Workload, faults: &[FaultKind]) -> Vec<R
         })
         .map(|(verb, group, resource, reason)| one(verb, group, resource, reason))
         .collect();
-    let about_nodes = nodes(service.url.is_none(), faults);
+    let about_nodes = nodes(
+        service.url.is_none() && !uses.in_cluster && !workload.port_forward,
+        faults,
+    );
     rights.extend(about_nodes.into_iter().map(|(verb, reason)| Right {
         namespace: None,
         ..one(verb, "", "nodes", reason)
@@ -103,34 +105,44 @@ fn needed(service: &Service, workload: &Workload, faults: &[FaultKind]) -> Vec<R
         optional: true,
         ..one("list", "metrics.k8s.io", "pods", "to say how old the metric was")
     });
+    rights.extend(["list", "watch"].map(|verb| Right {
+        optional: true,
+        ..one(verb, "", "events", "to say when an image was there")
+    }));
     rights
 }
 
 /// Verbs, API group, resource and reason.
-type Need = (&'static [&'static str], &'static str, &'static str, &'static str);
+pub(crate) type Need = (&'static [&'static str], &'static str, &'static str, &'static str);
 
-/// What `faults` do in the namespace of a workload whose resource is `kind`.
-fn of_faults(faults: &[FaultKind], kind: &'static str) -> impl Iterator<Item = Need> {
-    let all: [(FaultKind, Need); 4] = [
+/// What changes of the autoscaler and other ways of the load need.
+fn of_options(service: &Service, workload: &Workload, uses: Uses) -> impl Iterator<Item = Need> {
+    const HPA: &str = "horizontalpodautoscalers";
+    const WRITE: &[&str] = &["get", "create", "update", "delete"];
+    // A WebSocket is opened by `get`, and since Kubernetes 1.35 also needs `create`.
+    const STREAM: &[&str] = &["get", "create"];
+    let (change, agents) = ("to change its autoscaler and put it back", "for --in-cluster");
+    let (group, autoscalers) = if uses.keda {
+        ("keda.sh", "scaledobjects")
+    } else {
+        ("autoscaling", HPA)
+    };
+    let forwards = service.url.is_none() && (uses.in_cluster || workload.port_forward);
+    let all: [(bool, Need); 8] = [
+        (workload.changes_autoscaler(), (WRITE, "autoscaling", HPA, change)),
+        (uses.keda, (WRITE, group, autoscalers, change)),
+        (uses.keda, (&["list", "watch"], group, autoscalers, change)),
+        (workload.patch.is_some(), (&["patch"], group, autoscalers, change)),
         (
-            FaultKind::PodDelete,
-            (&["delete"], "", "pods", "for the fault pod-delete"),
+            forwards,
+            (STREAM, "", "pods/portforward", "to reach it from here"),
         ),
-        (
-            FaultKind::PARTITION,
-            (&["get"], "", "pods", "for the fault partition"),
-        ),
-        (
-            FaultKind::Evict,
-            (&["create"], "", "pods/eviction", "for the fault evict"),
-        ),
-        (
-            FaultKind::Rollout,
-            (&["patch"], "apps", kind, "for the fault rollout"),
-        ),
+        (uses.in_cluster, (&["create", "delete"], "batch", "jobs", agents)),
+        (uses.in_cluster, (&["get"], "", "pods", agents)),
+        (uses.in_cluster, (STREAM, "", "pods/attach", agents)),
     ];
     all.into_iter()
-        .filter_map(|(fault, need)| faults.contains(&fault).then_some(need))
+        .filter_map(|(is_used, need)| is_used.then_some(need))
 }
 
 /// What is done with the machines of the cluster, and why: one gives its address, and one may be killed.
@@ -149,11 +161,11 @@ fn nodes(finds: bool, faults: &[FaultKind]) -> Vec<(&'static str, &'static str)>
 ///
 /// # Errors
 /// If the cluster cannot be asked.
-pub fn rights(service: &Service, faults: &[FaultKind]) -> Result<Vec<Right>, Problem> {
+pub fn rights(service: &Service, faults: &[FaultKind], in_cluster: bool) -> Result<Vec<Right>, Problem> {
     let Some(workload) = &service.workload else {
         return Ok(Vec::new());
     };
-    ask(&Server::connect(workload)?, service, workload, faults)
+    ask(&Server::connect(workload)?, service, workload, faults, in_cluster)
 }
 
 pub(crate) fn ask(
@@ -161,6 +173,7 @@ pub(crate) fn ask(
     service: &Service,
     workload: &Workload,
     faults: &[FaultKind],
+    in_cluster: bool,
 ) -> Result<Vec<Right>, Problem> {
     let api: Api<SelfSubjectAccessReview> = Api::all(server.client.clone());
     let review = |right: &Right| SelfSubjectAccessReview {
@@ -177,15 +190,18 @@ pub(crate) fn ask(
         },
         ..SelfSubjectAccessReview::default()
     };
-    let asked = needed(service, workload, faults).into_iter().map(|right| {
-        let (api, review) = (&api, review(&right));
-        async move {
-            let parameters = PostParams::default();
-            let answer = in_time("ask for rights".into(), api.create(&parameters, &review)).await?;
-            let allowed = answer.status.is_some_and(|status| status.allowed);
-            Ok(Right { allowed, ..right })
-        }
-    });
+    let keda = workload.changes_autoscaler() && crate::found::involves_keda(server, service, workload);
+    let asked = needed(service, workload, faults, Uses { in_cluster, keda })
+        .into_iter()
+        .map(|right| {
+            let (api, review) = (&api, review(&right));
+            async move {
+                let parameters = PostParams::default();
+                let answer = in_time("ask for rights".into(), api.create(&parameters, &review)).await?;
+                let allowed = answer.status.is_some_and(|status| status.allowed);
+                Ok(Right { allowed, ..right })
+            }
+        });
     let answers = server.runtime.block_on(join_all(asked)).into_iter();
     let answers: Result<Vec<Right>, tally_kubernetes::Error> = answers.collect();
     answers.map_err(|error| Problem::Setup(format!("cluster `{}`: {error}", server.context)))
@@ -240,7 +256,7 @@ mod tests {
         let service = tally_plan::parse(file).unwrap().service.unwrap();
         let workload = service.workload.clone().unwrap();
         let rights = |faults: &[FaultKind]| {
-            let needed = needed(&service, &workload, faults);
+            let needed = needed(&service, &workload, faults, Uses::default());
             needed.iter().map(ToString::to_string).collect::<Vec<_>>()
         };
         let without = rights(&[]);

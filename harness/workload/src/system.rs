@@ -2,40 +2,40 @@
 
 use std::sync::Arc;
 
+use tally_agents::Agents;
 use tally_plan::{FaultKind, Service};
 use tally_trial::{Ended, Stage, System, Trial};
 
 use crate::Deployed;
 
-/// A workload that runs on a cluster.
+/// A workload that runs on a cluster, and who loads it if this process does not.
 #[derive(Clone, Copy, Debug)]
-pub struct Workload<'a>(pub &'a Service);
+pub struct Workload<'a>(pub &'a Service, pub Option<Agents>);
 
 impl System for Workload<'_> {
     fn play(&self, trial: &Trial<'_>, stage: &dyn Stage) -> Ended {
         let faults = trial.experiment.faults.iter();
         let faults: Vec<FaultKind> = faults.map(|fault| fault.kind.clone()).collect();
-        let (deployed, told) = match Deployed::find(self.0, &faults) {
-            Ok(found) => found,
-            Err(problem) => return problem.into(),
-        };
+        let (deployed, told) =
+            match Deployed::find(self.0, &faults, self.1.is_some_and(|agents| agents.in_cluster)) {
+                Ok(found) => found,
+                Err(problem) => return problem.into(),
+            };
         for line in &told {
             stage.step(line);
         }
-        if let Err(problem) = deployed.prepare(&|| stage.is_ended(), &mut |line| stage.step(line)) {
-            return Ended {
-                played: Err(problem),
-                left: deployed.finish(),
-            };
-        }
-        let mut service = self.0.clone();
-        if service.url.is_none() {
-            // The file names the cluster, which allows the hosts that the cluster reports.
-            service.hosts.push(deployed.door().host.clone());
-            service.url = Some(deployed.door().clone());
-        }
+        let prepared = deployed.prepare(&|| stage.is_ended(), &mut |line| stage.step(line));
+        let service = match prepared.and_then(|()| deployed.reached(self.0)) {
+            Ok(service) => service,
+            Err(problem) => {
+                return Ended {
+                    played: Err(problem),
+                    left: deployed.finish(),
+                };
+            }
+        };
         let deployed = Arc::new(deployed);
-        let ended = tally_service::play(&service, Some(Arc::clone(&deployed) as _), trial, stage);
+        let ended = tally_service::play(&service, Some(Arc::clone(&deployed) as _), self.1, trial, stage);
         Ended {
             left: ended.left.and(deployed.finish()),
             ..ended

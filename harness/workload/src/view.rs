@@ -19,6 +19,8 @@ pub(crate) struct Now {
     pub(crate) since: Option<Instant>,
     /// Whether an autoscaler scales it, which then has to be heard before anything is known of it.
     pub(crate) is_scaled: bool,
+    /// The pods with which an autoscaler began that was just made. It holds on to that number, but knows of no load.
+    pub(crate) fresh_with: Option<u32>,
     /// Whether pods were listed yet.
     pub(crate) listed: bool,
     /// Uids of pods that a fault has taken or is about to take. The API may call them ready for a while.
@@ -63,6 +65,11 @@ impl Now {
         self.listed && calm && self.size.is_some_and(|[wanted, ..]| wanted as usize == all)
     }
 
+    /// Whether it is to have an autoscaler, and none was seen.
+    pub(crate) const fn lacks_autoscaler(&self) -> bool {
+        self.is_scaled && self.look.is_none()
+    }
+
     /// Why the workload does not rest at `moment`; none if it has been as it should be for `calm`.
     pub(crate) fn unrest(&self, moment: Instant, calm: Duration) -> Option<String> {
         if !self.is_settled() {
@@ -78,7 +85,8 @@ impl Now {
             let why = "its autoscaler was not heard yet";
             return self.is_scaled.then(|| why.to_owned());
         };
-        if conditions.iter().any(|one| one.reason == "ScaleDownStabilized") {
+        let is_fresh = self.fresh_with == Some(self.pods.len() as u32);
+        if !is_fresh && conditions.iter().any(|one| one.reason == "ScaleDownStabilized") {
             return Some("its autoscaler still remembers more load".to_owned());
         }
         let rests = self
@@ -95,7 +103,10 @@ impl Now {
                 }
                 self.size = Some([*wanted, *there, *ready]);
             }
-            WorkloadFact::Rule { name, spec } => self.rule = Some((name.clone(), spec.clone())),
+            WorkloadFact::Rule { name, spec } => {
+                self.rule = Some((name.clone(), spec.clone()));
+                (self.look, self.since) = (None, Some(heard));
+            }
             WorkloadFact::Look { .. } => self.look = Some(fact.clone()),
             WorkloadFact::Pod(pod) => {
                 self.pods.insert(pod.uid.clone(), pod.clone());
@@ -103,7 +114,7 @@ impl Now {
             WorkloadFact::Gone { uid } => {
                 self.pods.remove(uid);
             }
-            WorkloadFact::Tested { .. } => {}
+            WorkloadFact::Tested { .. } | WorkloadFact::Pulled { .. } => {}
         }
     }
 
@@ -117,7 +128,7 @@ impl Now {
                 .is_none_or(|known| (&known.0, &known.1) != (name, spec)),
             WorkloadFact::Look { .. } => self.look.as_ref() != Some(fact),
             WorkloadFact::Pod(pod) => self.pods.get(&pod.uid) != Some(pod),
-            WorkloadFact::Gone { uid } => self.pods.contains_key(uid),
+            WorkloadFact::Gone { uid } | WorkloadFact::Pulled { uid } => self.pods.contains_key(uid),
             WorkloadFact::Tested { .. } => true,
         }
     }
@@ -282,6 +293,9 @@ mod tests {
         };
         view.hear(heard, [look("ScaleDownStabilized")]);
         assert!(unrest(99).is_some_and(|why| why.contains("remembers")));
+        view.with(|now| now.fresh_with = Some(1));
+        assert_eq!(unrest(99), None, "a new one remembers only how it began");
+        view.with(|now| now.fresh_with = None);
         view.hear(heard, [look("ReadyForNewScale")]);
         assert!(unrest(34).is_some_and(|why| why.contains("once more")));
         assert_eq!(unrest(35), None);

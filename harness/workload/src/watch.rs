@@ -12,10 +12,11 @@ use kube::Api;
 use kube::api::ListParams;
 use kube::core::DynamicObject;
 use kube::runtime::WatchStreamExt as _;
-use kube::runtime::watcher::watch_object;
+use kube::runtime::watcher::{self, watch_object, watcher};
 use serde_json::{Value, json};
 use tally_capture::{HpaCondition, WorkloadFact};
 use tally_kubernetes::{Change, watch_objects};
+use tally_plan::WorkloadName;
 
 use crate::pods::state;
 use crate::pressure::pressure;
@@ -32,60 +33,79 @@ pub(crate) async fn sizes(api: Api<DynamicObject>, name: String, view: Arc<View>
             ready: number(&status["readyReplicas"], 0),
         };
         view.hear(Instant::now(), [size]);
-        std::future::ready(())
     })
     .await;
 }
 
 /// Calls `each` with every state of one object.
-async fn follow<F: Future<Output = ()>>(
-    api: &Api<DynamicObject>,
-    name: &str,
-    mut each: impl FnMut(DynamicObject) -> F,
-) {
+async fn follow(api: &Api<DynamicObject>, name: &str, mut each: impl FnMut(DynamicObject)) {
     let mut states = pin!(watch_object(api.clone(), name).default_backoff());
     while let Some(state) = states.next().await {
         match state {
-            Ok(Some(object)) => each(object).await,
+            Ok(Some(object)) => each(object),
             Ok(None) => tracing::warn!(name, "an object that is tested is gone"),
             Err(error) => tracing::warn!(name, %error, "a watch was lost and is opened again"),
         }
     }
 }
 
-/// Tells what an autoscaler is to do and what it says. `samples` are the pods' of `metrics.k8s.io`, chosen by `labels`.
+/// Tells what the workload's autoscaler is to do and what it says, whichever that is at the time. `samples` are the pods' of
+/// `metrics.k8s.io`, chosen by `labels`.
 pub(crate) async fn looks(
     api: Api<DynamicObject>,
-    name: String,
+    workload: WorkloadName,
     samples: Api<DynamicObject>,
     labels: String,
     view: Arc<View>,
 ) {
     let was_high = AtomicBool::new(false);
-    follow(&api, &name, |object| {
+    let is_its = |object: &DynamicObject| scales(object, workload.kind.name(), &workload.name);
+    let rule = |object: &DynamicObject, spec| WorkloadFact::Rule {
+        name: object.metadata.name.clone().unwrap_or_default(),
+        spec,
+    };
+    let mut autoscalers = watch_objects(api, "");
+    while let Some(changes) = autoscalers.next().await {
         let heard = Instant::now();
-        let (samples, labels, view, was_high) = (&samples, &labels, &view, &was_high);
-        async move {
-            let (spec, status) = (&object.data["spec"], &object.data["status"]);
-            let pressure = pressure(spec, status);
-            let rose = has_risen(pressure, was_high);
-            // Asked for once a rise: it is what the autoscaler has just read.
-            let age = if rose { age(samples, labels).await } else { None };
-            let rule = WorkloadFact::Rule {
-                name: object.metadata.name.clone().unwrap_or_default(),
-                spec: spec.clone(),
-            };
-            let look = WorkloadFact::Look {
-                desired: status["desiredReplicas"].as_u64().unwrap_or(0) as u32,
-                pressure,
-                age,
-                metrics: status["currentMetrics"].clone(),
-                conditions: conditions(status),
-            };
-            view.hear(heard, [rule, look]);
+        for change in changes {
+            match change {
+                Change::Applied(object) if is_its(&object) => {
+                    let (spec, status) = (&object.data["spec"], &object.data["status"]);
+                    let pressure = pressure(spec, status);
+                    // Asked for once a rise: it is what the autoscaler has just read.
+                    let age = if has_risen(pressure, &was_high) {
+                        age(&samples, &labels).await
+                    } else {
+                        None
+                    };
+                    let look = WorkloadFact::Look {
+                        desired: status["desiredReplicas"].as_u64().unwrap_or(0) as u32,
+                        pressure,
+                        age,
+                        metrics: status["currentMetrics"].clone(),
+                        conditions: conditions(status),
+                    };
+                    view.hear(heard, [rule(&object, spec.clone()), look]);
+                }
+                Change::Deleted(object) if is_its(&object) => view.hear(heard, [rule(&object, Value::Null)]),
+                Change::Applied(_) | Change::Deleted(_) => {}
+            }
         }
-    })
-    .await;
+    }
+}
+
+/// Tells when the kubelet has an image for a pod. It says `Pulled` also of one that was there before.
+pub(crate) async fn images(events: Api<DynamicObject>, view: Arc<View>) {
+    let config = watcher::Config::default().fields("reason=Pulled");
+    let mut events = pin!(watcher(events, config).default_backoff());
+    while let Some(event) = events.next().await {
+        // Those of a list are of the past.
+        if let Ok(watcher::Event::Apply(event)) = event
+            && let Some(uid) = event.data["involvedObject"]["uid"].as_str()
+        {
+            view.hear(Instant::now(), [WorkloadFact::Pulled { uid: uid.to_owned() }]);
+        }
+    }
 }
 
 /// Whether a metric is above its target and was not at the look before.
@@ -175,7 +195,10 @@ pub(crate) async fn pods(api: Api<Pod>, labels: String, mut makers: Makers, view
 pub(crate) fn scales(autoscaler: &DynamicObject, kind: &str, name: &str) -> bool {
     let target = &autoscaler.data["spec"]["scaleTargetRef"];
     let group = target["apiVersion"].as_str().unwrap_or("apps/v1");
-    target["kind"] == json!(kind) && target["name"] == json!(name) && group.starts_with("apps/")
+    // Only a ScaledObject may leave out the kind.
+    target["kind"].as_str().unwrap_or("Deployment") == kind
+        && target["name"] == json!(name)
+        && group.starts_with("apps/")
 }
 
 #[cfg(test)]

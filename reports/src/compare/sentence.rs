@@ -76,8 +76,14 @@ pub(super) fn notes(comparison: &Comparison, interleaved: bool) -> Vec<String> {
         }
         let void = arm.trials.iter().filter(|trial| !trial.valid).count();
         if void > 0 {
+            let reasons: std::collections::BTreeSet<&str> = arm
+                .trials
+                .iter()
+                .filter_map(|trial| trial.void.as_deref())
+                .collect();
+            let reasons = Vec::from_iter(reasons).join("; ");
             notes.push(format!(
-                "{void} of {} trials of {} are void (a late generator, or not the load that was meant): only lost and wrong answers in them count.",
+                "{void} of {} trials of {} are void ({reasons}): only lost and wrong answers in them count.",
                 arm.trials.len(),
                 arm.label
             ));

@@ -20,7 +20,7 @@ pub(super) fn workload(trial: &TrialReport, page: &mut Paint) {
     } else {
         let rows = summary.rises.iter().take(LINES).map(rise);
         let cells: Vec<Vec<String>> = std::iter::once(stages()).chain(rows).collect();
-        for row in grid(&cells, &[1, 2, 3, 4, 5, 6, 7, 8]) {
+        for row in grid(&cells, &[1, 2, 3, 4, 5, 6, 7, 8, 9]) {
             page.line(&row);
         }
     }

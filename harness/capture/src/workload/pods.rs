@@ -12,6 +12,8 @@ const SKEW: u64 = 500_000_000;
 #[derive(Debug, Default)]
 pub(super) struct Pods {
     steps: BTreeMap<String, [Option<u64>; 4]>,
+    /// When each pod got the last image that it needed to start.
+    images: BTreeMap<String, u64>,
     /// Restarts of containers.
     pub(super) restarts: u32,
     /// Why pods did not go on, each once.
@@ -23,6 +25,9 @@ impl Pods {
         let mut pods = Self::default();
         let mut restarts: BTreeMap<&str, u32> = BTreeMap::new();
         for line in lines {
+            if let WorkloadFact::Pulled { uid } = &line.fact {
+                pods.pulled(uid, since(line.at));
+            }
             let WorkloadFact::Pod(pod) = &line.fact else {
                 continue;
             };
@@ -35,6 +40,14 @@ impl Pods {
             }
         }
         pods
+    }
+
+    fn pulled(&mut self, uid: &str, at: u64) {
+        let started = self.steps.get(uid).and_then(|steps| steps[2]).unwrap_or(at);
+        // A later event is of a restart, or too late to date anything.
+        if at <= started + SKEW {
+            self.images.insert(uid.to_owned(), at.min(started));
+        }
     }
 
     fn step(&mut self, pod: &PodState, at: i64) {
@@ -55,9 +68,14 @@ impl Pods {
             let [made, placed, started, ready] = steps.map(|at| at.unwrap_or(u64::MAX));
             [ready, started, placed, made]
         };
-        let Some(steps) = self.steps.values().filter(is_new).min_by_key(rank) else {
+        let new = self.steps.iter().filter(|(_, steps)| is_new(steps));
+        let Some((uid, steps)) = new.min_by_key(|(_, steps)| rank(steps)) else {
             return;
         };
+        rise.reach(
+            WorkloadStage::ImageThere,
+            self.images.get(uid).map(|at| decision.max(*at)),
+        );
         let stages = [
             WorkloadStage::Created,
             WorkloadStage::Scheduled,

@@ -18,7 +18,7 @@ const FELT: u64 = 2;
 /// Seconds in a row within the bound after which latency is back.
 const CALM: usize = 3;
 
-/// The stages of a reaction, in the order in which they come.
+/// The stages of a reaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum WorkloadStage {
@@ -32,22 +32,25 @@ pub enum WorkloadStage {
     Created,
     /// It had a machine.
     Scheduled,
-    /// Its containers ran, their images fetched before.
+    /// Its containers ran.
     Started,
     /// It took requests.
     Ready,
     /// The first second from which on latency was within its bound again.
     LatencyBack,
+    /// The images of the new pod were on its machine.
+    ImageThere,
 }
 
 impl WorkloadStage {
     /// All, in order.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::LoadRises,
         Self::MetricSeen,
         Self::Decision,
         Self::Created,
         Self::Scheduled,
+        Self::ImageThere,
         Self::Started,
         Self::Ready,
         Self::LatencyBack,
@@ -61,6 +64,7 @@ impl WorkloadStage {
             Self::Decision => "decision",
             Self::Created => "pod created",
             Self::Scheduled => "scheduled",
+            Self::ImageThere => "image there",
             Self::Started => "started",
             Self::Ready => "ready",
             Self::LatencyBack => "latency back",
@@ -75,8 +79,11 @@ pub struct WorkloadRise {
     pub from: u32,
     /// The most that were asked for after; the same as `from` if nobody acted.
     pub to: u32,
-    /// When each stage of [`WorkloadStage::ALL`] was reached, in nanoseconds since the trial began; none if it was not seen.
+    /// When each of the first eight [`WorkloadStage`]s was reached, in nanoseconds since the trial began; none if it was not seen.
     pub stages: [Option<u64>; 8],
+    /// The same for [`WorkloadStage::ImageThere`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image_there: Option<u64>,
     /// How old the metric was when it was seen, in nanoseconds; none if nobody says.
     pub metric_age: Option<u64>,
     /// The 99th percentile of a second up to which latency is within its bound, in nanoseconds; none without answers before the rise.
@@ -88,7 +95,10 @@ pub struct WorkloadRise {
 impl WorkloadRise {
     /// When `stage` was reached.
     pub const fn at(&self, stage: WorkloadStage) -> Option<u64> {
-        self.stages[stage as usize]
+        match stage {
+            WorkloadStage::ImageThere => self.image_there,
+            _ => self.stages[stage as usize],
+        }
     }
 
     /// The first stage that was seen.
@@ -97,7 +107,10 @@ impl WorkloadRise {
     }
 
     pub(super) const fn reach(&mut self, stage: WorkloadStage, at: Option<u64>) {
-        self.stages[stage as usize] = at;
+        match stage {
+            WorkloadStage::ImageThere => self.image_there = at,
+            _ => self.stages[stage as usize] = at,
+        }
     }
 }
 

@@ -11,9 +11,9 @@ use super::changes::changes;
 use super::closing::{Entry, write_junit, write_suites};
 use super::validate::{load, load_live};
 use crate::args::{Global, Run};
+use tally_agents::Agents;
 use tally_output::{Exit, Output};
 use tally_platform::Target;
-use tally_platform::agents::Agents;
 use tally_play::comparison::{Arm, Contest, conclude, play_all};
 use tally_play::run::{Interrupt, Settings, seed};
 
@@ -56,6 +56,11 @@ pub(super) fn run(
     let (mut exit, mut compared) = (Exit::Pass, Vec::new());
     for contest in &contests {
         let one = compare(contest, &settings, args.fail_fast, interrupt, output);
+        output.line(&format!(
+            "{}  exit {}  (a difference between arms does not change the verdict)",
+            one.exit.word(),
+            one.exit.code()
+        ));
         exit = exit.worse(one.exit);
         compared.push(one);
         if interrupt.is_set() || (args.fail_fast && exit != Exit::Pass) {
@@ -195,6 +200,10 @@ fn contest(
         experiments.push(pairs);
     }
     must_be_fair(&arms, &experiments, output)?;
+    for (arm, pairs) in arms.iter().zip(&experiments).filter(|_| !args.dry_run) {
+        super::workload::check(&pairs[0], args.in_cluster, output)
+            .inspect_err(|_| output.note(&format!("that was arm `{}`", arm.label)))?;
+    }
     Ok(Contest {
         source,
         arms,

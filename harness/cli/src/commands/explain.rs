@@ -1,6 +1,7 @@
 //! `tally explain [NAME]`: an experiment, or what any name in one means, or a verdict; without a name, all of them.
 
 use std::path::Path;
+use std::sync::LazyLock;
 
 use serde_json::json;
 use tally_expression::Operand;
@@ -36,6 +37,9 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
     let mut meanings = tally_plan::meanings(what);
     let called = Exit::ALL.into_iter().filter(|exit| is_called(*exit, what));
     meanings.extend(called.map(verdict));
+    if meanings.is_empty() {
+        meanings.extend(of_glossary(what));
+    }
     for meaning in &meanings {
         tell(meaning, output);
     }
@@ -67,6 +71,30 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
         }
         Err(exit) => exit,
     }
+}
+
+/// A word of reports, as the glossary of the manual explains it.
+fn of_glossary(what: &str) -> Option<Meaning> {
+    /// Without the targets of its links.
+    static TEXT: LazyLock<String> = LazyLock::new(|| {
+        let mut parts = include_str!("../../../../docs/glossary.md").split("](");
+        let first = parts.next();
+        let rest = parts.map(|part| part.split_once(')').map_or(part, |(_, rest)| rest));
+        first.into_iter().chain(rest).collect::<String>().replace('[', "")
+    });
+    let rows = TEXT
+        .lines()
+        .filter_map(|line| line.strip_prefix("| ")?.strip_suffix(" |")?.split_once(" | "));
+    let (name, help) = rows
+        .skip(1)
+        .find(|(names, _)| names.split(", ").any(|name| name.eq_ignore_ascii_case(what)))?;
+    Some(Meaning {
+        topic: "Glossary".to_owned(),
+        name,
+        place: String::new(),
+        help,
+        values: &[],
+    })
 }
 
 /// What verdicts are called together.

@@ -11,9 +11,9 @@ use super::closing::{Entry, table, write_junit};
 use super::fit::must_fit;
 use super::validate::load;
 use crate::args::{Global, Run};
+use tally_agents::{AGENTS_MAX, Agents};
 use tally_output::{Exit, Output};
 use tally_platform::Target;
-use tally_platform::agents::Agents;
 use tally_play::run::{Interrupt, Settings, play};
 
 /// Runs every experiment, in order.
@@ -22,15 +22,6 @@ pub(crate) fn run(args: &Run, global: &Global, output: &Output) -> Exit {
         let help = "there are `local`, `sim`, `kind` and `kube`";
         output.error(&format!("target `{}` is not there", args.target), Some(help));
         return Exit::BadInput;
-    };
-    let agents = match Agents::of(args.agents, args.in_cluster, target) {
-        Ok(agents) => agents,
-        Err(problems) => {
-            for (problem, help) in problems {
-                output.error(&problem, Some(help));
-            }
-            return Exit::BadInput;
-        }
     };
     let Some(overrides) = overrides(args, output) else {
         return Exit::BadInput;
@@ -48,11 +39,15 @@ pub(crate) fn run(args: &Run, global: &Global, output: &Output) -> Exit {
     if let Err(worse) = must_fit(read, target, true, output) {
         exit = exit.worse(worse);
     }
-    let is_shared = args.attach || agents.is_some();
-    if is_shared && experiments.iter().any(|(_, one)| one.service.is_some()) {
+    let agents = agents(args, target, &experiments).unwrap_or_else(|(problem, help)| {
+        output.error(&problem, Some(help));
+        exit = exit.worse(Exit::BadInput);
+        None
+    });
+    if args.attach && experiments.iter().any(|(_, one)| one.service.is_some()) {
         output.error(
-            "--attach and --agents are for Tally's platform, and a file tests a service of your own",
-            Some("leave them out"),
+            "--attach is for Tally's platform, and a file tests a service of your own",
+            Some("leave it out"),
         );
         exit = exit.worse(Exit::BadInput);
     }
@@ -109,6 +104,44 @@ pub(crate) fn run(args: &Run, global: &Global, output: &Output) -> Exit {
         args.junit.as_deref(),
         output,
     )
+}
+
+/// The agents that the flags ask for; none if this process sends the load.
+fn agents(
+    args: &Run,
+    target: Target,
+    experiments: &[(String, Experiment)],
+) -> Result<Option<Agents>, (String, &'static str)> {
+    let (count, in_cluster) = (args.agents.unwrap_or(1), args.in_cluster);
+    if args.agents.is_none() && !in_cluster {
+        return Ok(None);
+    }
+    if !(1..=AGENTS_MAX).contains(&count) {
+        return Err((
+            format!("--agents {count}: there can be 1 to {AGENTS_MAX}"),
+            "a single agent sends tens of thousands of requests a second",
+        ));
+    }
+    if target == Target::Sim {
+        return Err((
+            "agents send to a platform that really runs, and the target is `sim`".to_owned(),
+            "leave out --agents and --in-cluster, or choose --target local or kind",
+        ));
+    }
+    let is_here = |one: &Experiment| match &one.service {
+        Some(service) => service.workload.is_none(),
+        None => target == Target::Local,
+    };
+    match experiments.iter().find(|(_, one)| in_cluster && is_here(one)) {
+        Some((_, one)) => Err((
+            format!(
+                "--in-cluster needs a cluster, and `{}` is not played on one",
+                one.name
+            ),
+            "name a `workload`, or add --target kind for the platform; --agents N alone sends from N processes of this machine",
+        )),
+        None => Ok(Some(Agents { count, in_cluster })),
+    }
 }
 
 /// Whether to compare arms, by a flag or because the files ask for it.

@@ -12,7 +12,10 @@ pub(crate) fn run(args: &Serve) -> Exit {
     let result = match args.role {
         Role::Supervisor => serve_supervisor().map_err(|error| error.to_string()),
         Role::ControlPlane => serve_control_plane().map_err(|error| error.to_string()),
-        Role::Agent => tally_platform::agents::serve(),
+        Role::Agent => tally_agents::serve(|assignment, harness| match assignment.experiment.service {
+            Some(_) => tally_service::work(assignment, harness),
+            None => tally_platform::agents::work(assignment, harness),
+        }),
         Role::Keeper => tally_programs::serve().map_err(|error| error.to_string()),
         Role::Queue => serve_queue(&args.queue).map_err(|error| error.to_string()),
         // A pod gets its settings from environment variables, a child process of the supervisor from a line on standard

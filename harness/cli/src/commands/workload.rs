@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::json;
 use tally_output::{Exit, Output};
 use tally_plan::{Experiment, FaultKind, Service};
-use tally_workload::Problem;
+use tally_workload::{Problem, Right};
 
 use super::validate::load;
 
@@ -27,17 +27,31 @@ fn read(file: &Path, output: &Output) -> Result<(Experiment, Service), Exit> {
     Ok((experiment, service))
 }
 
+/// The rights that an experiment and its arms need, each once.
+fn of_all_arms(file: &Path, own: &Experiment, in_cluster: bool, output: &Output) -> Result<Vec<Right>, Exit> {
+    let arms = own.compare.iter().flat_map(|compare| &compare.changes);
+    let mut all = Vec::new();
+    for changes in [&Vec::new()].into_iter().chain(arms) {
+        let (_, arm) = load(file, changes, output)?;
+        let Some(service) = &arm.service else { continue };
+        let faults: Vec<FaultKind> = arm.faults.iter().map(|fault| fault.kind.clone()).collect();
+        let rights = tally_workload::rights(service, &faults, in_cluster);
+        let mut rights = rights.map_err(|problem| complain(&problem, Exit::Environment, output))?;
+        rights.retain(|right| !all.contains(right));
+        all.extend(rights);
+    }
+    Ok(all)
+}
+
 /// Prints for everything that the experiment does on its cluster whether the user has the right to do it.
-pub(super) fn rights(file: &Path, output: &Output) -> Exit {
-    let (experiment, service) = match read(file, output) {
+pub(super) fn rights(file: &Path, in_cluster: bool, output: &Output) -> Exit {
+    let (experiment, _) = match read(file, output) {
         Ok(read) => read,
         Err(exit) => return exit,
     };
-    let faults = experiment.faults.iter();
-    let faults: Vec<FaultKind> = faults.map(|fault| fault.kind.clone()).collect();
-    let rights = match tally_workload::rights(&service, &faults) {
+    let rights = match of_all_arms(file, &experiment, in_cluster, output) {
         Ok(rights) => rights,
-        Err(problem) => return complain(&problem, Exit::Environment, output),
+        Err(exit) => return exit,
     };
     let mut told = Vec::new();
     for right in &rights {
@@ -56,6 +70,19 @@ pub(super) fn rights(file: &Path, output: &Output) -> Exit {
     }
     output.note(&format!("next: tally run {}", file.display()));
     Exit::Pass
+}
+
+/// Refuses an experiment whose workload cannot be tested as it says.
+pub(super) fn check(experiment: &Experiment, in_cluster: bool, output: &Output) -> Result<(), Exit> {
+    let Some(service) = &experiment.service else {
+        return Ok(());
+    };
+    let faults: Vec<FaultKind> = experiment.faults.iter().map(|fault| fault.kind.clone()).collect();
+    let checked = tally_workload::check(service, &faults, in_cluster);
+    if let Some(put_back) = checked.map_err(|problem| complain(&problem, Exit::Setup, output))? {
+        output.note(&put_back);
+    }
+    Ok(())
 }
 
 /// Puts back what a killed run of the experiment left changed.

@@ -8,6 +8,8 @@ use crate::{Ask, RowOrder, Service};
 
 /// How long a HorizontalPodAutoscaler remembers load unless `behavior` says otherwise, and the looks that it takes after that.
 const REST: Duration = Duration::from_mins(6);
+/// How long it takes until one that is made anew has looked twice.
+const RECREATE: Duration = Duration::from_secs(80);
 
 /// Writes the section about it; `trials` are those of all arms.
 pub(super) fn write(service: &Service, trials: u32, out: &mut String) -> std::fmt::Result {
@@ -22,18 +24,34 @@ pub(super) fn write(service: &Service, trials: u32, out: &mut String) -> std::fm
     }
     match (&service.url, &service.workload) {
         (Some(url), _) => writeln!(out, "  asked at {url}")?,
+        (None, Some(workload)) if workload.port_forward => {
+            writeln!(out, "  asked through a port-forward to its pods")?;
+        }
         (None, Some(_)) => writeln!(out, "  asked at the node port of its Service")?,
         (None, None) => writeln!(out, "  asked at the port it gets")?,
     }
     if let Some(workload) = &service.workload {
         let contexts = workload.contexts.join(" or ");
         writeln!(out, "  it is {} on {contexts}", workload.object)?;
-        if trials > 1 {
+        let recreating = say_duration(RECREATE.saturating_mul(trials));
+        if workload.recreate_autoscaler {
+            writeln!(
+                out,
+                "  before each trial its autoscaler is deleted and created again: about {recreating} more in all"
+            )?;
+        } else if trials > 1 {
             writeln!(
                 out,
                 "  between trials its autoscaler must forget the load: about {} more in all, less with a shorter \
-                 scaleDown.stabilizationWindowSeconds",
+                 scaleDown.stabilizationWindowSeconds, and {recreating} with `recreate_autoscaler = true` in [safety]",
                 say_duration(REST.saturating_mul(trials - 1))
+            )?;
+        }
+        if let Some(patch) = &workload.patch {
+            writeln!(
+                out,
+                "  its autoscaler is patched for each trial: {}",
+                patch.trim()
             )?;
         }
         if let Some(manifest) = &workload.manifest {

@@ -1,7 +1,10 @@
 //! A wrong clock of Tally's own platform: its keys, its words, and what it is.
 
 use serde::{Deserialize, Serialize};
+use tally_capture::Subject;
 
+use super::Family;
+use crate::FaultKind;
 use crate::diagnose::Problems;
 use crate::key::DAY;
 use crate::read::Reader;
@@ -9,13 +12,13 @@ use crate::section::{Key, Kind, Word, optional};
 use crate::units;
 
 /// The kind.
-pub(crate) const CLOCK: Word = (
+const CLOCK: Word = (
     "clock",
     "The control plane is started again with a wall clock that is wrong by `offset`, and once more with the right one at the end.",
 );
 
 /// Its keys.
-pub(crate) const KEYS: &[Key] = &[optional(
+const KEYS: &[Key] = &[optional(
     "offset",
     Kind::Text,
     "clock: how far it is ahead, `1h`, or behind, `-1h`; at most a day.",
@@ -28,45 +31,56 @@ pub struct Clock {
     pub ahead: i64,
 }
 
-impl Clock {
-    /// For people: by how much it is wrong.
-    pub(crate) fn says(self) -> String {
+impl Family for Clock {
+    const KINDS: &[Word] = &[CLOCK];
+    const KEYS: &[Key] = KEYS;
+    const NEEDS_THIS_MACHINE: bool = true;
+
+    fn hits(_: &str, subject: Subject) -> bool {
+        subject == Subject::Platform
+    }
+
+    fn read(reader: &Reader<'_>, _: &str, _: Subject, problems: &mut Problems) -> Option<FaultKind> {
+        const HELP: &str =
+            "write how far the clock is ahead or behind: `offset = \"1h\"`, `offset = \"-1h\"`";
+        if !reader.has("offset") {
+            problems
+                .at(
+                    &reader.place,
+                    "F0202",
+                    "`offset` is missing for `kind = \"clock\"`",
+                )
+                .label("in this table")
+                .help(HELP);
+        }
+        let text = reader.text("offset", problems)?;
+        let size = units::duration(text.strip_prefix('-').unwrap_or(text));
+        let millis = size.and_then(|size| i64::try_from(size.as_millis()).ok());
+        let millis = millis.filter(|millis| (1_000..=DAY as i64).contains(millis));
+        if millis.is_none() {
+            problems
+                .at(
+                    &reader.place_of("offset"),
+                    "F0205",
+                    format!(
+                        "a clock cannot be wrong by `{}`: from 1s to 24h it can",
+                        text.escape_debug()
+                    ),
+                )
+                .label("out of bounds")
+                .help(HELP);
+        }
+        let ahead = if text.starts_with('-') { -millis? } else { millis? };
+        Some(FaultKind::Clock(Self { ahead }))
+    }
+
+    fn kind(&self) -> &'static str {
+        CLOCK.0
+    }
+
+    fn says(&self) -> String {
         let seconds = self.ahead as f64 / 1e3;
         let side = if self.ahead < 0 { "behind" } else { "ahead" };
         format!("{} {side}", units::say_seconds(seconds.abs()))
     }
-}
-
-/// Reads it.
-pub(crate) fn read(reader: &Reader<'_>, problems: &mut Problems) -> Option<Clock> {
-    const HELP: &str = "write how far the clock is ahead or behind: `offset = \"1h\"`, `offset = \"-1h\"`";
-    if !reader.has("offset") {
-        problems
-            .at(
-                &reader.place,
-                "F0202",
-                "`offset` is missing for `kind = \"clock\"`",
-            )
-            .label("in this table")
-            .help(HELP);
-    }
-    let text = reader.text("offset", problems)?;
-    let size = units::duration(text.strip_prefix('-').unwrap_or(text));
-    let millis = size.and_then(|size| i64::try_from(size.as_millis()).ok());
-    let millis = millis.filter(|millis| (1_000..=DAY as i64).contains(millis));
-    if millis.is_none() {
-        problems
-            .at(
-                &reader.place_of("offset"),
-                "F0205",
-                format!(
-                    "a clock cannot be wrong by `{}`: from 1s to 24h it can",
-                    text.escape_debug()
-                ),
-            )
-            .label("out of bounds")
-            .help(HELP);
-    }
-    let ahead = if text.starts_with('-') { -millis? } else { millis? };
-    Some(Clock { ahead })
 }

@@ -1,20 +1,24 @@
 //! A fault of the user's own, made of commands: its keys, its words, and what it is. `harness/programs` runs them.
 
 use serde::{Deserialize, Serialize};
+use tally_capture::Subject;
 use tally_request::Template;
 
+use super::Family;
+use crate::FaultKind;
+use crate::Service;
 use crate::diagnose::Problems;
 use crate::read::{Reader, target};
 use crate::section::{Key, Kind, Word, optional};
 
 /// The kind.
-pub(crate) const COMMAND: Word = (
+const COMMAND: Word = (
     "command",
     "A fault of your own: `do` begins it, `undo` ends it, `proof` shows that it is there.",
 );
 
 /// Its keys.
-pub(crate) const KEYS: &[Key] = &[
+const KEYS: &[Key] = &[
     optional(
         "do",
         Kind::Texts,
@@ -34,7 +38,7 @@ pub(crate) const KEYS: &[Key] = &[
 
 /// Commands of a fault, each a program and its arguments.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Commands {
+pub struct Command {
     /// Begins it.
     #[serde(rename = "do")]
     pub begin: Vec<Template>,
@@ -46,27 +50,55 @@ pub struct Commands {
     pub proof: Vec<Template>,
 }
 
-impl Commands {
-    /// For people: what begins it.
-    pub(crate) fn says(&self) -> String {
-        let words: Vec<&str> = self.begin.iter().map(Template::text).collect();
-        words.join(" ")
-    }
-}
+impl Family for Command {
+    const KINDS: &[Word] = &[COMMAND];
+    const KEYS: &[Key] = KEYS;
 
-/// Reads the commands of a fault.
-pub(crate) fn read(reader: &Reader<'_>, problems: &mut Problems) -> Option<Commands> {
-    if !reader.has("do") {
-        problems
+    fn check(&self, reader: &Reader<'_>, _: &Service, hit: &[String], problems: &mut Problems) {
+        if hit.len() > 1 {
+            problems
+                .at(
+                    &reader.place_of("program"),
+                    "F0210",
+                    "the commands of a fault are run once, for one program",
+                )
+                .label("several")
+                .help("name one, whose `{{ port }}` and `{{ folder }}` they are told");
+        }
+    }
+
+    fn hits(_: &str, subject: Subject) -> bool {
+        subject == Subject::Service
+    }
+
+    fn read(reader: &Reader<'_>, _: &str, _: Subject, problems: &mut Problems) -> Option<FaultKind> {
+        target::refuse(
+            reader,
+            &["pick"],
+            "its commands are run once: leave it out",
+            problems,
+        );
+        if !reader.has("do") {
+            problems
             .at(&reader.place, "F0202", "`do` is missing for `kind = \"command\"`")
             .label("in this table")
             .help("add what begins the fault: `do = [\"fallocate\", \"-l\", \"1G\", \"{{ folder }}/full\"]`");
+        }
+        let mut command = |key| target::command(reader, key, problems);
+        let (begin, undo, proof) = (command("do"), command("undo"), command("proof"));
+        Some(FaultKind::Command(Self {
+            begin: begin?,
+            undo: undo.unwrap_or_default(),
+            proof: proof.unwrap_or_default(),
+        }))
     }
-    let mut command = |key| target::command(reader, key, problems);
-    let (begin, undo, proof) = (command("do"), command("undo"), command("proof"));
-    Some(Commands {
-        begin: begin?,
-        undo: undo.unwrap_or_default(),
-        proof: proof.unwrap_or_default(),
-    })
+
+    fn kind(&self) -> &'static str {
+        COMMAND.0
+    }
+
+    fn says(&self) -> String {
+        let words: Vec<&str> = self.begin.iter().map(Template::text).collect();
+        words.join(" ")
+    }
 }

@@ -4,8 +4,11 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tally_capture::Subject;
 use tally_request::{Name, Template};
 
+use super::Family;
+use crate::FaultKind;
 use crate::diagnose::Problems;
 use crate::read::{Reader, target};
 use crate::section::{Key, Kind, Word, optional};
@@ -27,10 +30,10 @@ const POWER_LOSS: Word = (
 );
 
 /// The kinds of harm.
-pub(crate) const KINDS: &[Word] = &[FULL, SLOW, FAIL, POWER_LOSS];
+const KINDS: &[Word] = &[FULL, SLOW, FAIL, POWER_LOSS];
 
 /// Their own keys. `delay` is there for networks as well.
-pub(crate) const KEYS: &[Key] = &[optional(
+const KEYS: &[Key] = &[optional(
     "cache",
     Kind::Duration { min: 1, max: 10_000 },
     "power-loss of Tally's own platform: for how long before it the disk calls data safe that is only in its cache, and so gets lost. Default 0s: what it calls safe is safe.",
@@ -50,31 +53,8 @@ pub enum Disk {
     PowerLoss(Duration),
 }
 
-impl Disk {
-    /// The name used in files.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Full => FULL.0,
-            Self::Slow(_) => SLOW.0,
-            Self::Fail => FAIL.0,
-            Self::PowerLoss(_) => POWER_LOSS.0,
-        }
-    }
-
-    /// For people: what its name does not say.
-    pub(crate) fn says(self) -> String {
-        match self {
-            Self::Slow(delay) => format!("{} more for each sync", say_duration(delay)),
-            Self::PowerLoss(cache) if !cache.is_zero() => {
-                format!("with the last {} that the disk called safe", say_duration(cache))
-            }
-            Self::Full | Self::Fail | Self::PowerLoss(_) => String::new(),
-        }
-    }
-}
-
 /// Reads a fault of the kind `name`, which is one of these.
-pub(crate) fn read(reader: &Reader<'_>, name: &str, problems: &mut Problems) -> Option<Disk> {
+fn read(reader: &Reader<'_>, name: &str, problems: &mut Problems) -> Option<Disk> {
     let others = |key| format!("`{key}` does not belong to `kind = \"{name}\"`: leave it out");
     if name != SLOW.0 {
         target::refuse(reader, &["delay"], &others("delay"), problems);
@@ -99,31 +79,63 @@ pub(crate) fn read(reader: &Reader<'_>, name: &str, problems: &mut Problems) -> 
     }
 }
 
-/// Refuses a fault that the programs `hit` could not feel: only their `{{ folder }}` is on the disk that fails.
-pub(crate) fn check(
-    disk: Disk,
-    reader: &Reader<'_>,
-    service: &Service,
-    hit: &[String],
-    problems: &mut Problems,
-) {
-    let help = "the disk of a program keeps what it has called safe: leave it out";
-    if matches!(disk, Disk::PowerLoss(_)) {
-        target::refuse(reader, &["cache"], help, problems);
+impl Family for Disk {
+    const KINDS: &[Word] = KINDS;
+    const KEYS: &[Key] = KEYS;
+    const NEEDS_THIS_MACHINE: bool = true;
+    const BORROWS: &[&str] = &["delay"];
+
+    fn only_delays(&self) -> bool {
+        matches!(self, Self::Slow(_))
     }
-    let has_folder = |program: &&Program| {
-        let mut names = program.words().flat_map(Template::names);
-        names.any(|name| matches!(name, Name::Folder))
-    };
-    let storing: Vec<&Program> = service.programs.iter().filter(has_folder).collect();
-    if let Some(name) = hit
-        .iter()
-        .find(|name| storing.iter().all(|program| program.name != **name))
-    {
-        let what = format!("`{}` cannot reach the data of `{name}`", disk.name());
-        problems
-            .at(&reader.place_of("kind"), "F0701", what)
-            .label("nobody would feel it")
-            .help("let Tally start the program, and have its `command` keep the data in `{{ folder }}`");
+
+    fn check(&self, reader: &Reader<'_>, service: &Service, hit: &[String], problems: &mut Problems) {
+        let help = "the disk of a program keeps what it has called safe: leave it out";
+        if matches!(self, Disk::PowerLoss(_)) {
+            target::refuse(reader, &["cache"], help, problems);
+        }
+        // Only `{{ folder }}` is on the disk that fails.
+        let has_folder = |program: &&Program| {
+            let mut names = program.words().flat_map(Template::names);
+            names.any(|name| matches!(name, Name::Folder))
+        };
+        let storing: Vec<&Program> = service.programs.iter().filter(has_folder).collect();
+        if let Some(name) = hit
+            .iter()
+            .find(|name| storing.iter().all(|program| program.name != **name))
+        {
+            let what = format!("`{}` cannot reach the data of `{name}`", self.kind());
+            problems
+                .at(&reader.place_of("kind"), "F0701", what)
+                .label("nobody would feel it")
+                .help("let Tally start the program, and have its `command` keep the data in `{{ folder }}`");
+        }
+    }
+
+    fn hits(_: &str, subject: Subject) -> bool {
+        subject != Subject::Workload
+    }
+
+    fn read(reader: &Reader<'_>, name: &str, _: Subject, problems: &mut Problems) -> Option<FaultKind> {
+        read(reader, name, problems).map(FaultKind::Disk)
+    }
+
+    fn kind(&self) -> &'static str {
+        match self {
+            Self::Full => FULL.0,
+            Self::Slow(_) => SLOW.0,
+            Self::Fail => FAIL.0,
+            Self::PowerLoss(_) => POWER_LOSS.0,
+        }
+    }
+
+    fn says(&self) -> String {
+        match *self {
+            Self::Slow(delay) => format!("{} more for each sync", say_duration(delay)),
+            Self::PowerLoss(cache) if !cache.is_zero() => {
+                format!("with the last {} that the disk called safe", say_duration(cache))
+            }
+            Self::Full | Self::Fail | Self::PowerLoss(_) => String::new(),
+        }
     }
 }

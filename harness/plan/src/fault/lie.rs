@@ -1,14 +1,16 @@
 //! Lies of a replica of Tally's own platform: their key, their words, and what they are. The replica tells them itself (`tally_roles::lies`).
 
 use serde::{Deserialize, Serialize};
+use tally_capture::Subject;
 
+use super::Family;
 use crate::FaultKind;
 use crate::diagnose::Problems;
 use crate::read::Reader;
 use crate::section::{Key, Kind, Word, optional};
 
 /// The kind that has these keys.
-pub(crate) const CORRUPT: &str = "corrupt";
+const CORRUPT: &str = "corrupt";
 
 macro_rules! lies {
     ($($variant:ident = $name:literal, $help:literal;)+) => {
@@ -45,7 +47,7 @@ lies! {
 }
 
 /// Its key.
-pub(crate) const KEYS: &[Key] = &[optional(
+const KEYS: &[Key] = &[optional(
     "how",
     Kind::Choice {
         of: HOW,
@@ -57,9 +59,29 @@ pub(crate) const KEYS: &[Key] = &[optional(
     "corrupt: how a replica lies. Default wrong.",
 )];
 
-/// Reads a fault of the kind `corrupt`.
-pub(crate) fn read(reader: &Reader<'_>, problems: &mut Problems) -> FaultKind {
-    let how = reader.choice("how", problems);
-    let lie = Lie::ALL.iter().find(|lie| Some(lie.name()) == how);
-    lie.map_or(FaultKind::Corrupt, |lie| FaultKind::Lie(*lie))
+impl Family for Lie {
+    const KINDS: &[Word] = &[];
+    const KEYS: &[Key] = KEYS;
+
+    fn has(name: &str) -> bool {
+        name == CORRUPT
+    }
+
+    fn hits(_: &str, subject: Subject) -> bool {
+        subject == Subject::Platform
+    }
+
+    fn read(reader: &Reader<'_>, _: &str, _: Subject, problems: &mut Problems) -> Option<FaultKind> {
+        let how = reader.choice("how", problems);
+        let lie = Lie::ALL.iter().find(|lie| Some(lie.name()) == how);
+        Some(lie.map_or(FaultKind::Corrupt, |lie| FaultKind::Lie(*lie)))
+    }
+
+    fn kind(&self) -> &'static str {
+        CORRUPT
+    }
+
+    fn says(&self) -> String {
+        self.name().to_owned()
+    }
 }

@@ -2,7 +2,10 @@
 //! processors busy, `harness/programs` limits memory.
 
 use serde::{Deserialize, Serialize};
+use tally_capture::Subject;
 
+use super::Family;
+use crate::FaultKind;
 use crate::Service;
 use crate::diagnose::Problems;
 use crate::read::{Reader, target};
@@ -21,10 +24,10 @@ const MEMORY: Word = (
 );
 
 /// The kinds of harm.
-pub(crate) const KINDS: &[Word] = &[BUSY, MEMORY];
+const KINDS: &[Word] = &[BUSY, MEMORY];
 
 /// Their keys.
-pub(crate) const KEYS: &[Key] = &[
+const KEYS: &[Key] = &[
     optional(
         "cores",
         Kind::Integer { min: 1, max: 1_024 },
@@ -50,32 +53,13 @@ pub enum Neighbour {
     Memory(u64),
 }
 
-impl Neighbour {
-    /// The name used in files.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Busy(_) => BUSY.0,
-            Self::Memory(_) => MEMORY.0,
-        }
-    }
-
-    /// For people: how much.
-    pub(crate) fn says(self) -> String {
-        match self {
-            Self::Busy(1) => "1 processor".to_owned(),
-            Self::Busy(cores) => format!("{cores} processors"),
-            Self::Memory(most) => format!("at most {} MiB", most >> 20),
-        }
-    }
-}
-
 /// Whether that kind hits the whole machine, so that nobody on it is chosen.
 pub(crate) fn is_of_machine(name: Option<&str>) -> bool {
     name == Some(BUSY.0)
 }
 
 /// Reads a fault of the kind `name`, which is one of these.
-pub(crate) fn read(reader: &Reader<'_>, name: &str, problems: &mut Problems) -> Option<Neighbour> {
+fn read(reader: &Reader<'_>, name: &str, problems: &mut Problems) -> Option<Neighbour> {
     let help = format!("it does not belong to `kind = \"{name}\"`: leave it out");
     if name == BUSY.0 {
         target::refuse(reader, &["most"], &help, problems);
@@ -105,23 +89,55 @@ pub(crate) fn read(reader: &Reader<'_>, name: &str, problems: &mut Problems) -> 
         .map(|most| Neighbour::Memory(most as u64))
 }
 
-/// Refuses what needs a program on this machine where there is none.
-pub(crate) fn check(neighbour: Neighbour, reader: &Reader<'_>, service: &Service, problems: &mut Problems) {
-    if !service.programs.is_empty() {
-        return;
+impl Family for Neighbour {
+    const KINDS: &[Word] = KINDS;
+    const KEYS: &[Key] = KEYS;
+    const NEEDS_THIS_MACHINE: bool = true;
+
+    fn only_delays(&self) -> bool {
+        matches!(self, Self::Busy(_))
     }
-    // The addresses of loopback: 127.0.0.0/8 and ::1 (RFC 6890).
-    let is_here = |host: &str| host == "localhost" || host == "::1" || host.starts_with("127.");
-    let url = service.url.as_ref();
-    if matches!(neighbour, Neighbour::Busy(_)) && url.is_some_and(|url| is_here(&url.host)) {
-        return;
+
+    fn check(&self, reader: &Reader<'_>, service: &Service, _: &[String], problems: &mut Problems) {
+        if !service.programs.is_empty() {
+            return;
+        }
+        // The addresses of loopback: 127.0.0.0/8 and ::1 (RFC 6890).
+        let is_here = |host: &str| host == "localhost" || host == "::1" || host.starts_with("127.");
+        let url = service.url.as_ref();
+        if matches!(self, Neighbour::Busy(_)) && url.is_some_and(|url| is_here(&url.host)) {
+            return;
+        }
+        problems
+            .at(
+                &reader.place_of("kind"),
+                "F0701",
+                format!("`{}` needs a service on this machine", self.kind()),
+            )
+            .label("somebody else runs it")
+            .help("give `[target]` a `command`, or do it there with a `command` of your own");
     }
-    problems
-        .at(
-            &reader.place_of("kind"),
-            "F0701",
-            format!("`{}` needs a service on this machine", neighbour.name()),
-        )
-        .label("somebody else runs it")
-        .help("give `[target]` a `command`, or do it there with a `command` of your own");
+
+    fn hits(name: &str, subject: Subject) -> bool {
+        subject == Subject::Service || (subject == Subject::Platform && name == BUSY.0)
+    }
+
+    fn read(reader: &Reader<'_>, name: &str, _: Subject, problems: &mut Problems) -> Option<FaultKind> {
+        read(reader, name, problems).map(FaultKind::Neighbour)
+    }
+
+    fn kind(&self) -> &'static str {
+        match self {
+            Self::Busy(_) => BUSY.0,
+            Self::Memory(_) => MEMORY.0,
+        }
+    }
+
+    fn says(&self) -> String {
+        match *self {
+            Self::Busy(1) => "1 processor".to_owned(),
+            Self::Busy(cores) => format!("{cores} processors"),
+            Self::Memory(most) => format!("at most {} MiB", most >> 20),
+        }
+    }
 }

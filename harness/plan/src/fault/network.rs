@@ -4,7 +4,11 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tally_capture::Subject;
 
+use super::Family;
+use crate::FaultKind;
+use crate::Service;
 use crate::diagnose::Problems;
 use crate::key::HOUR;
 use crate::read::{Reader, target};
@@ -37,7 +41,7 @@ const HALF_OPEN: Word = (
 );
 
 /// The kinds of harm.
-pub(crate) const KINDS: &[Word] = &[SLOW, SILENCE, PARTITION, REFUSE, RESET, HALF_OPEN];
+const KINDS: &[Word] = &[SLOW, SILENCE, PARTITION, REFUSE, RESET, HALF_OPEN];
 
 const WAYS: &[Word] = &[
     ("both", "What the victim is sent, and what it sends back."),
@@ -49,7 +53,7 @@ const WAYS: &[Word] = &[
 ];
 
 /// Their keys.
-pub(crate) const KEYS: &[Key] = &[
+const KEYS: &[Key] = &[
     optional(
         "from",
         Kind::Name,
@@ -175,18 +179,6 @@ pub enum Way {
 }
 
 impl Network {
-    /// The name used in files.
-    pub const fn name(&self) -> &'static str {
-        match self.does {
-            Breach::Slow { .. } => SLOW.0,
-            Breach::Silence => SILENCE.0,
-            Breach::Partition => PARTITION.0,
-            Breach::Refuse => REFUSE.0,
-            Breach::Reset => RESET.0,
-            Breach::HalfOpen => HALF_OPEN.0,
-        }
-    }
-
     /// Whether it hurts connections that `from` makes to `to`, names of programs; [`LOAD`](super::LOAD) is the load. `hit` says who is a victim.
     pub fn hurts(&self, from: &str, to: &str, hit: impl Fn(&str) -> bool) -> bool {
         let is_chosen = |name: &str| self.from.as_ref().is_none_or(|from| from == name);
@@ -201,64 +193,6 @@ impl Network {
     pub fn may_hurt(&self, from: &str, to: &str, among: &[String]) -> bool {
         among.iter().any(|one| self.hurts(from, to, |name| name == one))
     }
-
-    /// For people: what is slow about it, if that is what it is.
-    pub(crate) fn says(&self) -> String {
-        let mut words = Vec::new();
-        if let Breach::Slow {
-            delay,
-            jitter,
-            bandwidth,
-            loss,
-            duplicate,
-            reorder,
-        } = &self.does
-        {
-            if !delay.is_zero() {
-                words.push(format!("{} more for a round trip", say_duration(*delay)));
-            }
-            if !jitter.is_zero() {
-                words.push(format!("{} more or less", say_duration(*jitter)));
-            }
-            words.extend(bandwidth.map(|bytes| format!("{bytes} bytes a second")));
-            let shares = [(loss, "lost"), (duplicate, "doubled"), (reorder, "out of order")];
-            let shares = shares.into_iter().filter(|(share, _)| **share > 0);
-            words.extend(shares.map(|(share, what)| format!("{} % {what}", f64::from(*share) / 10_000.0)));
-        }
-        match self.way {
-            Way::Both => {}
-            Way::There => words.push("only what is sent there".to_owned()),
-            Way::Back => words.push("only what is sent back".to_owned()),
-        }
-        words.extend(self.from.as_ref().map(|from| format!("only from {from}")));
-        words.join(", ")
-    }
-}
-
-/// Reads a fault of the way to a program.
-pub(crate) fn of_program(reader: &Reader<'_>, name: &str, problems: &mut Problems) -> Option<Network> {
-    let help = "TCP delivers every byte once and in order: `jitter` and `loss` make bytes late";
-    target::refuse(reader, OF_MESSAGES, help, problems);
-    read(reader, name, problems)
-}
-
-/// Reads a fault of the way to a member of Tally's own platform.
-pub(crate) fn of_member(reader: &Reader<'_>, name: &str, problems: &mut Problems) -> Option<Network> {
-    let help = "members exchange messages, each with all others: `delay` and `loss` make that slow";
-    target::refuse(reader, OF_CONNECTIONS, help, problems);
-    let network = read(reader, name, problems)?;
-    if matches!(network.does, Breach::Refuse | Breach::Reset | Breach::HalfOpen) {
-        problems
-            .at(
-                &reader.place_of("kind"),
-                "F0210",
-                format!("`{name}` breaks connections to programs of your own"),
-            )
-            .label("not for the platform")
-            .help("`kill` breaks all connections of a member, `partition` cuts it off and breaks none");
-        return None;
-    }
-    Some(network)
 }
 
 /// Reads a fault of the kind `name`, if it is one of these, with its keys; those of others are refused.
@@ -324,4 +258,81 @@ fn slow(reader: &Reader<'_>, problems: &mut Problems) -> Option<Breach> {
         duplicate,
         reorder,
     })
+}
+
+impl Family for Network {
+    const KINDS: &[Word] = KINDS;
+    const KEYS: &[Key] = KEYS;
+
+    fn check(&self, reader: &Reader<'_>, service: &Service, hit: &[String], problems: &mut Problems) {
+        if !hit.is_empty() {
+            super::ways::check(self, reader, service, hit, problems);
+        }
+    }
+
+    fn hits(name: &str, subject: Subject) -> bool {
+        match subject {
+            Subject::Service => true,
+            Subject::Platform => [SLOW.0, SILENCE.0, PARTITION.0].contains(&name),
+            Subject::Workload => name == PARTITION.0,
+        }
+    }
+
+    fn read(reader: &Reader<'_>, name: &str, subject: Subject, problems: &mut Problems) -> Option<FaultKind> {
+        let (keys, help) = match subject {
+            Subject::Service => (
+                OF_MESSAGES,
+                "TCP delivers every byte once and in order: `jitter` and `loss` make bytes late",
+            ),
+            Subject::Platform => (
+                OF_CONNECTIONS,
+                "members exchange messages, each with all others: `delay` and `loss` make that slow",
+            ),
+            Subject::Workload => (&["from"][..], "a pod is cut off from all others: leave it out"),
+        };
+        target::refuse(reader, keys, help, problems);
+        read(reader, name, problems).map(FaultKind::Network)
+    }
+
+    fn kind(&self) -> &'static str {
+        match self.does {
+            Breach::Slow { .. } => SLOW.0,
+            Breach::Silence => SILENCE.0,
+            Breach::Partition => PARTITION.0,
+            Breach::Refuse => REFUSE.0,
+            Breach::Reset => RESET.0,
+            Breach::HalfOpen => HALF_OPEN.0,
+        }
+    }
+
+    fn says(&self) -> String {
+        let mut words = Vec::new();
+        if let Breach::Slow {
+            delay,
+            jitter,
+            bandwidth,
+            loss,
+            duplicate,
+            reorder,
+        } = &self.does
+        {
+            if !delay.is_zero() {
+                words.push(format!("{} more for a round trip", say_duration(*delay)));
+            }
+            if !jitter.is_zero() {
+                words.push(format!("{} more or less", say_duration(*jitter)));
+            }
+            words.extend(bandwidth.map(|bytes| format!("{bytes} bytes a second")));
+            let shares = [(loss, "lost"), (duplicate, "doubled"), (reorder, "out of order")];
+            let shares = shares.into_iter().filter(|(share, _)| **share > 0);
+            words.extend(shares.map(|(share, what)| format!("{} % {what}", f64::from(*share) / 10_000.0)));
+        }
+        match self.way {
+            Way::Both => {}
+            Way::There => words.push("only what is sent there".to_owned()),
+            Way::Back => words.push("only what is sent back".to_owned()),
+        }
+        words.extend(self.from.as_ref().map(|from| format!("only from {from}")));
+        words.join(", ")
+    }
 }

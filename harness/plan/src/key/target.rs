@@ -43,7 +43,22 @@ pub(crate) static TARGET: Section = Section {
         optional(
             "manifest",
             Kind::Text,
-            "workload: file of a HorizontalPodAutoscaler that takes the place of its own during a trial.",
+            "workload: file of a HorizontalPodAutoscaler, or a ScaledObject of KEDA, that replaces its autoscaler during a trial.",
+        ),
+        optional(
+            "patch",
+            Kind::Text,
+            "workload: a merge patch or JSON patch that changes its autoscaler during a trial: `spec: {maxReplicas: 9}`.",
+        ),
+        optional(
+            "port_forward",
+            Kind::Flag,
+            "workload: send the load to its pods through the API server. Slow, for a first look. Default false.",
+        ),
+        optional(
+            "agent_image",
+            Kind::Text,
+            "workload: the image of Tally that sends the load with `--in-cluster`. Default tally:dev.",
         ),
         optional(
             "scaler",

@@ -6,13 +6,19 @@ use tally_capture::Subject;
 use tally_model::FaultType;
 
 use crate::diagnose::Problems;
-use crate::fault;
-use crate::read::faults::names;
 use crate::read::{Reader, target};
 use crate::{Fault, FaultKind, Pick, Service, Workload, WorkloadName};
 
 /// Keys of `[target]` that belong to a workload.
-const OWN: &[&str] = &["service", "port", "manifest", "scaler"];
+const OWN: &[&str] = &[
+    "service",
+    "port",
+    "manifest",
+    "patch",
+    "scaler",
+    "port_forward",
+    "agent_image",
+];
 /// What they need.
 const NEEDS: &str =
     "it belongs to a workload on Kubernetes: add `workload = \"shop/deployment/checkout\"`, or leave it out";
@@ -27,7 +33,7 @@ pub(crate) fn read(target: &Reader<'_>, problems: &mut Problems) -> Option<Workl
     target::refuse(target, &["command", "environment", "folder"], help, problems);
     if target.has("url") {
         let help = "with a `url` the load takes that way, whatever Service there is: leave it out";
-        target::refuse(target, &["service", "port"], help, problems);
+        target::refuse(target, &["service", "port", "port_forward"], help, problems);
     }
     let text = target.text("workload", problems)?;
     let object = match WorkloadName::parse(text) {
@@ -38,18 +44,21 @@ pub(crate) fn read(target: &Reader<'_>, problems: &mut Problems) -> Option<Workl
             return None;
         }
     };
-    if target.has("scaler") {
-        let help = "a trial has one autoscaler, a program or that of a manifest: leave one out";
-        target::refuse(target, &["manifest"], help, problems);
-    }
+    let changes: Vec<&str> = ["scaler", "manifest", "patch"]
+        .into_iter()
+        .filter(|key| target.has(key))
+        .collect();
+    let help = "a trial has one autoscaler, by `scaler`, `manifest` or `patch`: leave one out";
+    target::refuse(target, changes.get(1..).unwrap_or_default(), help, problems);
     Some(Workload {
-        object,
         service: target.text("service", problems).map(str::to_owned),
         port: target.text("port", problems).map(str::to_owned),
         manifest: target.text("manifest", problems).map(PathBuf::from),
         scaler: target.text("scaler", problems).map(str::to_owned),
-        contexts: Vec::new(),
-        min_ready: 1,
+        patch: target.text("patch", problems).map(str::to_owned),
+        port_forward: target.flag("port_forward", problems).unwrap_or_default(),
+        agent_image: target.text("agent_image", problems).map(str::to_owned),
+        ..Workload::new(object)
     })
 }
 
@@ -63,7 +72,12 @@ pub(crate) fn safety(
     let workload = service.and_then(|service| service.workload.as_mut());
     let Some(workload) = workload else {
         if let Some(table) = table {
-            target::refuse(table, &["contexts", "min_ready"], NEEDS, problems);
+            target::refuse(
+                table,
+                &["contexts", "min_ready", "recreate_autoscaler"],
+                NEEDS,
+                problems,
+            );
         }
         return;
     };
@@ -72,6 +86,7 @@ pub(crate) fn safety(
     if let Some(table) = table {
         let contexts = table.texts("contexts", problems).into_iter();
         workload.contexts = contexts.map(|(context, _)| context.to_owned()).collect();
+        workload.recreate_autoscaler = table.flag("recreate_autoscaler", problems).unwrap_or_default();
         if let Some(least) = table.integer("min_ready", problems) {
             workload.min_ready = least as u32;
         }
@@ -87,30 +102,21 @@ pub(crate) fn safety(
 
 /// Reads a fault of the workload's pods.
 pub(crate) fn fault(reader: &Reader<'_>, workload: &Workload, problems: &mut Problems) -> Option<Fault> {
-    let name = reader.name("name", problems);
-    let named = reader.choice("kind", problems);
-    let kind = named.and_then(|name| match name {
-        "partition" => Some(FaultKind::PARTITION),
-        _ => FaultKind::plain(name, Subject::Workload),
-    });
-    if let (Some(other), None) = (named, &kind) {
+    if workload.port_forward {
         problems
             .at(
-                &reader.place_of("kind"),
+                &reader.place,
                 "F0210",
-                format!("`{other}` is not there for a workload on Kubernetes"),
+                "a port-forward bypasses the Service, so it does not show what users feel of a fault",
             )
-            .label("not for a workload")
-            .help(format!(
-                "it can be hit by `partition`, {}",
-                FaultKind::suffered_by(Subject::Workload),
-            ));
+            .label("not with `port_forward`")
+            .help("leave `port_forward` out, and give a `url` or run with --in-cluster");
     }
+    let name = reader.name("name", problems);
+    let kind = FaultKind::read(reader, Subject::Workload, problems);
     let help = "the pods of a workload are chosen by `selector`: leave it out";
     let others = ["role", "pick", "operation", "part", "member", "program"];
-    for keys in [&others[..], &names(&fault::KEYS)] {
-        target::refuse(reader, keys, help, problems);
-    }
+    target::refuse(reader, &others, help, problems);
     let (at, length) = (reader.duration("at", problems), reader.duration("for", problems));
     if kind == Some(FaultKind::Rollout) {
         let help = "a rollout replaces every pod of the workload: leave it out";

@@ -151,6 +151,7 @@ fn of_services() -> impl Iterator<Item = (&'static str, String, String)> {
             assert_ne!(file, other, "{key}: `{from}` is not in the file");
             (*key, file.to_owned(), other)
         })
+        .chain([workload::port_forward()])
 }
 
 /// A key about one way to do something is refused beside another way, unless that other way is only tried.

@@ -37,7 +37,36 @@ pub(crate) const KEYS: &[(&str, &str, &str)] = &[
         "manifest = \"fast.yaml\"",
         "scaler = \"./mine.py\"",
     ),
+    (
+        "target.patch",
+        "manifest = \"fast.yaml\"",
+        "patch = \"spec: {maxReplicas: 9}\"",
+    ),
+    (
+        "target.agent_image",
+        "[target]",
+        "[target]\nagent_image = \"tally:1\"",
+    ),
+    (
+        "safety.recreate_autoscaler",
+        "[safety]",
+        "[safety]\nrecreate_autoscaler = true",
+    ),
     ("fault.selector", "selector = \"app=checkout\"\n", ""),
     ("safety.contexts", "kind-shop", "kind-other"),
     ("safety.min_ready", "min_ready = 2", "min_ready = 3"),
 ];
+
+/// It does not go together with faults.
+pub(crate) fn port_forward() -> (&'static str, String, String) {
+    let file = [
+        &FILE[..FILE.find("[[fault]]").unwrap()],
+        &FILE[FILE.find("[safety]").unwrap()..],
+    ]
+    .concat();
+    (
+        "target.port_forward",
+        file.replace("[target]", "[target]\nport_forward = true"),
+        file,
+    )
+}

@@ -1,130 +1,48 @@
-//! `tally serve agent`: sends its share of a plan and reports everything.
+//! An agent that sends its share of a plan to the platform's gateway.
 
-use std::io::{BufRead, BufReader};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::{Duration, Instant};
 
-use tally_plan::{Plan, Share};
+use tally_agents::{Assignment, Harness};
+use tally_plan::Plan;
 
-use super::message::{Assignment, Frame, Note, Order};
-use super::outbox::Outbox;
-use crate::driver::{Listener, LoadDriver, Zero, wall};
+use super::Frame;
+use crate::driver::{Listener, LoadDriver};
 use crate::gateway::Answer;
 use crate::lanes::Address;
 
-/// Orders that may wait; there is one at a time.
-const ORDERS: usize = 16;
-
-/// Follows the orders of the harness at the other end of the standard streams until the harness closes them.
-///
-/// # Errors
-/// The problem that stopped it; the harness gets the same text.
-pub fn serve() -> Result<(), String> {
-    let orders = listen();
-    // Nothing is written before the first order, because the harness attaches to a pod's standard output only later.
-    let Ok(first) = orders.recv() else {
-        return Err(ALONE.into());
-    };
-    let outbox = Outbox::new(std::io::stdout());
-    let worked = work(first, &orders, &outbox);
-    if let Err(trouble) = &worked {
-        outbox.note(Note::Trouble(trouble.clone()));
-    }
-    outbox.close();
-    // Waits until the harness has read everything: the output may pass through other processes, which drop it when this one
-    // ends.
-    while let Ok(order) = orders.recv() {
-        if matches!(order, Order::Dismiss) {
-            break;
-        }
-    }
-    worked
-}
-
-/// Orders from standard input; the end of it is the end of the channel.
-fn listen() -> Receiver<Order> {
-    let (heard, orders) = sync_channel(ORDERS);
-    std::thread::spawn(move || {
-        for line in BufReader::new(std::io::stdin()).lines() {
-            let Ok(line) = line else { return };
-            let order = match serde_json::from_str(&line) {
-                Ok(order) => order,
-                Err(error) => return tracing::error!(%error, "an order that is none"),
-            };
-            if heard.send(order).is_err() {
-                return;
-            }
-        }
-    });
-    orders
-}
-
 /// Before the answer stream is tried again.
 const AGAIN: Duration = Duration::from_millis(50);
-/// The other end is gone.
-const ALONE: &str = "the harness is gone";
 
-fn work(first: Order, orders: &Receiver<Order>, outbox: &Outbox) -> Result<(), String> {
-    let Order::Assign(assignment) = first else {
-        return Err("the first order is not an assignment".into());
-    };
-    let Assignment {
-        experiment,
-        index,
-        of,
-        gateway,
-        tag,
-        trial,
-    } = *assignment;
-    let share = Share::new(index, of).ok_or_else(|| format!("there is no agent {index} of {of}"))?;
-    let plan = Arc::new(Plan::expand(&experiment));
+/// Does what an agent is assigned.
+///
+/// # Errors
+/// The problem that stopped it.
+pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
+    let share = assignment.share()?;
+    let plan = Arc::new(Plan::expand(&assignment.experiment));
     let address = Address {
-        target: gateway,
-        tag,
-        trial,
-        agents: of,
+        target: assignment.address,
+        tag: assignment.tag,
+        trial: assignment.trial,
+        agents: share.of(),
     };
-    let driver = LoadDriver::new(&plan, &address, share).map_err(|error| error.to_string())?;
-    outbox.note(Note::Ready(plan.hash()));
-    loop {
-        match orders.recv() {
-            Ok(Order::Clock) => outbox.note(Note::Clock(wall())),
-            Ok(Order::Start(at)) => {
-                let zero = Zero::at(at).ok_or("the order to start came after the start")?;
-                return play(&driver, zero, index, orders, outbox);
-            }
-            Ok(Order::Stop | Order::Finish | Order::Dismiss) => return Ok(()),
-            Ok(Order::Assign(_)) => return Err("a second assignment".into()),
-            Err(_) => return Err(ALONE.into()),
-        }
-    }
-}
-
-fn play(
-    driver: &LoadDriver,
-    zero: Zero,
-    agent: u32,
-    orders: &Receiver<Order>,
-    outbox: &Outbox,
-) -> Result<(), String> {
-    let (stream, answers) = in_time(zero.start, || driver.subscribe(zero, agent))?;
-    let (stop, over) = (AtomicBool::new(false), AtomicBool::new(false));
-    let (told, ended) = (Teller(outbox), &over);
-    let sent = std::thread::scope(|scope| {
-        scope.spawn(move || driver.hear(&answers, ended, &told));
-        scope.spawn(|| driver.end_lanes(zero, &|| stop.load(Ordering::Acquire), &over));
-        let sending = scope.spawn(|| send(driver, zero, outbox));
-        obey(orders, &stop);
-        let sent = sending
-            .join()
-            .unwrap_or_else(|_| Err("a sending thread panicked".into()));
+    let driver = &LoadDriver::new(&plan, &address, share).map_err(|error| error.to_string())?;
+    let Some(zero) = harness.start(&plan)? else {
+        return Ok(());
+    };
+    let (_stream, answers) = in_time(zero.start, || driver.subscribe(zero, share.index()))?;
+    let (stop, over) = (&AtomicBool::new(false), &AtomicBool::new(false));
+    std::thread::scope(|scope| {
+        scope.spawn(move || driver.hear(&answers, over, harness));
+        scope.spawn(|| driver.end_lanes(zero, &|| stop.load(Ordering::Acquire), over));
+        let sending = scope.spawn(|| harness.sent(driver.send(zero, harness)));
+        harness.obey(stop);
+        let sent = sending.join();
         over.store(true, Ordering::Release);
-        sent
-    });
-    drop(stream);
-    sent
+        sent.map_err(|_| "a sending thread panicked".into())
+    })
 }
 
 /// Opens the answer stream before the start. While there is time, it retries if the gateway does not answer.
@@ -143,47 +61,17 @@ fn in_time<T>(start: Instant, mut open: impl FnMut() -> std::io::Result<T>) -> R
     }
 }
 
-/// Follows orders until all answers are there, or the harness is gone.
-fn obey(orders: &Receiver<Order>, stop: &AtomicBool) {
-    while let Ok(order) = orders.recv() {
-        match order {
-            Order::Stop => stop.store(true, Ordering::Release),
-            Order::Finish | Order::Dismiss => return,
-            Order::Assign(_) | Order::Clock | Order::Start(_) => {}
-        }
-    }
-    stop.store(true, Ordering::Release);
-}
-
-fn send(driver: &LoadDriver, zero: Zero, outbox: &Outbox) -> Result<(), String> {
-    for lane in driver
-        .send(zero, &Teller(outbox))
-        .map_err(|broken| broken.to_string())?
-    {
-        outbox.note(Note::Lane {
-            open: lane.open,
-            report: Box::new(lane.report),
-        });
-    }
-    outbox.note(Note::Sent);
-    Ok(())
-}
-
-/// Tells the harness.
-#[derive(Clone, Copy)]
-struct Teller<'a>(&'a Outbox);
-
-impl Listener for Teller<'_> {
+impl Listener for Harness {
     fn sent(&self, sent: &tally_load::Sent) {
-        self.0.tell(&Frame::Sent(*sent));
+        self.tell(Frame::Sent(*sent).data());
     }
 
     fn answer(&self, answer: &Answer) {
-        self.0.tell(&Frame::Answer(answer.clone()));
+        self.tell(Frame::Answer(answer.clone()).data());
     }
 
     fn missed(&self, dropped: u64) {
-        self.0.note(Note::Missed(dropped));
+        self.tell(Frame::Missed(dropped).data());
     }
 }
 

@@ -1,15 +1,14 @@
 //! Property tests: the record is the same for any number of agents, in whatever order they report.
 
-use std::io::Cursor;
 use std::sync::Arc;
 
 use proptest::prelude::*;
 use tally_capture::{Environment, HistoryLine, Operation, RunStart, RunWriter, TrialReader};
-use tally_load::{Report, SendError, Sent, nanos_histogram};
+use tally_load::{SendError, Sent};
 use tally_model::{AnswerMessage, Instant, Outcome, RequestId};
 use tally_plan::{Plan, Share, parse};
 
-use super::message::{Frame, Note};
+use super::Frame;
 use crate::driver::LoadDriver;
 use crate::gateway::Answer;
 use crate::lanes::Address;
@@ -126,13 +125,11 @@ fn recorded(plan: &Arc<Plan>, frames: &[Frame]) -> Vec<Operation> {
     let run = RunWriter::create(root.path(), "mixed", start, &(), &(), environment).unwrap();
     let lookup = driver(plan, 0, Share::ALL).lookup();
     let recorder = Recorder::new(run.trial(1).unwrap(), lookup, false);
-    let bytes: Vec<u8> = frames.iter().flat_map(Frame::bytes).collect();
-    let mut pipe = Cursor::new(bytes);
-    while let Some((frame, _)) = Frame::next(&mut pipe).unwrap() {
-        match frame {
+    for frame in frames {
+        match Frame::read(&frame.data()).unwrap() {
             Frame::Sent(sent) => recorder.sent(&sent),
             Frame::Answer(answer) => recorder.answer(&answer),
-            Frame::Note(note) => panic!("{note:?}"),
+            Frame::Missed(dropped) => panic!("{dropped}"),
         }
     }
     let writer = recorder.finish().unwrap();
@@ -147,6 +144,11 @@ fn recorded(plan: &Arc<Plan>, frames: &[Frame]) -> Vec<Operation> {
         .collect();
     operations.sort_by_key(|operation| operation.n);
     operations
+}
+
+#[test]
+fn missed_answers_are_told() {
+    assert_eq!(Frame::read(&Frame::Missed(2).data()), Some(Frame::Missed(2)));
 }
 
 proptest! {
@@ -209,25 +211,4 @@ proptest! {
         prop_assert_eq!(recorded(&plan, &mixed), recorded(&plan, &single));
     }
 
-    /// The agents' histograms of lags, added up, are the histogram of all lags.
-    #[test]
-    fn lags_add_up(of in 1_u32..7, lags in proptest::collection::vec(1_u64..3_600_000_000_000, 0..200)) {
-        let mut whole = nanos_histogram();
-        let mut parts = vec![nanos_histogram(); of as usize];
-        for (n, lag) in lags.iter().enumerate() {
-            whole.saturating_record(*lag);
-            parts[Share::holder(n as u64, of) as usize].saturating_record(*lag);
-        }
-        let mut added = nanos_histogram();
-        for part in parts {
-            let report = Report { lag: part, malformed_reason: Some("no status line".into()), ..Report::default() };
-            let report = Box::new(report);
-            let told = Frame::Note(Note::Lane { open: true, report });
-            let (heard, _) = Frame::next(&mut Cursor::new(told.bytes())).unwrap().unwrap();
-            prop_assert_eq!(&heard, &told);
-            let Frame::Note(Note::Lane { report, .. }) = heard else { panic!("{heard:?}") };
-            added.add(&report.lag).unwrap();
-        }
-        prop_assert_eq!(added, whole);
-    }
 }

@@ -5,14 +5,13 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tally_agents::{AgentHosts, attach, wall};
 use tally_capture::HpaLine;
 use tally_chaos::{Fault, Problem};
 use tally_cluster::{Agents, LOAD, LiveFact, Operator, Platform, SYSTEM};
 use tally_model::{Observation, Step};
 
 use super::{Hold, Sizes, World, current_sets, hpa};
-use crate::agents::AgentHosts;
-use crate::driver::wall;
 use crate::fault::{ClusterFault, ClusterField, Does, MemberFault, Order};
 
 /// A platform whose pods an operator watches.
@@ -107,18 +106,12 @@ struct Jobs {
 }
 
 impl AgentHosts for Jobs {
-    fn gateway(&self) -> SocketAddr {
-        self.agents.gateway()
+    fn address(&self) -> Option<SocketAddr> {
+        Some(self.agents.gateway())
     }
 
     fn commands(&self) -> Result<Vec<(String, Command)>, String> {
-        let seat = |pod: &String| {
-            let mut command = Command::new("kubectl");
-            command
-                .args(["--context", &self.context, "--namespace", LOAD])
-                .args(["attach", "--stdin", "--quiet", pod]);
-            (pod.clone(), command)
-        };
+        let seat = |pod: &String| attach(&self.context, LOAD, pod);
         Ok(self.agents.pods().iter().map(seat).collect())
     }
 

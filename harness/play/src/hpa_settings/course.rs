@@ -3,7 +3,7 @@
 use tally_autoscale::hpa::{AverageObject, State, reconcile, written};
 use tally_model::Instant;
 
-use super::record::{Record, Size};
+use super::record::{Look, Record, Size};
 use super::{Row, metrics, pressure, scale};
 
 /// How often the controller looks (`--horizontal-pod-autoscaler-sync-period`).
@@ -34,8 +34,35 @@ impl Course {
         Self(sizes.into_iter().map(step).collect())
     }
 
-    /// As an autoscaler of these settings would have had it. It looks when the live one did.
-    pub(super) fn play(object: &AverageObject, record: &Record) -> Result<Self, String> {
+    /// As an autoscaler of these settings would have had it. It looks every `period` nanoseconds, or else when the live one did.
+    pub(super) fn play(object: &AverageObject, record: &Record, period: Option<u64>) -> Result<Self, String> {
+        let mut state = State::default();
+        Self::follow(object, record, period, |now, look, pods| {
+            let read = metrics(object, look, pods.serving, pods.starting);
+            let scale = scale(pods.wanted, pods.serving);
+            let Some(outcome) = reconcile(&object.spec, &mut state, now, Some(&scale), &read) else {
+                return Ok(pods.wanted);
+            };
+            if let Some(error) = outcome.error() {
+                return Err(format!("it has no use for what was recorded: {}", error.message));
+            }
+            written(&object.spec, &mut state, now, &outcome, true);
+            Ok(outcome.desired.max(0) as u32)
+        })
+    }
+
+    /// Starts and ends pods as `decide` wants them, from a number within the bounds of `object`.
+    pub(super) fn follow(
+        object: &AverageObject,
+        record: &Record,
+        period: Option<u64>,
+        mut decide: impl FnMut(Instant, &Look, Size) -> Result<u32, String>,
+    ) -> Result<Self, String> {
+        let (moments, earlier) = match period {
+            // A value appeared at some time between the look that read it and the one before: on average halfway.
+            Some(period) => ((0..=record.end).step_by(period as usize).collect(), PERIOD / 2),
+            None => (moments(record), 0),
+        };
         let first = record.looks[0]
             .pods
             .wanted
@@ -48,8 +75,7 @@ impl Course {
         // When pods that start will be ready.
         let mut coming: Vec<u64> = Vec::new();
         let (mut wanted, mut ready) = (first, first);
-        let mut state = State::default();
-        for at in moments(record) {
+        for at in moments {
             while let Some(up) = coming.first().copied().filter(|up| *up <= at) {
                 coming.remove(0);
                 ready += 1;
@@ -59,27 +85,24 @@ impl Course {
                     ready,
                 });
             }
-            let now = Instant::from_nanos(at);
-            let read = metrics(object, record.look_at(at), ready, coming.len() as u32);
-            let outcome = reconcile(&object.spec, &mut state, now, Some(&scale(wanted, ready)), &read);
-            if let Some(outcome) = outcome {
-                if let Some(error) = outcome.error() {
-                    return Err(format!("it has no use for what was recorded: {}", error.message));
+            let pods = Size {
+                wanted,
+                serving: ready,
+                unready: 0,
+                starting: coming.len() as u32,
+            };
+            let desired = decide(Instant::from_nanos(at), record.look_at(at + earlier), pods)?;
+            if desired != wanted {
+                wanted = desired;
+                let all = ready + coming.len() as u32;
+                coming.extend((all..wanted).map(|_| at + record.start));
+                // Pods that are not ready go first, as a ReplicaSet has it.
+                let mut surplus = all.saturating_sub(wanted);
+                while surplus > 0 && coming.pop().is_some() {
+                    surplus -= 1;
                 }
-                written(&object.spec, &mut state, now, &outcome, true);
-                let desired = outcome.desired.max(0) as u32;
-                if desired != wanted {
-                    wanted = desired;
-                    let all = ready + coming.len() as u32;
-                    coming.extend((all..wanted).map(|_| at + record.start));
-                    // Pods that are not ready go first, as a ReplicaSet has it.
-                    let mut surplus = all.saturating_sub(wanted);
-                    while surplus > 0 && coming.pop().is_some() {
-                        surplus -= 1;
-                    }
-                    ready -= surplus;
-                    course.0.push(Step { at, wanted, ready });
-                }
+                ready -= surplus;
+                course.0.push(Step { at, wanted, ready });
             }
         }
         Ok(course)

@@ -140,6 +140,7 @@ impl Record {
                 WorkloadFact::Size { wanted: size, .. } => wanted = *size,
                 WorkloadFact::Look { desired, metrics, .. } => looks.push((at, *desired, metrics)),
                 WorkloadFact::Pod(pod) => starts.extend(pods.see(pod, line.at)),
+                WorkloadFact::Pulled { .. } => {}
                 WorkloadFact::Gone { uid } => drop(pods.0.remove(uid.as_str())),
             }
             let now = (at, pods.size(wanted));

@@ -85,7 +85,7 @@ fn other_settings_are_tried_on_the_same_load() {
         name: "lower.yaml".into(),
         spec: spec(30, 8),
     };
-    let tried = try_settings(&record(), &[lower]).unwrap();
+    let tried = try_settings(&record(), &only(lower)).unwrap();
     assert_eq!((tried.looks, tried.alike, tried.start), (4, 4, 4.0), "{tried:#?}");
     let [happened, same, lower] = &tried.rows[..] else {
         panic!("{tried:#?}");
@@ -124,7 +124,7 @@ fn busy_pods_are_not_taken_for_idle_ones() {
         fact: WorkloadFact::Pod(busy),
     });
     lines.push(look(45, 4, 70));
-    let tried = try_settings(&lines, &[]).unwrap();
+    let tried = try_settings(&lines, &Others::default()).unwrap();
     assert_eq!((tried.looks, tried.alike), (3, 3), "{tried:#?}");
 }
 
@@ -133,7 +133,7 @@ fn busy_pods_are_not_taken_for_idle_ones() {
 fn what_cannot_be_modelled_is_named() {
     let other = |spec| {
         let name = "other.yaml".into();
-        try_settings(&record(), &[Settings { name, spec }]).unwrap_err()
+        try_settings(&record(), &only(Settings { name, spec })).unwrap_err()
     };
     let mut object = spec(60, 8);
     object["metrics"] = json!([{ "type": "Object", "object": {} }]);
@@ -145,6 +145,27 @@ fn what_cannot_be_modelled_is_named() {
     let without = record()
         .into_iter()
         .filter(|line| !matches!(line.fact, WorkloadFact::Rule { .. }));
-    let problem = try_settings(&without.collect::<Vec<_>>(), &[]).unwrap_err();
+    let problem = try_settings(&without.collect::<Vec<_>>(), &Others::default()).unwrap_err();
     assert!(problem.contains("no HorizontalPodAutoscaler"));
+}
+
+fn only(settings: Settings) -> Others {
+    Others {
+        settings: vec![settings],
+        ..Others::default()
+    }
+}
+
+/// Who looks more often sees the rise sooner, but never before it can have been there; all get the four pods that it needs.
+#[test]
+fn shorter_periods_and_other_policies_are_tried() {
+    let others = Others {
+        sync_period: Some(1),
+        policies: vec![Scaler::Kalman, Scaler::Keda, Scaler::Kpa],
+        ..Others::default()
+    };
+    let rows = try_settings(&record(), &others).unwrap().rows;
+    let grew: Vec<f64> = rows.iter().map(|row| row.grew.unwrap()).collect();
+    assert_eq!(grew, [30.0, 30.0, 23.0, 23.0, 30.0, 28.0], "{rows:#?}");
+    assert!(rows.iter().all(|row| (4..=8).contains(&row.most)), "{rows:#?}");
 }

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
+use tally_agents::Agents;
 use tally_plan::{Experiment, Service};
 use tally_platform::Target;
-use tally_platform::agents::Agents;
 use tally_simulated::Costs;
 
 use super::experiment::Settings;

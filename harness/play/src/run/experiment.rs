@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use tally_agents::Agents;
 use tally_capture::{Document, Environment, RunStart, RunWriter};
 use tally_plan::{COPIES, Experiment, Plan};
-use tally_platform::agents::Agents;
 use tally_platform::deploy::{Arm, ClusterTarget};
 use tally_platform::{Target, attached};
 use tally_reports::RunReport;
@@ -193,7 +193,14 @@ fn create(
         let script = again::script(&run.id(), &plan.fingerprint, experiment, settings);
         run.write_text(Document::Repro, &script)?;
         if let Some(service) = &experiment.service {
-            run.keep(COPIES, service.files().map(|file| service.file(file)))?;
+            let manifest = service
+                .workload
+                .as_ref()
+                .and_then(|workload| workload.manifest.as_deref());
+            // The triggers of a ScaledObject may hold passwords.
+            let secret = manifest.filter(|file| tally_workload::is_of_keda(&service.file(file)));
+            let files = service.files().filter(|file| Some(*file) != secret);
+            run.keep(COPIES, files.map(|file| service.file(file)))?;
         }
         Ok(run)
     });

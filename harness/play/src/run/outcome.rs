@@ -23,14 +23,17 @@ pub fn check_line(report: &CheckReport) -> String {
         ("uncertified", flaws.map(|finding| finding.count).sum()),
     ]
     .map(|(name, count)| format!("{name} {count}"));
+    let (answered, accepted, audit) = (report.answered, report.accepted, &report.audit);
+    let line = format!(
+        "{answered} of {accepted} accepted answered; {}",
+        counts.join(", ")
+    );
+    if audit.answers == 0 {
+        return line;
+    }
     format!(
-        "{} of {} accepted answered; {}; {} certificate(s) audited in {} of {} answers",
-        report.answered,
-        report.accepted,
-        counts.join(", "),
-        report.audit.certificates_audited,
-        report.audit.answers_audited,
-        report.audit.answers
+        "{line}; {} certificate(s) audited in {} of {} answers",
+        audit.certificates_audited, audit.answers_audited, audit.answers
     )
 }
 

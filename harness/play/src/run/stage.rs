@@ -72,8 +72,10 @@ impl Turn<'_> {
     fn system<'a>(&'a self, watch: &'a Watch<'a>) -> Box<dyn System + 'a> {
         let settings = self.settings;
         match &self.experiment.service {
-            Some(service) if service.workload.is_some() => Box::new(tally_workload::Workload(service)),
-            Some(service) => Box::new(tally_service::Local(service)),
+            Some(service) if service.workload.is_some() => {
+                Box::new(tally_workload::Workload(service, settings.agents))
+            }
+            Some(service) => Box::new(tally_service::Local(service, settings.agents)),
             None if settings.target == Target::Sim => Box::new(Simulated {
                 costs: settings.costs,
                 interrupt: self.interrupt,

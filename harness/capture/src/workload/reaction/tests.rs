@@ -32,6 +32,13 @@ fn pod(at: i64, uid: &str, placed: bool, started: bool, ready: bool) -> Workload
     }
 }
 
+fn pulled(at: i64, uid: &str) -> WorkloadLine {
+    WorkloadLine {
+        at: at * 1_000_000_000,
+        fact: WorkloadFact::Pulled { uid: uid.into() },
+    }
+}
+
 fn saw(at: i64, pressure: f64) -> WorkloadLine {
     let fact = WorkloadFact::Look {
         desired: 2,
@@ -74,8 +81,11 @@ fn a_reaction_is_read_in_stages() {
         pod(21, "late", false, false, false),
         pod(22, "new", false, false, false),
         pod(23, "new", true, false, false),
+        pulled(23, "new"),
+        pulled(24, "late"),
         pod(24, "new", true, true, false),
         pod(26, "new", true, true, true),
+        pulled(28, "new"),
         pod(29, "late", true, true, true),
         size(29, 3, 3),
     ];
@@ -83,6 +93,7 @@ fn a_reaction_is_read_in_stages() {
     let [rise] = &summary.rises[..] else {
         panic!("{:?}", summary.rises)
     };
+    assert_eq!(rise.at(WorkloadStage::ImageThere), Some(23 * SECOND));
     let stages = rise.stages.map(|at| at.map(|at| at / SECOND));
     assert_eq!(stages, [10, 20, 20, 22, 23, 24, 26, 30].map(Some));
     assert_eq!(

@@ -3,9 +3,8 @@
 use tally_capture::Subject;
 use tally_model::{FaultType, NodeId, Operation};
 
-use super::names;
 use crate::diagnose::Problems;
-use crate::fault::{clock, command, disk, lie, neighbour, network};
+use crate::fault::neighbour;
 use crate::read::{Reader, target};
 use crate::{Fault, FaultKind, MACHINE, Pick};
 
@@ -27,9 +26,8 @@ pub(crate) fn read(reader: &Reader<'_>, problems: &mut Problems) -> Option<Fault
             .help("add `role = \"worker\"`: to whom");
     }
     target::refuse(reader, &["program", "selector"], target::NEEDS, problems);
-    target::refuse(reader, &names(command::KEYS), target::NEEDS, problems);
     let name = reader.name("name", problems);
-    let kind = platform_kind(reader, problems);
+    let kind = FaultKind::read(reader, Subject::Platform, problems);
     let role = reader.choice("role", problems).map(|role| match role {
         "leader" => FaultType::Leader,
         "follower" => FaultType::Follower,
@@ -196,57 +194,4 @@ fn must_suit(kind: &FaultKind, role: FaultType, reader: &Reader<'_>, problems: &
             .label("not for the control plane")
             .help("`pause` makes the control plane silent; cut off a `worker`, a `leader` or a `follower`");
     }
-}
-
-/// What is done to a member of the platform.
-fn platform_kind(reader: &Reader<'_>, problems: &mut Problems) -> Option<FaultKind> {
-    let name = reader.choice("kind", problems)?;
-    let help = format!("it does not belong to `kind = \"{name}\"`: leave it out");
-    let is_disk = disk::KINDS.iter().any(|(known, _)| *known == name);
-    if !is_disk {
-        target::refuse(reader, &names(disk::KEYS), &help, problems);
-    }
-    if name != clock::CLOCK.0 {
-        target::refuse(reader, &names(clock::KEYS), &help, problems);
-    }
-    if name != lie::CORRUPT {
-        target::refuse(reader, &names(lie::KEYS), &help, problems);
-    }
-    if neighbour::is_of_machine(Some(name)) {
-        target::refuse(reader, &names(network::KEYS), &help, problems);
-        return neighbour::read(reader, name, problems).map(FaultKind::Neighbour);
-    }
-    if !neighbour::KINDS.iter().any(|(known, _)| *known == name) {
-        target::refuse(reader, &names(neighbour::KEYS), &help, problems);
-    }
-    if network::KINDS.iter().any(|(known, _)| *known == name) {
-        return network::of_member(reader, name, problems).map(FaultKind::Network);
-    }
-    let mut of_networks = names(network::KEYS);
-    of_networks.retain(|key| !is_disk || *key != "delay");
-    target::refuse(reader, &of_networks, &help, problems);
-    if is_disk {
-        return disk::read(reader, name, problems).map(FaultKind::Disk);
-    }
-    if name == clock::CLOCK.0 {
-        return clock::read(reader, problems).map(FaultKind::Clock);
-    }
-    if name == lie::CORRUPT {
-        return Some(lie::read(reader, problems));
-    }
-    let kind = FaultKind::plain(name, Subject::Platform);
-    if kind.is_none() {
-        problems
-            .at(
-                &reader.place_of("kind"),
-                "F0210",
-                format!("`{name}` is for services of your own"),
-            )
-            .label("not for the platform")
-            .help(format!(
-                "its members can be hit by {}, and their network by `slow`, `silence` and `partition`",
-                FaultKind::suffered_by(Subject::Platform)
-            ));
-    }
-    kind
 }

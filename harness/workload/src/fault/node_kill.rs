@@ -12,9 +12,9 @@ use kube::runtime::watcher::watch_object;
 use tally_capture::{Effect, PodState};
 use tally_chaos::{Fault, Order, Problem};
 
+use super::pod_loss::{among, chosen};
 use crate::deployed::Deployed;
 use crate::docker::Outage;
-use crate::fault::{among, chosen};
 use crate::view::Now;
 
 /// How long a machine may take to serve again: its kubelet starts first, then that starts the pods.

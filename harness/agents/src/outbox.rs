@@ -15,6 +15,7 @@ const WAITING: usize = 16_384;
 const BEAT: Duration = Duration::from_secs(1);
 
 /// See the module.
+#[derive(Debug)]
 pub(super) struct Outbox {
     frames: SyncSender<Vec<u8>>,
     /// The longest time that a sender waited for space, in nanoseconds.

@@ -6,33 +6,81 @@ use std::time::Duration;
 
 use tally_load::LAG_FLOOR;
 use tally_plan::{Experiment, Plan};
-use tally_trial::{LaneReport, Problem};
+use tally_trial::{LaneReport, Stage};
 
-use super::hosts::AgentHosts;
+use super::hosts::{AgentHosts, ChildProcesses};
 use super::member::Member;
-use super::message::{Assignment, Frame, Note, Order};
-use crate::driver::{Listener, Zero, wall};
-use crate::senders::Senders;
+use super::message::{Assignment, Data, Frame, Note, Order};
+use crate::{Agents, Zero, wall};
 
-/// The time between the order to start and the start: the order must arrive, and the agent must reach the gateway.
+/// The time between the order to start and the start: the order must arrive, and the agent must connect.
 const LEAD: Duration = Duration::from_secs(1);
 /// Between two looks at flags.
 const LOOK: Duration = Duration::from_millis(20);
 /// Questions for each clock; the fastest answer counts.
 const CLOCKS: u32 = 5;
 
-/// What every agent of a trial is told.
-pub(crate) struct Brief<'a> {
+/// The most time that a trial takes besides its phases: the start of agents, and the wait for answers at the end.
+const BEYOND: Duration = Duration::from_mins(15);
+
+/// What every agent of a trial is told; see [`Assignment`].
+#[derive(Debug)]
+pub struct Brief<'a> {
+    /// What is played.
     pub experiment: &'a Experiment,
+    /// The plan that every agent must make of it.
     pub plan: &'a Plan,
+    /// Where the harness reaches what is tested.
+    pub address: std::net::SocketAddr,
+    /// Names the run.
     pub tag: &'a str,
+    /// From 1.
     pub trial: u32,
+    /// What else this kind of system needs.
+    pub details: serde_json::Value,
+}
+
+impl Agents {
+    /// Starts them. On a cluster `jobs` makes their pods, which may run for the given time.
+    ///
+    /// # Errors
+    /// The first agent that is not ready, and why.
+    pub fn gather(
+        self,
+        brief: &Brief<'_>,
+        jobs: impl FnOnce(Duration) -> Result<Box<dyn AgentHosts>, String>,
+        stage: &dyn Stage,
+    ) -> Result<AgentGroup, String> {
+        let (hosts, place): (Box<dyn AgentHosts>, _) = if self.in_cluster {
+            stage.step(&format!("starting {} agent(s) in the cluster", self.count));
+            (
+                jobs(brief.plan.phases.total().saturating_add(BEYOND))?,
+                "in the cluster",
+            )
+        } else {
+            (
+                Box::new(ChildProcesses { agents: self.count }),
+                "beside this process",
+            )
+        };
+        let group = AgentGroup::gather(hosts, brief)?;
+        stage.step(&format!("{} agent(s) ready, {place}", group.count()));
+        Ok(group)
+    }
 }
 
 /// Agents that know what to do and wait for the start.
-pub(crate) struct AgentGroup {
+pub struct AgentGroup {
     members: Vec<Member>,
     hosts: Box<dyn AgentHosts>,
+}
+
+impl std::fmt::Debug for AgentGroup {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_list()
+            .entries(self.members.iter().map(|member| &member.name))
+            .finish()
+    }
 }
 
 impl AgentGroup {
@@ -40,7 +88,7 @@ impl AgentGroup {
     ///
     /// # Errors
     /// The first agent that fails, and why.
-    pub(crate) fn gather(hosts: Box<dyn AgentHosts>, brief: &Brief<'_>) -> Result<Self, String> {
+    fn gather(hosts: Box<dyn AgentHosts>, brief: &Brief<'_>) -> Result<Self, String> {
         let mut group = Self {
             members: Vec::new(),
             hosts,
@@ -64,7 +112,8 @@ impl AgentGroup {
                 experiment: brief.experiment.clone(),
                 index: index as u32,
                 of,
-                gateway: self.hosts.gateway(),
+                address: self.hosts.address().unwrap_or(brief.address),
+                details: brief.details.clone(),
                 tag: brief.tag.to_owned(),
                 trial: brief.trial,
             };
@@ -89,7 +138,7 @@ impl AgentGroup {
     }
 
     /// How many.
-    pub(crate) fn len(&self) -> u32 {
+    pub fn count(&self) -> u32 {
         self.members.len() as u32
     }
 
@@ -97,7 +146,7 @@ impl AgentGroup {
     ///
     /// # Errors
     /// If one cannot be told.
-    pub(crate) fn begin(&self) -> Result<Playing<'_>, String> {
+    pub fn begin(&self) -> Result<Playing<'_>, String> {
         let zero = Zero::after(LEAD);
         for member in &self.members {
             named(member, member.order(&Order::Start(zero.wall)))?;
@@ -115,7 +164,7 @@ impl AgentGroup {
     ///
     /// # Errors
     /// If something could not be removed.
-    pub(crate) fn disband(self) -> Result<(), String> {
+    pub fn disband(self) -> Result<(), String> {
         drop(self.members);
         self.hosts.leave()
     }
@@ -163,7 +212,7 @@ fn clock(member: &Member) -> Result<(), String> {
     Ok(())
 }
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct State {
     reports: Vec<LaneReport>,
     /// It will send nothing more: it said so, or it is lost.
@@ -171,8 +220,12 @@ struct State {
     lost: Option<String>,
 }
 
+/// Takes what an agent tells, and says whether it could be read.
+type Listener<'a> = dyn Fn(&Data) -> bool + Sync + 'a;
+
 /// Agents at work.
-pub(crate) struct Playing<'a> {
+#[derive(Debug)]
+pub struct Playing<'a> {
     group: &'a AgentGroup,
     zero: Zero,
     states: Mutex<Vec<State>>,
@@ -198,13 +251,15 @@ impl Playing<'_> {
     }
 
     /// Passes on the messages of one agent until it is finished or lost.
-    fn listen(&self, index: usize, member: &Member, told: &dyn Listener) {
+    fn listen(&self, index: usize, member: &Member, told: &Listener<'_>) {
         loop {
             match member.next() {
-                Ok(Frame::Sent(sent)) => told.sent(&sent),
-                Ok(Frame::Answer(answer)) => told.answer(&answer),
+                Ok(Frame::Data(data)) => {
+                    if !told(&data) {
+                        self.lose(index, "what it told cannot be read".into());
+                    }
+                }
                 Ok(Frame::Note(note)) => match note {
-                    Note::Missed(dropped) => told.missed(dropped),
                     Note::Lane { open, report } => self.change(index, |state| {
                         let (agent, report) = (Some(index as u32), *report);
                         state.reports.push(LaneReport { agent, open, report });
@@ -247,25 +302,26 @@ impl Playing<'_> {
             let _ = member.order(order);
         }
     }
-}
 
-impl Senders for Playing<'_> {
-    fn zero(&self) -> Zero {
+    /// When the trial begins.
+    pub const fn zero(&self) -> Zero {
         self.zero
     }
 
-    fn send(&self, _told: &dyn Listener) -> Result<Vec<LaneReport>, Problem> {
+    /// Waits until every agent has sent its share, or is lost.
+    pub fn reports(&self) -> Vec<LaneReport> {
         let states = self.states.lock().unwrap_or_else(PoisonError::into_inner);
         let waiting = |states: &mut Vec<State>| !states.iter().all(|state| state.settled);
         let settled = self.changed.wait_while(states, waiting);
         let mut states = settled.unwrap_or_else(PoisonError::into_inner);
-        Ok(states
+        states
             .iter_mut()
             .flat_map(|state| std::mem::take(&mut state.reports))
-            .collect())
+            .collect()
     }
 
-    fn hear(&self, told: &dyn Listener, over: &AtomicBool) {
+    /// Passes on what agents tell until `over` is set, and then the rest.
+    pub fn hear(&self, told: &Listener<'_>, over: &AtomicBool) {
         std::thread::scope(|scope| {
             for (index, member) in self.group.members.iter().enumerate() {
                 scope.spawn(move || self.listen(index, member, told));
@@ -277,7 +333,8 @@ impl Senders for Playing<'_> {
         });
     }
 
-    fn end(&self, interrupted: &dyn Fn() -> bool, over: &AtomicBool) {
+    /// Ends the load early once `interrupted` says so; returns then, or when `over` is set.
+    pub fn end(&self, interrupted: &dyn Fn() -> bool, over: &AtomicBool) {
         while !interrupted() {
             if over.load(Ordering::Acquire) {
                 return;
@@ -287,7 +344,8 @@ impl Senders for Playing<'_> {
         self.order_all(&Order::Stop);
     }
 
-    fn lost(&self) -> Vec<String> {
+    /// Who did not tell everything, and why.
+    pub fn lost(&self) -> Vec<String> {
         let states = self.states.lock().unwrap_or_else(PoisonError::into_inner);
         let named = self.group.members.iter().zip(states.iter());
         named

@@ -5,25 +5,39 @@
 use std::io::{self, Read};
 
 use serde::{Deserialize, Serialize};
-use tally_model::RequestId;
-use tally_plan::Experiment;
-
-use crate::gateway::Answer;
+use tally_plan::{Experiment, Share};
 
 /// The largest body of a frame: an answer with thousands of certificates.
 const BODY_MAX: usize = 64 << 20;
 
 /// What an agent has to do.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Assignment {
+pub struct Assignment {
     /// Every agent makes the plan from this; hashes show whether the plans are equal.
     pub experiment: Experiment,
+    /// Which agent, from 0.
     pub index: u32,
+    /// How many there are.
     pub of: u32,
-    /// The gateway as the agent reaches it.
-    pub gateway: std::net::SocketAddr,
+    /// Where the agent reaches what is tested.
+    pub address: std::net::SocketAddr,
+    /// Names the run in the ids of requests.
     pub tag: String,
+    /// From 1.
     pub trial: u32,
+    /// What else this kind of system needs. It may hold secrets.
+    pub details: serde_json::Value,
+}
+
+impl Assignment {
+    /// The agent's part of the plan.
+    ///
+    /// # Errors
+    /// If there is no such part.
+    pub fn share(&self) -> Result<Share, String> {
+        let Self { index, of, .. } = *self;
+        Share::new(index, of).ok_or_else(|| format!("there is no agent {index} of {of}"))
+    }
 }
 
 /// From the harness.
@@ -48,8 +62,16 @@ pub(crate) enum Order {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Frame {
     Note(Note),
-    Sent(tally_load::Sent),
-    Answer(Answer),
+    Data(Data),
+}
+
+/// What became of a request. Its form is known only to the kind of system that is tested.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Data {
+    /// Tells forms apart; from 1 to 3.
+    pub kind: u8,
+    /// At most 64 MiB.
+    pub body: Vec<u8>,
 }
 
 /// What is neither a request nor an answer.
@@ -62,8 +84,6 @@ pub(crate) enum Note {
     Clock(u64),
     /// A sign of life.
     Alive,
-    /// Answers may have been missed; so many are known to be.
-    Missed(u64),
     /// A lane is sent.
     Lane {
         /// Whether its requests had fixed due times.
@@ -82,22 +102,14 @@ impl Frame {
     /// The bytes of the frame.
     pub(crate) fn bytes(&self) -> Vec<u8> {
         // Our own types always serialise: all keys of their maps are strings.
-        let json = |value: serde_json::Result<Vec<u8>>| value.unwrap_or_default();
         let (kind, body) = match self {
-            Self::Note(note) => (0, json(serde_json::to_vec(note))),
-            Self::Sent(sent) => (1, json(serde_json::to_vec(sent))),
-            Self::Answer(answer) => {
-                let mut body = Vec::with_capacity(24 + answer.json.len());
-                body.extend_from_slice(&answer.at_ns.to_le_bytes());
-                body.extend_from_slice(&answer.id.0.to_le_bytes());
-                body.extend_from_slice(&answer.json);
-                (2, body)
-            }
+            Self::Note(note) => (0, &serde_json::to_vec(note).unwrap_or_default()),
+            Self::Data(data) => (data.kind, &data.body),
         };
         let mut bytes = Vec::with_capacity(5 + body.len());
         bytes.push(kind);
         bytes.extend_from_slice(&(body.len() as u32).to_le_bytes());
-        bytes.extend_from_slice(&body);
+        bytes.extend_from_slice(body);
         bytes
     }
 
@@ -115,7 +127,7 @@ impl Frame {
             [kind, a, b, c, d] if got == 5 => (kind, u32::from_le_bytes([a, b, c, d]) as usize),
             _ => return Err(io::ErrorKind::UnexpectedEof.into()),
         };
-        if kind > 2 || length > BODY_MAX {
+        if kind > 3 || length > BODY_MAX {
             return Err(invalid("what it says is no frame"));
         }
         bytes.resize(5 + length, 0);
@@ -127,16 +139,10 @@ impl Frame {
     fn read(kind: u8, body: &[u8]) -> Option<Self> {
         match kind {
             0 => serde_json::from_slice(body).ok().map(Self::Note),
-            1 => serde_json::from_slice(body).ok().map(Self::Sent),
-            _ => {
-                let (at, rest) = body.split_first_chunk()?;
-                let (id, json) = rest.split_first_chunk()?;
-                Some(Self::Answer(Answer {
-                    id: RequestId(u128::from_le_bytes(*id)),
-                    at_ns: u64::from_le_bytes(*at),
-                    json: json.to_vec(),
-                }))
-            }
+            _ => Some(Self::Data(Data {
+                kind,
+                body: body.to_vec(),
+            })),
         }
     }
 }
@@ -157,4 +163,40 @@ fn read_up_to(from: &mut impl Read, bytes: &mut [u8]) -> io::Result<usize> {
         }
     }
     Ok(got)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Cursor;
+
+    use proptest::prelude::*;
+    use tally_load::{Report, nanos_histogram};
+
+    use super::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(48))]
+
+        /// The agents' histograms of lags, added up, are the histogram of all lags.
+        #[test]
+        fn lags_add_up(of in 1_u32..7, lags in proptest::collection::vec(1_u64..3_600_000_000_000, 0..200)) {
+            let mut whole = nanos_histogram();
+            let mut parts = vec![nanos_histogram(); of as usize];
+            for (n, lag) in lags.iter().enumerate() {
+                whole.saturating_record(*lag);
+                parts[Share::holder(n as u64, of) as usize].saturating_record(*lag);
+            }
+            let mut added = nanos_histogram();
+            for part in parts {
+                let report = Report { lag: part, malformed_reason: Some("no status line".into()), ..Report::default() };
+                let report = Box::new(report);
+                let told = Frame::Note(Note::Lane { open: true, report });
+                let (heard, _) = Frame::next(&mut Cursor::new(told.bytes())).unwrap().unwrap();
+                prop_assert_eq!(&heard, &told);
+                let Frame::Note(Note::Lane { report, .. }) = heard else { panic!("{heard:?}") };
+                added.add(&report.lag).unwrap();
+            }
+            prop_assert_eq!(added, whole);
+        }
+    }
 }

@@ -1,23 +1,15 @@
 //! Tests the harness's side with fake agents that print the content of a file.
 
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use tally_model::RequestId;
-
 use super::super::outbox::Outbox;
 use super::*;
-use crate::gateway::Answer;
 
 /// Agents that say what their files hold and take any order.
 struct Readers(Vec<PathBuf>);
 
 impl AgentHosts for Readers {
-    fn gateway(&self) -> SocketAddr {
-        ([127, 0, 0, 1], 9).into()
-    }
-
     fn commands(&self) -> Result<Vec<(String, Command)>, String> {
         Ok(self
             .0
@@ -47,6 +39,8 @@ fn an_agent_with_another_plan_is_refused() {
     let brief = Brief {
         experiment: &experiment,
         plan: &plan,
+        address: ([127, 0, 0, 1], 9).into(),
+        details: serde_json::Value::Null,
         tag: "run",
         trial: 1,
     };
@@ -68,35 +62,16 @@ fn an_agent_with_another_plan_is_refused() {
     );
 }
 
-/// What a harness hears: answers, and how many are missed.
-#[derive(Default)]
-struct Ear(Mutex<(u32, u64)>);
-
-impl Listener for Ear {
-    fn sent(&self, _sent: &tally_load::Sent) {}
-
-    fn answer(&self, _answer: &Answer) {
-        self.0.lock().unwrap().0 += 1;
-    }
-
-    fn missed(&self, dropped: u64) {
-        self.0.lock().unwrap().1 += dropped;
-    }
-}
-
-/// Agents report the answers that they received and how many they missed, and the harness adds them up.
+/// All that agents tell is passed on, and one whose words cannot be read is lost.
 #[test]
-fn missed_answers_are_told() {
+fn what_agents_tell_is_heard() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("said");
     let outbox = Outbox::new(std::fs::File::create(&file).unwrap());
-    outbox.note(Note::Missed(2));
-    let answer = Answer {
-        id: RequestId(1),
-        at_ns: 1,
-        json: Vec::new(),
-    };
-    outbox.tell(&Frame::Answer(answer));
+    outbox.tell(&Frame::Data(Data {
+        kind: 1,
+        body: vec![7],
+    }));
     outbox.note(Note::Sent);
     outbox.close();
     let members = (0..3).map(|index| Member::start(format!("agent {index}"), &mut reader(&file)).unwrap());
@@ -110,12 +85,17 @@ fn missed_answers_are_told() {
         states: Mutex::new((0..3).map(|_| State::default()).collect()),
         changed: Condvar::new(),
     };
-    let (ear, over) = (Ear::default(), AtomicBool::new(false));
+    let (heard, over) = (Mutex::new(Vec::<u8>::new()), AtomicBool::new(false));
+    let all_but_the_last = |data: &Data| {
+        let mut heard = heard.lock().unwrap();
+        heard.extend(&data.body);
+        heard.len() < 3
+    };
     std::thread::scope(|scope| {
-        scope.spawn(|| playing.hear(&ear, &over));
-        playing.send(&ear).unwrap();
+        scope.spawn(|| playing.hear(&all_but_the_last, &over));
+        playing.reports();
         over.store(true, Ordering::Release);
     });
-    assert_eq!(playing.lost(), Vec::<String>::new());
-    assert_eq!(*ear.0.lock().unwrap(), (3, 6));
+    assert_eq!(playing.lost().len(), 1);
+    assert_eq!(*heard.lock().unwrap(), [7, 7, 7]);
 }

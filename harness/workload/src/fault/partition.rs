@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use tally_capture::{Effect, PodState};
 use tally_chaos::{Fault, Order, Problem};
 
+use super::pod_loss::{HEALED, api, chosen, victim};
 use crate::deployed::Deployed;
-use crate::fault::{HEALED, api, chosen, victim};
 use crate::firewall::Cut;
 use crate::view::Now;
 

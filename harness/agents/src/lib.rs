@@ -1,0 +1,47 @@
+//! Agents: processes that each send a share of the plan and report everything to the harness as it happens.
+//!
+//! ```text
+//! harness  --orders, one line of JSON each-->  standard input of `tally serve agent`
+//!          <--frames: what was sent, heard--   its standard output
+//! ```
+//!
+//! The pipes lead to a child process on this machine, or to a pod through the Kubernetes API. Reports of agents go into the
+//! same recorder as the harness's own requests, so such a run is recorded like any other. All agents follow the plan from a
+//! common start time; answers do not change what they send.
+
+mod agent;
+mod group;
+mod hosts;
+mod member;
+mod message;
+mod outbox;
+mod zero;
+
+pub use agent::{Harness, serve};
+pub use group::{AgentGroup, Brief, Playing};
+pub use hosts::{AgentHosts, attach};
+pub use message::{Assignment, Data};
+pub use zero::{Zero, wall};
+
+/// Who sends the load instead of the harness.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Agents {
+    /// How many, at most [`AGENTS_MAX`].
+    pub count: u32,
+    /// As Jobs on the cluster, not as children of this process.
+    pub in_cluster: bool,
+}
+
+/// Agents of one run at most; the quota of deploy/base/quotas.yaml has room for as many.
+pub const AGENTS_MAX: u32 = 32;
+
+impl Agents {
+    /// The flags that ask for them.
+    pub fn flags(self) -> Vec<String> {
+        let mut flags = vec!["--agents".to_owned(), self.count.to_string()];
+        if self.in_cluster {
+            flags.push("--in-cluster".to_owned());
+        }
+        flags
+    }
+}

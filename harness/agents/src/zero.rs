@@ -1,0 +1,37 @@
+//! The start of a trial, as several machines can agree on it.
+
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+/// The start of a trial by the monotonic and the wall clock of this machine.
+#[derive(Clone, Copy, Debug)]
+pub struct Zero {
+    /// By the monotonic clock.
+    pub start: Instant,
+    /// Nanoseconds since 1970.
+    pub wall: u64,
+}
+
+impl Zero {
+    /// `ahead` from now.
+    pub fn after(ahead: Duration) -> Self {
+        Self {
+            start: Instant::now() + ahead,
+            wall: wall() + ahead.as_nanos() as u64,
+        }
+    }
+
+    /// The start at a time of the wall clock; none if that has passed.
+    pub fn at(wall_at: u64) -> Option<Self> {
+        let ahead = wall_at.checked_sub(wall())?;
+        Some(Self {
+            start: Instant::now() + Duration::from_nanos(ahead),
+            wall: wall_at,
+        })
+    }
+}
+
+/// This machine's wall clock, in nanoseconds since 1970.
+pub fn wall() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    since.map_or(0, |since| since.as_nanos() as u64)
+}

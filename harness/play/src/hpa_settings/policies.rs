@@ -1,0 +1,72 @@
+//! Tally's own policies on the recorded metric of a workload.
+//!
+//! They read tasks, so the metric is turned into tasks: a pod at its target is one that has exactly as much to do as the policy allows.
+
+use std::time::Duration;
+
+use tally_autoscale::hpa::AverageObject;
+use tally_autoscale::{Interval, LayerForecast, Reading, Rules, Signal, policy};
+use tally_model::{Bounds, Depth, Operation, PlatformConfig, Scaler};
+
+use super::course::Course;
+use super::pressure;
+use super::record::Record;
+
+const STEP: Duration = Duration::from_secs(1);
+/// Tasks that a pod at its target does in a step.
+const TASKS: u32 = 100;
+
+/// As `scaler` would have had it, within the bounds of the recorded autoscaler.
+pub(super) fn play(scaler: Scaler, found: &AverageObject, record: &Record) -> Result<Course, String> {
+    let bounds = Bounds {
+        min: found.spec.min.max(1) as u32,
+        max: found.spec.max as u32,
+    };
+    let mut rules = Rules::new(
+        bounds,
+        TASKS,
+        PlatformConfig::default().timing.scale_down_after,
+        STEP,
+    );
+    (rules.interval, rules.objective) = (STEP, STEP);
+    let mut policy = policy(scaler, rules, &LayerForecast::default());
+    policy.start(Some(record.looks[0].pods.wanted));
+    Course::follow(found, record, Some(STEP.as_nanos() as u64), |now, look, pods| {
+        let needed = pressure(found, look, 1);
+        let tasks = (needed * f64::from(TASKS)).round() as u32;
+        let (each, count) = (STEP / TASKS, u64::from(tasks));
+        let interval = Interval {
+            length: STEP,
+            arrivals: count,
+            completions: count,
+            busy: each * tasks,
+            busy_squares: each.as_secs_f64().powi(2) * f64::from(tasks),
+            waiting: Duration::ZERO,
+            response: each * tasks,
+        };
+        // `kalman` reads the rate, and would count the same tasks again as a backlog; the others read only the depth.
+        let in_flight = if scaler == Scaler::Kalman {
+            needed.ceil() as u64
+        } else {
+            count
+        };
+        let signal = Signal {
+            now,
+            operation: Operation::Add,
+            arrivals: count,
+            reading: Some(Reading {
+                at: now,
+                depth: Depth {
+                    visible: 0,
+                    in_flight,
+                },
+                oldest_wait: None,
+            }),
+            interval: Some(Ok(interval)),
+            start_delay: Some(Duration::from_nanos(record.start)),
+            ready: pods.serving,
+            starting: pods.starting,
+        };
+        Ok(policy.decide(&signal).wanted)
+    })
+}

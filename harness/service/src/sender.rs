@@ -1,0 +1,138 @@
+//! Sends the load, or a share of it, and checks each answer. The harness and its agents both use this.
+
+use std::sync::mpsc::sync_channel;
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+use tally_capture::Asked;
+use tally_load::{Control, Endpoint, Exchange, LoadError, Loop, Options, RetryPolicy};
+use tally_plan::{Plan, Service, Share};
+use tally_trial::{LaneReport, Problem};
+
+use crate::answers::judged;
+use crate::lane::{Numbers, Requests};
+use crate::questions::{Questions, Which};
+
+/// Between two looks at whether the load is to end.
+const LOOK: Duration = Duration::from_millis(10);
+/// How long a connection lives where others stand behind the same address: a Service chooses a pod for each connection, and kept ones never
+/// reach new pods.
+const LIFE: Duration = Duration::from_secs(10);
+/// Answers that may wait to be judged.
+const WAITING: usize = 16_384;
+
+/// A request that is over.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Judged {
+    pub(crate) which: Which,
+    pub(crate) asked: Asked,
+    /// What the answer called the thing that it made.
+    pub(crate) captured: String,
+}
+
+/// See the module.
+pub(crate) struct Sender<'a> {
+    pub(crate) service: &'a Service,
+    pub(crate) plan: &'a Plan,
+    pub(crate) numbers: &'a Numbers<'a>,
+    pub(crate) questions: &'a Questions,
+    pub(crate) endpoint: &'a Endpoint,
+    pub(crate) share: Share,
+    pub(crate) start: Instant,
+    pub(crate) tell: &'a (dyn Fn(Judged) + Sync),
+}
+
+impl Sender<'_> {
+    /// Returns when the last request is over. Closed loads end with the measure phase, and all loads once `is_ended` says so.
+    pub(crate) fn send(&self, is_ended: &dyn Fn() -> bool) -> Result<Vec<LaneReport>, Problem> {
+        let lanes = Requests::all(self.questions, self.numbers, self.share).into_iter();
+        let lanes = lanes.map(|requests| Ok((requests, Control::new(1)?)));
+        let lanes = lanes.collect::<Result<Vec<_>, LoadError>>()?;
+        std::thread::scope(|scope| {
+            let sending: Vec<_> = lanes
+                .iter()
+                .map(|(requests, control)| scope.spawn(move || self.lane(requests, control)))
+                .collect();
+            while sending.iter().any(|thread| !thread.is_finished()) {
+                let ended = is_ended();
+                let measured = self.start.elapsed() >= Duration::from_nanos(self.plan.measure_end());
+                for (requests, control) in &lanes {
+                    if ended || (measured && requests.mode() != Loop::Open) {
+                        control.stop();
+                    }
+                }
+                std::thread::sleep(LOOK);
+            }
+            let joined: Vec<_> = sending.into_iter().map(|thread| thread.join()).collect();
+            joined
+                .into_iter()
+                .map(|lane| lane.unwrap_or(Err(Problem::Panicked("the sending thread"))))
+                .collect()
+        })
+    }
+
+    fn lane(&self, requests: &Requests<'_>, control: &Control) -> Result<LaneReport, Problem> {
+        let connection = &self.service.connection;
+        let (most, is_outside) = (
+            self.share.len(connection.most.into()).max(1) as usize,
+            self.service.workload.is_some(),
+        );
+        let (sender, answers) = sync_channel::<Exchange>(WAITING);
+        let mode = requests.mode();
+        let options = Options {
+            start: self.start,
+            mode,
+            seed: self.plan.seed,
+            // Who has connections ready never waits for one, and would not feel that a Service leads to a machine that is gone.
+            connections_min: if is_outside { 0 } else { most.min(16) },
+            connections_max: most,
+            life: is_outside.then_some(LIFE),
+            // Room for every attempt, and for waiting until a connection is free.
+            deadline: connection.timeout * u32::from(connection.attempts) + Duration::from_secs(1),
+            retry: RetryPolicy {
+                attempts: connection.attempts,
+                attempt_timeout: connection.timeout,
+                busy: false,
+                ..RetryPolicy::default()
+            },
+            exchanges: Some(sender),
+            keep: false,
+            redirects: connection.redirects,
+            response_limit: connection.max_answer as usize,
+            ..Options::to(self.endpoint.clone())
+        };
+        std::thread::scope(|scope| {
+            let judging = scope.spawn(move || {
+                while let Ok(exchange) = answers.recv() {
+                    self.hear(requests, &exchange);
+                }
+            });
+            let report = tally_load::run(&options, requests, control);
+            // Closes the channel, so that whoever listens ends when all is told.
+            drop(options);
+            judging
+                .join()
+                .map_err(|_| Problem::Panicked("the judging thread"))?;
+            Ok(LaneReport {
+                agent: None,
+                open: mode == Loop::Open,
+                report: report?,
+            })
+        })
+    }
+
+    fn hear(&self, requests: &Requests<'_>, exchange: &Exchange) {
+        let is_closed = requests.mode() != Loop::Open;
+        if is_closed && exchange.sent.sent_ns.is_none() {
+            // A closed load has more requests than its time allows; what it did not send was not due.
+            return;
+        }
+        let which = requests.numbers.which(exchange.sent.n);
+        let (asked, captured) = judged(requests.questions, which, exchange);
+        (self.tell)(Judged {
+            which,
+            asked,
+            captured,
+        });
+    }
+}

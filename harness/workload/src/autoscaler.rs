@@ -1,0 +1,170 @@
+//! Reads and writes what scales a workload: a HorizontalPodAutoscaler, or a ScaledObject of KEDA, which makes one.
+
+use std::time::Duration;
+
+use kube::api::{DeleteParams, PostParams};
+use kube::core::{DynamicObject, TypeMeta};
+use kube::runtime::wait::{await_condition, conditions};
+use kube::{Api, ResourceExt as _};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tally_kubernetes::Error;
+
+use crate::server::Server;
+
+/// Who changes it, for `managedFields`.
+pub(crate) const MANAGER: &str = "tally";
+/// How long finalizers and the garbage collector may take to remove one.
+const GONE: Duration = Duration::from_mins(1);
+/// How often a write is tried that loses a race with the controller, which writes the status at any moment.
+const TRIES: u32 = 8;
+
+/// A kind of autoscaler.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Kind {
+    #[default]
+    HorizontalPodAutoscaler,
+    ScaledObject,
+}
+
+impl Kind {
+    /// Items of a list of built-in objects have no `kind`; custom objects always have one.
+    pub(crate) fn of(object: &DynamicObject) -> Self {
+        match &object.types {
+            Some(types) if types.kind == "ScaledObject" => Self::ScaledObject,
+            _ => Self::HorizontalPodAutoscaler,
+        }
+    }
+}
+
+/// The fewest pods that an autoscaler keeps while there is load.
+pub(crate) fn least(object: &DynamicObject) -> u64 {
+    let spec = &object.data["spec"];
+    spec["minReplicas"]
+        .as_u64()
+        .or(spec["minReplicaCount"].as_u64())
+        .unwrap_or(1)
+        .max(1)
+}
+
+/// What can be written again of an object: no status, and nothing that names the moment.
+pub(crate) fn bare(object: &DynamicObject) -> DynamicObject {
+    let mut bare = object.clone();
+    bare.metadata.resource_version = None;
+    bare.metadata.uid = None;
+    bare.metadata.creation_timestamp = None;
+    bare.metadata.self_link = None;
+    bare.data = json!({ "spec": object.data["spec"] });
+    bare
+}
+
+/// The autoscalers of one kind in a namespace.
+pub(crate) struct Autoscalers<'a> {
+    server: &'a Server,
+    pub(crate) api: Api<DynamicObject>,
+    kind: Kind,
+    parameters: PostParams,
+}
+
+impl<'a> Autoscalers<'a> {
+    pub(crate) fn new(server: &'a Server, namespace: &str, kind: Kind) -> Self {
+        let api = match kind {
+            Kind::HorizontalPodAutoscaler => server.autoscalers(namespace),
+            Kind::ScaledObject => server.objects(
+                namespace,
+                ["keda.sh", "v1alpha1", "ScaledObject", "scaledobjects"],
+            ),
+        };
+        let parameters = PostParams {
+            dry_run: false,
+            field_manager: Some(MANAGER.to_owned()),
+        };
+        Self {
+            server,
+            api,
+            kind,
+            parameters,
+        }
+    }
+
+    /// The same, but the server only says what it would do.
+    pub(crate) const fn dry_run(mut self) -> Self {
+        self.parameters.dry_run = true;
+        self
+    }
+
+    /// In the version that the server offers, whose fields are the same.
+    fn typed(&self, mut object: DynamicObject) -> DynamicObject {
+        if self.kind == Kind::HorizontalPodAutoscaler {
+            object.types = Some(TypeMeta {
+                api_version: format!("autoscaling/{}", self.server.autoscaling),
+                kind: "HorizontalPodAutoscaler".to_owned(),
+            });
+        }
+        object
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Result<Option<DynamicObject>, Error> {
+        self.server
+            .call(format!("get autoscaler {name}"), self.api.get_opt(name))
+    }
+
+    pub(crate) fn create(&self, object: &DynamicObject) -> Result<DynamicObject, Error> {
+        let mut object = self.typed(bare(object));
+        object.metadata.managed_fields = None;
+        let call = format!("create autoscaler {}", object.name_any());
+        self.server.call(call, self.api.create(&self.parameters, &object))
+    }
+
+    /// Reads one, changes it and writes it.
+    pub(crate) fn update(
+        &self,
+        name: &str,
+        change: impl Fn(&mut DynamicObject),
+    ) -> Result<DynamicObject, Error> {
+        let call = format!("change autoscaler {name}");
+        let mut tries = 1;
+        loop {
+            let mut object = self.server.call(&call, self.api.get(name))?;
+            change(&mut object);
+            match self
+                .server
+                .call(&call, self.api.replace(name, &self.parameters, &object))
+            {
+                Err(error) if error.code() == Some(409) && tries < TRIES => tries += 1,
+                written => return written,
+            }
+        }
+    }
+
+    /// Deletes one, and waits until it is gone with all that it made: two autoscalers would work against each other.
+    pub(crate) fn delete(&self, object: &DynamicObject) -> Result<(), Error> {
+        let (name, uid) = (object.name_any(), object.uid().unwrap_or_default());
+        let call = format!("delete autoscaler {name}");
+        let parameters = DeleteParams {
+            dry_run: self.parameters.dry_run,
+            ..match self.kind {
+                Kind::HorizontalPodAutoscaler => DeleteParams::default(),
+                Kind::ScaledObject => DeleteParams::foreground(),
+            }
+        };
+        self.server.call(&call, self.api.delete(&name, &parameters))?;
+        if parameters.dry_run {
+            return Ok(());
+        }
+        let gone = await_condition(self.api.clone(), &name, conditions::is_deleted(&uid));
+        match self
+            .server
+            .runtime
+            .block_on(async { tokio::time::timeout(GONE, gone).await })
+        {
+            Ok(Ok(_)) => Ok(()),
+            Ok(Err(error)) => Err(Error::Call {
+                call,
+                reason: error.to_string(),
+                code: None,
+            }),
+            Err(_) => Err(Error::Late { call, after: GONE }),
+        }
+    }
+}

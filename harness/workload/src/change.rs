@@ -1,0 +1,191 @@
+//! Gives a workload another autoscaler for a trial: tried on the server first, then applied.
+
+use kube::ResourceExt as _;
+use kube::api::{Patch, PatchParams};
+use kube::core::DynamicObject;
+use serde_json::{Value, json};
+use tally_kubernetes::Error;
+use tally_plan::{Service, Workload};
+use tally_service::Problem;
+
+use crate::autoscaler::{Autoscalers, Kind, bare};
+use crate::restore::Note;
+use crate::server::Server;
+use crate::{manifest, scaler};
+
+/// A change that the server would take.
+#[derive(Debug)]
+pub(crate) struct Change {
+    namespace: String,
+    found: Option<DynamicObject>,
+    pub(crate) wanted: DynamicObject,
+    /// How to undo it.
+    pub(crate) note: Note,
+}
+
+/// Gives `live` the spec of `wanted`, and its labels and annotations beside the others.
+fn merge(live: &mut DynamicObject, wanted: &DynamicObject) {
+    live.labels_mut().extend(wanted.labels().clone());
+    live.annotations_mut().extend(wanted.annotations().clone());
+    live.data = json!({ "spec": wanted.data["spec"] });
+}
+
+impl Change {
+    /// What the experiment changes, if anything. `found` is what scales the workload now. Nothing is changed yet.
+    pub(crate) fn plan(
+        server: &Server,
+        service: &Service,
+        workload: &Workload,
+        found: Option<&DynamicObject>,
+    ) -> Result<Option<Self>, Problem> {
+        let namespace = &workload.object.namespace;
+        let needed = |key: &str| {
+            let what = format!("{} has no autoscaler, and `{key}` needs one", workload.object);
+            found.ok_or_else(|| Problem::input(what, "make one: kubectl autoscale"))
+        };
+        let wanted = if let Some(file) = &workload.manifest {
+            manifest::read(&manifest::text(&service.file(file))?, workload, found)?
+        } else if let Some(patch) = &workload.patch {
+            patched(server, namespace, needed("patch")?, patch)?
+        } else if workload.scaler.is_some() {
+            scaler::parked(needed("scaler")?)
+        } else if let Some(found) = found.filter(|_| workload.recreate_autoscaler) {
+            found.clone()
+        } else {
+            return Ok(None);
+        };
+        if let Some(found) = found
+            && let Some((who, help)) = manifest::owner(found)
+        {
+            let what = format!(
+                "autoscaler `{}` cannot be changed for a trial: {who}",
+                found.name_any()
+            );
+            return Err(Problem::Input { what, help });
+        }
+        let note = rehearse(server, namespace, found, &wanted).map_err(|error| {
+            match (error.code(), Kind::of(&wanted)) {
+                (Some(404), Kind::ScaledObject) => Problem::input(
+                    format!("{} knows no ScaledObject", server.context),
+                    "install KEDA there",
+                ),
+                _ => Problem::input(
+                    format!("the cluster does not take the changed autoscaler: {error}"),
+                    "try it: kubectl apply --dry-run=server -f FILE",
+                ),
+            }
+        })?;
+        Ok(Some(Self {
+            namespace: namespace.clone(),
+            found: found.cloned(),
+            wanted,
+            note,
+        }))
+    }
+
+    /// Deletes the autoscaler that was found; the note is written by then.
+    pub(crate) fn remove_found(&self, server: &Server) -> Result<(), Error> {
+        let Some(found) = &self.found else { return Ok(()) };
+        let api = Autoscalers::new(server, &self.namespace, Kind::of(found));
+        api.get(&found.name_any())?
+            .map_or(Ok(()), |live| api.delete(&live))
+    }
+
+    /// Makes the change; the note is written by then.
+    pub(crate) fn apply(&self, server: &Server) -> Result<(), Error> {
+        if self.note.displaced.is_some() {
+            self.remove_found(server)?;
+        }
+        let api = Autoscalers::new(server, &self.namespace, self.note.kind);
+        if api.get(&self.note.name)?.is_some() {
+            return api
+                .update(&self.note.name, |live| merge(live, &self.wanted))
+                .map(drop);
+        }
+        let mut new = self.note.found.as_ref().unwrap_or(&self.wanted).clone();
+        merge(&mut new, &self.wanted);
+        api.create(&new).map(drop)
+    }
+}
+
+/// Tries on the server, without changing anything, that `wanted` can take the place of `found`, and the other way round.
+fn rehearse(
+    server: &Server,
+    namespace: &str,
+    found: Option<&DynamicObject>,
+    wanted: &DynamicObject,
+) -> Result<Note, Error> {
+    let api = |object| Autoscalers::new(server, namespace, Kind::of(object)).dry_run();
+    let note = |object: &DynamicObject, found: Option<&DynamicObject>, ours| Note {
+        name: object.name_any(),
+        kind: Kind::of(object),
+        found: found.map(bare),
+        ours,
+        displaced: None,
+    };
+    let Some(found) = found else {
+        return Ok(note(
+            wanted,
+            None,
+            api(wanted).create(wanted)?.data["spec"].take(),
+        ));
+    };
+    api(found).update(&found.name_any(), |_| ())?;
+    if Kind::of(found) == Kind::of(wanted) {
+        let mut tried = api(wanted).update(&wanted.name_any(), |live| merge(live, wanted))?;
+        return Ok(note(wanted, Some(found), tried.data["spec"].take()));
+    }
+    api(found).delete(found)?;
+    // KEDA's webhook refuses a workload that still has an autoscaler, also in a dry run, but does not look for the workload then
+    // (kedacore/keda, apis/keda/v1alpha1/scaledobject_webhook.go).
+    let mut ours = api(wanted).create(&scaler::parked(wanted))?.data["spec"].take();
+    ours["scaleTargetRef"]["name"] = wanted.data["spec"]["scaleTargetRef"]["name"].clone();
+    Ok(Note {
+        displaced: Some(Box::new(note(found, Some(found), Value::Null))),
+        ..note(wanted, None, ours)
+    })
+}
+
+/// What the server would make of `found` with a merge patch (RFC 7386), or a JSON patch (RFC 6902), in JSON or YAML.
+fn patched(
+    server: &Server,
+    namespace: &str,
+    found: &DynamicObject,
+    text: &str,
+) -> Result<DynamicObject, Problem> {
+    let wrong = |why: String| {
+        Problem::input(
+            format!("`patch` {why}"),
+            "write what differs: `spec: {maxReplicas: 9}`",
+        )
+    };
+    let patch = match serde_saphyr::from_str(text)
+        .map_err(|error| wrong(format!("is neither YAML nor JSON: {error}")))?
+    {
+        steps @ Value::Array(_) => Patch::Json(
+            serde_json::from_value(steps).map_err(|error| wrong(format!("is no JSON patch: {error}")))?,
+        ),
+        fields => Patch::Merge(fields),
+    };
+    let (name, parameters) = (
+        found.name_any(),
+        PatchParams::default().dry_run().validation_strict(),
+    );
+    let api = Autoscalers::new(server, namespace, Kind::of(found)).api;
+    let tried = server.call(
+        format!("patch autoscaler {name}"),
+        api.patch(&name, &parameters, &patch),
+    );
+    let tried = tried.map_err(|error| {
+        // The server quotes the whole object before it names the field.
+        let text = error.to_string();
+        wrong(format!(
+            "is refused: {}",
+            text.rsplit("strict decoding error: ").next().unwrap_or_default()
+        ))
+    })?;
+    if tried.data["spec"]["scaleTargetRef"] != found.data["spec"]["scaleTargetRef"] {
+        return Err(wrong("makes the autoscaler scale another object".to_owned()));
+    }
+    Ok(tried)
+}

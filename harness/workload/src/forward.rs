@@ -1,0 +1,60 @@
+//! A port of this machine that leads through the API server to the ready pods of a workload, each connection to the next.
+
+use std::error::Error;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::Api;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
+
+use crate::view::View;
+
+/// Each is a connection to the API server, which has other work to do. Further ones wait.
+const MOST: usize = 256;
+
+/// Listens as long as the runtime lives; returns where.
+pub(crate) async fn open(pods: Api<Pod>, port: u16, view: Arc<View>) -> std::io::Result<SocketAddr> {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+    let address = listener.local_addr()?;
+    let room = Arc::new(Semaphore::new(MOST));
+    tokio::spawn(async move {
+        let mut turn = 0;
+        while let Ok(place) = Arc::clone(&room).acquire_owned().await
+            && let Ok((client, _)) = listener.accept().await
+        {
+            turn += 1;
+            let pod = view.with(|now| {
+                now.ready()
+                    .nth(turn % now.ready().count().max(1))
+                    .map(|pod| pod.name.clone())
+            });
+            let (Some(pod), pods) = (pod, pods.clone()) else {
+                continue;
+            };
+            tokio::spawn(async move {
+                if let Err(error) = pass(&pods, &pod, port, client).await {
+                    tracing::warn!(pod, %error, "a port-forward failed");
+                }
+                drop(place);
+            });
+        }
+    });
+    Ok(address)
+}
+
+async fn pass(
+    pods: &Api<Pod>,
+    pod: &str,
+    port: u16,
+    mut client: TcpStream,
+) -> Result<(), Box<dyn Error + Send + Sync>> {
+    client.set_nodelay(true)?;
+    let mut forwarder = pods.portforward(pod, &[port]).await?;
+    let mut stream = forwarder.take_stream(port).ok_or("it has no stream")?;
+    // The client notices a broken connection itself.
+    let _ended = tokio::io::copy_bidirectional(&mut client, &mut stream).await;
+    forwarder.abort();
+    Ok(())
+}

@@ -1,0 +1,158 @@
+//! `--in-cluster`: agents as the pods of a Job in the workload's namespace.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::process::Command;
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::{DeleteParams, PostParams};
+use kube::core::DynamicObject;
+use kube::{Api, ResourceExt as _};
+use serde_json::{Value, json};
+use tally_agents::{AgentHosts, attach};
+use tally_kubernetes::{Change, in_time, watch_objects};
+use tokio::runtime::Handle;
+
+use crate::deployed::Deployed;
+use crate::{fault, pods};
+
+/// As deploy/image.sh calls it.
+const IMAGE: &str = "tally:dev";
+/// How long the pods may take to run.
+const START: Duration = Duration::from_mins(2);
+
+/// A Job whose pods run.
+pub(crate) struct Jobs {
+    runtime: Handle,
+    api: Api<DynamicObject>,
+    context: String,
+    namespace: String,
+    name: String,
+    address: Option<SocketAddr>,
+    pods: BTreeSet<String>,
+}
+
+/// Its pods meet the Pod Security Standard `restricted`, and keep away from those that `selector` chooses. They end when their input
+/// does, so the cluster removes the Job by itself if the harness is killed.
+fn job(image: &str, agents: u32, longest: Duration, selector: &Value) -> Value {
+    let labels = json!({ "app.kubernetes.io/part-of": "tally", "app.kubernetes.io/component": "agent" });
+    let container = json!({
+        "name": "tally", "image": image, "args": ["serve", "agent"], "stdin": true, "stdinOnce": true,
+        "resources": { "requests": { "cpu": "100m", "memory": "64Mi" }, "limits": { "cpu": "2", "memory": "2Gi" } },
+        "securityContext": { "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": { "drop": ["ALL"] } },
+        "volumeMounts": [{ "name": "tmp", "mountPath": "/tmp" }],
+    });
+    let apart = json!({ "weight": 100, "podAffinityTerm": { "topologyKey": "kubernetes.io/hostname", "labelSelector": selector } });
+    let pod = json!({
+        "restartPolicy": "Never", "terminationGracePeriodSeconds": 1, "automountServiceAccountToken": false, "enableServiceLinks": false,
+        "securityContext": { "runAsNonRoot": true, "seccompProfile": { "type": "RuntimeDefault" } },
+        "affinity": { "podAntiAffinity": { "preferredDuringSchedulingIgnoredDuringExecution": [apart] } },
+        "volumes": [{ "name": "tmp", "emptyDir": { "medium": "Memory" } }],
+        "containers": [container],
+    });
+    json!({
+        "apiVersion": "batch/v1", "kind": "Job", "metadata": { "generateName": "tally-agents-", "labels": labels },
+        "spec": {
+            "parallelism": agents, "completions": agents, "backoffLimit": 0,
+            "activeDeadlineSeconds": longest.as_secs(), "ttlSecondsAfterFinished": 5,
+            "template": { "metadata": { "labels": labels }, "spec": pod },
+        },
+    })
+}
+
+/// Returns when so many agents run.
+pub(crate) fn start(
+    deployed: &Deployed,
+    agents: u32,
+    longest: Duration,
+) -> Result<Box<dyn AgentHosts>, String> {
+    let (server, workload) = (&deployed.server, &deployed.workload);
+    let image = workload.agent_image.as_deref().unwrap_or(IMAGE);
+    let namespace = workload.object.namespace.clone();
+    let api = server.objects(&namespace, ["batch", "v1", "Job", "jobs"]);
+    let job = serde_json::from_value(job(image, agents, longest, &deployed.selector))
+        .map_err(|error| error.to_string())?;
+    let made = server.call(
+        "create the Job of the agents",
+        api.create(&PostParams::default(), &job),
+    );
+    let mut jobs = Box::new(Jobs {
+        name: made.map_err(|error| error.to_string())?.name_any(),
+        runtime: server.runtime.handle().clone(),
+        context: server.context.clone(),
+        address: deployed.door.inside,
+        pods: BTreeSet::new(),
+        api,
+        namespace,
+    });
+    let Err(why) = server
+        .runtime
+        .block_on(jobs.until_running(fault::api(deployed), agents))
+    else {
+        return Ok(jobs);
+    };
+    let left = jobs
+        .leave()
+        .err()
+        .map_or_else(String::new, |left| format!("; {left}"));
+    Err(format!(
+        "agents of the image {image} do not start: {why}; deploy/image.sh makes the image, `agent_image` in [target] names it{left}"
+    ))
+}
+
+impl Jobs {
+    async fn until_running(&mut self, api: Api<Pod>, agents: u32) -> Result<(), String> {
+        let mut watch = watch_objects(api, &format!("job-name={}", self.name));
+        let until = tokio::time::Instant::now() + START;
+        let mut why = format!(
+            "not all pods ran within {START:?}; `kubectl -n {} get events` may say why",
+            self.namespace
+        );
+        while let Ok(Some(changes)) = tokio::time::timeout_at(until, watch.next()).await {
+            for change in changes {
+                let Change::Applied(pod) = change else {
+                    return Err("a pod was deleted".to_owned());
+                };
+                let pod = pods::state(&pod);
+                if pod.started {
+                    self.pods.insert(pod.name);
+                } else if pod.stuck.starts_with("Unschedulable") {
+                    // The cluster may be adding a machine.
+                    why = pod.stuck;
+                } else if !pod.stuck.is_empty() {
+                    return Err(pod.stuck);
+                }
+            }
+            if self.pods.len() == agents as usize {
+                return Ok(());
+            }
+        }
+        Err(why)
+    }
+}
+
+impl AgentHosts for Jobs {
+    fn address(&self) -> Option<SocketAddr> {
+        self.address
+    }
+
+    fn commands(&self) -> Result<Vec<(String, Command)>, String> {
+        Ok(self
+            .pods
+            .iter()
+            .map(|pod| attach(&self.context, &self.namespace, pod))
+            .collect())
+    }
+
+    fn leave(self: Box<Self>) -> Result<(), String> {
+        let (call, parameters) = (format!("delete job {}", self.name), DeleteParams::background());
+        match self
+            .runtime
+            .block_on(in_time(call, self.api.delete(&self.name, &parameters)))
+        {
+            Err(error) if error.code() != Some(404) => Err(error.to_string()),
+            _ => Ok(()),
+        }
+    }
+}

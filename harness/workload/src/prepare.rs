@@ -1,0 +1,102 @@
+//! Brings a workload into the state in which every trial begins.
+
+use std::time::{Duration, Instant};
+
+use kube::api::{Patch, PatchParams};
+use serde_json::json;
+use tally_service::Problem;
+
+use crate::autoscaler::least;
+use crate::change::Change;
+use crate::deployed::Deployed;
+use crate::view::Now;
+
+/// An autoscaler looks every 15 s; after two looks it has seen what there is.
+const CALM: Duration = Duration::from_secs(35);
+/// How long a workload may take to rest: an autoscaler remembers load for five minutes unless told otherwise, and then scales down in steps.
+const REST: Duration = Duration::from_mins(15);
+/// Between two looks at the clock.
+const LOOK: Duration = Duration::from_secs(1);
+/// The controller forgets an autoscaler at the first look that misses it, and samples of the last load are gone two periods later.
+const FORGET: Duration = Duration::from_secs(45);
+/// How long KEDA may take to make the autoscaler of a ScaledObject.
+const MADE: Duration = Duration::from_mins(1);
+
+impl Deployed {
+    /// Changes the autoscaler, if the experiment does, and waits until the workload rests, so that every trial begins alike. `tell` hears what is
+    /// waited for.
+    ///
+    /// # Errors
+    /// If the change is not taken, or the workload does not rest.
+    pub fn prepare(&self, called_off: &dyn Fn() -> bool, tell: &mut dyn FnMut(&str)) -> Result<(), Problem> {
+        if let Some(change) = &self.change {
+            self.note(change)?;
+            self.apply(change, called_off, tell)
+                .map_err(|error| Problem::Setup(error.to_string()))?;
+        }
+        let began = Instant::now();
+        let mut told = String::new();
+        loop {
+            // Nobody tells that time has passed, so it is looked at once a second, too.
+            let unrest = |now: &Now| now.unrest(Instant::now(), CALM);
+            let rests = self.view.wait(LOOK, |now| unrest(now).is_none().then_some(()));
+            if rests.is_some() || called_off() {
+                return Ok(());
+            }
+            let why = self.view.with(|now| unrest(now)).unwrap_or_default();
+            if began.elapsed() > MADE && self.view.with(|now| now.lacks_autoscaler()) {
+                return Err(Problem::Setup(format!(
+                    "{} has no HorizontalPodAutoscaler after {MADE:?}: if KEDA is to make it, look at the log of its operator",
+                    self.workload.object
+                )));
+            }
+            if began.elapsed() > REST {
+                return Err(Problem::Setup(format!(
+                    "{} does not come to rest within {REST:?}: {why}",
+                    self.workload.object
+                )));
+            }
+            if why != told {
+                tell(&format!("waiting until {} rests: {why}", self.workload.object));
+                told = why;
+            }
+        }
+    }
+
+    fn apply(
+        &self,
+        change: &Change,
+        called_off: &dyn Fn() -> bool,
+        tell: &mut dyn FnMut(&str),
+    ) -> Result<(), tally_kubernetes::Error> {
+        let (server, workload) = (&self.server, &self.workload);
+        let least = least(&change.wanted);
+        let shrink = || {
+            let patch = Patch::Merge(json!({ "spec": { "replicas": least } }));
+            let (api, parameters) = (server.workloads(&workload.object), PatchParams::default());
+            server.call(
+                "ask for the least pods",
+                api.patch_scale(&workload.object.name, &parameters, &patch),
+            )
+        };
+        if workload.recreate_autoscaler {
+            change.remove_found(server)?;
+            shrink()?;
+            tell(&format!(
+                "the autoscaler is deleted for {FORGET:?}, so that its controller forgets it"
+            ));
+            tally_chaos::sleep_until(Instant::now() + FORGET, called_off);
+        }
+        change.apply(server)?;
+        if workload.scaler.is_some() {
+            // As an autoscaler at rest has it.
+            shrink()?;
+        }
+        let is_new = workload.recreate_autoscaler || change.note.found.is_none();
+        self.view.with(|now| {
+            now.since = Some(Instant::now());
+            now.fresh_with = is_new.then_some(least as u32);
+        });
+        Ok(())
+    }
+}

@@ -1,0 +1,11 @@
+# The autoscaler of hpa.yaml, for KEDA.
+apiVersion: keda.sh/v1alpha1
+kind: ScaledObject
+metadata:
+  name: checkout
+spec:
+  scaleTargetRef: {name: checkout}
+  minReplicaCount: 2
+  maxReplicaCount: 5
+  triggers:
+    - {type: cpu, metricType: Utilization, metadata: {value: "60"}}
