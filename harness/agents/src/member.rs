@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::process::CommandExt;
-use std::process::{Child, ChildStdin, Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -13,6 +13,8 @@ use super::outbox::Seen;
 
 /// The most frames that wait to be recorded. After that the pipe fills up, and the agent keeps the rest in its outbox.
 const FRAMES: usize = 1_024;
+/// Orders that may wait to be written.
+const ORDERS: usize = 16;
 /// How long an agent may say nothing.
 const SILENCE: Duration = Duration::from_secs(20);
 /// Lines of standard error that are shown after a failure.
@@ -30,7 +32,7 @@ pub(super) struct Member {
     /// For people: `agent 1 (agent-1-x7k2p)`.
     pub(super) name: String,
     child: Mutex<Child>,
-    orders: Mutex<Option<ChildStdin>>,
+    orders: Mutex<Option<SyncSender<Vec<u8>>>>,
     frames: Mutex<Receiver<Heard>>,
     last_words: LastWords,
 }
@@ -62,9 +64,14 @@ impl Member {
                 }
             });
         }
+        // On a thread of its own: an assignment with tables is larger than a pipe, and `kubectl` may stop reading.
+        let (orders, lines) = sync_channel::<Vec<u8>>(ORDERS);
+        if let Some(mut pipe) = child.stdin.take() {
+            std::thread::spawn(move || lines.iter().try_for_each(|line| pipe.write_all(&line)));
+        }
         Ok(Self {
             name,
-            orders: Mutex::new(child.stdin.take()),
+            orders: Mutex::new(Some(orders)),
             child: Mutex::new(child),
             frames: Mutex::new(frames),
             last_words,
@@ -75,10 +82,9 @@ impl Member {
     pub(super) fn order(&self, order: &Order) -> Result<(), String> {
         let mut line = serde_json::to_vec(order).map_err(|error| error.to_string())?;
         line.push(b'\n');
-        let mut orders = self.orders.lock().unwrap_or_else(PoisonError::into_inner);
-        let pipe = orders.as_mut().ok_or("it takes no orders")?;
-        pipe.write_all(&line)
-            .and_then(|()| pipe.flush())
+        let orders = self.orders.lock().unwrap_or_else(PoisonError::into_inner);
+        let pipe = orders.as_ref().ok_or("it takes no orders")?;
+        pipe.try_send(line)
             .map_err(|error| self.explained(&format!("it takes no orders: {error}")))
     }
 

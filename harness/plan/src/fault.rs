@@ -30,6 +30,9 @@ pub use neighbour::{MACHINE, Neighbour};
 pub use network::{Breach, Network, Way};
 pub use ways::LOAD;
 
+const ANYWHERE: bool = false;
+const CLUSTER_ONLY: bool = true;
+
 const PLATFORM: &[Subject] = &[Subject::Platform];
 const PROCESSES: &[Subject] = &[Subject::Platform, Subject::Service];
 const PODS: &[Subject] = &[Subject::Platform, Subject::Workload];
@@ -40,19 +43,19 @@ const WORKLOAD: &[Subject] = &[Subject::Workload];
 kinds! {
     [Lie, Network, Disk, Neighbour, Clock, Command]
     /// The process is killed (SIGKILL). Your program is started again when `for` is over; the platform replaces its members itself.
-    Kill = "kill", PROCESSES, false;
+    Kill = "kill", PROCESSES, ANYWHERE;
     /// The process stands still (SIGSTOP) and goes on at the end: no connection breaks, only waiting tells.
-    Pause = "pause", PROCESSES, false;
+    Pause = "pause", PROCESSES, ANYWHERE;
     /// The process answers wrongly, signed as always, and rightly again at the end.
-    Corrupt = "corrupt", PLATFORM, false;
+    Corrupt = "corrupt", PLATFORM, ANYWHERE;
     /// The pod is deleted; needs a cluster.
-    PodDelete = "pod-delete", PODS, true;
+    PodDelete = "pod-delete", PODS, CLUSTER_ONLY;
     /// The pod of a workload is evicted, as when its machine is drained; a PodDisruptionBudget may forbid it.
-    Evict = "evict", WORKLOAD, true;
+    Evict = "evict", WORKLOAD, CLUSTER_ONLY;
     /// All pods of a workload are replaced in turn, as for a new version.
-    Rollout = "rollout", WORKLOAD, true;
+    Rollout = "rollout", WORKLOAD, CLUSTER_ONLY;
     /// The machine that the victim is on is killed, and started again at the end; needs a cluster of kind.
-    NodeKill = "node-kill", PODS, true;
+    NodeKill = "node-kill", PODS, CLUSTER_ONLY;
 }
 
 /// The name of every kind, and whether only a cluster can suffer it.
@@ -62,7 +65,9 @@ pub fn fault_kinds() -> impl Iterator<Item = (&'static str, bool)> {
         let mut plain = subjects
             .into_iter()
             .filter_map(|subject| FaultKind::plain(name, subject));
-        (*name, plain.any(|kind| kind.needs_a_cluster()))
+        let only_workloads =
+            !FaultKind::hits(name, Subject::Platform) && !FaultKind::hits(name, Subject::Service);
+        (*name, only_workloads || plain.any(|kind| kind.needs_a_cluster()))
     })
 }
 
@@ -73,6 +78,11 @@ impl FaultKind {
         way: Way::Both,
         from: None,
     });
+
+    /// Whether it hits single pods of a workload, so that `selector` and `min_ready` apply.
+    pub const fn chooses_pods(&self) -> bool {
+        !matches!(self, Self::Rollout)
+    }
 
     /// Reads `kind` of a fault of `subject` with the keys that belong to it, and refuses those of other kinds.
     pub(crate) fn read(reader: &Reader<'_>, subject: Subject, problems: &mut Problems) -> Option<Self> {

@@ -21,7 +21,7 @@ use tally_capture::WorkloadLine;
 use tally_model::{Instant, Scaler};
 
 use course::Course;
-use record::{Look, Record};
+use record::{Look, Record, Size};
 
 /// Thousandths that every pod is taken to request, where a metric is a share of the request.
 const REQUEST: i64 = 1000;
@@ -131,7 +131,7 @@ fn agreement(found: &AverageObject, record: &Record) -> usize {
     let decision = |look: &Look| Decision {
         at: Instant::from_nanos(look.at),
         scale: scale(look.pods.wanted, look.pods.serving),
-        metrics: metrics(found, look, look.pods.serving, look.pods.starting),
+        metrics: metrics(found, look, look.pods),
         live: Some(Live {
             desired: look.desired as i32,
             ..Live::default()
@@ -154,11 +154,15 @@ fn scale(asked: u32, ready: u32) -> Scale {
     }
 }
 
-/// The metrics as an autoscaler reads them that has `serving` pods, and others that start. As large a share of its pods is too busy to answer
+/// The metrics as an autoscaler reads them that has these `pods`. As large a share of its pods is too busy to answer
 /// their probes as was in the record, and does not count.
-fn metrics(object: &AverageObject, look: &Look, serving: u32, starting: u32) -> Vec<Metric> {
+fn metrics(object: &AverageObject, look: &Look, pods: Size) -> Vec<Metric> {
+    let Size {
+        serving, starting, ..
+    } = pods;
     let busy = serving * look.pods.unready / look.pods.serving.max(1);
     let ready = (serving - busy).max(1);
+    let new = pods.unmeasured.min(ready - 1);
     let each = object.metrics.iter().map(|(name, target)| {
         let pod = |state, usage| PodSample {
             state,
@@ -167,8 +171,8 @@ fn metrics(object: &AverageObject, look: &Look, serving: u32, starting: u32) -> 
         };
         let reading = look.used(name, *target).map(|all| {
             let usage = all / i64::from(ready);
-            let counted = std::iter::repeat_n(pod(PodState::Counted, Some(usage)), ready as usize);
-            let others = std::iter::repeat_n(pod(PodState::Unready, None), (busy + starting) as usize);
+            let counted = std::iter::repeat_n(pod(PodState::Counted, Some(usage)), (ready - new) as usize);
+            let others = std::iter::repeat_n(pod(PodState::Unready, None), (busy + starting + new) as usize);
             PodReading {
                 pods: counted.chain(others).collect(),
                 superfluous: Vec::new(),

@@ -26,22 +26,26 @@ pub(crate) fn play(
     let now = || start.elapsed().as_nanos() as u64;
     let ready = |state: &State| ground.door().is_ready(state);
     let make = |order: Order| -> Result<Box<dyn Fault + '_>, Problem> {
+        let fault = plan
+            .faults
+            .iter()
+            .find(|fault| fault.name == order.name)
+            .ok_or("no such fault is planned")?;
         if let Some(outside) = &ground.outside {
-            return outside.fault(order, &now, called_off);
+            return outside.fault(&fault.kind, order, &now, called_off);
         }
-        let fault = plan.faults.iter().find(|fault| fault.name == order.name);
-        match fault.map(|fault| (fault, &fault.kind)) {
-            Some((fault, FaultKind::Network(network))) => Ok(Box::new(network::NetworkFault::new(
+        match &fault.kind {
+            FaultKind::Network(network) => Ok(Box::new(network::NetworkFault::new(
                 ground, network, fault, order, &now, called_off,
             )?)),
-            Some((_, FaultKind::Neighbour(Neighbour::Busy(cores)))) => Ok(Box::new(BusyFault::new(
+            FaultKind::Neighbour(Neighbour::Busy(cores)) => Ok(Box::new(BusyFault::new(
                 order.aim.name(),
                 *cores,
                 order.duration,
                 &now,
                 called_off,
             ))),
-            Some((_, FaultKind::Command(_))) => {
+            FaultKind::Command(_) => {
                 let commands = ground.commands.iter().find(|(name, _)| order.name == *name);
                 let (_, commands) = commands.ok_or("nobody read its commands")?;
                 let fault = CommandFault::new(commands, order, &ground.logs, &now, called_off);
@@ -51,9 +55,9 @@ pub(crate) fn play(
                 let programs = ground.programs.as_ref();
                 let programs = programs.ok_or("only programs that Tally starts can be hit")?;
                 let new = ProgramFault::new(programs, order, &ready, &now)?;
-                let new = match fault.map(|fault| &fault.kind) {
-                    Some(FaultKind::Neighbour(Neighbour::Memory(most))) => new.with_at_most(*most),
-                    Some(FaultKind::Disk(Disk::Slow(delay))) => new.with_delay(*delay),
+                let new = match &fault.kind {
+                    FaultKind::Neighbour(Neighbour::Memory(most)) => new.with_at_most(*most),
+                    FaultKind::Disk(Disk::Slow(delay)) => new.with_delay(*delay),
                     _ => new,
                 };
                 Ok(Box::new(new.called_off_by(called_off)))
@@ -78,7 +82,7 @@ fn planned(fault: &PlannedFault) -> Planned {
     }
 }
 
-/// Fills in when each fault was made up for: with the first answer to a request that was due after its effect. A program that is killed may
+/// Fills in when the service recovered from each fault: with the first answer to a request that was due after its effect. A program that is killed may
 /// still answer in the moment between the order and its end, so if nobody was answered for half of the fault's time, it is the end of that
 /// silence. `answered` are due time and end of acknowledged requests, in any order.
 pub(crate) fn explain(faults: &mut [FaultRecord], answered: &mut [(u64, u64)]) {

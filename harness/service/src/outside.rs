@@ -21,7 +21,12 @@ pub trait Outside: Debug + Send + Sync {
     ///
     /// # Errors
     /// If they do not start.
-    fn hosts(&self, agents: u32, longest: Duration) -> Result<Box<dyn AgentHosts>, String>;
+    fn hosts(
+        &self,
+        agents: u32,
+        longest: Duration,
+        called_off: &dyn Fn() -> bool,
+    ) -> Result<Box<dyn AgentHosts>, String>;
 
     /// A fault as ordered; `now` tells nanoseconds since the trial began. It ends early once `called_off` says so.
     ///
@@ -29,6 +34,7 @@ pub trait Outside: Debug + Send + Sync {
     /// If there is no such fault.
     fn fault<'a>(
         &'a self,
+        kind: &tally_plan::FaultKind,
         order: Order,
         now: &'a (dyn Fn() -> u64 + Sync),
         called_off: &'a (dyn Fn() -> bool + Sync),

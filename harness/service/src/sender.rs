@@ -26,7 +26,7 @@ const WAITING: usize = 16_384;
 pub(crate) struct Judged {
     pub(crate) which: Which,
     pub(crate) asked: Asked,
-    /// What the answer called the thing that it made.
+    /// The id that was captured from the answer.
     pub(crate) captured: String,
 }
 

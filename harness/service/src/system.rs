@@ -68,7 +68,7 @@ pub fn play(
                 .outside
                 .as_ref()
                 .ok_or("the service is on no cluster")?
-                .hosts(agents.count, longest)
+                .hosts(agents.count, longest, &|| stage.is_ended())
         };
         agents.gather(&brief, jobs, stage).map_err(Problem::Setup)
     };

@@ -1,9 +1,10 @@
 //! Reads and writes what scales a workload: a HorizontalPodAutoscaler, or a ScaledObject of KEDA, which makes one.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kube::api::{DeleteParams, PostParams};
-use kube::core::{DynamicObject, TypeMeta};
+use kube::core::{DynamicObject, ObjectMeta, TypeMeta};
 use kube::runtime::wait::{await_condition, conditions};
 use kube::{Api, ResourceExt as _};
 use serde::{Deserialize, Serialize};
@@ -13,7 +14,7 @@ use tally_kubernetes::Error;
 use crate::server::Server;
 
 /// Who changes it, for `managedFields`.
-pub(crate) const MANAGER: &str = "tally";
+const MANAGER: &str = "tally";
 /// How long finalizers and the garbage collector may take to remove one.
 const GONE: Duration = Duration::from_mins(1);
 /// How often a write is tried that loses a race with the controller, which writes the status at any moment.
@@ -47,7 +48,7 @@ pub(crate) fn least(object: &DynamicObject) -> u64 {
         .max(1)
 }
 
-/// What can be written again of an object: no status, and nothing that names the moment.
+/// What can be written again of an object: no status, uid, version or time stamp.
 pub(crate) fn bare(object: &DynamicObject) -> DynamicObject {
     let mut bare = object.clone();
     bare.metadata.resource_version = None;
@@ -56,6 +57,27 @@ pub(crate) fn bare(object: &DynamicObject) -> DynamicObject {
     bare.metadata.self_link = None;
     bare.data = json!({ "spec": object.data["spec"] });
     bare
+}
+
+/// Makes `live` like `to`. Of labels and annotations only those change that differ between `from` and `to`: others may have been set since.
+pub(crate) fn carry(live: &mut DynamicObject, from: &ObjectMeta, to: &DynamicObject) {
+    let (labels, annotations) = (
+        from.labels.clone().unwrap_or_default(),
+        from.annotations.clone().unwrap_or_default(),
+    );
+    let carry = |live: &mut BTreeMap<String, String>,
+                 from: BTreeMap<String, String>,
+                 to: &BTreeMap<String, String>| {
+        live.retain(|key, _| to.contains_key(key) || !from.contains_key(key));
+        live.extend(
+            to.clone()
+                .into_iter()
+                .filter(|(key, value)| from.get(key) != Some(value)),
+        );
+    };
+    carry(live.labels_mut(), labels, to.labels());
+    carry(live.annotations_mut(), annotations, to.annotations());
+    live.data = json!({ "spec": to.data["spec"] });
 }
 
 /// The autoscalers of one kind in a namespace.
@@ -166,5 +188,30 @@ impl<'a> Autoscalers<'a> {
             }),
             Err(_) => Err(Error::Late { call, after: GONE }),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn labels_of_others_outlive_a_change_and_its_undoing() {
+        let with = |labels| {
+            serde_json::from_value::<DynamicObject>(json!({ "metadata": { "labels": labels } })).unwrap()
+        };
+        let found = with(json!({ "removed": "1", "same": "1" }));
+        let wanted = with(json!({ "added": "1", "same": "1" }));
+        let mut live = with(json!({ "removed": "1", "same": "2", "theirs": "1" }));
+        carry(&mut live, &found.metadata, &wanted);
+        assert_eq!(
+            json!(live.labels()),
+            json!({ "added": "1", "same": "2", "theirs": "1" })
+        );
+        carry(&mut live, &wanted.metadata, &found);
+        assert_eq!(
+            json!(live.labels()),
+            json!({ "removed": "1", "same": "2", "theirs": "1" })
+        );
     }
 }

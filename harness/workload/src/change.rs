@@ -2,13 +2,13 @@
 
 use kube::ResourceExt as _;
 use kube::api::{Patch, PatchParams};
-use kube::core::DynamicObject;
-use serde_json::{Value, json};
+use kube::core::{DynamicObject, ObjectMeta};
+use serde_json::Value;
 use tally_kubernetes::Error;
 use tally_plan::{Service, Workload};
 use tally_service::Problem;
 
-use crate::autoscaler::{Autoscalers, Kind, bare};
+use crate::autoscaler::{Autoscalers, Kind, bare, carry};
 use crate::restore::Note;
 use crate::server::Server;
 use crate::{manifest, scaler};
@@ -23,11 +23,11 @@ pub(crate) struct Change {
     pub(crate) note: Note,
 }
 
-/// Gives `live` the spec of `wanted`, and its labels and annotations beside the others.
-fn merge(live: &mut DynamicObject, wanted: &DynamicObject) {
-    live.labels_mut().extend(wanted.labels().clone());
-    live.annotations_mut().extend(wanted.annotations().clone());
-    live.data = json!({ "spec": wanted.data["spec"] });
+/// `found` with the spec of a manifest, and its labels and annotations beside the others.
+fn merged(found: &DynamicObject, manifest: &DynamicObject) -> DynamicObject {
+    let mut merged = found.clone();
+    carry(&mut merged, &ObjectMeta::default(), manifest);
+    merged
 }
 
 impl Change {
@@ -44,7 +44,11 @@ impl Change {
             found.ok_or_else(|| Problem::input(what, "make one: kubectl autoscale"))
         };
         let wanted = if let Some(file) = &workload.manifest {
-            manifest::read(&manifest::text(&service.file(file))?, workload, found)?
+            let read = manifest::read(&manifest::text(&service.file(file))?, workload, found)?;
+            match found {
+                Some(found) if Kind::of(found) == Kind::of(&read) => merged(found, &read),
+                _ => read,
+            }
         } else if let Some(patch) = &workload.patch {
             patched(server, namespace, needed("patch")?, patch)?
         } else if workload.scaler.is_some() {
@@ -63,7 +67,7 @@ impl Change {
             );
             return Err(Problem::Input { what, help });
         }
-        let note = rehearse(server, namespace, found, &wanted).map_err(|error| {
+        let note = rehearse(server, workload, found, &wanted).map_err(|error| {
             match (error.code(), Kind::of(&wanted)) {
                 (Some(404), Kind::ScaledObject) => Problem::input(
                     format!("{} knows no ScaledObject", server.context),
@@ -97,31 +101,35 @@ impl Change {
             self.remove_found(server)?;
         }
         let api = Autoscalers::new(server, &self.namespace, self.note.kind);
-        if api.get(&self.note.name)?.is_some() {
-            return api
-                .update(&self.note.name, |live| merge(live, &self.wanted))
-                .map(drop);
+        match (&self.note.found, api.get(&self.note.name)?) {
+            (Some(found), Some(_)) => {
+                api.update(&self.note.name, |live| carry(live, &found.metadata, &self.wanted))
+            }
+            _ => api.create(&self.wanted),
         }
-        let mut new = self.note.found.as_ref().unwrap_or(&self.wanted).clone();
-        merge(&mut new, &self.wanted);
-        api.create(&new).map(drop)
+        .map(drop)
     }
 }
 
 /// Tries on the server, without changing anything, that `wanted` can take the place of `found`, and the other way round.
 fn rehearse(
     server: &Server,
-    namespace: &str,
+    workload: &Workload,
     found: Option<&DynamicObject>,
     wanted: &DynamicObject,
 ) -> Result<Note, Error> {
-    let api = |object| Autoscalers::new(server, namespace, Kind::of(object)).dry_run();
+    let api = |object| Autoscalers::new(server, &workload.object.namespace, Kind::of(object)).dry_run();
     let note = |object: &DynamicObject, found: Option<&DynamicObject>, ours| Note {
         name: object.name_any(),
         kind: Kind::of(object),
         found: found.map(bare),
         ours,
-        displaced: None,
+        metadata: Some(ObjectMeta {
+            labels: object.metadata.labels.clone(),
+            annotations: object.metadata.annotations.clone(),
+            ..ObjectMeta::default()
+        }),
+        ..Note::default()
     };
     let Some(found) = found else {
         return Ok(note(
@@ -131,11 +139,19 @@ fn rehearse(
         ));
     };
     api(found).update(&found.name_any(), |_| ())?;
+    if workload.recreate_autoscaler || Kind::of(found) != Kind::of(wanted) {
+        api(found).delete(found)?;
+        // Admission comes before storage, so this answer says that it could be created again.
+        match api(found).create(found) {
+            Ok(_) | Err(Error::Exists { .. }) => {}
+            Err(error) => return Err(error),
+        }
+    }
     if Kind::of(found) == Kind::of(wanted) {
-        let mut tried = api(wanted).update(&wanted.name_any(), |live| merge(live, wanted))?;
+        let mut tried =
+            api(wanted).update(&wanted.name_any(), |live| carry(live, &found.metadata, wanted))?;
         return Ok(note(wanted, Some(found), tried.data["spec"].take()));
     }
-    api(found).delete(found)?;
     // KEDA's webhook refuses a workload that still has an autoscaler, also in a dry run, but does not look for the workload then
     // (kedacore/keda, apis/keda/v1alpha1/scaledobject_webhook.go).
     let mut ours = api(wanted).create(&scaler::parked(wanted))?.data["spec"].take();
@@ -177,11 +193,11 @@ fn patched(
         api.patch(&name, &parameters, &patch),
     );
     let tried = tried.map_err(|error| {
-        // The server quotes the whole object before it names the field.
+        // The server quotes the whole object, which may hold passwords, before it names the field.
         let text = error.to_string();
         wrong(format!(
             "is refused: {}",
-            text.rsplit("strict decoding error: ").next().unwrap_or_default()
+            text.rsplit("}\": ").next().unwrap_or_default()
         ))
     })?;
     if tried.data["spec"]["scaleTargetRef"] != found.data["spec"]["scaleTargetRef"] {

@@ -69,7 +69,7 @@ struct Held {
 
 impl Deployed {
     /// Holds the workload of `service`, undoes what a run left changed that was killed, and finds what belongs to it. `faults` are the
-    /// kinds of the faults to come. The second is what there is to tell about it.
+    /// kinds of the faults to come. Also returns messages for the user.
     ///
     /// # Errors
     /// What is not there, not allowed or cannot be reached, with its remedy; nothing of the trial was changed by then.
@@ -264,10 +264,6 @@ impl Deployed {
         }
         let Some(hold) = held.hold else { return written };
         let again = "`tally down EXPERIMENT` tries again";
-        if let Some(machine) = held.down.first() {
-            hold.leave();
-            return Err(format!("machine `{machine}` is still down; {again}"));
-        }
         let put = held
             .note
             .map(|note| restore::put_back(&self.server, &self.workload.object, &note));
@@ -279,6 +275,10 @@ impl Deployed {
                 return Err(format!("{problem}; {again}"));
             }
         };
+        if let Some(machine) = held.down.first() {
+            hold.leave();
+            return Err(format!("machine `{machine}` is still down; {again}"));
+        }
         hold.release(&self.server)?;
         left.map_or(written, Err)
     }
@@ -326,16 +326,22 @@ impl Outside for Deployed {
         Ok(())
     }
 
-    fn hosts(&self, agents: u32, longest: Duration) -> Result<Box<dyn AgentHosts>, String> {
-        jobs::start(self, agents, longest)
+    fn hosts(
+        &self,
+        agents: u32,
+        longest: Duration,
+        called_off: &dyn Fn() -> bool,
+    ) -> Result<Box<dyn AgentHosts>, String> {
+        jobs::start(self, agents, longest, called_off)
     }
 
     fn fault<'a>(
         &'a self,
+        kind: &FaultKind,
         order: Order,
         now: &'a (dyn Fn() -> u64 + Sync),
         called_off: &'a (dyn Fn() -> bool + Sync),
     ) -> Result<Box<dyn Fault + 'a>, tally_chaos::Problem> {
-        fault::make(self, order, now, called_off)
+        fault::make(self, kind, order, now, called_off)
     }
 }

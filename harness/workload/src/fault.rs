@@ -16,16 +16,22 @@ pub(crate) use pod_loss::api;
 /// The fault of an order.
 pub(crate) fn make<'a>(
     deployed: &'a Deployed,
+    kind: &FaultKind,
     order: Order,
     now: &'a (dyn Fn() -> u64 + Sync),
     called_off: &'a (dyn Fn() -> bool + Sync),
 ) -> Result<Box<dyn Fault + 'a>, Problem> {
-    Ok(match order.kind.as_str() {
-        "pod-delete" | "evict" => Box::new(pod_loss::PodLoss::new(deployed, order, now)),
-        "rollout" => Box::new(rollout::Rollout::new(deployed, order, now)),
-        "node-kill" => Box::new(node_kill::NodeKill::new(deployed, order, now, called_off)),
-        "partition" => Box::new(partition::Partition::new(deployed, order, now, called_off)),
-        other => return Err(Problem(format!("`{other}` cannot be done to a workload"))),
+    Ok(match kind {
+        FaultKind::PodDelete | FaultKind::Evict => Box::new(pod_loss::PodLoss::new(deployed, order, now)),
+        FaultKind::Rollout => Box::new(rollout::Rollout::new(deployed, order, now)),
+        FaultKind::NodeKill => Box::new(node_kill::NodeKill::new(deployed, order, now, called_off)),
+        FaultKind::Network(_) => Box::new(partition::Partition::new(deployed, order, now, called_off)),
+        other => {
+            return Err(Problem(format!(
+                "`{}` cannot be done to a workload",
+                other.name()
+            )));
+        }
     })
 }
 

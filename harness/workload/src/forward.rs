@@ -13,6 +13,8 @@ use crate::view::View;
 
 /// Each is a connection to the API server, which has other work to do. Further ones wait.
 const MOST: usize = 256;
+/// After a connection could not be taken, as when this process has too many open files.
+const PAUSE: std::time::Duration = std::time::Duration::from_millis(100);
 
 /// Listens as long as the runtime lives; returns where.
 pub(crate) async fn open(pods: Api<Pod>, port: u16, view: Arc<View>) -> std::io::Result<SocketAddr> {
@@ -21,9 +23,15 @@ pub(crate) async fn open(pods: Api<Pod>, port: u16, view: Arc<View>) -> std::io:
     let room = Arc::new(Semaphore::new(MOST));
     tokio::spawn(async move {
         let mut turn = 0;
-        while let Ok(place) = Arc::clone(&room).acquire_owned().await
-            && let Ok((client, _)) = listener.accept().await
-        {
+        while let Ok(place) = Arc::clone(&room).acquire_owned().await {
+            let client = match listener.accept().await {
+                Ok((client, _)) => client,
+                Err(error) => {
+                    tracing::warn!(%error, "a port-forward took no connection");
+                    tokio::time::sleep(PAUSE).await;
+                    continue;
+                }
+            };
             turn += 1;
             let pod = view.with(|now| {
                 now.ready()

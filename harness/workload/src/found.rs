@@ -34,7 +34,7 @@ impl Found {
     ) -> Result<Self, Problem> {
         let autoscaler = autoscaler(server, workload)?;
         // A rollout keeps pods ready as the workload's own strategy says.
-        if faults.iter().any(|fault| *fault != FaultKind::Rollout) {
+        if faults.iter().any(|fault| fault.chooses_pods()) {
             can_be_hurt(workload, object, autoscaler.as_ref())?;
         }
         let door = door::find(
@@ -59,7 +59,10 @@ impl Found {
             }
             _ => None,
         };
-        let change = Change::plan(server, service, workload, maker.as_ref().or(autoscaler.as_ref()))?;
+        let mut change = Change::plan(server, service, workload, maker.as_ref().or(autoscaler.as_ref()))?;
+        if let (Some(change), None) = (&mut change, &autoscaler) {
+            change.note.replicas = object.data["spec"]["replicas"].as_u64();
+        }
         Ok(Self {
             door,
             autoscaler,
@@ -173,7 +176,7 @@ pub(crate) fn object(server: &Server, workload: &Workload) -> Result<DynamicObje
 }
 
 /// The autoscaler that scales the workload, if it has one.
-fn autoscaler(server: &Server, workload: &Workload) -> Result<Option<DynamicObject>, Problem> {
+pub(crate) fn autoscaler(server: &Server, workload: &Workload) -> Result<Option<DynamicObject>, Problem> {
     let name = &workload.object;
     let api = server.autoscalers(&name.namespace);
     let listed = server.call("list autoscalers", api.list(&ListParams::default()));

@@ -28,9 +28,9 @@ use crate::server::Server;
 const LENGTH: Duration = Duration::from_secs(30);
 /// Between two renewals.
 const RENEW: Duration = Duration::from_secs(10);
-/// Where the note stands; the API server takes 256 KiB of annotations.
+/// The annotation with what has to be put back; the API server takes 256 KiB of annotations.
 const NOTE: &str = "tally.dev/put-back";
-/// Where the machines stand that are down for a fault, with commas.
+/// The annotation that lists stopped nodes, separated by commas.
 const DOWN: &str = "tally.dev/down";
 /// The longest note.
 const LONGEST: usize = 200 << 10;

@@ -19,6 +19,8 @@ use crate::{fault, pods};
 
 /// As deploy/image.sh calls it.
 const IMAGE: &str = "tally:dev";
+/// Between two looks at whether the run was interrupted.
+const LOOK: Duration = Duration::from_millis(200);
 /// How long the pods may take to run.
 const START: Duration = Duration::from_mins(2);
 
@@ -66,6 +68,7 @@ pub(crate) fn start(
     deployed: &Deployed,
     agents: u32,
     longest: Duration,
+    called_off: &dyn Fn() -> bool,
 ) -> Result<Box<dyn AgentHosts>, String> {
     let (server, workload) = (&deployed.server, &deployed.workload);
     let image = workload.agent_image.as_deref().unwrap_or(IMAGE);
@@ -88,7 +91,7 @@ pub(crate) fn start(
     });
     let Err(why) = server
         .runtime
-        .block_on(jobs.until_running(fault::api(deployed), agents))
+        .block_on(jobs.until_running(fault::api(deployed), agents, called_off))
     else {
         return Ok(jobs);
     };
@@ -102,14 +105,26 @@ pub(crate) fn start(
 }
 
 impl Jobs {
-    async fn until_running(&mut self, api: Api<Pod>, agents: u32) -> Result<(), String> {
+    async fn until_running(
+        &mut self,
+        api: Api<Pod>,
+        agents: u32,
+        called_off: &dyn Fn() -> bool,
+    ) -> Result<(), String> {
         let mut watch = watch_objects(api, &format!("job-name={}", self.name));
         let until = tokio::time::Instant::now() + START;
         let mut why = format!(
             "not all pods ran within {START:?}; `kubectl -n {} get events` may say why",
             self.namespace
         );
-        while let Ok(Some(changes)) = tokio::time::timeout_at(until, watch.next()).await {
+        while tokio::time::Instant::now() < until {
+            if called_off() {
+                return Err("the run was interrupted".to_owned());
+            }
+            let Ok(changes) = tokio::time::timeout(LOOK, watch.next()).await else {
+                continue;
+            };
+            let Some(changes) = changes else { break };
             for change in changes {
                 let Change::Applied(pod) = change else {
                     return Err("a pod was deleted".to_owned());

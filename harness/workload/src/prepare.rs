@@ -2,8 +2,6 @@
 
 use std::time::{Duration, Instant};
 
-use kube::api::{Patch, PatchParams};
-use serde_json::json;
 use tally_service::Problem;
 
 use crate::autoscaler::least;
@@ -71,14 +69,7 @@ impl Deployed {
     ) -> Result<(), tally_kubernetes::Error> {
         let (server, workload) = (&self.server, &self.workload);
         let least = least(&change.wanted);
-        let shrink = || {
-            let patch = Patch::Merge(json!({ "spec": { "replicas": least } }));
-            let (api, parameters) = (server.workloads(&workload.object), PatchParams::default());
-            server.call(
-                "ask for the least pods",
-                api.patch_scale(&workload.object.name, &parameters, &patch),
-            )
-        };
+        let shrink = || server.scale(&workload.object, least);
         if workload.recreate_autoscaler {
             change.remove_found(server)?;
             shrink()?;

@@ -1,12 +1,11 @@
 //! Puts an autoscaler back as it was found.
 
-use kube::ResourceExt as _;
-use kube::core::DynamicObject;
+use kube::core::{DynamicObject, ObjectMeta};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 use tally_plan::WorkloadName;
 
-use crate::autoscaler::{Autoscalers, Kind, MANAGER};
+use crate::autoscaler::{Autoscalers, Kind, carry};
 use crate::server::Server;
 
 /// What has to be put back.
@@ -20,6 +19,12 @@ pub(crate) struct Note {
     pub(crate) found: Option<DynamicObject>,
     /// The `spec` that the trial gives it, as the server completes it.
     pub(crate) ours: Value,
+    /// The labels and annotations that the trial gives it.
+    #[serde(default)]
+    pub(crate) metadata: Option<ObjectMeta>,
+    /// The pods of a workload that had no autoscaler.
+    #[serde(default)]
+    pub(crate) replicas: Option<u64>,
     /// The autoscaler of the other kind that is deleted to make room for it.
     #[serde(default)]
     pub(crate) displaced: Option<Box<Self>>,
@@ -78,6 +83,10 @@ pub(crate) fn put_back(server: &Server, workload: &WorkloadName, note: &Note) ->
             put.text, displaced.name
         )),
         Some(displaced) => put_back(server, workload, displaced),
+        None if put.is_left && note.kind == Kind::ScaledObject && note.found.is_some() => Err(format!(
+            "{}; how it was found is in the Lease of Tally in `{}`: take what you need, then delete the Lease",
+            put.text, workload.namespace
+        )),
         None => Ok(put),
     }
 }
@@ -92,8 +101,6 @@ fn one(server: &Server, workload: &WorkloadName, note: &Note) -> Result<Put, tal
     if let Some(leaving) = live.take_if(|live| live.metadata.deletion_timestamp.is_some()) {
         api.delete(&leaving)?;
     }
-    let mut managers = live.iter().flat_map(|live| live.managed_fields());
-    let is_touched = managers.any(|one| one.manager.as_deref() == Some(MANAGER));
     match (
         way(note, live.as_ref().map(|live| &live.data["spec"])),
         &note.found,
@@ -110,14 +117,14 @@ fn one(server: &Server, workload: &WorkloadName, note: &Note) -> Result<Put, tal
         }
         (Way::Create, Some(found), _) => drop(api.create(found)?),
         (Way::Delete, _, Some(live)) => api.delete(live)?,
-        (way, Some(found), Some(_)) if way == Way::Replace || is_touched => {
-            api.update(name, |live| {
-                live.metadata.labels = found.metadata.labels.clone();
-                live.metadata.annotations = found.metadata.annotations.clone();
-                live.data = json!({ "spec": found.data["spec"] });
-            })?;
+        (_, Some(found), Some(live)) => {
+            let ours = note.metadata.as_ref().unwrap_or(&live.metadata);
+            api.update(name, |live| carry(live, ours, found))?;
         }
-        _ => return Ok(Put::back(format!("autoscaler `{name}` is as it was found"))),
+        _ => {}
+    }
+    if let Some(pods) = note.replicas {
+        server.scale(workload, pods)?;
     }
     if let Some(found) = &note.found {
         // Once more without a change, so that the fields belong to whom they belonged to.
@@ -132,6 +139,8 @@ fn one(server: &Server, workload: &WorkloadName, note: &Note) -> Result<Put, tal
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
     use crate::autoscaler::bare;
 

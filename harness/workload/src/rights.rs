@@ -17,7 +17,7 @@ use crate::server::Server;
 pub struct Right {
     /// `get`, `list`, `watch`, `create`, `patch`, `update`, `delete`.
     pub verb: &'static str,
-    /// The group of the API; empty for the first of all.
+    /// The group of the API; empty for the core group.
     pub group: &'static str,
     /// `pods`.
     pub resource: &'static str,
@@ -38,6 +38,8 @@ const READ: &[&str] = &["get", "list", "watch"];
 struct Uses {
     in_cluster: bool,
     keda: bool,
+    /// The workload gets an autoscaler and had none, so its size has to be put back.
+    first_autoscaler: bool,
 }
 
 /// Everything that a trial of `service` does, nothing of it known to be allowed. `faults` are the kinds of its faults.
@@ -68,7 +70,7 @@ fn needed(service: &Service, workload: &Workload, faults: &[FaultKind], uses: Us
     }
     needed.extend(crate::fault::rights(faults, kind));
     needed.extend(of_options(service, workload, uses));
-    if workload.scaler.is_some() || workload.recreate_autoscaler {
+    if workload.scaler.is_some() || workload.recreate_autoscaler || uses.first_autoscaler {
         let scale = if kind == "deployments" {
             "deployments/scale"
         } else {
@@ -107,7 +109,7 @@ fn needed(service: &Service, workload: &Workload, faults: &[FaultKind], uses: Us
     });
     rights.extend(["list", "watch"].map(|verb| Right {
         optional: true,
-        ..one(verb, "", "events", "to say when an image was there")
+        ..one(verb, "", "events", "to time image pulls")
     }));
     rights
 }
@@ -190,18 +192,29 @@ pub(crate) fn ask(
         },
         ..SelfSubjectAccessReview::default()
     };
+    let first_autoscaler =
+        workload.manifest.is_some() && matches!(crate::found::autoscaler(server, workload), Ok(None));
     let keda = workload.changes_autoscaler() && crate::found::involves_keda(server, service, workload);
-    let asked = needed(service, workload, faults, Uses { in_cluster, keda })
-        .into_iter()
-        .map(|right| {
-            let (api, review) = (&api, review(&right));
-            async move {
-                let parameters = PostParams::default();
-                let answer = in_time("ask for rights".into(), api.create(&parameters, &review)).await?;
-                let allowed = answer.status.is_some_and(|status| status.allowed);
-                Ok(Right { allowed, ..right })
-            }
-        });
+    let asked = needed(
+        service,
+        workload,
+        faults,
+        Uses {
+            in_cluster,
+            keda,
+            first_autoscaler,
+        },
+    )
+    .into_iter()
+    .map(|right| {
+        let (api, review) = (&api, review(&right));
+        async move {
+            let parameters = PostParams::default();
+            let answer = in_time("ask for rights".into(), api.create(&parameters, &review)).await?;
+            let allowed = answer.status.is_some_and(|status| status.allowed);
+            Ok(Right { allowed, ..right })
+        }
+    });
     let answers = server.runtime.block_on(join_all(asked)).into_iter();
     let answers: Result<Vec<Right>, tally_kubernetes::Error> = answers.collect();
     answers.map_err(|error| Problem::Setup(format!("cluster `{}`: {error}", server.context)))

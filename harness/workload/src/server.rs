@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::future::Future;
 
-use kube::api::ApiResource;
+use kube::api::{ApiResource, Patch, PatchParams};
 use kube::config::Kubeconfig;
 use kube::core::{DynamicObject, GroupVersionKind};
 use kube::{Api, Client};
@@ -92,6 +92,17 @@ impl Server {
             "horizontalpodautoscalers",
         ];
         self.objects(namespace, kind)
+    }
+
+    /// Asks for so many pods.
+    pub(crate) fn scale(&self, name: &WorkloadName, pods: u64) -> Result<(), tally_kubernetes::Error> {
+        let patch = Patch::Merge(serde_json::json!({ "spec": { "replicas": pods } }));
+        let (api, parameters) = (self.workloads(name), PatchParams::default());
+        self.call(
+            format!("scale {name}"),
+            api.patch_scale(&name.name, &parameters, &patch),
+        )
+        .map(drop)
     }
 
     /// Objects of the workload's kind beside it.

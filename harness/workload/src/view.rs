@@ -82,7 +82,7 @@ impl Now {
             });
         }
         let Some(WorkloadFact::Look { conditions, .. }) = &self.look else {
-            let why = "its autoscaler was not heard yet";
+            let why = "its autoscaler has no status yet";
             return self.is_scaled.then(|| why.to_owned());
         };
         let is_fresh = self.fresh_with == Some(self.pods.len() as u32);
@@ -278,7 +278,7 @@ mod tests {
         let unrest = |after| view.with(|now| now.unrest(heard + Duration::from_secs(after), calm));
         assert_eq!(unrest(0), None);
         view.with(|now| now.is_scaled = true);
-        assert!(unrest(99).is_some_and(|why| why.contains("not heard")));
+        assert!(unrest(99).is_some_and(|why| why.contains("no status")));
         let look = |reason: &str| WorkloadFact::Look {
             desired: 1,
             pressure: None,

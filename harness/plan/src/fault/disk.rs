@@ -113,7 +113,7 @@ impl Family for Disk {
     }
 
     fn hits(_: &str, subject: Subject) -> bool {
-        subject != Subject::Workload
+        matches!(subject, Subject::Platform | Subject::Service)
     }
 
     fn read(reader: &Reader<'_>, name: &str, _: Subject, problems: &mut Problems) -> Option<FaultKind> {

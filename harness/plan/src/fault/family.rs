@@ -46,7 +46,7 @@ pub(crate) trait Family {
 
 /// Defines [`FaultKind`], and the lists of all names and keys.
 macro_rules! kinds {
-    ([$($family:ident),+] $($(#[doc = $help:literal])+ $variant:ident = $name:literal, $subjects:expr, $needs_a_cluster:literal;)+) => {
+    ([$($family:ident),+] $($(#[doc = $help:literal])+ $variant:ident = $name:literal, $subjects:expr, $needs_a_cluster:expr;)+) => {
         /// A kind of harm, with what there is to say about it.
         #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
         #[serde(rename_all = "lowercase")]
@@ -63,7 +63,7 @@ macro_rules! kinds {
 
         impl FaultKind {
             /// The one of that name without keys that `subject` can suffer.
-            fn plain(name: &str, subject: Subject) -> Option<Self> {
+            pub(crate) fn plain(name: &str, subject: Subject) -> Option<Self> {
                 match name {
                     $($name if $subjects.contains(&subject) => Some(Self::$variant),)+
                     _ => None,

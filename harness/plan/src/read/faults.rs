@@ -29,7 +29,9 @@ pub(crate) fn of_service(reader: &Reader<'_>, service: &Service, problems: &mut 
     };
     let pick = pick(reader, &among, problems);
     match &kind {
-        Some(FaultKind::Kill | FaultKind::Pause) if service.programs.is_empty() => {
+        Some(kind)
+            if service.programs.is_empty() && FaultKind::plain(kind.name(), Subject::Service).is_some() =>
+        {
             problems
                 .at(
                     &reader.place,

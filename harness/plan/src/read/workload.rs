@@ -118,8 +118,8 @@ pub(crate) fn fault(reader: &Reader<'_>, workload: &Workload, problems: &mut Pro
     let others = ["role", "pick", "operation", "part", "member", "program"];
     target::refuse(reader, &others, help, problems);
     let (at, length) = (reader.duration("at", problems), reader.duration("for", problems));
-    if kind == Some(FaultKind::Rollout) {
-        let help = "a rollout replaces every pod of the workload: leave it out";
+    if kind.as_ref().is_some_and(|kind| !kind.chooses_pods()) {
+        let help = "this fault is of the workload as a whole: leave it out";
         target::refuse(reader, &["selector"], help, problems);
     }
     let selector = reader.text("selector", problems).map(str::to_owned);

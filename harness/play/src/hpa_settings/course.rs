@@ -3,7 +3,7 @@
 use tally_autoscale::hpa::{AverageObject, State, reconcile, written};
 use tally_model::Instant;
 
-use super::record::{Look, Record, Size};
+use super::record::{Look, Record, Size, UNMEASURED};
 use super::{Row, metrics, pressure, scale};
 
 /// How often the controller looks (`--horizontal-pod-autoscaler-sync-period`).
@@ -38,7 +38,7 @@ impl Course {
     pub(super) fn play(object: &AverageObject, record: &Record, period: Option<u64>) -> Result<Self, String> {
         let mut state = State::default();
         Self::follow(object, record, period, |now, look, pods| {
-            let read = metrics(object, look, pods.serving, pods.starting);
+            let read = metrics(object, look, pods);
             let scale = scale(pods.wanted, pods.serving);
             let Some(outcome) = reconcile(&object.spec, &mut state, now, Some(&scale), &read) else {
                 return Ok(pods.wanted);
@@ -85,7 +85,13 @@ impl Course {
                     ready,
                 });
             }
+            let measured = course
+                .0
+                .iter()
+                .rfind(|step| step.at + UNMEASURED <= at)
+                .map_or(first, |step| step.ready);
             let pods = Size {
+                unmeasured: ready.saturating_sub(measured),
                 wanted,
                 serving: ready,
                 unready: 0,

@@ -14,6 +14,10 @@ const TOGETHER: u64 = 1_000_000_000;
 /// How long a pod takes to start if none did in the trial.
 const START: u64 = 5_000_000_000;
 
+/// For about so long after a pod is ready, the autoscaler has no sample of it that counts: one must cover a whole window of 10 to 15 s
+/// since then, and is some seconds old when it is read.
+pub(super) const UNMEASURED: u64 = 20_000_000_000;
+
 /// One look of the live autoscaler.
 #[derive(Clone, Debug)]
 pub(super) struct Look {
@@ -78,6 +82,7 @@ impl<'l> Pods<'l> {
             wanted,
             serving: count(|pod| pod.was_ready),
             unready: count(|pod| pod.was_ready && !pod.ready),
+            unmeasured: 0,
             starting: count(|pod| !pod.was_ready),
         }
     }
@@ -92,6 +97,8 @@ pub(super) struct Size {
     pub(super) serving: u32,
     /// Of these, those that are too busy to answer their probe.
     pub(super) unready: u32,
+    /// Of these, those that are too new to have a sample.
+    pub(super) unmeasured: u32,
     /// Those that have not been ready yet.
     pub(super) starting: u32,
 }
@@ -151,11 +158,18 @@ impl Record {
         }
         let (name, spec) = rule.ok_or("the workload had no HorizontalPodAutoscaler")?;
         let look = |(at, desired, metrics): (u64, u32, &Value)| {
-            let known = steps.partition_point(|(step, _)| *step + TOGETHER <= at);
+            let before = |gap: u64| {
+                steps[steps
+                    .partition_point(|(step, _)| *step + gap <= at)
+                    .saturating_sub(1)]
+                .1
+            };
+            let mut pods = before(TOGETHER);
+            pods.unmeasured = pods.serving.saturating_sub(before(UNMEASURED).serving);
             let read = averages(metrics).into_iter();
             Look {
                 at,
-                pods: steps[known.saturating_sub(1)].1,
+                pods,
                 desired,
                 read: read
                     .map(|(name, percent, value)| (name, (percent, value)))

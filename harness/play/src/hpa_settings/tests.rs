@@ -169,3 +169,18 @@ fn shorter_periods_and_other_policies_are_tried() {
     assert_eq!(grew, [30.0, 30.0, 23.0, 23.0, 30.0, 28.0], "{rows:#?}");
     assert!(rows.iter().all(|row| (4..=8).contains(&row.most)), "{rows:#?}");
 }
+
+/// Pods that have just become ready count as idle, so a high use of the others is no reason for more.
+#[test]
+fn new_pods_have_no_sample_yet() {
+    let mut lines = record();
+    lines.truncate(lines.len() - 2);
+    lines.retain(|line| line.at != 32 * SECOND);
+    lines.push(look(45, 4, 110));
+    let tried = try_settings(&lines, &Others::default()).unwrap();
+    assert_eq!(
+        (tried.looks, tried.alike, tried.rows[1].most),
+        (3, 3, 4),
+        "{tried:#?}"
+    );
+}
