@@ -15,7 +15,7 @@ use serde_json::Value;
 /// The longest that a test waits for an event; far more than a busy machine needs.
 const PATIENCE: Duration = Duration::from_mins(2);
 /// Between two looks at something that cannot be waited on.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Places that are free, and the signal that one was given back.
 type Places = (Mutex<u32>, Condvar);
@@ -80,7 +80,7 @@ pub(crate) fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
             return seen;
         }
         assert!(Instant::now() < end, "waited in vain: {what}");
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -179,7 +179,7 @@ impl Job {
             if Instant::now() > end {
                 let _ = self.child.kill();
             }
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
         };
         let read = |path: &Path| String::from_utf8_lossy(&std::fs::read(path).unwrap()).into_owned();
         let signal = status.signal().map_or(-1, |signal| 128 + signal);
@@ -332,7 +332,7 @@ impl Drop for Desk {
             for member in self.members() {
                 send(member.process, Signal::KILL);
             }
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
         }
         // Programs that a killed harness had started work in this folder too.
         for entry in std::fs::read_dir("/proc").into_iter().flatten().flatten() {

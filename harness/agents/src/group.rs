@@ -16,7 +16,7 @@ use crate::{Agents, Zero, wall};
 /// The time between the order to start and the start: the order must arrive, and the agent must connect.
 const LEAD: Duration = Duration::from_secs(1);
 /// Between two looks at flags.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Questions for each clock; the fastest answer counts.
 const CLOCKS: u32 = 5;
 
@@ -327,7 +327,7 @@ impl Playing<'_> {
                 scope.spawn(move || self.listen(index, member, told));
             }
             while !over.load(Ordering::Acquire) {
-                std::thread::sleep(LOOK);
+                std::thread::sleep(POLL_INTERVAL);
             }
             self.order_all(&Order::Finish);
         });
@@ -339,7 +339,7 @@ impl Playing<'_> {
             if over.load(Ordering::Acquire) {
                 return;
             }
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
         }
         self.order_all(&Order::Stop);
     }

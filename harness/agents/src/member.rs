@@ -22,7 +22,7 @@ const LAST_WORDS: usize = 3;
 /// How long a dismissed agent may take to end.
 const END: Duration = Duration::from_secs(2);
 /// Between two looks at whether it has.
-const LOOK: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 type Heard = Result<Frame, String>;
 type LastWords = Arc<Mutex<VecDeque<String>>>;
@@ -125,7 +125,7 @@ impl Member {
                 let _ = child.wait();
                 return;
             }
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 }

@@ -68,11 +68,11 @@ const SCALED: &[Subject] = &[Subject::Platform, Subject::Workload];
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Known {
     /// While the trial runs, of what is over.
-    Meanwhile,
+    DuringTrial,
     /// Only when it has ended.
     AtTheEnd,
 }
-use Known::{AtTheEnd, Meanwhile};
+use Known::{AtTheEnd, DuringTrial};
 
 /// How a metric is computed. Times are in nanoseconds.
 #[derive(Clone, Copy, Debug)]
@@ -126,23 +126,23 @@ macro_rules! metrics {
 }
 
 metrics! {
-    Latency = "latency", ALL, Meanwhile, Source::Requests(Row::answered_after, |window| &window.latency),
+    Latency = "latency", ALL, DuringTrial, Source::Requests(Row::answered_after, |window| &window.latency),
         "From the instant a request was due to the last byte of its answer, over requests that were answered. Counted from the due time, so that waiting to be sent counts too.";
-    FirstByte = "first_byte", ALL, Meanwhile, Source::Requests(|row| known(row.first_byte), |window| &window.first_byte),
+    FirstByte = "first_byte", ALL, DuringTrial, Source::Requests(|row| known(row.first_byte), |window| &window.first_byte),
         "From sending a request to the first byte of the response to it.";
-    QueueWait = "queue_wait", PLATFORM, Meanwhile, Source::Tasks(|waits| waits.queue_wait, |window| &window.queue_wait),
+    QueueWait = "queue_wait", PLATFORM, DuringTrial, Source::Tasks(|waits| waits.queue_wait, |window| &window.queue_wait),
         "The time tasks lay ready on their layers before a worker took them, summed along the chain of tasks that the answer of a request came from.";
-    DagWait = "dag_wait", PLATFORM, Meanwhile, Source::Tasks(|waits| waits.dag_wait, |window| &window.dag_wait),
+    DagWait = "dag_wait", PLATFORM, DuringTrial, Source::Tasks(|waits| waits.dag_wait, |window| &window.dag_wait),
         "The time from the first ready task of a request to its last certified answer: what its tasks waited for each other, for queues and for workers.";
-    CriticalPath = "critical_path", PLATFORM, Meanwhile, Source::Tasks(|waits| waits.critical_path, |window| &window.critical_path),
+    CriticalPath = "critical_path", PLATFORM, DuringTrial, Source::Tasks(|waits| waits.critical_path, |window| &window.critical_path),
         "The longest chain of service times (handed to a worker to certified answer) through the tasks of a request: no scheduler could be faster.";
-    SendLag = "send_lag", ALL, Meanwhile, Source::Requests(|row| known(row.lag), |window| &window.lag),
+    SendLag = "send_lag", ALL, DuringTrial, Source::Requests(|row| known(row.lag), |window| &window.lag),
         "How much later than due a request was sent: the error of the generator itself.";
-    TimeToDetect = "time_to_detect", PLATFORM, Meanwhile, Source::Faults(|fault| fault.time_to_detect),
+    TimeToDetect = "time_to_detect", PLATFORM, DuringTrial, Source::Faults(|fault| fault.time_to_detect),
         "From a fault's effect until the platform reports it. Without a function, the slowest of the faults in the window.";
-    TimeToRecover = "time_to_recover", ALL, Meanwhile, Source::Faults(|fault| fault.time_to_recover),
+    TimeToRecover = "time_to_recover", ALL, DuringTrial, Source::Faults(|fault| fault.time_to_recover),
         "From a fault's effect until the victim, or another in its place, answers again. Without a function, the slowest of the faults in the window.";
-    AnswerGap = "answer_gap", ALL, Meanwhile, Source::Faults(|fault| fault.answer_gap),
+    AnswerGap = "answer_gap", ALL, DuringTrial, Source::Faults(|fault| fault.answer_gap),
         "The longest time without any answer while a fault was felt. Without a function, that of the worst fault in the window.";
     ScaleUpDelay = "scale_up_delay", SCALED, AtTheEnd, Source::ScaleUps(|scaling, spans| scaling.until_served(spans)),
         "From the rise of the load until scaling helped: the first answer of a new worker set, or a new pod of a workload that is ready. Without a function, the slowest rise in the window. No data if nothing was added.";
@@ -150,7 +150,7 @@ metrics! {
         "From the rise of the load until the policy or autoscaler asked for more. Without a function, the slowest rise in the window.";
     BacklogTime = "backlog_time", PLATFORM, AtTheEnd, Source::ScalingTime(|scaling, spans| scaling.backlog(spans)),
         "How long layers had more waiting tasks than the threshold of scaling, until they were empty again; summed over layers.";
-    QueueDepth = "queue_depth", PLATFORM, Meanwhile, Source::Levels(Sample::waiting),
+    QueueDepth = "queue_depth", PLATFORM, DuringTrial, Source::Levels(Sample::waiting),
         "Tasks that wait for a worker, in all layers together, sampled five times a second in the window.";
     SetSeconds = "set_seconds", PLATFORM, AtTheEnd, Source::ScalingCount(|scaling, spans| scaling.set_seconds(spans)),
         "Worker sets that served or started, times the seconds that they did: what scaling cost.";
@@ -158,43 +158,43 @@ metrics! {
         "Pods that were there, times the seconds that they were. On Tally's platform each member of a worker set is a pod, on one machine a process.";
     ScaleFlaps = "scale_flaps", SCALED, AtTheEnd, Source::ScalingCount(|scaling, spans| scaling.flaps(spans)),
         "How often scaling changed its direction: it asked for fewer worker sets or pods after it had asked for more, or the other way round. Summed over all layers.";
-    SuccessRate = "success_rate", ALL, Meanwhile, Source::Share(Counts::success_rate),
+    SuccessRate = "success_rate", ALL, DuringTrial, Source::Share(Counts::success_rate),
         "Answered requests over requests sent, 0 to 1.";
-    Goodput = "goodput", ALL, Meanwhile, Source::Pace(WindowSummary::goodput),
+    Goodput = "goodput", ALL, DuringTrial, Source::Pace(WindowSummary::goodput),
         "Answered requests per second.";
-    Rss = "rss", ALL, Meanwhile, Source::Bytes(Sample::largest),
+    Rss = "rss", ALL, DuringTrial, Source::Bytes(Sample::largest),
         "Resident memory of the largest process of the platform, looked at five times a second; the looks in the window count. No data where processes cannot be looked at, as in virtual time and on a cluster.";
-    Offered = "offered", ALL, Meanwhile, Source::Requested(|counts| counts.offered),
+    Offered = "offered", ALL, DuringTrial, Source::Requested(|counts| counts.offered),
         "Requests that were due.";
-    Late = "late", ALL, Meanwhile, Source::Requested(|counts| counts.late),
+    Late = "late", ALL, DuringTrial, Source::Requested(|counts| counts.late),
         "Requests sent more than 5 ms after they were due.";
-    Dropped = "dropped", ALL, Meanwhile, Source::Requested(|counts| counts.dropped),
+    Dropped = "dropped", ALL, DuringTrial, Source::Requested(|counts| counts.dropped),
         "Requests the generator could not send at all.";
-    Refused = "refused", ALL, Meanwhile, Source::Requested(|counts| counts.refused),
+    Refused = "refused", ALL, DuringTrial, Source::Requested(|counts| counts.refused),
         "Requests that were certainly refused, by a status such as 429.";
-    Accepted = "accepted", ALL, Meanwhile, Source::Requested(|counts| counts.accepted),
+    Accepted = "accepted", ALL, DuringTrial, Source::Requested(|counts| counts.accepted),
         "Requests that Tally's own platform accepted with 202, or that a service of your own acknowledged.";
-    Answered = "answered", ALL, Meanwhile, Source::Requested(|counts| counts.answered),
+    Answered = "answered", ALL, DuringTrial, Source::Requested(|counts| counts.answered),
         "Requests whose answer passed its checks. On Tally's own platform, those with a value or a named error of the arithmetic.";
-    Failed = "failed", ALL, Meanwhile, Source::Requested(|counts| counts.failed),
+    Failed = "failed", ALL, DuringTrial, Source::Requested(|counts| counts.failed),
         "Requests that were answered with a failure of the service itself, such as status 500 or `internal`.";
     Timeout = "timeout", ALL, AtTheEnd, Source::Requested(|counts| counts.timeout),
         "Requests without an answer when the client stopped waiting.";
     Lost = "lost", ALL, AtTheEnd, Source::Checked,
         "Requests that were accepted or acknowledged, and whose outcome is gone or never came. Must be 0.";
-    Duplicated = "duplicated", ALL, Meanwhile, Source::Checked,
+    Duplicated = "duplicated", ALL, DuringTrial, Source::Checked,
         "Requests that were answered more than once. Must be 0.";
-    Conflicting = "conflicting", ALL, Meanwhile, Source::Checked,
+    Conflicting = "conflicting", ALL, DuringTrial, Source::Checked,
         "Requests with two different outcomes. Must be 0.";
-    Wrong = "wrong", ALL, Meanwhile, Source::Checked,
+    Wrong = "wrong", ALL, DuringTrial, Source::Checked,
         "Answers that differ from what Tally computes itself, or from what a service of your own had acknowledged. Must be 0.";
     Unexpected = "unexpected", ALL, AtTheEnd, Source::Checked,
         "Answers to requests that were refused or never sent. Must be 0.";
-    Recovered = "recovered", ALL, Meanwhile, Source::Requested(|counts| counts.recovered),
+    Recovered = "recovered", ALL, DuringTrial, Source::Requested(|counts| counts.recovered),
         "Requests that were answered after more than one attempt.";
     ViewChanges = "view_changes", PLATFORM, AtTheEnd, Source::Counted(|window| window.view_changes),
         "How often replica sets changed their view because a primary was dead, silent or slow; the first view of an epoch does not count.";
-    DeadLettered = "dead_lettered", PLATFORM, Meanwhile, Source::Requested(|counts| counts.dead_lettered),
+    DeadLettered = "dead_lettered", PLATFORM, DuringTrial, Source::Requested(|counts| counts.dead_lettered),
         "Requests given up because they crashed too many schedulers in a row.";
 }
 

@@ -17,7 +17,7 @@ const SEEN: Duration = Duration::from_millis(10);
 /// How long that may take on a machine that is full already.
 const EFFECT: Duration = Duration::from_secs(10);
 /// How often a wait looks whether the trial was called off.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A neighbour that uses processors.
 pub struct BusyFault<'a> {
@@ -133,7 +133,7 @@ impl Fault for BusyFault<'_> {
 
     fn recover(&mut self) -> Result<(), Problem> {
         while Instant::now() < self.over && !(self.called_off)() {
-            std::thread::sleep(LOOK.min(self.over.saturating_duration_since(Instant::now())));
+            std::thread::sleep(POLL_INTERVAL.min(self.over.saturating_duration_since(Instant::now())));
         }
         Ok(())
     }

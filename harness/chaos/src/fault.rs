@@ -165,7 +165,7 @@ fn steps(
 }
 
 /// Between two looks at what cannot tell by itself.
-const LOOK: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Repeats `seen` until it returns a result; `now` returns nanoseconds since the start of the trial.
 ///
@@ -186,7 +186,7 @@ pub fn wait_until(
         if Instant::now() >= until {
             return Err(Problem(format!("not confirmed within {limit:?}: {last}")));
         }
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 

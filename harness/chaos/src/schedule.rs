@@ -9,7 +9,7 @@ use tally_capture::FaultRecord;
 use crate::fault::{Aim, Fault, Order, Programs, play_after};
 
 /// How often a waiting fault checks whether the trial was cancelled.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// An order and its time.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,7 +44,7 @@ pub fn sleep_until(due: Instant, called_off: &dyn Fn() -> bool) -> bool {
         if called_off() {
             return false;
         }
-        std::thread::sleep(left.min(LOOK));
+        std::thread::sleep(left.min(POLL_INTERVAL));
     }
     true
 }

@@ -19,7 +19,7 @@ mod tests;
 /// Events of the answer stream that may wait.
 const STREAM: usize = 4_096;
 /// Between two looks at what cannot be waited for.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Between preparation and the first request.
 const LEAD: Duration = Duration::from_millis(150);
 /// How long the answer stream is tried to be opened.
@@ -80,7 +80,7 @@ impl LoadDriver {
                         "the answer stream cannot be opened for {OPEN:?}: {error}"
                     ));
                 }
-                Ok(_) | Err(_) => std::thread::sleep(LOOK),
+                Ok(_) | Err(_) => std::thread::sleep(POLL_INTERVAL),
             }
         }
     }
@@ -145,14 +145,14 @@ impl LoadDriver {
             if stopped || over.load(Ordering::Acquire) {
                 return;
             }
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
     /// Reads answers from the stream until `over` is set, and then those that are already waiting.
     pub(crate) fn hear(&self, answers: &Receiver<StreamEvent>, over: &AtomicBool, told: &dyn Listener) {
         loop {
-            match answers.recv_timeout(LOOK) {
+            match answers.recv_timeout(POLL_INTERVAL) {
                 Ok(event) => self.heard(event, told),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,

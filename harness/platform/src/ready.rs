@@ -10,7 +10,7 @@ use super::world::World;
 use tally_output::Progress;
 
 /// Between two looks.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Returns when every layer has its first sets ready.
 ///
@@ -61,6 +61,6 @@ pub fn wait_until_ready(
         progress.tick(&format!(
             "waiting for workers: {served} of 4 operations have theirs"
         ));
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }

@@ -26,7 +26,7 @@ use super::senders::{Here, Senders};
 use super::world::World;
 
 /// Between two looks during the drain.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long answers are waited for after an interrupt.
 const INTERRUPTED: Duration = Duration::from_secs(2);
 /// How often missing answers are asked for while the stream is quiet.
@@ -185,7 +185,7 @@ impl Playing<'_> {
                 if let Some(text) = tend() {
                     stage.event(&text);
                 }
-                std::thread::sleep(LOOK);
+                std::thread::sleep(POLL_INTERVAL);
             }
             let crashed = |_| Err(Problem::Panicked("the sending thread"));
             let reports = sending.join().unwrap_or_else(crashed);
@@ -264,7 +264,7 @@ impl Playing<'_> {
             if let Some(text) = tend() {
                 stage.event(&text);
             }
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
         }
         let pending = rereader.outstanding();
         if end == Some(Over::StillAnswering) {

@@ -16,7 +16,7 @@ use crate::message::{Begin, Duty, Job, Line, Told};
 use crate::program::{Program, StartError};
 
 /// How often a wait looks whether the trial was called off.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// What a keeper tells that may wait; it tells less.
 const WAITING: usize = 16;
 
@@ -141,7 +141,7 @@ impl<'a> CommandFault<'a> {
     fn next(&mut self) -> Result<Told, Problem> {
         let keeper = self.keeper.as_mut().ok_or("it was not set up")?;
         loop {
-            match keeper.told.recv_timeout(LOOK) {
+            match keeper.told.recv_timeout(POLL_INTERVAL) {
                 Ok(Told::Failed(why)) => return Err(Problem(why)),
                 Ok(told) => return Ok(told),
                 Err(RecvTimeoutError::Timeout) if (self.called_off)() => drop(keeper.line.take()),

@@ -21,7 +21,7 @@ const EFFECT: Duration = Duration::from_secs(5);
 /// How long a program may take to answer again after it was started again or resumed.
 const READY: Duration = Duration::from_mins(1);
 /// How often a wait looks whether the trial was called off.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// What is done to a program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -136,7 +136,7 @@ impl<'a> ProgramFault<'a> {
         let mut one = |victim: &Victim| {
             loop {
                 let seen = |now: &View| seen(&victim.before, now);
-                match self.programs.until(victim.index, LOOK, &seen) {
+                match self.programs.until(victim.index, POLL_INTERVAL, &seen) {
                     Some(Ok(view)) => return Ok(view),
                     Some(Err(crash)) => return Err(Problem(crash.to_string())),
                     None if begun.elapsed() >= limit => {

@@ -12,10 +12,10 @@ use tally_request::{Schema, Scope};
 use tally_trial::Problem;
 
 use crate::address;
-use crate::ground::Ground;
 use crate::inputs::{self, Input};
 use crate::lane::Numbers;
 use crate::questions::Questions;
+use crate::running::RunningService;
 use crate::sender::Sender;
 
 /// What an agent needs beside the experiment.
@@ -47,13 +47,17 @@ fn mentions(text: &str, name: &str) -> bool {
 }
 
 /// Collects the details of an assignment.
-pub(crate) fn details(ground: &Ground, service: &Service, plan: &Plan) -> Result<serde_json::Value, Problem> {
+pub(crate) fn details(
+    running: &RunningService,
+    service: &Service,
+    plan: &Plan,
+) -> Result<serde_json::Value, Problem> {
     let unwritten =
         |error: serde_json::Error| Problem::Setup(format!("agents cannot be told what to send: {error}"));
-    let inputs = inputs::read(service, plan, &ground.url.authority())?;
+    let inputs = inputs::read(service, plan, &running.url.authority())?;
     let requests: Vec<_> = inputs.iter().map(|input| &input.requests).collect();
     let text = serde_json::to_string(&(service, requests)).map_err(unwritten)?;
-    let mut environment = ground.scope.environment.clone();
+    let mut environment = running.scope.environment.clone();
     environment.retain(|name, _| mentions(&text, name));
     let mut connection = service.connection.clone();
     let tls = tls_files(&mut connection).map(|file| {
@@ -61,11 +65,11 @@ pub(crate) fn details(ground: &Ground, service: &Service, plan: &Plan) -> Result
             .map_err(|error| Problem::Setup(format!("{}: {error}", file.display())))
     });
     let details = Details {
-        url: ground.url.clone(),
+        url: running.url.clone(),
         inputs,
         environment,
-        ports: ground.scope.ports.clone(),
-        schema: ground.scope.schema.as_ref().map(Schema::encode),
+        ports: running.scope.ports.clone(),
+        schema: running.scope.schema.as_ref().map(Schema::encode),
         tls: tls.collect::<Result<_, _>>()?,
     };
     serde_json::to_value(details).map_err(unwritten)

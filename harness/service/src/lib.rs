@@ -1,6 +1,6 @@
 //! A trial of a user's service: starts it, sends the load, injects faults, and asks again for everything that it acknowledged.
 //!
-//! `Ground::prepare` reads the files that an experiment names, starts its programs and waits until the service is ready. Then the load is
+//! `RunningService::prepare` reads the files that an experiment names, starts its programs and waits until the service is ready. Then the load is
 //! sent, faults are injected, every answer is checked, and what was acknowledged is asked for again. Everything is recorded in the trial's
 //! files.
 
@@ -9,16 +9,16 @@ mod agent;
 mod answers;
 mod called;
 mod disks;
-mod door;
-mod ground;
-mod hurt;
+mod fault;
 mod inputs;
 mod lane;
-mod outside;
+mod probe;
 mod questions;
 mod read_back;
 mod recorder;
+mod remote;
 mod rows;
+mod running;
 mod schema;
 mod sender;
 mod system;
@@ -26,8 +26,8 @@ mod trial;
 mod ways;
 
 pub use agent::work;
-pub use ground::check_files;
-pub use outside::Outside;
+pub use remote::RemoteTarget;
+pub use running::check_files;
 pub use schema::keep_imports;
 pub use system::{Local, play};
 pub use tally_trial::Problem;

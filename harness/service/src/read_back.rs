@@ -10,9 +10,9 @@ use tally_load::{Control, Exchange, Loop, Options, RetryPolicy, Shot, Source};
 use tally_request::Meaning;
 
 use crate::answers::{found, status, with_answer};
-use crate::ground::Ground;
 use crate::questions::Again;
 use crate::recorder::{Owed, Recorder};
+use crate::running::RunningService;
 use tally_trial::Problem;
 
 /// How long one answer may take.
@@ -43,7 +43,7 @@ impl Pace {
 
 /// Asks a service that was hurt by `faults`.
 pub(crate) struct ReadBack<'a> {
-    pub(crate) ground: &'a Ground,
+    pub(crate) running: &'a RunningService,
     pub(crate) recorder: &'a Recorder,
     pub(crate) faults: &'a [FaultRecord],
     pub(crate) start: Instant,
@@ -52,7 +52,7 @@ pub(crate) struct ReadBack<'a> {
 
 impl ReadBack<'_> {
     /// Asks once for `owed` while the load goes on, and writes down only what is not as it was acknowledged.
-    pub(crate) fn glance(&self, owed: Vec<Owed>, pace: Pace) -> Result<(), Problem> {
+    pub(crate) fn read_recent(&self, owed: Vec<Owed>, pace: Pace) -> Result<(), Problem> {
         let missed = |again: &Again, one: Owed, (found, why): (Found, String)| {
             if found != Found::Kept {
                 self.recorder.remember(one, |one| one.missed = true);
@@ -78,7 +78,7 @@ impl ReadBack<'_> {
     }
 
     /// Asks for `owed` until all of it is answered, or nobody has answered for as long as `silence`; `tell` hears how many of how many are.
-    pub(crate) fn insist(
+    pub(crate) fn read_all(
         &self,
         owed: Vec<Owed>,
         silence: Duration,
@@ -125,7 +125,7 @@ impl ReadBack<'_> {
         mut ask: impl FnMut(&Again, Vec<Owed>) -> Result<Vec<Owed>, Problem>,
     ) -> Result<Vec<Owed>, Problem> {
         let mut there = Vec::new();
-        for (load, asking) in self.ground.questions.loads.iter().enumerate() {
+        for (load, asking) in self.running.questions.loads.iter().enumerate() {
             let (mut open, others) = owed
                 .into_iter()
                 .partition(|one: &Owed| usize::from(one.which.load) == load);
@@ -175,17 +175,17 @@ impl ReadBack<'_> {
             standby: false,
             exchanges: Some(sender),
             keep: false,
-            ..self.ground.options()
+            ..self.running.options()
         };
         let source = Reading {
-            ground: self.ground,
+            running: self.running,
             recorder: self.recorder,
             again,
             open,
             pace,
         };
         std::thread::scope(|scope| {
-            let running = scope.spawn(|| {
+            let sending = scope.spawn(|| {
                 let report = tally_load::run(&options, &source, &control);
                 // Closes the channel, so that whoever listens ends.
                 drop(options);
@@ -205,7 +205,7 @@ impl ReadBack<'_> {
                     control.stop();
                 }
             }
-            running
+            sending
                 .join()
                 .map_err(|_| Problem::Panicked("the reading thread"))??;
             Ok(())
@@ -223,7 +223,7 @@ impl ReadBack<'_> {
         let took = Duration::from_nanos(exchange.sent.service_ns());
         let captured = self.recorder.captured(one);
         let judged = self
-            .ground
+            .running
             .questions
             .values_after(one.which, &captured, |values| {
                 with_answer(response, call, took, |answer| {
@@ -257,7 +257,7 @@ impl ReadBack<'_> {
                 String::new()
             } else {
                 let id = self
-                    .ground
+                    .running
                     .questions
                     .values(one.which, |values| values.id.to_owned());
                 format!(
@@ -314,7 +314,7 @@ fn end(fault: &FaultRecord) -> u64 {
 /// One question for each acknowledged request.
 #[derive(Debug)]
 struct Reading<'a> {
-    ground: &'a Ground,
+    running: &'a RunningService,
     recorder: &'a Recorder,
     again: &'a Again,
     open: &'a [Owed],
@@ -343,7 +343,7 @@ impl Source for Reading<'_> {
         let one = self.open[index];
         let captured = self.recorder.captured(one);
         let write = |values: &tally_request::Values<'_>| self.again.request.write(values, bytes);
-        self.ground.questions.values_after(one.which, &captured, write);
+        self.running.questions.values_after(one.which, &captured, write);
     }
 }
 

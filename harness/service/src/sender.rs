@@ -14,7 +14,7 @@ use crate::lane::{Numbers, Requests};
 use crate::questions::{Questions, Which};
 
 /// Between two looks at whether the load is to end.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How long a connection lives where others stand behind the same address: a Service chooses a pod for each connection, and kept ones never
 /// reach new pods.
 const LIFE: Duration = Duration::from_secs(10);
@@ -61,7 +61,7 @@ impl Sender<'_> {
                         control.stop();
                     }
                 }
-                std::thread::sleep(LOOK);
+                std::thread::sleep(POLL_INTERVAL);
             }
             let joined: Vec<_> = sending.into_iter().map(|thread| thread.join()).collect();
             joined
@@ -73,7 +73,7 @@ impl Sender<'_> {
 
     fn lane(&self, requests: &Requests<'_>, control: &Control) -> Result<LaneReport, Problem> {
         let connection = &self.service.connection;
-        let (most, is_outside) = (
+        let (most, is_remote) = (
             self.share.len(connection.most.into()).max(1) as usize,
             self.service.workload.is_some(),
         );
@@ -84,9 +84,9 @@ impl Sender<'_> {
             mode,
             seed: self.plan.seed,
             // Who has connections ready never waits for one, and would not feel that a Service leads to a machine that is gone.
-            connections_min: if is_outside { 0 } else { most.min(16) },
+            connections_min: if is_remote { 0 } else { most.min(16) },
             connections_max: most,
-            life: is_outside.then_some(LIFE),
+            life: is_remote.then_some(LIFE),
             // Room for every attempt, and for waiting until a connection is free.
             deadline: connection.timeout * u32::from(connection.attempts) + Duration::from_secs(1),
             retry: RetryPolicy {

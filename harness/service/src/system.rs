@@ -6,8 +6,8 @@ use tally_agents::{AgentGroup, Agents, Brief};
 use tally_plan::Service;
 use tally_trial::{Ended, Problem, Stage, System, Trial};
 
-use crate::ground::Ground;
-use crate::outside::Outside;
+use crate::remote::RemoteTarget;
+use crate::running::RunningService;
 use crate::{agent, trial};
 
 /// A service that Tally starts, or that runs somewhere already, and who loads it if this process does not.
@@ -23,7 +23,7 @@ impl System for Local<'_> {
 /// Plays a trial of `service`, which runs `outside` if that is given.
 pub fn play(
     service: &Service,
-    outside: Option<Arc<dyn Outside>>,
+    remote: Option<Arc<dyn RemoteTarget>>,
     agents: Option<Agents>,
     trial: &Trial<'_>,
     stage: &dyn Stage,
@@ -35,7 +35,7 @@ pub fn play(
     let prepared = trial.record().and_then(|writer| {
         let logs = writer.directory().join("logs");
         let is_ended = || stage.is_ended();
-        let ground = Ground::prepare(
+        let running = RunningService::prepare(
             trial.experiment,
             service,
             trial.plan,
@@ -43,29 +43,29 @@ pub fn play(
             (&scratch, &logs),
             &is_ended,
         )?;
-        Ok::<_, Problem>((ground, writer))
+        Ok::<_, Problem>((running, writer))
     });
-    let (ground, writer) = match prepared {
+    let (running, writer) = match prepared {
         Ok(prepared) => prepared,
         Err(problem) => return problem.into(),
     };
-    let ground = match outside {
-        Some(outside) => ground.on(outside),
-        None => ground,
+    let running = match remote {
+        Some(remote) => running.on(remote),
+        None => running,
     };
     stage.step("the service is ready");
     let gather = |agents: Agents| {
         let brief = Brief {
             experiment: trial.experiment,
             plan: trial.plan,
-            address: ground.door().endpoint().address,
+            address: running.probe().endpoint().address,
             tag: &tag,
             trial: trial.number,
-            details: agent::details(&ground, service, trial.plan)?,
+            details: agent::details(&running, service, trial.plan)?,
         };
         let jobs = |longest| {
-            ground
-                .outside
+            running
+                .remote
                 .as_ref()
                 .ok_or("the service is on no cluster")?
                 .hosts(agents.count, longest, &|| stage.is_ended())
@@ -74,13 +74,13 @@ pub fn play(
     };
     let (played, left) = match agents.map(gather).transpose() {
         Ok(group) => (
-            trial::play(&ground, service, trial.plan, group.as_ref(), writer, stage),
+            trial::play(&running, service, trial.plan, group.as_ref(), writer, stage),
             group.map_or(Ok(()), AgentGroup::disband),
         ),
         Err(problem) => (Err(problem), Ok(())),
     };
     Ended {
         played,
-        left: left.and(ground.stop()),
+        left: left.and(running.stop()),
     }
 }

@@ -10,11 +10,11 @@ use tally_capture::{Fate, FaultRecord, Sample, TrialWriter};
 use tally_plan::{Plan, Service, Share};
 use tally_trial::{LaneReport, Memory, Played, Problem, Stage};
 
-use crate::ground::Ground;
-use crate::hurt;
+use crate::fault;
 use crate::lane::Numbers;
 use crate::read_back::{Pace, ReadBack};
 use crate::recorder::{Counts, Recorder};
+use crate::running::RunningService;
 use crate::sender::{Judged, Sender};
 
 /// Between preparation and the first request.
@@ -28,12 +28,12 @@ const LATEST: usize = 10_000;
 /// While the load lasts, one in so many requests asks for what was acknowledged.
 const SPARING: u32 = 4;
 
-/// Plays a trial on `ground` and writes its files.
+/// Plays a trial on a running service and writes its files.
 ///
 /// # Errors
 /// See [`Problem`].
 pub(crate) fn play(
-    ground: &Ground,
+    running: &RunningService,
     service: &Service,
     plan: &Plan,
     agents: Option<&AgentGroup>,
@@ -47,7 +47,7 @@ pub(crate) fn play(
         .transpose()
         .map_err(Problem::Setup)?;
     let trial = Trial {
-        ground,
+        running,
         service,
         plan,
         stage,
@@ -59,8 +59,8 @@ pub(crate) fn play(
             .map_or_else(|| Instant::now() + LEAD, |agents| agents.zero().start),
         agents,
     };
-    if let Some(outside) = &ground.outside {
-        outside.begin(trial.start, &folder)?;
+    if let Some(remote) = &running.remote {
+        remote.begin(trial.start, &folder)?;
     }
     let played = trial.run(&numbers);
     let written = trial.recorder.finish();
@@ -70,7 +70,7 @@ pub(crate) fn play(
 }
 
 struct Trial<'a> {
-    ground: &'a Ground,
+    running: &'a RunningService,
     service: &'a Service,
     plan: &'a Plan,
     stage: &'a dyn Stage,
@@ -99,15 +99,17 @@ impl Trial<'_> {
             let (over, sent) = (&over, &sent);
             let sampling = scope.spawn(move || self.sample(over));
             let (healed, faults) = sync_channel(self.plan.faults.len().max(1));
-            let hurting = scope.spawn(move || self.hurt(&healed));
-            let glancing = scope.spawn(move || self.glance(&faults, sent));
+            let injecting = scope.spawn(move || self.inject(&healed));
+            let reading_recent = scope.spawn(move || self.read_recent(&faults, sent));
             let (load, lasts) = sync_channel::<()>(0);
             let watching = scope.spawn(move || self.stage.watch(&|| self.flush(), &|| self.now(), &lasts));
             let lanes = self.send(numbers);
             drop(load);
             sent.store(true, Ordering::Release);
-            let faults = hurting.join().map_err(|_| Problem::Panicked("the chaos thread"));
-            let glanced = glancing.join();
+            let faults = injecting
+                .join()
+                .map_err(|_| Problem::Panicked("the chaos thread"));
+            let recent = reading_recent.join();
             let read = faults.as_ref().map_or(Ok(()), |faults| self.read_back(faults));
             over.store(true, Ordering::Release);
             let memory = sampling
@@ -116,17 +118,17 @@ impl Trial<'_> {
             watching
                 .join()
                 .map_err(|_| Problem::Panicked("the watching thread"))?;
-            glanced.map_err(|_| Problem::Panicked("the thread that asks again"))??;
+            recent.map_err(|_| Problem::Panicked("the thread that asks again"))??;
             read?;
             let mut faults = faults?;
-            hurt::explain(
+            fault::explain(
                 &mut faults,
                 &mut self.answered.lock().unwrap_or_else(PoisonError::into_inner),
             );
             for fault in &faults {
                 self.recorder.write(|writer| writer.fault(fault));
             }
-            let programs = self.ground.programs.as_ref();
+            let programs = self.running.programs.as_ref();
             let [member, harness] = memory?;
             Ok(Played {
                 faults,
@@ -156,8 +158,8 @@ impl Trial<'_> {
                 service: self.service,
                 plan: self.plan,
                 numbers,
-                questions: &self.ground.questions,
-                endpoint: self.ground.door().endpoint(),
+                questions: &self.running.questions,
+                endpoint: self.running.probe().endpoint(),
                 share: Share::ALL,
                 start: self.start,
                 tell: &|judged| self.hear(judged),
@@ -195,7 +197,7 @@ impl Trial<'_> {
     }
 
     /// Plays the faults; `healed` is told of each that is over.
-    fn hurt(&self, healed: &SyncSender<FaultRecord>) -> Vec<FaultRecord> {
+    fn inject(&self, healed: &SyncSender<FaultRecord>) -> Vec<FaultRecord> {
         self.stage.before_faults(&|| self.flush(), &|| self.now());
         let called_off = || self.stage.is_ended();
         let tell = |fault: &FaultRecord| {
@@ -206,12 +208,12 @@ impl Trial<'_> {
             // Whoever asks again after faults may have failed, which is told at the end.
             let _ = healed.send(fault.clone());
         };
-        hurt::play(self.ground, self.plan, self.start, &called_off, &tell)
+        fault::play(self.running, self.plan, self.start, &called_off, &tell)
     }
 
     /// After each of `faults` asks for what was acknowledged last, until the next one begins or the load is `sent`: sparingly, for the load
     /// is being measured. After the load everything is asked for.
-    fn glance(&self, faults: &Receiver<FaultRecord>, sent: &AtomicBool) -> Result<(), Problem> {
+    fn read_recent(&self, faults: &Receiver<FaultRecord>, sent: &AtomicBool) -> Result<(), Problem> {
         let mut healed = Vec::new();
         while let Ok(fault) = faults.recv() {
             healed.push(fault);
@@ -234,7 +236,7 @@ impl Trial<'_> {
                 think: self.start.elapsed() / asked * SPARING,
             };
             self.reader(&healed, &is_over)
-                .glance(self.recorder.latest(LATEST), pace)?;
+                .read_recent(self.recorder.latest(LATEST), pace)?;
         }
         Ok(())
     }
@@ -246,7 +248,7 @@ impl Trial<'_> {
         let tell = |done, all| self.tell(&format!("asked again for {done} of {all}"));
         let owed = self.recorder.all_owed();
         self.reader(faults, &is_ended)
-            .insist(owed, self.plan.phases.drain, &tell)
+            .read_all(owed, self.plan.phases.drain, &tell)
     }
 
     fn reader<'a>(
@@ -255,7 +257,7 @@ impl Trial<'_> {
         is_ended: &'a (dyn Fn() -> bool + Sync),
     ) -> ReadBack<'a> {
         ReadBack {
-            ground: self.ground,
+            running: self.running,
             recorder: &self.recorder,
             faults,
             start: self.start,
@@ -286,7 +288,7 @@ impl Trial<'_> {
         let mut most = [0; 2];
         loop {
             let last = over.load(Ordering::Acquire);
-            let programs = self.ground.programs.as_ref();
+            let programs = self.running.programs.as_ref();
             let states = programs.map_or_else(Vec::new, tally_programs::Programs::states);
             let largest = states
                 .iter()

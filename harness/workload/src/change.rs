@@ -9,7 +9,7 @@ use tally_plan::{Service, Workload};
 use tally_service::Problem;
 
 use crate::autoscaler::{Autoscalers, Kind, bare, carry};
-use crate::restore::Note;
+use crate::restore::RestoreRecord;
 use crate::server::Server;
 use crate::{manifest, scaler};
 
@@ -20,7 +20,7 @@ pub(crate) struct Change {
     found: Option<DynamicObject>,
     pub(crate) wanted: DynamicObject,
     /// How to undo it.
-    pub(crate) note: Note,
+    pub(crate) note: RestoreRecord,
 }
 
 /// `found` with the spec of a manifest, and its labels and annotations beside the others.
@@ -67,7 +67,7 @@ impl Change {
             );
             return Err(Problem::Input { what, help });
         }
-        let note = rehearse(server, workload, found, &wanted).map_err(|error| {
+        let note = dry_run(server, workload, found, &wanted).map_err(|error| {
             match (error.code(), Kind::of(&wanted)) {
                 (Some(404), Kind::ScaledObject) => Problem::input(
                     format!("{} knows no ScaledObject", server.context),
@@ -112,14 +112,14 @@ impl Change {
 }
 
 /// Tries on the server, without changing anything, that `wanted` can take the place of `found`, and the other way round.
-fn rehearse(
+fn dry_run(
     server: &Server,
     workload: &Workload,
     found: Option<&DynamicObject>,
     wanted: &DynamicObject,
-) -> Result<Note, Error> {
+) -> Result<RestoreRecord, Error> {
     let api = |object| Autoscalers::new(server, &workload.object.namespace, Kind::of(object)).dry_run();
-    let note = |object: &DynamicObject, found: Option<&DynamicObject>, ours| Note {
+    let note = |object: &DynamicObject, found: Option<&DynamicObject>, ours| RestoreRecord {
         name: object.name_any(),
         kind: Kind::of(object),
         found: found.map(bare),
@@ -129,7 +129,7 @@ fn rehearse(
             annotations: object.metadata.annotations.clone(),
             ..ObjectMeta::default()
         }),
-        ..Note::default()
+        ..RestoreRecord::default()
     };
     let Some(found) = found else {
         return Ok(note(
@@ -156,7 +156,7 @@ fn rehearse(
     // (kedacore/keda, apis/keda/v1alpha1/scaledobject_webhook.go).
     let mut ours = api(wanted).create(&scaler::parked(wanted))?.data["spec"].take();
     ours["scaleTargetRef"]["name"] = wanted.data["spec"]["scaleTargetRef"]["name"].clone();
-    Ok(Note {
+    Ok(RestoreRecord {
         displaced: Some(Box::new(note(found, Some(found), Value::Null))),
         ..note(wanted, None, ours)
     })

@@ -13,20 +13,20 @@ use tally_capture::WorkloadFact;
 use tally_chaos::{Fault, Order};
 use tally_plan::{FaultKind, Service, Url, Workload};
 use tally_runtime::Program;
-use tally_service::{Outside, Problem};
+use tally_service::{Problem, RemoteTarget};
 use tokio::task::AbortHandle;
 
 use crate::change::Change;
-use crate::door::Door;
 use crate::fault;
 use crate::found::{Found, object};
-use crate::hold::{self, Hold};
+use crate::lock::{self, LeaseLock};
 use crate::pods::selector;
-use crate::restore::{self, Note};
+use crate::restore::{self, RestoreRecord};
 use crate::rights;
+use crate::route::Route;
 use crate::scaler::{PATIENCE, Scaler, bounds};
 use crate::server::Server;
-use crate::view::{Now, View};
+use crate::view::{View, WorkloadState};
 use crate::watch::{self, Makers};
 use crate::{forward, jobs};
 
@@ -41,7 +41,7 @@ pub struct Deployed {
     pub(crate) server: Server,
     pub(crate) workload: Workload,
     pub(crate) view: Arc<View>,
-    pub(crate) door: Door,
+    pub(crate) route: Route,
     /// Which pods are its own.
     pub(crate) selector: Value,
     /// Those that a fault may kill.
@@ -58,9 +58,9 @@ pub struct Deployed {
 /// What is ours until the end.
 #[derive(Debug, Default)]
 struct Held {
-    hold: Option<Hold>,
+    lock: Option<LeaseLock>,
     /// What has to be put back, once something may have been changed.
-    note: Option<Note>,
+    note: Option<RestoreRecord>,
     /// Asks the user's program.
     scaler: Option<AbortHandle>,
     /// Machines that are down for a fault.
@@ -93,11 +93,11 @@ impl Deployed {
         let rights = rights::ask(&server, service, workload, faults, in_cluster)?;
         rights::must_be_there(&rights, &server)?;
         let object = object(&server, workload)?;
-        let (hold, put) = Hold::take(&server, &workload.object)?;
+        let (lock, put) = LeaseLock::take(&server, &workload.object)?;
         let found = match Found::of(&server, service, workload, &object, faults, in_cluster) {
             Ok(found) => found,
             Err(problem) => {
-                if let Err(left) = hold.release(&server) {
+                if let Err(left) = lock.release(&server) {
                     tracing::warn!(left, "a lease is left");
                 }
                 return Err(problem);
@@ -107,11 +107,11 @@ impl Deployed {
             program,
             view: Arc::default(),
             workload: workload.clone(),
-            door: found.door,
+            route: found.route,
             autoscaler: found.autoscaler,
             change: found.change,
             held: Mutex::new(Held {
-                hold: Some(hold),
+                lock: Some(lock),
                 ..Held::default()
             }),
             machines: found.machines,
@@ -124,7 +124,7 @@ impl Deployed {
                 .iter()
                 .all(|right| right.allowed || right.resource != "events"),
         );
-        let listed = |now: &Now| (now.listed && now.size.is_some()).then_some(());
+        let listed = |now: &WorkloadState| (now.listed && now.size.is_some()).then_some(());
         deployed.view.wait(LISTED, listed).ok_or_else(|| {
             Problem::Setup(format!(
                 "the pods of {} were not listed within {LISTED:?}",
@@ -155,10 +155,10 @@ impl Deployed {
         let mut service = service.clone();
         if service.url.is_none() {
             // The file names the cluster, which allows the hosts that the cluster reports.
-            service.hosts.push(self.door.url.host.clone());
-            service.url = Some(self.door.url.clone());
+            service.hosts.push(self.route.url.host.clone());
+            service.url = Some(self.route.url.clone());
         }
-        if let Some(port) = self.door.forwarded {
+        if let Some(port) = self.route.forwarded {
             let opened = forward::open(fault::api(self), port, Arc::clone(&self.view));
             let address = self
                 .server
@@ -168,7 +168,7 @@ impl Deployed {
             service.connection.connect_to = Some(Url {
                 host: address.ip().to_string(),
                 port: address.port(),
-                ..self.door.url.clone()
+                ..self.route.url.clone()
             });
         }
         Ok(service)
@@ -178,9 +178,9 @@ impl Deployed {
     pub(crate) fn note(&self, change: &Change) -> Result<(), Problem> {
         let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
         held.note = Some(change.note.clone());
-        held.hold
+        held.lock
             .as_ref()
-            .map_or(Ok(()), |hold| hold.note(&self.server, &change.note))
+            .map_or(Ok(()), |lock| lock.note(&self.server, &change.note))
     }
 
     /// `shop/deployment/checkout on kind-shop: 2 pod(s) ready, autoscaler checkout, asked at http://...`
@@ -192,7 +192,7 @@ impl Deployed {
         };
         format!(
             "{} on {}: {pods} pod(s) ready, {scaled}, asked at {}",
-            self.workload.object, self.server.context, self.door
+            self.workload.object, self.server.context, self.route
         )
     }
 
@@ -246,9 +246,9 @@ impl Deployed {
             held.down.remove(machine);
         }
         let noted = held
-            .hold
+            .lock
             .as_ref()
-            .map(|hold| hold.note_outages(&self.server, &held.down));
+            .map(|lock| lock.note_outages(&self.server, &held.down));
         noted.unwrap_or(Ok(())).map_err(tally_chaos::Problem)
     }
 
@@ -262,7 +262,7 @@ impl Deployed {
         if let Some(scaler) = held.scaler {
             scaler.abort();
         }
-        let Some(hold) = held.hold else { return written };
+        let Some(lock) = held.lock else { return written };
         let again = "`tally down EXPERIMENT` tries again";
         let put = held
             .note
@@ -271,15 +271,15 @@ impl Deployed {
             Ok(put) => put.filter(|put| put.is_left).map(|put| put.text),
             Err(problem) => {
                 // The note stays for whoever comes next.
-                hold.leave();
+                lock.leave();
                 return Err(format!("{problem}; {again}"));
             }
         };
         if let Some(machine) = held.down.first() {
-            hold.leave();
+            lock.leave();
             return Err(format!("machine `{machine}` is still down; {again}"));
         }
-        hold.release(&self.server)?;
+        lock.release(&self.server)?;
         left.map_or(written, Err)
     }
 }
@@ -298,16 +298,16 @@ impl Drop for Deployed {
 /// If that run is not gone, or something cannot be put back.
 pub fn clean_up(service: &Service) -> Result<Option<String>, Problem> {
     match &service.workload {
-        Some(workload) => hold::clear(&Server::connect(workload)?, &workload.object),
+        Some(workload) => lock::clear(&Server::connect(workload)?, &workload.object),
         None => Ok(None),
     }
 }
 
-impl Outside for Deployed {
+impl RemoteTarget for Deployed {
     fn begin(&self, start: Instant, trial: &Path) -> Result<(), Problem> {
         let tested = WorkloadFact::Tested {
             workload: self.workload.object.to_string(),
-            door: self.door.to_string(),
+            door: self.route.to_string(),
             server: self.server.version.clone(),
         };
         self.view.record(start, trial, tested)?;

@@ -8,13 +8,13 @@ use tally_service::Problem;
 
 use crate::autoscaler::{Autoscalers, Kind};
 use crate::change::Change;
-use crate::door::Door;
+use crate::route::Route;
 use crate::server::Server;
-use crate::{door, hold, machine, rights, watch};
+use crate::{lock, machine, rights, route, watch};
 
 /// What belongs to a workload.
 pub(crate) struct Found {
-    pub(crate) door: Door,
+    pub(crate) route: Route,
     pub(crate) autoscaler: Option<DynamicObject>,
     /// What the trial does to it.
     pub(crate) change: Option<Change>,
@@ -37,7 +37,7 @@ impl Found {
         if faults.iter().any(|fault| fault.chooses_pods()) {
             can_be_hurt(workload, object, autoscaler.as_ref())?;
         }
-        let door = door::find(
+        let route = route::find(
             server,
             service,
             workload,
@@ -45,7 +45,7 @@ impl Found {
             in_cluster,
         )?;
         let machines = if faults.contains(&FaultKind::NodeKill) {
-            machine::find(server, workload, object, &door.url.host)?
+            machine::find(server, workload, object, &route.url.host)?
         } else {
             Vec::new()
         };
@@ -64,7 +64,7 @@ impl Found {
             change.note.replicas = object.data["spec"]["replicas"].as_u64();
         }
         Ok(Self {
-            door,
+            route,
             autoscaler,
             change,
             machines,
@@ -87,7 +87,7 @@ pub fn check(service: &Service, faults: &[FaultKind], in_cluster: bool) -> Resul
         &server,
     )?;
     let object = object(&server, workload)?;
-    let put = hold::clear(&server, &workload.object)?;
+    let put = lock::clear(&server, &workload.object)?;
     Found::of(&server, service, workload, &object, faults, in_cluster).map(|_| put)
 }
 

@@ -20,7 +20,7 @@ use crate::{fault, pods};
 /// As deploy/image.sh calls it.
 const IMAGE: &str = "tally:dev";
 /// Between two looks at whether the run was interrupted.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long the pods may take to run.
 const START: Duration = Duration::from_mins(2);
 
@@ -84,7 +84,7 @@ pub(crate) fn start(
         name: made.map_err(|error| error.to_string())?.name_any(),
         runtime: server.runtime.handle().clone(),
         context: server.context.clone(),
-        address: deployed.door.inside,
+        address: deployed.route.inside,
         pods: BTreeSet::new(),
         api,
         namespace,
@@ -121,7 +121,7 @@ impl Jobs {
             if called_off() {
                 return Err("the run was interrupted".to_owned());
             }
-            let Ok(changes) = tokio::time::timeout(LOOK, watch.next()).await else {
+            let Ok(changes) = tokio::time::timeout(POLL_INTERVAL, watch.next()).await else {
                 continue;
             };
             let Some(changes) = changes else { break };

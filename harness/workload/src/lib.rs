@@ -1,20 +1,19 @@
 //! A trial of a user's workload on Kubernetes: finds it, watches it, takes pods and machines from it, and puts it back as it was.
 //!
 //! [`Deployed::find`] looks for everything that belongs to the workload. [`Deployed::prepare`] changes what the trial needs, and waits until
-//! pods and autoscaler are at rest. The trial sends its load to [`Deployed::reached`], and uses `tally_service::Outside` to announce its start
+//! pods and autoscaler are at rest. The trial sends its load to [`Deployed::reached`], and uses `tally_service::RemoteTarget` to announce its start
 //! and to order faults. [`Deployed::finish`] puts everything back.
 
 mod autoscaler;
 mod change;
 mod deployed;
 mod docker;
-mod door;
 mod fault;
 mod firewall;
 mod forward;
 mod found;
-mod hold;
 mod jobs;
+mod lock;
 mod machine;
 mod manifest;
 mod pods;
@@ -22,6 +21,7 @@ mod prepare;
 mod pressure;
 mod restore;
 mod rights;
+mod route;
 mod scaler;
 mod server;
 mod system;

@@ -81,13 +81,13 @@ fn is_selected(pod: &Value, labels: &BTreeMap<String, String>) -> bool {
 }
 
 /// Why a machine has to stay; none if it can be spared.
-fn needed_for(machine: &Machine, all: &[Machine], door: &str) -> Option<&'static str> {
+fn needed_for(machine: &Machine, all: &[Machine], route: &str) -> Option<&'static str> {
     let with_api = all.iter().filter(|one| one.has_api).count();
     // etcd works as long as more than half of its members do.
     if machine.has_api && with_api < 3 {
         return Some("the API server needs it");
     }
-    let is_door = machine.addresses.iter().any(|address| address == door);
+    let is_door = machine.addresses.iter().any(|address| address == route);
     is_door.then_some("the load comes by it")
 }
 
@@ -102,17 +102,17 @@ fn must_be_of_kind(fault: &str, all: &[Machine]) -> Result<(), Problem> {
 }
 
 /// The machines that may be killed, among `all` of the cluster; the load goes to the host `door`.
-fn spare<'a>(all: &'a [Machine], workload: &Workload, door: &str) -> Result<Vec<&'a Machine>, Problem> {
+fn spare<'a>(all: &'a [Machine], workload: &Workload, route: &str) -> Result<Vec<&'a Machine>, Problem> {
     must_be_of_kind("node-kill", all)?;
     let more = "give the cluster one more worker: a line `- role: worker` in `nodes` of kind's configuration";
     let homes: Vec<&Machine> = all.iter().filter(|machine| machine.takes_pods).collect();
     let (kept, spare): (Vec<&Machine>, Vec<&Machine>) = homes
         .iter()
-        .partition(|machine| needed_for(machine, all, door).is_some());
+        .partition(|machine| needed_for(machine, all, route).is_some());
     let object = &workload.object;
     if spare.is_empty() {
         let why = |machine: &&Machine| {
-            let why = needed_for(machine, all, door).unwrap_or_default();
+            let why = needed_for(machine, all, route).unwrap_or_default();
             format!("`{}` must stay, because {why}", machine.name)
         };
         let mut why: Vec<String> = kept.iter().map(why).collect();
@@ -145,10 +145,10 @@ pub(crate) fn find(
     server: &Server,
     workload: &Workload,
     object: &DynamicObject,
-    door: &str,
+    route: &str,
 ) -> Result<Vec<String>, Problem> {
     let all = list(server, object)?;
-    let spare = spare(&all, workload, door)?.into_iter();
+    let spare = spare(&all, workload, route)?.into_iter();
     spare
         .map(|machine| must_be_here("node-kill", machine).map(|()| machine.name.clone()))
         .collect()

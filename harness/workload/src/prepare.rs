@@ -7,14 +7,14 @@ use tally_service::Problem;
 use crate::autoscaler::least;
 use crate::change::Change;
 use crate::deployed::Deployed;
-use crate::view::Now;
+use crate::view::WorkloadState;
 
 /// An autoscaler looks every 15 s; after two looks it has seen what there is.
 const CALM: Duration = Duration::from_secs(35);
 /// How long a workload may take to rest: an autoscaler remembers load for five minutes unless told otherwise, and then scales down in steps.
 const REST: Duration = Duration::from_mins(15);
 /// Between two looks at the clock.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The controller forgets an autoscaler at the first look that misses it, and samples of the last load are gone two periods later.
 const FORGET: Duration = Duration::from_secs(45);
 /// How long KEDA may take to make the autoscaler of a ScaledObject.
@@ -36,8 +36,10 @@ impl Deployed {
         let mut told = String::new();
         loop {
             // Nobody tells that time has passed, so it is looked at once a second, too.
-            let unrest = |now: &Now| now.unrest(Instant::now(), CALM);
-            let rests = self.view.wait(LOOK, |now| unrest(now).is_none().then_some(()));
+            let unrest = |now: &WorkloadState| now.unrest(Instant::now(), CALM);
+            let rests = self
+                .view
+                .wait(POLL_INTERVAL, |now| unrest(now).is_none().then_some(()));
             if rests.is_some() || called_off() {
                 return Ok(());
             }

@@ -10,7 +10,7 @@ use crate::server::Server;
 
 /// What has to be put back.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Note {
+pub(crate) struct RestoreRecord {
     /// The autoscaler's name.
     pub(crate) name: String,
     #[serde(default)]
@@ -32,7 +32,7 @@ pub(crate) struct Note {
 
 /// What is to be done to put an autoscaler back.
 #[derive(Debug, PartialEq)]
-enum Way {
+enum RestoreAction {
     /// It is as it was.
     Nothing,
     Create,
@@ -42,28 +42,28 @@ enum Way {
     Leave,
 }
 
-fn way(note: &Note, live: Option<&Value>) -> Way {
+fn way(note: &RestoreRecord, live: Option<&Value>) -> RestoreAction {
     let found = note.found.as_ref().map(|found| &found.data["spec"]);
     match (found, live) {
-        (None, None) => Way::Nothing,
-        (Some(_), None) => Way::Create,
-        (found, live) if found == live => Way::Nothing,
-        (_, Some(live)) if *live != note.ours => Way::Leave,
-        (None, Some(_)) => Way::Delete,
-        (Some(_), Some(_)) => Way::Replace,
+        (None, None) => RestoreAction::Nothing,
+        (Some(_), None) => RestoreAction::Create,
+        (found, live) if found == live => RestoreAction::Nothing,
+        (_, Some(live)) if *live != note.ours => RestoreAction::Leave,
+        (None, Some(_)) => RestoreAction::Delete,
+        (Some(_), Some(_)) => RestoreAction::Replace,
     }
 }
 
 /// What became of an autoscaler.
 #[derive(Debug)]
-pub(crate) struct Put {
+pub(crate) struct Restored {
     /// In words.
     pub(crate) text: String,
     /// Whether somebody else has changed it meanwhile, so that it is left as he wants it.
     pub(crate) is_left: bool,
 }
 
-impl Put {
+impl Restored {
     const fn back(text: String) -> Self {
         Self { text, is_left: false }
     }
@@ -73,7 +73,11 @@ impl Put {
 ///
 /// # Errors
 /// If that is still to be done.
-pub(crate) fn put_back(server: &Server, workload: &WorkloadName, note: &Note) -> Result<Put, String> {
+pub(crate) fn put_back(
+    server: &Server,
+    workload: &WorkloadName,
+    note: &RestoreRecord,
+) -> Result<Restored, String> {
     let put = one(server, workload, note)
         .map_err(|error| format!("autoscaler `{}` is not as it was found: {error}", note.name))?;
     match &note.displaced {
@@ -91,7 +95,11 @@ pub(crate) fn put_back(server: &Server, workload: &WorkloadName, note: &Note) ->
     }
 }
 
-fn one(server: &Server, workload: &WorkloadName, note: &Note) -> Result<Put, tally_kubernetes::Error> {
+fn one(
+    server: &Server,
+    workload: &WorkloadName,
+    note: &RestoreRecord,
+) -> Result<Restored, tally_kubernetes::Error> {
     let (api, name) = (
         Autoscalers::new(server, &workload.namespace, note.kind),
         &note.name,
@@ -106,17 +114,17 @@ fn one(server: &Server, workload: &WorkloadName, note: &Note) -> Result<Put, tal
         &note.found,
         &live,
     ) {
-        (Way::Leave, found, _) => {
+        (RestoreAction::Leave, found, _) => {
             let mut text =
                 format!("autoscaler `{name}` was changed by somebody else during the trial and is left so");
             // The triggers of a ScaledObject may hold passwords.
             if let (Some(found), Kind::HorizontalPodAutoscaler) = (found, note.kind) {
                 text.push_str(&format!("; it was found with the spec {}", found.data["spec"]));
             }
-            return Ok(Put { text, is_left: true });
+            return Ok(Restored { text, is_left: true });
         }
-        (Way::Create, Some(found), _) => drop(api.create(found)?),
-        (Way::Delete, _, Some(live)) => api.delete(live)?,
+        (RestoreAction::Create, Some(found), _) => drop(api.create(found)?),
+        (RestoreAction::Delete, _, Some(live)) => api.delete(live)?,
         (_, Some(found), Some(live)) => {
             let ours = note.metadata.as_ref().unwrap_or(&live.metadata);
             api.update(name, |live| carry(live, ours, found))?;
@@ -132,7 +140,7 @@ fn one(server: &Server, workload: &WorkloadName, note: &Note) -> Result<Put, tal
             live.metadata.managed_fields = found.metadata.managed_fields.clone();
         })?;
     }
-    Ok(Put::back(format!(
+    Ok(Restored::back(format!(
         "autoscaler `{name}` was put back as it was found"
     )))
 }
@@ -156,25 +164,25 @@ mod tests {
     #[test]
     fn only_our_own_change_is_undone() {
         let spec = |max: u32| json!({ "maxReplicas": max });
-        let had = Note {
+        let had = RestoreRecord {
             name: "h".into(),
             found: Some(bare(&object(4))),
             ours: spec(9),
-            ..Note::default()
+            ..RestoreRecord::default()
         };
         for (live, wanted) in [
-            (Some(9), Way::Replace),
-            (Some(4), Way::Nothing),
-            (Some(5), Way::Leave),
-            (None, Way::Create),
+            (Some(9), RestoreAction::Replace),
+            (Some(4), RestoreAction::Nothing),
+            (Some(5), RestoreAction::Leave),
+            (None, RestoreAction::Create),
         ] {
             assert_eq!(way(&had, live.map(spec).as_ref()), wanted, "{live:?}");
         }
-        let had_none = Note { found: None, ..had };
+        let had_none = RestoreRecord { found: None, ..had };
         for (live, wanted) in [
-            (Some(9), Way::Delete),
-            (Some(5), Way::Leave),
-            (None, Way::Nothing),
+            (Some(9), RestoreAction::Delete),
+            (Some(5), RestoreAction::Leave),
+            (None, RestoreAction::Nothing),
         ] {
             assert_eq!(way(&had_none, live.map(spec).as_ref()), wanted, "{live:?}");
         }
@@ -183,17 +191,17 @@ mod tests {
     /// The note keeps what can be written again, and goes through JSON unchanged.
     #[test]
     fn a_note_has_no_moment_in_it() {
-        let note = Note {
+        let note = RestoreRecord {
             name: "h".into(),
             found: Some(bare(&object(4))),
             ours: json!({}),
-            ..Note::default()
+            ..RestoreRecord::default()
         };
         let text = serde_json::to_string(&note).unwrap();
         assert!(
             !text.contains("status") && !text.contains("resourceVersion") && text.contains("\"a\":\"1\""),
             "{text}"
         );
-        assert_eq!(serde_json::from_str::<Note>(&text).unwrap(), note);
+        assert_eq!(serde_json::from_str::<RestoreRecord>(&text).unwrap(), note);
     }
 }

@@ -10,7 +10,7 @@ use tally_capture::{CaptureError, LineWriter, PodState, WorkloadFact, WorkloadLi
 
 /// What the watches told last.
 #[derive(Debug, Default)]
-pub(crate) struct Now {
+pub(crate) struct WorkloadState {
     /// By uid.
     pub(crate) pods: BTreeMap<String, PodState>,
     /// Pods asked for, there, and ready; none before the workload was seen.
@@ -51,7 +51,7 @@ impl Record {
     }
 }
 
-impl Now {
+impl WorkloadState {
     /// Pods that take requests.
     pub(crate) fn ready(&self) -> impl Iterator<Item = &PodState> {
         let pods = self.pods.values();
@@ -137,12 +137,12 @@ impl Now {
 /// Shared between the watches and whoever waits for them.
 #[derive(Debug, Default)]
 pub(crate) struct View {
-    now: Mutex<Now>,
+    now: Mutex<WorkloadState>,
     changed: Condvar,
 }
 
 impl View {
-    pub(crate) fn with<T>(&self, act: impl FnOnce(&mut Now) -> T) -> T {
+    pub(crate) fn with<T>(&self, act: impl FnOnce(&mut WorkloadState) -> T) -> T {
         act(&mut self.now.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
@@ -169,7 +169,11 @@ impl View {
     }
 
     /// Waits for news until `seen` finds something, at most for `limit`.
-    pub(crate) fn wait<T>(&self, limit: Duration, mut seen: impl FnMut(&Now) -> Option<T>) -> Option<T> {
+    pub(crate) fn wait<T>(
+        &self,
+        limit: Duration,
+        mut seen: impl FnMut(&WorkloadState) -> Option<T>,
+    ) -> Option<T> {
         let until = Instant::now() + limit;
         let mut now = self.now.lock().unwrap_or_else(PoisonError::into_inner);
         loop {

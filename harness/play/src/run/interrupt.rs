@@ -32,7 +32,7 @@ static SHARED: Shared = Shared {
 /// How long processes and files may take to go.
 const REMOVE: Duration = Duration::from_secs(1);
 /// Between two looks at whether they are gone.
-const LOOK: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Whether the user wants this to end.
 #[derive(Clone, Copy, Debug)]
@@ -106,7 +106,8 @@ impl Interrupt {
 /// The platform is ended before its folder is removed: a process that is still starting would create it again.
 fn leave(code: u8) -> ! {
     if SHARED.code.load(Ordering::Acquire) != 0 {
-        let word = "interrupted twice: stopped at once, without a verdict; `tally check latest` looks at what was recorded";
+        let word = "interrupted twice: stopped at once, without a verdict; `tally check latest` looks at what was recorded, \
+                    and `tally down EXPERIMENT` puts a workload back";
         // A closed standard error leaves nobody to tell.
         let _ = writeln!(std::io::stderr(), "{word}");
     }
@@ -117,7 +118,7 @@ fn leave(code: u8) -> ! {
         let _ = kill_process(process, Signal::KILL);
     }
     while family.iter().any(|process| is_alive(*process)) && Instant::now() < until {
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL_INTERVAL);
     }
     for path in SHARED
         .owned
@@ -126,7 +127,7 @@ fn leave(code: u8) -> ! {
         .drain(..)
     {
         while remove(&path).is_err() && Instant::now() < until {
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
     std::process::exit(i32::from(code))

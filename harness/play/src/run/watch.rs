@@ -24,7 +24,7 @@ const REST: u32 = 20;
 /// The state before the first fault is judged this long before the fault is due, so that the fault is not late.
 const AHEAD: Duration = Duration::from_millis(200);
 /// Between two looks at whether a wait is called off.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Why a trial was stopped.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -244,7 +244,7 @@ impl<'a> Watch<'a> {
             if ended() {
                 return;
             }
-            std::thread::sleep(LOOK.min(Duration::from_nanos(due.saturating_sub(now()))));
+            std::thread::sleep(POLL_INTERVAL.min(Duration::from_nanos(due.saturating_sub(now()))));
         }
         flush();
         report(self.before_faults(now()));

@@ -51,11 +51,11 @@ impl Fault {
     /// When it must be checked next, in nanoseconds of the trial; none once it is finished.
     pub(super) fn due(&self, now: u64) -> Option<u64> {
         /// Between two looks at whether it is over.
-        const LOOK: u64 = 5_000_000;
+        const POLL_INTERVAL: u64 = 5_000_000;
         match self.state {
             State::Waiting => Some(self.planned.at),
-            State::On => Some(self.end().min(now + LOOK)),
-            State::Over => Some(now + LOOK),
+            State::On => Some(self.end().min(now + POLL_INTERVAL)),
+            State::Over => Some(now + POLL_INTERVAL),
             State::Done => None,
         }
     }

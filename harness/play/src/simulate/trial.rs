@@ -36,7 +36,7 @@ const REREAD_TIME: Duration = Duration::from_secs(2);
 const STOPPED: u64 = 2_000_000_000;
 /// The time between two checks of the expectations that can stop a trial: a second, or a `LOOKS`-th of the trial so far if that
 /// is longer.
-const LOOK: u64 = 1_000_000_000;
+const POLL_INTERVAL: u64 = 1_000_000_000;
 const LOOKS: u64 = 50;
 
 /// What a trial is made of.
@@ -138,7 +138,7 @@ pub fn play(
         reread: Vec::new(),
         keys: 0,
         counts: [0; 2],
-        next_look: LOOK,
+        next_look: POLL_INTERVAL,
     };
     stage.run(progress)?;
     let facts = stage.facts(started, cpu);
@@ -237,7 +237,7 @@ impl Stage<'_> {
             let over = self.faults.iter().filter_map(Fault::ledger);
             over.for_each(|ledger| watch.over(ledger));
             watch.look(now)?;
-            self.next_look = now + LOOK.max(now / LOOKS);
+            self.next_look = now + POLL_INTERVAL.max(now / LOOKS);
         }
         if watch.stop().is_some() {
             self.world.stop_requests();

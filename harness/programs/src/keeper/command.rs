@@ -26,7 +26,7 @@ const EFFECT: Duration = Duration::from_secs(5);
 /// How long what `do` left behind may take to end after SIGTERM.
 const GRACE: Duration = Duration::from_secs(2);
 /// Between two questions to `proof`, for which there is no event, and between two looks at what has to end.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 struct Keep<'a> {
     job: &'a Job,
@@ -111,7 +111,7 @@ impl Keep<'_> {
             if Instant::now() >= limit {
                 return Some(false);
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
         Some(true)
     }
@@ -163,7 +163,7 @@ impl Keep<'_> {
             if Instant::now() >= limit {
                 send(&left(), Signal::KILL);
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
         // A process that lost its parent is here until somebody hears of its end, and `proof` may look for it.
         while let Ok(Some(_)) = wait(WaitOptions::NOHANG) {}

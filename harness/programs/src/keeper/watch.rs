@@ -20,7 +20,7 @@ use crate::port;
 use crate::tree::{self, Process};
 
 /// Between two looks at whether all of a tree has obeyed a signal: not every process that does tells this one.
-const LOOK: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// How long what was killed may take to be gone.
 const GONE: Duration = Duration::from_secs(5);
 /// Between two looks at how much memory a program holds that may not hold more than a limit.
@@ -224,12 +224,14 @@ impl Watch {
     fn due(&self) -> Option<Instant> {
         let fails = self.ended.is_some_and(|ended| !ended.success());
         match self.wish {
-            Wish::Run if fails => Some(Instant::now() + LOOK),
+            Wish::Run if fails => Some(Instant::now() + POLL_INTERVAL),
             Wish::Run if self.cap.is_some() => Some(Instant::now() + WEIGH),
             Wish::Run | Wish::Nothing => None,
-            Wish::Pause { told: false, .. } | Wish::Down { told: false, .. } => Some(Instant::now() + LOOK),
+            Wish::Pause { told: false, .. } | Wish::Down { told: false, .. } => {
+                Some(Instant::now() + POLL_INTERVAL)
+            }
             Wish::Pause { until, .. } | Wish::Down { until, .. } => Some(until),
-            Wish::End { until } => Some(until.max(Instant::now() + LOOK)),
+            Wish::End { until } => Some(until.max(Instant::now() + POLL_INTERVAL)),
         }
     }
 

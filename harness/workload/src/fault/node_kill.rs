@@ -15,7 +15,7 @@ use tally_chaos::{Fault, Order, Problem};
 use super::pod_loss::{among, chosen};
 use crate::deployed::Deployed;
 use crate::docker::Outage;
-use crate::view::Now;
+use crate::view::WorkloadState;
 
 /// How long a machine may take to serve again: its kubelet starts first, then that starts the pods.
 const HEALED: Duration = Duration::from_mins(5);
@@ -98,7 +98,7 @@ fn is_ready(node: &Node) -> bool {
 
 /// Draws a pod and takes its machine, one of `machines`, if enough pods are ready on others. They count as lost from then on.
 fn take(
-    now: &mut Now,
+    now: &mut WorkloadState,
     chosen: Option<&BTreeSet<String>>,
     machines: &[String],
     least: u32,
@@ -136,7 +136,7 @@ fn take(
 
 /// What shows that the pods are made up for: each was started again on its machine or is gone, and as many are ready as before, or as are
 /// asked for. Until the kubelet is back the API calls them ready although nothing runs, so that is not enough.
-fn replaced(now: &Now, loss: &Loss) -> Option<String> {
+fn replaced(now: &WorkloadState, loss: &Loss) -> Option<String> {
     let is_back = |(uid, restarts): (&String, &u32)| {
         let pod = now.pods.get(uid);
         pod.is_none_or(|pod| pod.ready && pod.restarts > *restarts)
@@ -220,8 +220,8 @@ mod tests {
     use super::*;
 
     /// Pods by name, each with its machine and how often it was started again; all are ready.
-    fn now(pods: &[(&str, &str, u32)]) -> Now {
-        let mut now = Now::default();
+    fn now(pods: &[(&str, &str, u32)]) -> WorkloadState {
+        let mut now = WorkloadState::default();
         now.size = Some([pods.len() as u32, 0, 0]);
         for (name, machine, restarts) in pods {
             let pod = PodState {

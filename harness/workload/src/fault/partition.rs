@@ -8,10 +8,10 @@ use tally_chaos::{Fault, Order, Problem};
 use super::pod_loss::{HEALED, api, chosen, victim};
 use crate::deployed::Deployed;
 use crate::firewall::Cut;
-use crate::view::Now;
+use crate::view::WorkloadState;
 
 /// How often the wait for its end looks whether the trial was called off.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// One pod that is cut off.
 pub(crate) struct Partition<'a> {
@@ -71,9 +71,15 @@ impl Fault for Partition<'_> {
     fn confirm_effect(&mut self) -> Result<Effect, Problem> {
         let over = Instant::now() + self.order.duration;
         // The address of a pod that is gone can be given to any other.
-        let is_gone = |now: &Now| (!now.pods.contains_key(&self.victim.uid)).then_some(());
+        let is_gone = |now: &WorkloadState| (!now.pods.contains_key(&self.victim.uid)).then_some(());
         while let Some(left) = over.checked_duration_since(Instant::now()) {
-            if (self.called_off)() || self.deployed.view.wait(left.min(LOOK), is_gone).is_some() {
+            if (self.called_off)()
+                || self
+                    .deployed
+                    .view
+                    .wait(left.min(POLL_INTERVAL), is_gone)
+                    .is_some()
+            {
                 break;
             }
         }

@@ -11,7 +11,7 @@ use tally_chaos::{Aim as _, Fault, Order, Problem};
 use tally_plan::FaultKind;
 
 use crate::deployed::Deployed;
-use crate::view::Now;
+use crate::view::WorkloadState;
 
 /// How long a deletion may take to be seen.
 const EFFECT: Duration = Duration::from_mins(1);
@@ -64,7 +64,7 @@ pub(crate) fn chosen(deployed: &Deployed, order: &Order) -> Result<Option<BTreeS
 
 /// The ready pods that can be hit, by name.
 pub(crate) fn among<'a>(
-    now: &'a Now,
+    now: &'a WorkloadState,
     chosen: Option<&BTreeSet<String>>,
 ) -> Result<Vec<&'a PodState>, Problem> {
     let is_chosen = |pod: &&PodState| chosen.is_none_or(|chosen| chosen.contains(&pod.uid));
@@ -81,7 +81,7 @@ pub(crate) fn among<'a>(
 
 /// The pod that is hit: one of those that are ready, if enough of them stay. It counts as lost from then on.
 pub(crate) fn victim(
-    now: &mut Now,
+    now: &mut WorkloadState,
     chosen: Option<&BTreeSet<String>>,
     least: u32,
     seed: u64,
@@ -99,7 +99,7 @@ pub(crate) fn victim(
 }
 
 /// What shows that a pod is lost; none while it is as before.
-fn lost(now: &Now, victim: &PodState) -> Option<String> {
+fn lost(now: &WorkloadState, victim: &PodState) -> Option<String> {
     match now.pods.get(&victim.uid) {
         None => Some(format!("pod {} is gone", victim.name)),
         Some(pod) if pod.leaving => Some(format!("pod {} is being deleted", victim.name)),
@@ -108,7 +108,7 @@ fn lost(now: &Now, victim: &PodState) -> Option<String> {
 }
 
 /// What shows that it was made up for: another pod is ready, or no more are asked for than are ready without it.
-fn replaced(now: &Now, victim: &PodState, there: &BTreeSet<String>) -> Option<String> {
+fn replaced(now: &WorkloadState, victim: &PodState, there: &BTreeSet<String>) -> Option<String> {
     if now.pods.get(&victim.uid).is_some_and(|pod| !pod.leaving) {
         return None;
     }
@@ -198,8 +198,8 @@ impl Fault for PodLoss<'_> {
 mod tests {
     use super::*;
 
-    fn now(pods: &[(&str, bool)], wanted: u32) -> Now {
-        let mut now = Now::default();
+    fn now(pods: &[(&str, bool)], wanted: u32) -> WorkloadState {
+        let mut now = WorkloadState::default();
         now.size = Some([wanted, 0, 0]);
         for (name, ready) in pods {
             let pod = PodState {

@@ -9,7 +9,7 @@ use tally_capture::Effect;
 use tally_chaos::{Fault, Order, Problem};
 
 use crate::deployed::Deployed;
-use crate::view::Now;
+use crate::view::WorkloadState;
 
 /// How long the first new pod may take to be seen.
 const EFFECT: Duration = Duration::from_mins(1);
@@ -39,13 +39,13 @@ impl<'a> Rollout<'a> {
 }
 
 /// What shows that pods are being replaced.
-fn begun(now: &Now, there: &BTreeSet<String>) -> Option<String> {
+fn begun(now: &WorkloadState, there: &BTreeSet<String>) -> Option<String> {
     let next = now.pods.values().find(|pod| !there.contains(&pod.uid));
     next.map(|pod| format!("pod {} is new", pod.name))
 }
 
 /// What shows that all were: none of the old ones is left, and as many are ready as are asked for.
-fn done(now: &Now, there: &BTreeSet<String>) -> Option<String> {
+fn done(now: &WorkloadState, there: &BTreeSet<String>) -> Option<String> {
     let is_new = now.pods.keys().all(|uid| !there.contains(uid));
     (is_new && now.is_settled()).then(|| format!("all {} pods are new and ready", now.pods.len()))
 }
@@ -110,7 +110,7 @@ mod tests {
     #[test]
     fn a_rollout_ends_with_the_last_old_pod() {
         let now = |pods: &[(&str, bool)]| {
-            let mut now = Now::default();
+            let mut now = WorkloadState::default();
             (now.size, now.listed) = (Some([2, 0, 0]), true);
             for (name, ready) in pods {
                 let pod = PodState {

@@ -18,9 +18,9 @@ const ASK: Duration = Duration::from_secs(1);
 /// What a server is asked that may have it or not: every answer of gRPC says that it is there.
 const HEALTH: &str = "GRPC grpc.health.v1.Health/Check";
 
-/// How one gets in, and whether anybody is there.
+/// The addresses of a service, and the request that asks whether it is ready.
 #[derive(Debug)]
-pub(crate) struct Door {
+pub(crate) struct Probe {
     /// By every address that the service may have.
     endpoints: Vec<Endpoint>,
     /// The one that answered.
@@ -37,7 +37,7 @@ pub(crate) struct Door {
     program: String,
 }
 
-impl Door {
+impl Probe {
     pub(crate) fn new(
         service: &Service,
         url: &Url,

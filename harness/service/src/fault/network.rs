@@ -12,11 +12,11 @@ use tally_chaos::{Fault, Order, Problem};
 use tally_plan::{Breach, LOAD, Network, PlannedFault};
 use tally_proxy::{Direction, Harm, Proxy, Slow};
 
-use crate::ground::Ground;
+use crate::running::RunningService;
 use crate::ways::Way;
 
 /// How often a wait looks whether the trial was called off.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long the kernel may take to refuse, and a connection to be made.
 const KNOCK: Duration = Duration::from_secs(5);
 /// How long the service may take to answer again.
@@ -24,7 +24,7 @@ const READY: Duration = Duration::from_mins(1);
 
 /// One that lasts until it is healed here, or this process ends and the proxy with it.
 pub(super) struct NetworkFault<'a> {
-    ground: &'a Ground,
+    running: &'a RunningService,
     proxy: &'a Proxy,
     network: &'a Network,
     among: &'a [String],
@@ -40,7 +40,7 @@ pub(super) struct NetworkFault<'a> {
 
 impl<'a> NetworkFault<'a> {
     pub(super) fn new(
-        ground: &'a Ground,
+        running: &'a RunningService,
         network: &'a Network,
         fault: &'a PlannedFault,
         order: Order,
@@ -48,8 +48,12 @@ impl<'a> NetworkFault<'a> {
         called_off: &'a (dyn Fn() -> bool + Sync),
     ) -> Result<Self, Problem> {
         Ok(Self {
-            proxy: ground.ways.proxy.as_ref().ok_or("no way leads through a proxy")?,
-            ground,
+            proxy: running
+                .ways
+                .proxy
+                .as_ref()
+                .ok_or("no way leads through a proxy")?,
+            running,
             network,
             among: &fault.among,
             order,
@@ -65,7 +69,7 @@ impl<'a> NetworkFault<'a> {
     fn ways(&self) -> impl Iterator<Item = (usize, &'a Way)> {
         self.hit
             .iter()
-            .map(|place| (*place, &self.ground.ways.all[*place]))
+            .map(|place| (*place, &self.running.ways.all[*place]))
     }
 
     fn harm(&self) -> Harm {
@@ -154,7 +158,7 @@ impl<'a> NetworkFault<'a> {
             return Err(format!("nothing gets from {}", shown(way)));
         }
         if way.from == LOAD {
-            self.ground.door().ask()
+            self.running.probe().ask()
         } else {
             Ok(())
         }
@@ -176,7 +180,7 @@ impl Fault for NetworkFault<'_> {
         victims.shuffle(&mut ChaCha8Rng::seed_from_u64(self.order.seed));
         victims.truncate(self.order.count);
         let is_hit = |name: &str| victims.iter().any(|victim| *victim == name);
-        let ways = self.ground.ways.all.iter().enumerate();
+        let ways = self.running.ways.all.iter().enumerate();
         let hit = ways.filter(|(_, way)| self.network.hurts(&way.from, &way.to, is_hit));
         self.hit = hit.map(|(place, _)| place).collect();
         if self.hit.is_empty() {
@@ -219,7 +223,7 @@ impl Fault for NetworkFault<'_> {
                     ));
                 }
                 for place in &self.hit {
-                    let share = LOOK / self.hit.len() as u32;
+                    let share = POLL_INTERVAL / self.hit.len() as u32;
                     self.proxy.until(*place, share, |counts| counts.connections > 0);
                 }
             }
@@ -244,7 +248,7 @@ impl Fault for NetworkFault<'_> {
                 if Instant::now() >= limit || (self.called_off)() {
                     return Err(Problem(why));
                 }
-                std::thread::sleep(LOOK);
+                std::thread::sleep(POLL_INTERVAL);
             }
         }
         let at = (self.now)();

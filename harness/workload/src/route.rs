@@ -15,7 +15,7 @@ use crate::server::Server;
 
 /// The way to a workload.
 #[derive(Clone, Debug)]
-pub(crate) struct Door {
+pub(crate) struct Route {
     /// What is asked for.
     pub(crate) url: Url,
     /// The port of its pods, if this machine reaches them only through the API server.
@@ -24,7 +24,7 @@ pub(crate) struct Door {
     pub(crate) inside: Option<SocketAddr>,
 }
 
-impl From<Url> for Door {
+impl From<Url> for Route {
     fn from(url: Url) -> Self {
         Self {
             url,
@@ -34,7 +34,7 @@ impl From<Url> for Door {
     }
 }
 
-impl std::fmt::Display for Door {
+impl std::fmt::Display for Route {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let way = match (self.inside, self.forwarded) {
             (Some(_), _) => " from inside the cluster",
@@ -55,7 +55,7 @@ pub(crate) fn find(
     workload: &Workload,
     template: &Value,
     in_cluster: bool,
-) -> Result<Door, Problem> {
+) -> Result<Route, Problem> {
     if in_cluster && workload.port_forward {
         return Err(Problem::input(
             "the load takes one way, `port_forward` or --in-cluster",
@@ -101,7 +101,7 @@ pub(crate) fn find(
         }
         let forwarded = pod_port(port, template)
             .ok_or_else(|| refused("no container has the port that the Service names"))?;
-        return Ok(Door {
+        return Ok(Route {
             url: url(secure, format!("{name}.{namespace}.svc"), port.port),
             forwarded: Some(forwarded),
             inside: address

@@ -21,7 +21,7 @@ use tally_service::Problem;
 use tokio::task::JoinHandle;
 
 use crate::docker;
-use crate::restore::{Note, put_back};
+use crate::restore::{RestoreRecord, put_back};
 use crate::server::Server;
 
 /// Who has not renewed a Lease for so long is taken for dead.
@@ -37,7 +37,7 @@ const LONGEST: usize = 200 << 10;
 
 /// The Lease while it is ours.
 #[derive(Debug)]
-pub(crate) struct Hold {
+pub(crate) struct LeaseLock {
     name: String,
     namespace: String,
     renewal: JoinHandle<()>,
@@ -81,7 +81,7 @@ fn is_there(process: &str) -> bool {
     state.is_some_and(|is_dead| !is_dead)
 }
 
-impl Hold {
+impl LeaseLock {
     /// Takes the workload, and puts back what a run left changed that is gone; the second is what was put back, for people.
     ///
     /// # Errors
@@ -119,7 +119,7 @@ impl Hold {
     ///
     /// # Errors
     /// If it is not written: then nothing may be changed.
-    pub(crate) fn note(&self, server: &Server, note: &Note) -> Result<(), Problem> {
+    pub(crate) fn note(&self, server: &Server, note: &RestoreRecord) -> Result<(), Problem> {
         let told = |why: String| Problem::Setup(format!("what was found could not be noted: {why}"));
         let text = serde_json::to_string(note).map_err(|error| told(error.to_string()))?;
         if text.len() > LONGEST {
@@ -201,7 +201,10 @@ pub(crate) fn clear(server: &Server, workload: &WorkloadName) -> Result<Option<S
         )));
     }
     let notes = lease.metadata.annotations.unwrap_or_default();
-    let put = match notes.get(NOTE).map(|text| serde_json::from_str::<Note>(text)) {
+    let put = match notes
+        .get(NOTE)
+        .map(|text| serde_json::from_str::<RestoreRecord>(text))
+    {
         None => None,
         Some(Ok(note)) => Some(put_back(server, workload, &note).map_err(Problem::Setup)?.text),
         Some(Err(error)) => {

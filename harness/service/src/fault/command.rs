@@ -6,7 +6,7 @@ use tally_plan::{FaultKind, Plan, Service};
 use tally_programs::Commands;
 use tally_request::{Scope, Template};
 
-use crate::ground::{scope_of, word};
+use crate::running::{scope_of, word};
 use tally_trial::Problem;
 
 /// The commands of every fault that is made of them, by its name. Nothing is run, and what cannot be is told.

@@ -11,12 +11,12 @@ use tally_request::{Name, Scope, Template, Within};
 
 use crate::address;
 use crate::disks;
-use crate::door::Door;
-use crate::hurt;
+use crate::fault;
 use crate::inputs;
-use crate::outside::Outside;
+use crate::probe::Probe;
 use crate::questions::Questions;
 use crate::questions::flawed;
+use crate::remote::RemoteTarget;
 use crate::schema;
 use crate::ways::Ways;
 use tally_trial::Problem;
@@ -26,7 +26,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// A service that is ready.
 #[derive(Debug)]
-pub(crate) struct Ground {
+pub(crate) struct RunningService {
     pub(crate) programs: Option<Programs>,
     pub(crate) questions: Questions,
     /// Those that faults will hurt; all others lead nowhere but to their program.
@@ -35,16 +35,16 @@ pub(crate) struct Ground {
     pub(crate) commands: Vec<(String, Commands)>,
     pub(crate) logs: PathBuf,
     /// Who runs it, if that is not this machine.
-    pub(crate) outside: Option<Arc<dyn Outside>>,
+    pub(crate) remote: Option<Arc<dyn RemoteTarget>>,
     /// Where it is asked.
     pub(crate) url: Url,
     /// What its requests were made with.
     pub(crate) scope: Scope,
-    door: Door,
+    probe: Probe,
     scratch: PathBuf,
 }
 
-impl Ground {
+impl RunningService {
     /// Reads the files, starts the programs and waits until the service is ready. Programs keep their data in `scratch`, which is removed
     /// at the end, and write to files in `logs`. `tag` names the trial: no other request has ids that begin with it. It gives up once
     /// `called_off` says so.
@@ -90,46 +90,50 @@ impl Ground {
             Questions::bind(experiment, service, plan, inputs, scope, &url.authority(), tag)
         };
         // Only a running server can tell its methods if no file does.
-        let is_untold = service.is_called() && scope.schema.is_none();
-        let questions = if is_untold {
+        let needs_reflection = service.is_called() && scope.schema.is_none();
+        let questions = if needs_reflection {
             Questions::default()
         } else {
             bind(&scope)?
         };
         let ways = Ways::open(service, plan, &addresses, &scope)?;
-        let door = Door::new(service, &url, &ways.entry().unwrap_or(addresses), &scope)?;
-        let commands = hurt::commands(service, plan, &scope, scratch)?;
+        let probe = Probe::new(service, &url, &ways.entry().unwrap_or(addresses), &scope)?;
+        let commands = fault::commands(service, plan, &scope, scratch)?;
         let programs = if service.programs.is_empty() {
             None
         } else {
             Some(start(experiment, service, &scope, &ways, scratch, logs)?)
         };
-        let mut ground = Self {
+        let mut running = Self {
             programs,
             questions,
             ways,
             commands,
             logs: logs.to_owned(),
-            outside: None,
+            remote: None,
             url: url.clone(),
             scope,
-            door,
+            probe,
             scratch: scratch.to_owned(),
         };
-        let ready = ground
+        let ready = running
             .until_ready(service.patience, &url, called_off)
             .map_err(Problem::Setup);
         let ready = ready.and_then(|()| {
-            if is_untold {
-                ground.scope.schema =
-                    Some(schema::ask(service, &url, ground.door.endpoint(), &ground.scope)?);
-                ground.questions = bind(&ground.scope)?;
+            if needs_reflection {
+                running.scope.schema = Some(schema::ask(
+                    service,
+                    &url,
+                    running.probe.endpoint(),
+                    &running.scope,
+                )?);
+                running.questions = bind(&running.scope)?;
             }
             Ok(())
         });
         match ready {
-            Ok(()) => Ok(ground),
-            Err(problem) => match (ground.stop(), problem) {
+            Ok(()) => Ok(running),
+            Err(problem) => match (running.stop(), problem) {
                 (Err(left), Problem::Setup(problem)) => Err(Problem::Setup(format!("{problem}; {left}"))),
                 (_, problem) => Err(problem),
             },
@@ -143,7 +147,7 @@ impl Ground {
         called_off: &dyn Fn() -> bool,
     ) -> Result<(), String> {
         if let Some(programs) = &self.programs {
-            let ready = |state: &State| self.door.is_ready(state);
+            let ready = |state: &State| self.probe.is_ready(state);
             return programs
                 .until_ready(patience, &ready, called_off)
                 .map_err(|error| error.to_string());
@@ -152,7 +156,7 @@ impl Ground {
         let mut tries = 0;
         loop {
             tries += 1;
-            let why = match self.door.ask() {
+            let why = match self.probe.ask() {
                 Ok(()) => return Ok(()),
                 Err(why) => why,
             };
@@ -166,22 +170,22 @@ impl Ground {
     }
 
     /// The same, run by somebody else who watches it and hurts it there.
-    pub(crate) fn on(mut self, outside: Arc<dyn Outside>) -> Self {
-        self.outside = Some(outside);
+    pub(crate) fn on(mut self, remote: Arc<dyn RemoteTarget>) -> Self {
+        self.remote = Some(remote);
         self
     }
 
     /// How the generator asks the service, as far as that is the same for all that it is asked.
     pub(crate) fn options(&self) -> Options {
         Options {
-            redirects: self.door.redirects,
-            response_limit: self.door.max_answer as usize,
-            ..Options::to(self.door.endpoint().clone())
+            redirects: self.probe.redirects,
+            response_limit: self.probe.max_answer as usize,
+            ..Options::to(self.probe.endpoint().clone())
         }
     }
 
-    pub(crate) fn door(&self) -> &Door {
-        &self.door
+    pub(crate) fn probe(&self) -> &Probe {
+        &self.probe
     }
 
     /// Ends what was started and removes its data.

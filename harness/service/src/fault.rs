@@ -10,13 +10,13 @@ use tally_chaos::{Aim as _, BusyFault, Fault, Order, Planned, Problem, Programs}
 use tally_plan::{Disk, FaultKind, Neighbour, Plan, PlannedFault};
 use tally_programs::{CommandFault, ProgramFault, State};
 
-use crate::ground::Ground;
+use crate::running::RunningService;
 
 pub(crate) use command::commands;
 
 /// Plays every fault at its time; returns their ledgers.
 pub(crate) fn play(
-    ground: &Ground,
+    running: &RunningService,
     plan: &Plan,
     start: Instant,
     called_off: &(dyn Fn() -> bool + Sync),
@@ -24,19 +24,19 @@ pub(crate) fn play(
 ) -> Vec<FaultRecord> {
     let planned: Vec<Planned> = plan.faults.iter().map(planned).collect();
     let now = || start.elapsed().as_nanos() as u64;
-    let ready = |state: &State| ground.door().is_ready(state);
+    let ready = |state: &State| running.probe().is_ready(state);
     let make = |order: Order| -> Result<Box<dyn Fault + '_>, Problem> {
         let fault = plan
             .faults
             .iter()
             .find(|fault| fault.name == order.name)
             .ok_or("no such fault is planned")?;
-        if let Some(outside) = &ground.outside {
-            return outside.fault(&fault.kind, order, &now, called_off);
+        if let Some(remote) = &running.remote {
+            return remote.fault(&fault.kind, order, &now, called_off);
         }
         match &fault.kind {
             FaultKind::Network(network) => Ok(Box::new(network::NetworkFault::new(
-                ground, network, fault, order, &now, called_off,
+                running, network, fault, order, &now, called_off,
             )?)),
             FaultKind::Neighbour(Neighbour::Busy(cores)) => Ok(Box::new(BusyFault::new(
                 order.aim.name(),
@@ -46,13 +46,13 @@ pub(crate) fn play(
                 called_off,
             ))),
             FaultKind::Command(_) => {
-                let commands = ground.commands.iter().find(|(name, _)| order.name == *name);
+                let commands = running.commands.iter().find(|(name, _)| order.name == *name);
                 let (_, commands) = commands.ok_or("nobody read its commands")?;
-                let fault = CommandFault::new(commands, order, &ground.logs, &now, called_off);
+                let fault = CommandFault::new(commands, order, &running.logs, &now, called_off);
                 Ok(Box::new(fault))
             }
             _ => {
-                let programs = ground.programs.as_ref();
+                let programs = running.programs.as_ref();
                 let programs = programs.ok_or("only programs that Tally starts can be hit")?;
                 let new = ProgramFault::new(programs, order, &ready, &now)?;
                 let new = match &fault.kind {

@@ -10,7 +10,7 @@ use tally_chaos::{Fault, Order};
 use tally_trial::Problem;
 
 /// A place where somebody else runs the service, and where it can be watched and hurt.
-pub trait Outside: Debug + Send + Sync {
+pub trait RemoteTarget: Debug + Send + Sync {
     /// A trial begins at `start`, some moments from now; its files are in the folder `trial`.
     ///
     /// # Errors
