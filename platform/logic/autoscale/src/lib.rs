@@ -4,6 +4,7 @@
 //! are still starting included. It keeps its own memory and reads no clock, so that every policy can be shown the same
 //! signals (see [`Panel`]) and a recorded run can be decided again.
 
+mod contention;
 mod demand;
 pub mod filter;
 pub mod hpa;

@@ -143,6 +143,11 @@ impl ServiceFilter {
         self.service.value(deviations).max(Self::FLOOR[0])
     }
 
+    /// Whether the estimates rest on more than the assumptions at the start.
+    pub(crate) const fn is_measured(&self) -> bool {
+        self.seen >= Self::PRIOR
+    }
+
     /// Path of a task that does not wait.
     pub fn path(&self) -> f64 {
         self.path.value(0.0).max(Self::FLOOR[1])

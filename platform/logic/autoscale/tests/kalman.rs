@@ -282,3 +282,44 @@ fn a_signal_that_is_of_no_use_is_held_and_said() {
     assert!(policy.decide(&blind).held);
     assert!(!policy.decide(&signal(32, Some(Ok(good)))).held);
 }
+
+/// Tasks that become four times as slow need more sets, unless it is the start of sets that slows them down.
+#[test]
+fn starts_that_slow_tasks_down_call_for_no_more_starts() {
+    let most = |starting: u32| {
+        let mut policy = Kalman::new(rules(8));
+        policy.start(Some(2));
+        let decisions = (1..=14).map(|second| {
+            let now = Instant::ZERO + Duration::from_secs(second);
+            let is_slow = second > 10;
+            let service = Duration::from_millis(if is_slow { 80 } else { 20 });
+            let interval = Interval {
+                length: Duration::from_secs(1),
+                arrivals: 50,
+                completions: 50,
+                busy: service * 50,
+                busy_squares: 100.0 * service.as_secs_f64().powi(2),
+                waiting: Duration::ZERO,
+                response: service * 50,
+            };
+            let signal = Signal {
+                now,
+                operation: Operation::Add,
+                arrivals: 50,
+                reading: Some(Reading {
+                    at: now,
+                    depth: Depth::default(),
+                    oldest_wait: None,
+                }),
+                interval: Some(Ok(interval)),
+                start_delay: None,
+                ready: 1,
+                starting: if is_slow { starting } else { 0 },
+            };
+            policy.decide(&signal).wanted
+        });
+        decisions.max().unwrap()
+    };
+    assert!(most(0) >= 5);
+    assert_eq!(most(1), 2);
+}

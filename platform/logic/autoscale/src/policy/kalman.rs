@@ -5,9 +5,11 @@
 
 use std::time::Duration;
 
+use crate::contention::Contention;
 use crate::demand::Demand;
 use crate::observed::Observed;
 use crate::scale_down::ScaleDown;
+use crate::service::ServiceFilter;
 use crate::station::Station;
 use crate::strain::Strain;
 use crate::{Decision, Policy, Rules, Signal};
@@ -19,6 +21,7 @@ pub struct Kalman {
     observed: Observed,
     scale_down: ScaleDown,
     strain: Strain,
+    contention: Contention,
     wanted: u32,
 }
 
@@ -39,6 +42,8 @@ impl Kalman {
     /// Standard deviations added to the estimates of rate and service time, so that each is too low in one case of five.
     /// The load is their product, which is too low in one case of eight if both are as uncertain.
     const CAUTION: f64 = 0.84;
+    /// Seconds that a backlog may last on a full machine.
+    const SLOW_DRAIN: f64 = 15.0;
 
     /// Starts at the minimum.
     pub fn new(rules: Rules) -> Self {
@@ -46,6 +51,7 @@ impl Kalman {
             observed: Observed::new(&rules),
             scale_down: ScaleDown::default(),
             strain: Strain::default(),
+            contention: Contention::default(),
             wanted: rules.min(),
             rules,
         }
@@ -102,6 +108,26 @@ impl Kalman {
         (needed, fewest.is_some())
     }
 
+    /// The sets for the present load on a machine where each start costs those that work: none for a trend or a surge, and few for the backlog.
+    fn needed_when_full(&self, service: &ServiceFilter, backlog: u64) -> u32 {
+        let demand = Demand {
+            station: Station {
+                rate: self.observed.rate(0, 0.0),
+                service: service.service(0.0),
+                path: 0.0,
+                // A stalled machine delivers tasks in bunches, whatever the load.
+                arrival_variation: 1.0,
+                service_variation: service.variation(),
+            },
+            objective: self.rules.objective.as_secs_f64(),
+            backlog: backlog as f64,
+            drain: Self::SLOW_DRAIN,
+        };
+        demand
+            .fewest(self.rules.min(), self.rules.max())
+            .unwrap_or(self.rules.max())
+    }
+
     fn explain(&self, outlook: &Outlook, backlog: u64, needed: u32, enough: bool) -> String {
         let short = match (outlook.elsewhere, enough) {
             (true, _) => ", more would be idle",
@@ -147,11 +173,22 @@ impl Policy for Kalman {
         self.strain.observe(backlog, signal.ready, interval.as_ref());
         let outlook = self.outlook(signal, backlog);
         let (needed, enough) = self.needed(&outlook);
+        self.contention.observe(signal, &self.observed.service);
+        let full = self
+            .contention
+            .undisturbed(signal.now)
+            .map(|service| self.needed_when_full(service, backlog));
+        let fewer = full.filter(|fewer| *fewer < needed);
+        let (needed, enough) = fewer.map_or((needed, enough), |fewer| (fewer, true));
         let busy = backlog > 0 || signal.arrivals > 0;
         let next = self
             .scale_down
             .next(signal.now, self.wanted, needed, self.window(outlook.lead), busy);
         self.wanted = self.rules.clamp(u64::from(next));
-        Decision::new(self.wanted, self.explain(&outlook, backlog, needed, enough))
+        let why = self.explain(&outlook, backlog, needed, enough);
+        Decision::new(
+            self.wanted,
+            why + fewer.map_or("", |_| "; starts slow the others down"),
+        )
     }
 }

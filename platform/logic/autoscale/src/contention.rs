@@ -1,0 +1,55 @@
+//! Notices that sets which start take processor time from those that work.
+//!
+//! Tasks then take longer, which looks like a need for even more sets. Asking for them would slow tasks down further.
+
+use std::time::Duration;
+
+use tally_model::Instant;
+
+use crate::Signal;
+use crate::service::ServiceFilter;
+
+/// Compares how long tasks take while sets start with how long they took before.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Contention {
+    /// What was known of service times before the present starts.
+    before: ServiceFilter,
+    /// When a set was last seen starting.
+    starting: Option<Instant>,
+    /// When starts last slowed tasks down.
+    slowed: Option<Instant>,
+}
+
+impl Contention {
+    /// Tasks count as slowed down if they take this many times as long, beyond the uncertainty of both estimates.
+    const SLOWER: f64 = 1.25;
+    /// How long reports after a start still have tasks that it slowed down.
+    const SETTLE: Duration = Duration::from_secs(3);
+    /// How long the machine is taken to be full after that.
+    const MEMORY: Duration = Duration::from_mins(1);
+
+    pub(crate) fn observe(&mut self, signal: &Signal, service: &ServiceFilter) {
+        if signal.starting > 0 {
+            self.starting = Some(signal.now);
+        }
+        if !self.is_starting(signal.now) {
+            self.before = service.clone();
+        } else if self.before.is_measured()
+            && service.service(-1.0) + service.path()
+                > Self::SLOWER * (self.before.service(1.0) + self.before.path())
+        {
+            self.slowed = Some(signal.now);
+        }
+    }
+
+    fn is_starting(&self, now: Instant) -> bool {
+        self.starting.is_some_and(|last| now.since(last) < Self::SETTLE)
+    }
+
+    /// If the machine is full: the newest estimate of service times that no start has disturbed.
+    pub(crate) fn undisturbed(&self, now: Instant) -> Option<&ServiceFilter> {
+        self.slowed
+            .filter(|last| now.since(*last) < Self::MEMORY)
+            .map(|_| &self.before)
+    }
+}
