@@ -165,6 +165,8 @@ impl Request {
             Some(kind) if kind.contains("json") => Within::Json,
             Some(kind) if kind.starts_with("application/x-www-form-urlencoded") => Within::Url,
             Some(_) => Within::Text,
+            // `{{` begins a value; no JSON begins so.
+            None if body.text().trim_start().starts_with("{{") => Within::Text,
             None if body.text().trim_start().starts_with(['{', '[']) => Within::Json,
             None => Within::Text,
         }

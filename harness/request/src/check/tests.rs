@@ -102,6 +102,8 @@ fn gone_is_told_from_changed() {
 #[test]
 fn mistakes_have_a_place() {
     for (text, place, help) in [
+        ("body == {{ id }}", "{{", "write `body == id`"),
+        ("body == '{{ id }}'", "{{", "write `body == id`"),
         ("status = 200", "=", "write `==`"),
         ("statsu == 200", "statsu", "did you mean `status`?"),
         ("json($.a) == 1", "$", "texts stand in quotes: `'$.key'`"),

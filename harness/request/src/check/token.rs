@@ -34,6 +34,16 @@ pub(super) fn tokens(text: &str) -> Result<Vec<Placed>, Flaw> {
             continue;
         }
         let rest = &text[at..];
+        let braces = rest.strip_prefix(['\'', '"']).unwrap_or(rest);
+        if braces.starts_with("{{") {
+            let start = text.len() - braces.len();
+            return Err(Flaw::new(
+                start,
+                start + 2,
+                "a condition names values without braces",
+                "write `body == id`",
+            ));
+        }
         let (token, length) = if c == '\'' || c == '"' {
             quoted(rest, c, at)?
         } else if c.is_ascii_digit() || (c == '-' && rest[1..].starts_with(|d: char| d.is_ascii_digit())) {
