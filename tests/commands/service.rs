@@ -272,3 +272,41 @@ fn free_port() -> u16 {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     listener.local_addr().unwrap().port()
 }
+
+/// A body that is only a value is no JSON, so it gets no quotes.
+#[test]
+fn a_value_alone_is_sent_as_it_is() {
+    let server = Answering::on("127.0.0.1:0", |request| {
+        response("200 OK", "", request.rsplit('\n').next().unwrap().as_bytes())
+    });
+    let text = r#"
+version = 1
+name = "echo"
+phases = { warmup = "0s", measure = "1s" }
+target = { url = "http://ADDRESS" }
+load = [{ name = "a", pattern = "constant", rate = "5/s", request = "PUT /", body = "{{ id }}" }]
+check = [{ name = "same", that = "body == id" }]
+"#;
+    let desk = Desk::new();
+    let file = desk.write("echo.toml", &text.replace("ADDRESS", &server.address.to_string()));
+    desk.tally(&["run", &file]).expect_of_run(0);
+    assert!(!server.asked().concat().contains("json"));
+}
+
+/// Manifests and patches of all arms are read without a cluster.
+#[test]
+fn arms_of_a_workload_are_validated() {
+    let desk = Desk::new();
+    let head = format!("trials = 6\n{}", blocks("your-workload.md", "toml")[0]);
+    desk.write("secret.yaml", "kind: Secret");
+    for (arm, code, told) in [
+        ("manifest = 'none.yaml'", 2, "none.yaml"),
+        ("manifest = 'secret.yaml'", 2, "`Secret`"),
+        ("patch = 'spec: {maxReplicas: 9'", 2, "YAML"),
+        ("patch = 'spec: {maxReplicas: 9}'", 0, ""),
+    ] {
+        let file = desk.write("arms.toml", &format!("{head}[compare.arms.other]\n{arm}\n"));
+        let done = desk.tally(&["validate", &file]).expect(code);
+        assert!(done.err.contains(told), "{}", done.err);
+    }
+}

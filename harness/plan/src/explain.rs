@@ -60,8 +60,24 @@ fn write(experiment: &Experiment, plan: &Plan, out: &mut String) -> std::fmt::Re
     if experiment.trials < 6 {
         writeln!(out, "(fewer than 6 trials give values without intervals)")?;
     }
+    for (arm, changes) in experiment
+        .compare
+        .iter()
+        .flat_map(|compare| compare.arms.iter().zip(&compare.changes))
+    {
+        let changes: Vec<String> = changes
+            .iter()
+            .map(|(key, value)| format!("{key} = {value}"))
+            .collect();
+        let changes = if changes.is_empty() {
+            "unchanged".to_owned()
+        } else {
+            changes.join(", ")
+        };
+        writeln!(out, "  arm {arm}: {changes}")?;
+    }
     match &experiment.service {
-        Some(service) => service::write(service, played, out)?,
+        Some(service) => service::write(service, played, total, out)?,
         None => writeln!(out, "\nPlatform\n  {}", platform(&experiment.platform))?,
     }
     timeline(experiment, plan, out)?;

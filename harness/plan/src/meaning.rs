@@ -333,7 +333,7 @@ fn statistics(experiment: &Experiment, places: &Places, problems: &mut Problems)
             .at(
                 &places.trials,
                 "F0801",
-                format!("{} trials cannot tell arms apart", experiment.trials),
+                format!("{} trial(s) cannot tell arms apart", experiment.trials),
             )
             .label("too few")
             .help(format!(
@@ -365,7 +365,7 @@ fn statistics(experiment: &Experiment, places: &Places, problems: &mut Problems)
                 problems
                     .at(place, "F0802", format!("{metric} of {requests} requests is only their maximum"))
                     .label("too few requests")
-                    .help(format!("it needs {needed} requests in the measure phase; raise the rate or ask for a lower percentile"));
+                    .help(format!("it needs {needed} requests in the measure phase; measure longer, raise the rate or ask for a lower percentile"));
             }
         }
     }

@@ -245,7 +245,7 @@ impl Trial<'_> {
     fn read_back(&self, faults: &[FaultRecord]) -> Result<(), Problem> {
         let is_ended =
             || self.stage.is_ended() && self.hurried.get_or_init(Instant::now).elapsed() >= HURRIED;
-        let tell = |done, all| self.tell(&format!("asked again for {done} of {all}"));
+        let tell = |done, all| self.tell(&format!("read back {done} of {all},"));
         let owed = self.recorder.all_owed();
         self.reader(faults, &is_ended)
             .read_all(owed, self.plan.phases.drain, &tell)

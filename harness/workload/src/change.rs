@@ -169,20 +169,7 @@ fn patched(
     found: &DynamicObject,
     text: &str,
 ) -> Result<DynamicObject, Problem> {
-    let wrong = |why: String| {
-        Problem::input(
-            format!("`patch` {why}"),
-            "write what differs: `spec: {maxReplicas: 9}`",
-        )
-    };
-    let patch = match serde_saphyr::from_str(text)
-        .map_err(|error| wrong(format!("is neither YAML nor JSON: {error}")))?
-    {
-        steps @ Value::Array(_) => Patch::Json(
-            serde_json::from_value(steps).map_err(|error| wrong(format!("is no JSON patch: {error}")))?,
-        ),
-        fields => Patch::Merge(fields),
-    };
+    let patch = read_patch(text)?;
     let (name, parameters) = (
         found.name_any(),
         PatchParams::default().dry_run().validation_strict(),
@@ -204,4 +191,37 @@ fn patched(
         return Err(wrong("makes the autoscaler scale another object".to_owned()));
     }
     Ok(tried)
+}
+
+fn wrong(why: String) -> Problem {
+    Problem::input(
+        format!("`patch` {why}"),
+        "write what differs: `spec: {maxReplicas: 9}`",
+    )
+}
+
+fn read_patch(text: &str) -> Result<Patch<Value>, Problem> {
+    let patch = match serde_saphyr::from_str(text)
+        .map_err(|error| wrong(format!("is neither YAML nor JSON: {error}")))?
+    {
+        steps @ Value::Array(_) => Patch::Json(
+            serde_json::from_value(steps).map_err(|error| wrong(format!("is no JSON patch: {error}")))?,
+        ),
+        fields => Patch::Merge(fields),
+    };
+    Ok(patch)
+}
+
+/// Reads manifest and patch as far as that needs no cluster.
+///
+/// # Errors
+/// What is wrong with them, and what to write.
+pub fn check_files(service: &Service) -> Result<(), Problem> {
+    let Some(workload) = &service.workload else {
+        return Ok(());
+    };
+    if let Some(file) = &workload.manifest {
+        manifest::read(&manifest::text(&service.file(file))?, workload, None)?;
+    }
+    workload.patch.as_deref().map(read_patch).transpose().map(drop)
 }

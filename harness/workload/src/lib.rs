@@ -28,6 +28,7 @@ mod system;
 mod view;
 mod watch;
 
+pub use change::check_files;
 pub use deployed::{Deployed, clean_up};
 pub use found::check;
 pub use manifest::{autoscaler_spec, is_of_keda};

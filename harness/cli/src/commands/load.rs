@@ -26,7 +26,7 @@ pub(crate) fn run(args: &Load, global: &Global, output: &Output) -> Exit {
     let mut experiment = match tally_plan::parse(&text) {
         Ok(experiment) => experiment,
         Err(problems) => {
-            output.diagnostics("what the flags say", &text, &problems);
+            output.diagnostics("your flags, as an experiment", &text, &problems);
             return Exit::BadInput;
         }
     };

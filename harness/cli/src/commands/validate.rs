@@ -44,7 +44,7 @@ fn with_files(file: &Path, loaded: (String, Experiment), output: &Output) -> Loa
     let Some(service) = &loaded.1.service else {
         return Ok(loaded);
     };
-    match tally_service::check_files(&loaded.1, service) {
+    match tally_service::check_files(&loaded.1, service).and_then(|()| tally_workload::check_files(service)) {
         Ok(()) => Ok(loaded),
         Err(tally_service::Problem::Input { what, help }) => {
             output.error(&format!("{}: {what}", file.display()), Some(&help));
@@ -61,7 +61,9 @@ fn with_files(file: &Path, loaded: (String, Experiment), output: &Output) -> Loa
 fn with_arms(file: &Path, loaded: (String, Experiment), output: &Output) -> Loaded {
     if let Some(compare) = &loaded.1.compare {
         for (arm, changes) in compare.arms.iter().zip(&compare.changes) {
-            load(file, changes, output).inspect_err(|_| output.note(&format!("that was arm `{arm}`")))?;
+            load(file, changes, output)
+                .and_then(|arm| with_files(file, arm, output))
+                .inspect_err(|_| output.note(&format!("that was arm `{arm}`")))?;
         }
     }
     Ok(loaded)

@@ -11,8 +11,8 @@ const REST: Duration = Duration::from_mins(6);
 /// How long it takes until one that is made anew has looked twice.
 const RECREATE: Duration = Duration::from_secs(80);
 
-/// Writes the section about it; `trials` are those of all arms.
-pub(super) fn write(service: &Service, trials: u32, out: &mut String) -> std::fmt::Result {
+/// Writes the section about it; `trials` are those of all arms, and their phases take `phases`.
+pub(super) fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> std::fmt::Result {
     writeln!(out, "\nService")?;
     for program in &service.programs {
         let words: Vec<&str> = program
@@ -33,18 +33,18 @@ pub(super) fn write(service: &Service, trials: u32, out: &mut String) -> std::fm
     if let Some(workload) = &service.workload {
         let contexts = workload.contexts.join(" or ");
         writeln!(out, "  it is {} on {contexts}", workload.object)?;
-        let recreating = say_duration(RECREATE.saturating_mul(trials));
+        let recreating = say_duration(RECREATE.saturating_mul(trials).saturating_add(phases));
         if workload.recreate_autoscaler {
             writeln!(
                 out,
-                "  before each trial its autoscaler is deleted and created again: about {recreating} more in all"
+                "  before each trial its autoscaler is deleted and created again, so the run takes about {recreating}"
             )?;
         } else if trials > 1 {
             writeln!(
                 out,
-                "  between trials its autoscaler must forget the load: about {} more in all, less with a shorter \
+                "  between trials its autoscaler must forget the load, so the run takes about {}: less with a shorter \
                  scaleDown.stabilizationWindowSeconds, and {recreating} with `recreate_autoscaler = true` in [safety]",
-                say_duration(REST.saturating_mul(trials - 1))
+                say_duration(REST.saturating_mul(trials - 1).saturating_add(phases))
             )?;
         }
         if let Some(patch) = &workload.patch {

@@ -54,10 +54,14 @@ pub fn check_examples(check: &CheckReport) -> Vec<String> {
         .flaws
         .iter()
         .map(|(name, finding)| (name.as_str(), finding));
-    named
-        .into_iter()
-        .chain(flaws)
-        .flat_map(|(name, finding)| finding.examples.iter().map(move |example| (name, example)))
+    let kinds: Vec<_> = named.into_iter().chain(flaws).collect();
+    // In turns, so that the first few show every kind.
+    (0..20)
+        .flat_map(|turn| {
+            kinds
+                .iter()
+                .filter_map(move |(name, finding)| Some((name, finding.examples.get(turn)?)))
+        })
         .take(20)
         .map(|(name, example)| match example.n {
             // Of an answer to nobody no number is known.
