@@ -22,7 +22,7 @@ fn redis_survives_a_loss_of_power_only_if_it_syncs() {
     let desk = Desk::new();
     let lossy = run(&desk, "redis-power", &[("APPENDFSYNC", Path::new("no"))]).expect(4);
     assert!(lossy.out.contains("before `blackout`"), "{}", lossy.out);
-    run(&desk, "redis-power", &[("APPENDFSYNC", Path::new("always"))]).expect_of_run(0);
+    super::service::redis_kept_all(run(&desk, "redis-power", &[("APPENDFSYNC", Path::new("always"))]));
 }
 
 /// etcd stops when its disk fails, which is no crash, and has everything when it is started again.

@@ -122,7 +122,15 @@ fn redis_keeps_what_it_is_told_to_keep() {
     let desk = Desk::new();
     let lossy = run(&desk, "redis", &[("APPENDONLY", Path::new("no"))]).expect(4);
     assert!(lossy.out.contains("before `crash`"), "{}", lossy.out);
-    run(&desk, "redis", &[("APPENDONLY", Path::new("yes"))]).expect_of_run(0);
+    redis_kept_all(run(&desk, "redis", &[("APPENDONLY", Path::new("yes"))]));
+}
+
+/// While Redis loads its file it refuses commands, and webdis passes that on with status 200. A request that meets this moment fails its
+/// check, and so the run; nothing may be lost all the same.
+pub(crate) fn redis_kept_all(done: Done) {
+    let met_loading = done.out.contains("`$.SET[0]` is false") || done.out.contains("later it was");
+    assert!(done.out.contains("acknowledged, 0 lost, 0 wrong"), "{}", done.out);
+    done.expect_of_run(i32::from(met_loading));
 }
 
 /// The server and an experiment of the manual, with changes.

@@ -136,5 +136,5 @@ fn arms_are_read_and_counted() {
         told.contains("6 trials of each of 2 arms, 17 min in all"),
         "{told}"
     );
-    assert!(told.contains("about 66 min more"), "{told}");
+    assert!(told.contains("about 83 min"), "{told}");
 }
