@@ -122,3 +122,23 @@ fn every_rule_finds_what_is_planted() {
         amazon.objects = clean;
     }
 }
+
+/// A request decides how many pods fit and how much of a busy machine each gets, so arms with different ones compare more than policies.
+#[test]
+fn workers_of_an_autoscaler_on_depth_request_what_ours_do() {
+    let Some(overlays) = overlays() else { return };
+    let ours = std::fs::read(rendered::deploy().join("base/workers/pod.json")).unwrap();
+    let ours: Value = serde_json::from_slice(&ours).unwrap();
+    let on_depth = overlays
+        .iter()
+        .filter(|overlay| overlay.name.ends_with("hpa-queue"));
+    let workers: Vec<&Value> = on_depth
+        .flat_map(|overlay| overlay.of("Deployment"))
+        .filter(|one| one["metadata"]["namespace"] == "tally-workers")
+        .collect();
+    assert!(!workers.is_empty());
+    for worker in workers {
+        let theirs = &worker["spec"]["template"]["spec"]["containers"][0];
+        assert_eq!(theirs["resources"], ours["spec"]["containers"][0]["resources"]);
+    }
+}

@@ -39,7 +39,7 @@ spec:
         readinessProbe: {httpGet: {path: /readyz, port: health}, periodSeconds: 1}
         livenessProbe: {httpGet: {path: /livez, port: health}, periodSeconds: 5, failureThreshold: 6}
         resources:   # the request is what the autoscaler's percentage is of
-          requests: {cpu: 100m, memory: 16Mi}
+          requests: {cpu: 10m, memory: 16Mi}
           limits: {cpu: "1", memory: 64Mi}
         securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
         volumeMounts:
@@ -88,7 +88,7 @@ spec:
         readinessProbe: {httpGet: {path: /readyz, port: health}, periodSeconds: 1}
         livenessProbe: {httpGet: {path: /livez, port: health}, periodSeconds: 5, failureThreshold: 6}
         resources:   # the request is what the autoscaler's percentage is of
-          requests: {cpu: 100m, memory: 16Mi}
+          requests: {cpu: 10m, memory: 16Mi}
           limits: {cpu: "1", memory: 64Mi}
         securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
         volumeMounts:
@@ -137,7 +137,7 @@ spec:
         readinessProbe: {httpGet: {path: /readyz, port: health}, periodSeconds: 1}
         livenessProbe: {httpGet: {path: /livez, port: health}, periodSeconds: 5, failureThreshold: 6}
         resources:   # the request is what the autoscaler's percentage is of
-          requests: {cpu: 100m, memory: 16Mi}
+          requests: {cpu: 10m, memory: 16Mi}
           limits: {cpu: "1", memory: 64Mi}
         securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
         volumeMounts:
@@ -186,7 +186,7 @@ spec:
         readinessProbe: {httpGet: {path: /readyz, port: health}, periodSeconds: 1}
         livenessProbe: {httpGet: {path: /livez, port: health}, periodSeconds: 5, failureThreshold: 6}
         resources:   # the request is what the autoscaler's percentage is of
-          requests: {cpu: 100m, memory: 16Mi}
+          requests: {cpu: 10m, memory: 16Mi}
           limits: {cpu: "1", memory: 64Mi}
         securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
         volumeMounts:
