@@ -53,9 +53,10 @@ impl Machine {
     pub const fn new(processors: u32) -> Self {
         Self {
             processors,
-            event: Duration::from_micros(250),
-            // As platform/io/kubernetes/src/cluster.rs says, which also limits how many start.
-            pod_start: Duration::from_secs(1),
+            // Both are fitted to `burst` on two cores (docs/benchmarks.md).
+            event: Duration::from_micros(480),
+            pod_start: Duration::from_millis(720),
+            // As in platform/io/kubernetes/src/cluster.rs.
             starting: 6,
         }
     }

@@ -1,4 +1,4 @@
-//! Processors that threads share: each that computes gets an equal part of them, and at most a whole one (processor sharing).
+//! Processors that threads share: each that computes gets a part of them by its weight, and at most a whole one (processor sharing).
 //!
 //! Nothing ticks. What a thread that always computed would have got grows at the rate of everybody's part, so the end of a job
 //! is a fixed point of it, whoever comes and goes meanwhile.
@@ -10,6 +10,8 @@ use tally_model::{Instant, nanos};
 
 /// Parts of a nanosecond in which processor time is counted; in 64 bits they last for 200 days.
 const PARTS: u64 = 1_024;
+/// Roles request 100m of a processor and workers 10m (deploy/base), and the kernel shares by that.
+const WEIGHT: u128 = 10;
 
 /// What a thread has to do, one job after the other.
 #[derive(Debug)]
@@ -25,11 +27,12 @@ struct Line<J> {
 pub(crate) struct Processors<T, J> {
     count: u32,
     now: Instant,
-    /// Processor time that a thread got which has computed since the beginning.
-    given: u64,
+    /// Processor time that a thread got which has computed since the beginning: a usual one, and a light one.
+    given: [u64; 2],
+    light: fn(T) -> bool,
     lines: BTreeMap<T, Line<J>>,
     /// The ends of all first jobs.
-    ends: BTreeSet<(u64, T)>,
+    ends: [BTreeSet<(u64, T)>; 2],
     /// Threads that compute until a moment comes, however little they get.
     spinning: BTreeSet<T>,
 }
@@ -40,23 +43,46 @@ impl<T: Copy + Ord, J> Processors<T, J> {
         Self {
             count: count.max(1),
             now: Instant::ZERO,
-            given: 0,
+            given: [0; 2],
+            light: |_| false,
             lines: BTreeMap::new(),
-            ends: BTreeSet::new(),
+            ends: Default::default(),
             spinning: BTreeSet::new(),
         }
     }
 
-    /// Threads that compute, and the processors that they have together.
-    fn shares(&self) -> (u128, u128) {
-        let threads = self.ends.len() + self.spinning.len();
-        (threads as u128, (self.count as usize).min(threads) as u128)
+    /// The same, where threads that are `light` have a tenth of the weight of the others.
+    pub(crate) fn with_light(self, light: fn(T) -> bool) -> Self {
+        Self { light, ..self }
+    }
+
+    fn class(&self, thread: T) -> usize {
+        usize::from((self.light)(thread))
+    }
+
+    /// The part of a processor that a thread of each class gets, as a fraction.
+    fn shares(&self) -> [(u128, u128); 2] {
+        let mut threads = self.ends.each_ref().map(|ends| ends.len() as u128);
+        for thread in &self.spinning {
+            threads[self.class(*thread)] += 1;
+        }
+        let ([heavy, light], count) = (threads, u128::from(self.count));
+        let all = WEIGHT * heavy + light;
+        if heavy + light <= count {
+            [(1, 1); 2]
+        } else if count * WEIGHT >= all {
+            // No thread can use more than one.
+            [(1, 1), (count - heavy, light)]
+        } else {
+            [(count * WEIGHT, all), (count, all)]
+        }
     }
 
     fn pass(&mut self, now: Instant) {
-        let (threads, processors) = self.shares();
         let passed = u128::from(nanos(now.since(self.now))) * u128::from(PARTS);
-        self.given += (passed * processors).checked_div(threads).unwrap_or(0) as u64;
+        for (class, (part, whole)) in self.shares().into_iter().enumerate() {
+            self.given[class] += (passed * part / whole) as u64;
+        }
         self.now = now;
     }
 
@@ -68,10 +94,10 @@ impl<T: Copy + Ord, J> Processors<T, J> {
             line.jobs.push_back((takes, job));
             return;
         }
-        let end = self.given.saturating_add(takes);
+        let end = self.given[self.class(thread)].saturating_add(takes);
         let jobs = VecDeque::from([(takes, job)]);
         self.lines.insert(thread, Line { end, jobs });
-        self.ends.insert((end, thread));
+        self.ends[self.class(thread)].insert((end, thread));
     }
 
     /// The same before those that it has.
@@ -81,19 +107,19 @@ impl<T: Copy + Ord, J> Processors<T, J> {
             return;
         };
         if let Some((left, _)) = line.jobs.front_mut() {
-            *left = line.end.saturating_sub(self.given);
+            *left = line.end.saturating_sub(self.given[self.class(thread)]);
         }
         let takes = nanos(takes).saturating_mul(PARTS);
         line.jobs.push_front((takes, job));
-        line.end = self.given.saturating_add(takes);
-        self.ends.insert((line.end, thread));
+        line.end = self.given[self.class(thread)].saturating_add(takes);
+        self.ends[self.class(thread)].insert((line.end, thread));
         self.lines.insert(thread, line);
     }
 
     fn leave(&mut self, now: Instant, thread: T) -> Option<Line<J>> {
         self.pass(now);
         let line = self.lines.remove(&thread)?;
-        self.ends.remove(&(line.end, thread));
+        self.ends[self.class(thread)].remove(&(line.end, thread));
         Some(line)
     }
 
@@ -111,25 +137,28 @@ impl<T: Copy + Ord, J> Processors<T, J> {
 
     /// When the next job is done if nobody comes or goes.
     pub(crate) fn next(&self) -> Option<Instant> {
-        let (end, _) = self.ends.first()?;
-        let (threads, processors) = self.shares();
-        let left = u128::from(end.saturating_sub(self.given)) * threads;
-        let nanos = left.div_ceil(processors * u128::from(PARTS));
-        Some(self.now + Duration::from_nanos(nanos as u64))
+        let each = self
+            .shares()
+            .into_iter()
+            .enumerate()
+            .filter_map(|(class, (part, whole))| {
+                let (end, _) = self.ends[class].first()?;
+                let left = u128::from(end.saturating_sub(self.given[class])) * whole;
+                Some(left.div_ceil(part * u128::from(PARTS)))
+            });
+        Some(self.now + Duration::from_nanos(each.min()? as u64))
     }
 
     /// Takes a job that is done, and begins the next of its thread.
     pub(crate) fn take(&mut self, now: Instant) -> Option<J> {
         self.pass(now);
-        let (end, thread) = *self.ends.first()?;
-        if end > self.given {
-            return None;
-        }
+        let mut classes = self.ends.iter().zip(self.given);
+        let (_, thread) = *classes.find_map(|(ends, given)| ends.first().filter(|(end, _)| *end <= given))?;
         let mut line = self.leave(now, thread)?;
         let done = line.jobs.pop_front();
         if let Some((takes, _)) = line.jobs.front() {
-            line.end = self.given.saturating_add(*takes);
-            self.ends.insert((line.end, thread));
+            line.end = self.given[self.class(thread)].saturating_add(*takes);
+            self.ends[self.class(thread)].insert((line.end, thread));
             self.lines.insert(thread, line);
         }
         done.map(|(_, job)| job)
@@ -173,6 +202,16 @@ mod tests {
             [(0, 15), (1, 15), (2, 25)]
         );
         assert_eq!(ends(1, &[(0, 0, 10), (1, 5, 10)]), [(0, 15), (1, 20)]);
+    }
+
+    #[test]
+    fn a_light_thread_gets_a_tenth_or_what_is_left() {
+        for (count, end) in [(1, 11), (2, 1)] {
+            let mut processors = Processors::new(count).with_light(|thread| thread == 1);
+            processors.spin(at(0), 0);
+            processors.add(at(0), 1, Duration::from_millis(1), ());
+            assert_eq!(processors.next(), Some(at(end)));
+        }
     }
 
     /// A thread does one job after the other, however many processors there are.

@@ -57,7 +57,8 @@ impl Shared {
     pub(crate) fn new(costs: Machine) -> Self {
         Self {
             costs,
-            processors: Processors::new(costs.processors),
+            processors: Processors::new(costs.processors)
+                .with_light(|thread| matches!(thread, Thread::Pod(_) | Thread::Spin(_))),
             armed: None,
             starting: BTreeSet::new(),
             waiting: VecDeque::new(),
