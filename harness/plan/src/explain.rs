@@ -23,6 +23,27 @@ pub fn explain(experiment: &Experiment) -> String {
     out
 }
 
+/// What each arm of the file changes.
+fn write_arms(experiment: &Experiment, out: &mut String) -> std::fmt::Result {
+    for (arm, changes) in experiment
+        .compare
+        .iter()
+        .flat_map(|compare| compare.arms.iter().zip(&compare.changes))
+    {
+        let changes: Vec<String> = changes
+            .iter()
+            .map(|(key, value)| format!("{key} = {value}"))
+            .collect();
+        let changes = if changes.is_empty() {
+            "unchanged".to_owned()
+        } else {
+            changes.join(", ")
+        };
+        writeln!(out, "  arm {arm}: {changes}")?;
+    }
+    Ok(())
+}
+
 fn write(experiment: &Experiment, plan: &Plan, out: &mut String) -> std::fmt::Result {
     let phases = experiment.phases;
     if experiment.title == experiment.name {
@@ -60,22 +81,7 @@ fn write(experiment: &Experiment, plan: &Plan, out: &mut String) -> std::fmt::Re
     if experiment.trials < 6 {
         writeln!(out, "(fewer than 6 trials give values without intervals)")?;
     }
-    for (arm, changes) in experiment
-        .compare
-        .iter()
-        .flat_map(|compare| compare.arms.iter().zip(&compare.changes))
-    {
-        let changes: Vec<String> = changes
-            .iter()
-            .map(|(key, value)| format!("{key} = {value}"))
-            .collect();
-        let changes = if changes.is_empty() {
-            "unchanged".to_owned()
-        } else {
-            changes.join(", ")
-        };
-        writeln!(out, "  arm {arm}: {changes}")?;
-    }
+    write_arms(experiment, out)?;
     match &experiment.service {
         Some(service) => service::write(service, played, total, out)?,
         None => writeln!(out, "\nPlatform\n  {}", platform(&experiment.platform))?,
