@@ -60,6 +60,13 @@ pub(crate) fn notes(summary: &WorkloadSummary) -> Vec<String> {
     {
         notes.push("No event told when the image was there; that time is part of `started`.".to_owned());
     }
+    let none_ready = summary
+        .sizes
+        .iter()
+        .find(|(_, [_, there, ready])| *there > 0 && *ready == 0);
+    if let (Some((at, _)), Some(_)) = (none_ready, &summary.autoscaler) {
+        notes.push(format!("No pod was ready at {}. An autoscaler on CPU ignores young pods that fail their readiness probe, also from overload.", unit::moment(*at)));
+    }
     if summary.autoscaler.is_none() {
         notes.push("No autoscaler scales it, so nobody saw a metric.".to_owned());
     }
@@ -101,6 +108,18 @@ pub(crate) fn sentence(summary: &WorkloadSummary) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_time_without_ready_pods_is_told() {
+        let told = |ready| {
+            notes(&WorkloadSummary {
+                autoscaler: Some("a".into()),
+                sizes: vec![(0, [2, 2, ready])],
+                ..WorkloadSummary::default()
+            })
+        };
+        assert!(told(0)[0].starts_with("No pod was ready") && told(1).is_empty());
+    }
 
     /// A stage that was not seen is no number, and latency that never suffered is told as that.
     #[test]

@@ -157,8 +157,33 @@ pub(super) fn sentences(comparison: &Comparison) -> Vec<String> {
     } else {
         sentences.extend(best(comparison));
     }
+    let few = seldom_answered(comparison);
+    if !few.is_empty() {
+        sentences.push(format!("Not all requests were answered: {}.", list(&few)));
+    }
     sentences.push(safety(comparison));
     sentences
+}
+
+/// The arms that answered less than 99 % of their requests, each with its share.
+fn seldom_answered(comparison: &Comparison) -> Vec<String> {
+    let shares = number(comparison, "success_rate")
+        .into_iter()
+        .flat_map(|number| &number.arms);
+    let few = shares.zip(&comparison.arms).filter_map(|(share, arm)| {
+        let share = share.median.filter(|share| *share < 0.99)?;
+        Some(format!("{} % on {}", unit::digits(share * 100.0), arm.label))
+    });
+    few.collect()
+}
+
+/// What a percentile is of. Latency is that of answers, which stand for all requests only if nearly all have one.
+fn counted(comparison: &Comparison) -> (&'static str, &'static str) {
+    if seldom_answered(comparison).is_empty() {
+        ("answered", "requests")
+    } else {
+        ("gave", "answers")
+    }
 }
 
 fn number<'a>(comparison: &'a Comparison, key: &str) -> Option<&'a Number> {
@@ -172,6 +197,7 @@ fn latency(comparison: &Comparison, arm: usize) -> Option<String> {
         let difference = number.differences[arm].as_ref();
         difference.is_some_and(|found| matches!(found.verdict, Verdict::Better | Verdict::Worse))
     };
+    let (gave, answers) = counted(comparison);
     let middle = number(comparison, METRICS[1].key)?;
     let (number, share) = match number(comparison, METRICS[0].key).filter(told) {
         Some(number) if differs(number) || !differs(middle) => (number, "99 %"),
@@ -184,12 +210,12 @@ fn latency(comparison: &Comparison, arm: usize) -> Option<String> {
     };
     let Some((other, difference)) = shown(0).zip(number.differences[arm].as_ref()) else {
         return Some(format!(
-            "{label} answered {share} of its requests within {mine}, {base} {}.",
+            "{label} {gave} {share} of its {answers} within {mine}, {base} {}.",
             silence(comparison, 0)
         ));
     };
     Some(format!(
-        "{label} answered {share} of its requests within {mine}, {base} within {other}: {}.",
+        "{label} {gave} {share} of its {answers} within {mine}, {base} within {other}: {}.",
         compared(difference, ["sooner", "later"])
     ))
 }
@@ -271,10 +297,11 @@ fn best(comparison: &Comparison) -> Option<String> {
             .filter_map(|(arm, found)| Some((arm, found.median?)));
         medians.min_by(|a, b| a.1.total_cmp(&b.1))
     };
+    let (gave, answers) = counted(comparison);
     let (soonest, latency) = least(METRICS[0].key)?;
     let label = |arm: usize| &comparison.arms[arm].label;
     let mut sentence = format!(
-        "Of {} arms {} answered 99 % of its requests soonest, within {}",
+        "Of {} arms {} {gave} 99 % of its {answers} soonest, within {}",
         comparison.arms.len(),
         label(soonest),
         unit::nanos(latency as u64)
