@@ -71,6 +71,8 @@ pub struct Scheduler {
     requests: Requests,
     sets: Sets,
     flights: Flights,
+    /// Tasks in the last receive of each layer that nobody wanted any more.
+    stale: [usize; 4],
     recovery: Recovery,
     suspects: suspects::Suspects,
     silence: silence::Silence,
@@ -95,6 +97,7 @@ impl Scheduler {
             requests: Requests::new(config.dispatch),
             sets,
             flights: Flights::default(),
+            stale: [0; 4],
             recovery: Recovery::default(),
             suspects: suspects::Suspects::default(),
             silence: silence::Silence::default(),

@@ -58,7 +58,9 @@ impl Scheduler {
             .room(now, operation, &self.flights)
             .saturating_sub(self.flights.waiting(operation));
         if room > 0 {
-            self.receive(QueueName::Layer(operation), room.min(BATCH), out);
+            // Each restart leaves copies of its tasks in the layer. They need no room, and two at a time would take a minute to pass.
+            let limit = room + self.stale[operation.index()];
+            self.receive(QueueName::Layer(operation), limit.min(BATCH), out);
         }
     }
 
@@ -87,6 +89,9 @@ impl Scheduler {
                 return;
             }
         };
+        if let QueueName::Layer(operation) = queue {
+            self.stale[operation.index()] = 0;
+        }
         for delivery in deliveries {
             match queue {
                 QueueName::Inbound => self.take_request(now, delivery, out),
@@ -174,6 +179,7 @@ impl Scheduler {
         let task = message.job.task;
         if !self.requests.wants(task) {
             // Its request was answered before a restart or by another delivery.
+            self.stale[operation.index()] += 1;
             out.push(delete(queue, delivery.receipt));
             return;
         }

@@ -89,3 +89,20 @@ fn small_requests_are_bounded_by_their_number() {
     }
     assert_eq!(asked(&mut bench), None);
 }
+
+/// Tasks of an earlier process are thrown away, so more of them are asked for than workers have room for.
+#[test]
+fn stale_tasks_take_no_room() {
+    let mut earlier = Bench::new(|_| {});
+    earlier.request(1, "1+1");
+    let (layer, body) = earlier.settle_sends().remove(0);
+    let mut bench = Bench::new(|config| config.limits.in_flight = 2);
+    bench.set(Operation::Add, 0, SetState::Ready);
+    bench.take();
+    bench.deliver(layer, body);
+    let limit = bench.take().into_iter().find_map(|command| match command {
+        Command::Port(PortCommand::Receive { queue, limit, .. }) if queue == layer => Some(limit),
+        _ => None,
+    });
+    assert_eq!(limit, Some(3));
+}
