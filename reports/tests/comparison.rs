@@ -386,7 +386,7 @@ fn services_are_compared_by_what_they_have() {
 fn percentiles_are_of_answers_where_many_are_missing() {
     let mut arms = three(1);
     for window in &mut arms[1].runs[0].report.trials[0].summary.windows {
-        window.counts.offered *= 2;
+        window.counts.sent *= 2;
     }
     let told = compare(&arms).sentences.join(" ");
     assert!(told.contains("gave 99 % of its answers"), "{told}");
