@@ -27,7 +27,11 @@ fn world(processors: Option<u32>, protocol: Protocol) -> World {
         ..PlatformConfig::default()
     };
     let costs = Costs {
-        machine: processors.map(Machine::new),
+        // Cheaper than on kind, where one processor could not carry sixty members.
+        machine: processors.map(|count| Machine {
+            event: Duration::from_micros(100),
+            ..Machine::new(count)
+        }),
         ..Costs::default()
     };
     let mut world = World::new(Options {
