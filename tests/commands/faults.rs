@@ -1,5 +1,6 @@
 //! Faults of the way to a service, and of the user's own: felt as they were put in, with proof, and none of them a pass without it.
 
+use super::answering::{Answering, response};
 use super::program::{Desk, turn};
 use super::service::{are_there, blocks, run};
 
@@ -65,6 +66,32 @@ fn a_fault_that_is_not_proven_is_inconclusive() {
         let done = desk.tally(&["run", &file]).expect(3);
         assert!(done.out.contains(told), "{}", done.out);
     }
+}
+
+/// A service that Tally did not start suffers every fault that needs no program.
+#[test]
+fn a_service_behind_a_url_suffers_faults() {
+    let _turn = turn();
+    let desk = Desk::new();
+    let server = Answering::on("127.0.0.1:0", |_| response("200 OK", "", b""));
+    let text = format!(
+        r#"
+        version = 1
+        name = "x"
+        phases = {{ measure = "8s", drain = "5s" }}
+        target = {{ url = "http://{}" }}
+        load = [{{ name = "a", pattern = "constant", rate = "20/s", request = "GET /" }}]
+        fault = [
+          {{ name = "far", kind = "slow", delay = "20ms", at = "0s", for = "2s" }},
+          {{ name = "own", kind = "command", do = ["touch", "on"], undo = ["rm", "-f", "on"], proof = ["test", "-e", "on"], at = "4s", for = "1s" }},
+        ]
+        "#,
+        server.address
+    );
+    let done = desk
+        .tally(&["run", &desk.write("x.toml", &text)])
+        .expect_of_run(0);
+    assert!(done.out.contains("`proof` holds"), "{}", done.out);
 }
 
 /// A majority and a named member of the platform are hit in turns. A turn that comes before the repair is left out.

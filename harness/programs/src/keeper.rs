@@ -36,6 +36,9 @@ const ORDERS: usize = 16;
 
 /// Starts a keeper: this very binary, also if its file was replaced or removed meanwhile.
 pub(crate) fn start(duty: &Duty, log: &Path) -> io::Result<Child> {
+    if let Some(folder) = log.parent() {
+        std::fs::create_dir_all(folder)?;
+    }
     let log = File::options().create(true).append(true).open(log)?;
     let mut child = Command::new("/proc/self/exe")
         .arg0("tally")
