@@ -108,9 +108,12 @@ pub(crate) fn expectations(report: &RunReport) -> String {
         ", but see below"
     };
     match (failed, unknown) {
-        _ if all == 0 => "no expectations".into(),
+        (0, _) if report.verdict == "UNSAFE" => "an answer was lost, wrong, doubled or in conflict".into(),
+        _ if report.verdict == "SETUP FAILED" && report.trials.is_empty() => "nothing was measured".into(),
+        _ if all == 0 => format!("no expectations{but}"),
         (0, 0) if all == 1 => format!("the expectation held{but}"),
         (0, 0) => format!("all {all} expectations held{but}"),
+        (0, _) if all == 1 => "the expectation could not be told".into(),
         (0, _) => format!("{unknown} of {all} expectation{s} could not be told"),
         (_, 0) => format!("{failed} of {all} expectation{s} failed"),
         _ => format!("{failed} of {all} expectation{s} failed, {unknown} could not be told"),
@@ -180,9 +183,9 @@ pub(crate) fn what(fault: &FaultRecord) -> String {
     let FaultRecord {
         kind, role, target, ..
     } = fault;
-    // Of a program that there is once the two are the same.
-    if role == target {
-        format!("{kind} of {target}")
+    // A program is its own role, and a fault that was not set up has no victim.
+    if role == target || target.is_empty() {
+        format!("{kind} of {role}")
     } else {
         format!("{kind} of {role} {target}")
     }

@@ -72,6 +72,16 @@ pub struct Number {
 }
 
 impl Number {
+    /// What a table says where an arm has no value.
+    pub(crate) fn missing(&self) -> String {
+        if self.key.starts_with("latency_") {
+            "too few"
+        } else {
+            "not seen"
+        }
+        .to_owned()
+    }
+
     /// `values` per arm; with `paired`, values at one place of every arm belong together. `families` are those of [`families`].
     pub(crate) fn of(metric: &Metric, values: Values, paired: bool, families: &[usize]) -> Self {
         let base = values.first().cloned().unwrap_or_default();

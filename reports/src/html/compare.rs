@@ -181,7 +181,7 @@ fn cell(number: &Number, arm: usize) -> Cell {
         Verdict::NoDifferenceShown | Verdict::CannotTell => None,
     });
     Cell {
-        value: estimate.median.map_or_else(|| "not seen".into(), show),
+        value: estimate.median.map_or_else(|| number.missing(), show),
         spread,
         difference: found.map_or_else(String::new, |found| phrase::difference(number, found)),
         badge: tone

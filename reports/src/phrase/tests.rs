@@ -48,4 +48,18 @@ fn expectations_are_counted_in_words() {
     let mut doubtful = report(&[Some(true)]);
     doubtful.verdict = "INCONCLUSIVE".into();
     assert_eq!(expectations(&doubtful), "the expectation held, but see below");
+    for (verdict, held, expected) in [
+        (
+            "UNSAFE",
+            &[][..],
+            "an answer was lost, wrong, doubled or in conflict",
+        ),
+        ("SETUP FAILED", &[None], "nothing was measured"),
+    ] {
+        let report = RunReport {
+            verdict: verdict.into(),
+            ..report(held)
+        };
+        assert_eq!(expectations(&report), expected);
+    }
 }

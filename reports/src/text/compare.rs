@@ -65,7 +65,7 @@ fn values(comparison: &Comparison, page: &mut Paint) {
         let mut row = vec![arm.label.clone()];
         row.extend(comparison.numbers.iter().map(|number| {
             let median = number.arms.get(index).and_then(|estimate| estimate.median);
-            median.map_or_else(|| "not seen".into(), |median| phrase::value(number.unit, median))
+            median.map_or_else(|| number.missing(), |median| phrase::value(number.unit, median))
         }));
         cells.push(row);
     }

@@ -132,10 +132,21 @@ fn answers(exit: Exit, trials: &[TrialReport]) -> Option<String> {
 /// How many faults there were, and what became of the requests that were due while one was felt.
 fn faults(trials: &[TrialReport]) -> Option<String> {
     let count: usize = trials.iter().map(|trial| trial.faults.len()).sum();
-    let were = match count {
-        0 => return None,
-        1 => "One fault was injected".to_owned(),
-        more => format!("{more} faults were injected"),
+    let unproven = trials
+        .iter()
+        .flat_map(|trial| &trial.faults)
+        .filter(|fault| fault.effective.is_none());
+    let were = match (count, unproven.count()) {
+        (0, _) => return None,
+        (1, 0) => "One fault was injected".to_owned(),
+        (more, 0) => format!("{more} faults were injected"),
+        (all, unproven) if all == unproven => return Some("No fault was seen to take effect.".to_owned()),
+        (all, unproven) => {
+            return Some(format!(
+                "Only {} of {all} faults showed an effect.",
+                all - unproven
+            ));
+        }
     };
     let felt = || trials.iter().filter_map(|trial| trial.summary.window("during"));
     let due: u64 = felt().map(|window| window.counts.offered).sum();
@@ -164,8 +175,10 @@ fn times(trials: &[TrialReport]) -> Option<String> {
 /// A time in the unit that people would say it in.
 fn readable(nanos: f64) -> String {
     let millis = nanos / 1e6;
-    if millis < 10_000.0 {
+    if millis < 1_000.0 {
         format!("{millis:.1} ms")
+    } else if millis < 10_000.0 {
+        format!("{:.2} s", millis / 1e3)
     } else {
         format!("{:.1} s", millis / 1e3)
     }
@@ -284,6 +297,15 @@ mod tests {
         });
         faulty.faults = vec![serde_json::from_value(fault).unwrap()];
         let told = |trial: &TrialReport| sentence(Exit::Pass, &[], std::slice::from_ref(trial), &[]);
+        assert!(
+            told(&faulty).contains("No fault was seen to take effect."),
+            "{}",
+            told(&faulty)
+        );
+        faulty.faults[0].effective = Some(tally_capture::Effect {
+            at: 1,
+            evidence: String::new(),
+        });
         let whole = "100 of 100 accepted requests were answered; 0 lost, 0 wrong, 0 in conflict. One fault was injected";
         assert!(
             told(&faulty).starts_with(&format!("{whole}. ")),
