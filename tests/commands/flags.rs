@@ -46,6 +46,9 @@ const FLAGS: &[(&str, &str, Proof)] = &[
     ("down", "delete-cluster", Refused(&["down", "--delete-cluster"])),
     ("down", "dry-run", Shown("a_platform_lives_from_up_to_down")),
     ("doctor", "in-cluster", Refused(&["doctor", "--in-cluster"])),
+    ("doctor", "target", Refused(&["doctor", "--target", "moon"])),
+    ("doctor", "context", Refused(&["doctor", "--context", "kind-x"])),
+    ("doctor", "namespace", Refused(&["doctor", "--namespace", "shop"])),
     ("hpa-replay", "policy", Refused(&["hpa-replay", "--policy", "nobody"])),
     ("hpa-replay", "sync-period", Refused(&["hpa-replay", "--sync-period", "0s"])),
     ("hpa-replay", "manifest", Refused(&["hpa-replay", "--manifest", "nowhere.yaml"])),
@@ -118,7 +121,7 @@ const GLOBAL: [&str; 8] = [
     "dir", "runs-dir", "quiet", "verbose", "color", "progress", "json", "help",
 ];
 /// Commands whose flags are checked together with the file that they read or write.
-const APART: [&str; 4] = ["import", "load", "help", "doctor"];
+const APART: [&str; 3] = ["import", "load", "help"];
 
 /// The long flags in a page of help.
 fn flags(page: &str) -> BTreeSet<String> {

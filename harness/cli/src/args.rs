@@ -228,12 +228,28 @@ pub(crate) struct Check {
 }
 
 #[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("cluster").multiple(true))]
 pub(crate) struct Doctor {
     /// An experiment with a workload on Kubernetes: check that you have every right that it needs there.
-    #[arg(value_name = "EXPERIMENT")]
+    #[arg(value_name = "EXPERIMENT", group = "cluster")]
     pub(crate) file: Option<PathBuf>,
+    /// Check your rights on a cluster. Without an experiment: those for testing any Deployment of a namespace.
+    #[arg(long, value_parser = ["kube"], group = "cluster")]
+    pub(crate) target: Option<String>,
+    /// A context of the kubeconfig [default: the current one].
+    #[arg(long, value_name = "NAME", requires = "target", conflicts_with = "file")]
+    pub(crate) context: Option<String>,
+    /// The namespace [default: that of the context].
+    #[arg(
+        short,
+        long,
+        value_name = "NAME",
+        requires = "target",
+        conflicts_with = "file"
+    )]
+    pub(crate) namespace: Option<String>,
     /// Also check the rights that `tally run --in-cluster` needs.
-    #[arg(long, requires = "file")]
+    #[arg(long, requires = "cluster")]
     pub(crate) in_cluster: bool,
 }
 

@@ -82,6 +82,7 @@ fn perform(cli: Cli, output: &Output) -> Exit {
         }
         Command::Doctor(args) => match &args.file {
             Some(file) => workload::rights(file, args.in_cluster, output),
+            None if args.target.is_some() => workload::rights_in_namespace(&args, output),
             None => doctor::run(&cli.global, output),
         },
         Command::Init(args) => init::run(&args, output),

@@ -37,7 +37,19 @@ pub(crate) fn make<'a>(
 
 /// What `faults` do in the namespace of a workload whose resource is `kind`.
 pub(crate) fn rights(faults: &[FaultKind], kind: &'static str) -> impl Iterator<Item = Need> {
-    let all: [(FaultKind, Need); _] = [
+    needs(kind)
+        .into_iter()
+        .filter_map(|(fault, need)| faults.contains(&fault).then_some(need))
+}
+
+/// Every kind of fault that needs a right.
+pub(crate) fn kinds() -> Vec<FaultKind> {
+    let in_namespace = needs("").into_iter().map(|(fault, _)| fault);
+    in_namespace.chain([FaultKind::NodeKill]).collect()
+}
+
+fn needs(kind: &'static str) -> Vec<(FaultKind, Need)> {
+    vec![
         (
             FaultKind::PodDelete,
             (&["delete"], "", "pods", "for the fault pod-delete"),
@@ -54,7 +66,5 @@ pub(crate) fn rights(faults: &[FaultKind], kind: &'static str) -> impl Iterator<
             FaultKind::Rollout,
             (&["patch"], "apps", kind, "for the fault rollout"),
         ),
-    ];
-    all.into_iter()
-        .filter_map(|(fault, need)| faults.contains(&fault).then_some(need))
+    ]
 }

@@ -32,6 +32,6 @@ pub use change::check_files;
 pub use deployed::{Deployed, clean_up};
 pub use found::check;
 pub use manifest::{autoscaler_spec, is_of_keda};
-pub use rights::{Right, rights};
+pub use rights::{Right, rights, rights_in_namespace};
 pub use system::Workload;
 pub use tally_service::Problem;

@@ -6,8 +6,9 @@ use k8s_openapi::api::authorization::v1::{
 };
 use kube::Api;
 use kube::api::PostParams;
+use kube::config::Kubeconfig;
 use tally_kubernetes::in_time;
-use tally_plan::{FaultKind, Service, Workload};
+use tally_plan::{FaultKind, Service, Workload, WorkloadName};
 use tally_service::Problem;
 
 use crate::server::Server;
@@ -33,17 +34,18 @@ pub struct Right {
 
 const READ: &[&str] = &["get", "list", "watch"];
 
-/// What a trial uses that its file does not show.
+/// What a trial uses beside the keys of its workload.
 #[derive(Clone, Copy, Debug, Default)]
 struct Uses {
+    url: bool,
     in_cluster: bool,
     keda: bool,
     /// The workload gets an autoscaler and had none, so its size has to be put back.
     first_autoscaler: bool,
 }
 
-/// Everything that a trial of `service` does, nothing of it known to be allowed. `faults` are the kinds of its faults.
-fn needed(service: &Service, workload: &Workload, faults: &[FaultKind], uses: Uses) -> Vec<Right> {
+/// Everything that a trial does, nothing of it known to be allowed. `faults` are the kinds of its faults.
+fn needed(workload: &Workload, faults: &[FaultKind], uses: Uses) -> Vec<Right> {
     let kind = workload.object.kind.plural();
     let autoscalers = "horizontalpodautoscalers";
     let mut needed: Vec<(&[&str], &str, &str, &str)> = vec![
@@ -65,11 +67,11 @@ fn needed(service: &Service, workload: &Workload, faults: &[FaultKind], uses: Us
     if kind == "deployments" {
         needed.push((&["get"], "apps", "replicasets", "to tell its pods from others"));
     }
-    if service.url.is_none() {
+    if !uses.url {
         needed.push((&["list"], "", "services", "to find the way to it"));
     }
     needed.extend(crate::fault::rights(faults, kind));
-    needed.extend(of_options(service, workload, uses));
+    needed.extend(of_options(workload, uses));
     if workload.scaler.is_some() || workload.recreate_autoscaler || uses.first_autoscaler {
         let scale = if kind == "deployments" {
             "deployments/scale"
@@ -95,10 +97,7 @@ fn needed(service: &Service, workload: &Workload, faults: &[FaultKind], uses: Us
         })
         .map(|(verb, group, resource, reason)| one(verb, group, resource, reason))
         .collect();
-    let about_nodes = nodes(
-        service.url.is_none() && !uses.in_cluster && !workload.port_forward,
-        faults,
-    );
+    let about_nodes = nodes(!uses.url && !uses.in_cluster && !workload.port_forward, faults);
     rights.extend(about_nodes.into_iter().map(|(verb, reason)| Right {
         namespace: None,
         ..one(verb, "", "nodes", reason)
@@ -118,7 +117,7 @@ fn needed(service: &Service, workload: &Workload, faults: &[FaultKind], uses: Us
 pub(crate) type Need = (&'static [&'static str], &'static str, &'static str, &'static str);
 
 /// What changes of the autoscaler and other ways of the load need.
-fn of_options(service: &Service, workload: &Workload, uses: Uses) -> impl Iterator<Item = Need> {
+fn of_options(workload: &Workload, uses: Uses) -> impl Iterator<Item = Need> {
     const HPA: &str = "horizontalpodautoscalers";
     const WRITE: &[&str] = &["get", "create", "update", "delete"];
     // A WebSocket is opened by `get`, and since Kubernetes 1.35 also needs `create`.
@@ -129,7 +128,7 @@ fn of_options(service: &Service, workload: &Workload, uses: Uses) -> impl Iterat
     } else {
         ("autoscaling", HPA)
     };
-    let forwards = service.url.is_none() && (uses.in_cluster || workload.port_forward);
+    let forwards = !uses.url && (uses.in_cluster || workload.port_forward);
     let all: [(bool, Need); 8] = [
         (workload.changes_autoscaler(), (WRITE, "autoscaling", HPA, change)),
         (uses.keda, (WRITE, group, autoscalers, change)),
@@ -177,6 +176,89 @@ pub(crate) fn ask(
     faults: &[FaultKind],
     in_cluster: bool,
 ) -> Result<Vec<Right>, Problem> {
+    let first_autoscaler =
+        workload.manifest.is_some() && matches!(crate::found::autoscaler(server, workload), Ok(None));
+    let keda = workload.changes_autoscaler() && crate::found::involves_keda(server, service, workload);
+    let uses = Uses {
+        url: service.url.is_some(),
+        in_cluster,
+        keda,
+        first_autoscaler,
+    };
+    review(server, needed(workload, faults, uses))
+}
+
+/// The context, and the rights for testing any Deployment of a namespace. Those that only some experiments need are optional. The
+/// defaults of `context` and `namespace` are those of kubectl.
+///
+/// # Errors
+/// If the cluster cannot be asked.
+pub fn rights_in_namespace(
+    context: Option<&str>,
+    namespace: Option<&str>,
+    in_cluster: bool,
+) -> Result<(String, Vec<Right>), Problem> {
+    let kubeconfig = Kubeconfig::read().unwrap_or_default();
+    let name = context.or(kubeconfig.current_context.as_deref());
+    let Some(context) = kubeconfig
+        .contexts
+        .iter()
+        .find(|known| Some(known.name.as_str()) == name)
+    else {
+        let which = name.map_or("current context".to_owned(), |name| format!("context `{name}`"));
+        return Err(Problem::input(
+            format!("your kubeconfig has no {which}"),
+            "name one with --context; `kubectl config get-contexts` lists them",
+        ));
+    };
+    let namespace = namespace
+        .or_else(|| context.context.as_ref()?.namespace.as_deref())
+        .unwrap_or("default");
+    let object = WorkloadName::parse(&format!("{namespace}/deployment/any"));
+    let object = object.map_err(|_| {
+        Problem::input(
+            format!("`{namespace}` is no namespace"),
+            "`kubectl get namespaces` lists them",
+        )
+    })?;
+    let mut workload = Workload {
+        contexts: vec![context.name.clone()],
+        ..Workload::new(object)
+    };
+    let mut rights = needed(
+        &workload,
+        &[],
+        Uses {
+            url: !in_cluster,
+            in_cluster,
+            ..Uses::default()
+        },
+    );
+    workload.patch = Some(String::new());
+    let faults = crate::fault::kinds();
+    for more in needed(
+        &workload,
+        &faults,
+        Uses {
+            first_autoscaler: true,
+            ..Uses::default()
+        },
+    ) {
+        if !rights.contains(&more) {
+            rights.push(Right {
+                optional: true,
+                ..more
+            });
+        }
+    }
+    Ok((
+        context.name.clone(),
+        review(&Server::connect(&workload)?, rights)?,
+    ))
+}
+
+/// Asks which of the rights are granted.
+fn review(server: &Server, rights: Vec<Right>) -> Result<Vec<Right>, Problem> {
     let api: Api<SelfSubjectAccessReview> = Api::all(server.client.clone());
     let review = |right: &Right| SelfSubjectAccessReview {
         spec: SelfSubjectAccessReviewSpec {
@@ -192,21 +274,7 @@ pub(crate) fn ask(
         },
         ..SelfSubjectAccessReview::default()
     };
-    let first_autoscaler =
-        workload.manifest.is_some() && matches!(crate::found::autoscaler(server, workload), Ok(None));
-    let keda = workload.changes_autoscaler() && crate::found::involves_keda(server, service, workload);
-    let asked = needed(
-        service,
-        workload,
-        faults,
-        Uses {
-            in_cluster,
-            keda,
-            first_autoscaler,
-        },
-    )
-    .into_iter()
-    .map(|right| {
+    let asked = rights.into_iter().map(|right| {
         let (api, review) = (&api, review(&right));
         async move {
             let parameters = PostParams::default();
@@ -269,7 +337,7 @@ mod tests {
         let service = tally_plan::parse(file).unwrap().service.unwrap();
         let workload = service.workload.clone().unwrap();
         let rights = |faults: &[FaultKind]| {
-            let needed = needed(&service, &workload, faults, Uses::default());
+            let needed = needed(&workload, faults, Uses::default());
             needed.iter().map(ToString::to_string).collect::<Vec<_>>()
         };
         let without = rights(&[]);

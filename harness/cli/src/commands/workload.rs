@@ -8,6 +8,7 @@ use tally_plan::{Experiment, FaultKind, Service};
 use tally_workload::{Problem, Right};
 
 use super::validate::load;
+use crate::args::Doctor;
 
 /// Reads an experiment and its service, which must be a workload.
 fn read(file: &Path, output: &Output) -> Result<(Experiment, Service), Exit> {
@@ -49,12 +50,34 @@ pub(super) fn rights(file: &Path, in_cluster: bool, output: &Output) -> Exit {
         Ok(read) => read,
         Err(exit) => return exit,
     };
-    let rights = match of_all_arms(file, &experiment, in_cluster, output) {
-        Ok(rights) => rights,
-        Err(exit) => return exit,
-    };
+    match of_all_arms(file, &experiment, in_cluster, output) {
+        Ok(rights) => print(&rights, &format!("tally run {}", file.display()), output),
+        Err(exit) => exit,
+    }
+}
+
+/// The same without an experiment, for any Deployment of a namespace.
+pub(super) fn rights_in_namespace(args: &Doctor, output: &Output) -> Exit {
+    match tally_workload::rights_in_namespace(
+        args.context.as_deref(),
+        args.namespace.as_deref(),
+        args.in_cluster,
+    ) {
+        Ok((context, rights)) => {
+            output.note(&format!("your rights on {context}:"));
+            print(
+                &rights,
+                "tally doctor EXPERIMENT, for what that one needs",
+                output,
+            )
+        }
+        Err(problem) => complain(&problem, Exit::Environment, output),
+    }
+}
+
+fn print(rights: &[Right], next: &str, output: &Output) -> Exit {
     let mut told = Vec::new();
-    for right in &rights {
+    for right in rights {
         let mark = match (right.allowed, right.optional) {
             (true, _) => "ok      ",
             (false, true) => "limited ",
@@ -68,7 +91,7 @@ pub(super) fn rights(file: &Path, in_cluster: bool, output: &Output) -> Exit {
         output.note("have them granted: docs/your-workload.md has a Role to apply");
         return Exit::Environment;
     }
-    output.note(&format!("next: tally run {}", file.display()));
+    output.note(&format!("next: {next}"));
     Exit::Pass
 }
 

@@ -69,6 +69,7 @@ pub(super) fn save(file: &Path, text: &str, output: &Output) -> Exit {
     }
     match std::fs::write(file, text) {
         Ok(()) => {
+            output.note(&format!("wrote {}; nothing was sent", file.display()));
             output.note(&format!("next: tally run {}", file.display()));
             Exit::Pass
         }

@@ -15,7 +15,7 @@ use crate::view::WorkloadState;
 
 /// How long a deletion may take to be seen.
 const EFFECT: Duration = Duration::from_mins(1);
-/// How long after its end a fault may take to be made up for.
+/// How long after the end of the fault a replacement may take to be ready.
 pub(crate) const HEALED: Duration = Duration::from_mins(2);
 
 /// The loss of one pod.

@@ -22,7 +22,7 @@ pub(crate) struct Rollout<'a> {
     order: Order,
     now: &'a (dyn Fn() -> u64 + Sync),
     /// Uids of the pods before it.
-    there: BTreeSet<String>,
+    old_uids: BTreeSet<String>,
     asked: u64,
 }
 
@@ -32,27 +32,30 @@ impl<'a> Rollout<'a> {
             deployed,
             order,
             now,
-            there: BTreeSet::new(),
+            old_uids: BTreeSet::new(),
             asked: 0,
         }
     }
 }
 
 /// What shows that pods are being replaced.
-fn begun(now: &WorkloadState, there: &BTreeSet<String>) -> Option<String> {
-    let next = now.pods.values().find(|pod| !there.contains(&pod.uid));
+fn begun(state: &WorkloadState, old_uids: &BTreeSet<String>) -> Option<String> {
+    let next = state.pods.values().find(|pod| !old_uids.contains(&pod.uid));
     next.map(|pod| format!("pod {} is new", pod.name))
 }
 
 /// What shows that all were: none of the old ones is left, and as many are ready as are asked for.
-fn done(now: &WorkloadState, there: &BTreeSet<String>) -> Option<String> {
-    let is_new = now.pods.keys().all(|uid| !there.contains(uid));
-    (is_new && now.is_settled()).then(|| format!("all {} pods are new and ready", now.pods.len()))
+fn done(state: &WorkloadState, old_uids: &BTreeSet<String>) -> Option<String> {
+    let is_new = state.pods.keys().all(|uid| !old_uids.contains(uid));
+    (is_new && state.is_settled()).then(|| format!("all {} pods are new and ready", state.pods.len()))
 }
 
 impl Fault for Rollout<'_> {
     fn set_up(&mut self) -> Result<String, Problem> {
-        self.there = self.deployed.view.with(|now| now.pods.keys().cloned().collect());
+        self.old_uids = self
+            .deployed
+            .view
+            .with(|state| state.pods.keys().cloned().collect());
         Ok(self.deployed.workload.object.to_string())
     }
 
@@ -72,7 +75,10 @@ impl Fault for Rollout<'_> {
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, Problem> {
-        let seen = self.deployed.view.wait(EFFECT, |now| begun(now, &self.there));
+        let seen = self
+            .deployed
+            .view
+            .wait(EFFECT, |state| begun(state, &self.old_uids));
         let evidence = seen.ok_or_else(|| Problem(format!("no new pod was seen within {EFFECT:?}")))?;
         Ok(Effect {
             at: self.asked,
@@ -87,7 +93,10 @@ impl Fault for Rollout<'_> {
 
     fn confirm_recovery(&mut self) -> Result<Effect, Problem> {
         let limit = self.order.duration + DONE;
-        let seen = self.deployed.view.wait(limit, |now| done(now, &self.there));
+        let seen = self
+            .deployed
+            .view
+            .wait(limit, |state| done(state, &self.old_uids));
         let evidence = seen.ok_or_else(|| Problem(format!("old pods were left after {limit:?}")))?;
         Ok(Effect {
             at: (self.now)(),
@@ -123,7 +132,7 @@ mod tests {
             }
             now
         };
-        let there = BTreeSet::from(["a".to_owned(), "b".to_owned()]);
+        let old_uids = BTreeSet::from(["a".to_owned(), "b".to_owned()]);
         for (pods, has_begun, is_done) in [
             (&[("a", true), ("b", true)][..], false, false),
             (&[("a", true), ("b", true), ("c", false)], true, false),
@@ -132,7 +141,7 @@ mod tests {
             (&[("c", true), ("d", true)], true, true),
         ] {
             let now = now(pods);
-            let seen = (begun(&now, &there).is_some(), done(&now, &there).is_some());
+            let seen = (begun(&now, &old_uids).is_some(), done(&now, &old_uids).is_some());
             assert_eq!(seen, (has_begun, is_done), "{pods:?}");
         }
     }
