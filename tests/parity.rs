@@ -12,7 +12,7 @@ mod program;
 
 use std::collections::BTreeMap;
 
-use program::{Desk, turn};
+use program::{Desk, in_turns};
 use tally_capture::{
     CertificateLine, HistoryLine, Operation, RunReader, TrialReader, fold_frames, parse_line,
 };
@@ -122,14 +122,14 @@ fn played(protocol: &str, dispatch: &str, target: &str) -> Vec<Decided> {
 /// Answers, tasks and their sets are the same in the simulation and on real processes.
 #[test]
 fn the_simulated_world_decides_as_the_local_one() {
-    let _turn = turn();
-    for (protocol, dispatch) in [
+    let cases = [
         ("none", "event"),
         ("none", "whole"),
         ("vote", "event"),
         ("pbft", "event"),
         ("collect", "event"),
-    ] {
+    ];
+    in_turns(cases, |(protocol, dispatch)| {
         let (local, simulated) = (
             played(protocol, dispatch, "local"),
             played(protocol, dispatch, "sim"),
@@ -143,5 +143,5 @@ fn the_simulated_world_decides_as_the_local_one() {
             dispatch != "whole",
             "a second set is used where there are two tasks at once"
         );
-    }
+    });
 }
