@@ -168,13 +168,18 @@ pub(crate) enum Reach {
 }
 
 /// Most that a median may be, as a multiple of the bound.
-pub(crate) const MOST: f64 = 4.0;
+pub(crate) const fn aim(certified: Certified) -> f64 {
+    match certified {
+        Certified::Not => 3.0,
+        Certified::Collect(_) => 2.5,
+    }
+}
 
 /// Judges the ratio of a median to the bound.
-pub(crate) fn reach(ratio: f64) -> Reach {
+pub(crate) fn reach(ratio: f64, aim: f64) -> Reach {
     match ratio {
         below if below < 1.0 => Reach::Disturbed,
-        within if within <= MOST => Reach::Reached,
+        within if within <= aim => Reach::Reached,
         _ => Reach::Missed,
     }
 }

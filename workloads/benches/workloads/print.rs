@@ -6,7 +6,7 @@ use tally::Exit;
 
 use crate::baseline::Trials;
 use crate::bound::{
-    Bound, Certified, DURABLE_WRITES, MOST, Primitives, Reach, Shape, path_of_level, reach, work_of_operation,
+    Bound, Certified, DURABLE_WRITES, Primitives, Reach, Shape, aim, path_of_level, reach, work_of_operation,
 };
 use crate::estimate::{Interval, compare, judge, median, median_interval};
 use crate::metric::Metric;
@@ -127,13 +127,14 @@ pub(crate) fn bound(pace: &str, shape: Shape, certified: Certified, primitives: 
         micros(bound.work).trim()
     ));
     let ratio = p50 * 1e6 / bound.nanos();
-    let word = match reach(ratio) {
+    let aim = aim(certified);
+    let word = match reach(ratio, aim) {
         Reach::Reached => "reached",
         Reach::Missed => "missed",
         Reach::Disturbed => "nothing to compare with, something else slowed the primitives down",
     };
     line(&format!(
-        "    bound = {}; p50 / bound = {ratio:.2}; target <= {MOST}: {word}",
+        "    bound = {}; p50 / bound = {ratio:.2}; target <= {aim}: {word}",
         micros(bound.nanos()).trim()
     ));
 }

@@ -68,10 +68,10 @@ fn what_is_below_the_bound_reaches_nothing() {
     for (ratio, expected) in [
         (0.52, Reach::Disturbed),
         (1.0, Reach::Reached),
-        (MOST, Reach::Reached),
-        (4.01, Reach::Missed),
+        (3.0, Reach::Reached),
+        (3.01, Reach::Missed),
         (f64::NAN, Reach::Missed),
     ] {
-        assert_eq!(reach(ratio), expected, "{ratio}");
+        assert_eq!(reach(ratio, aim(Certified::Not)), expected, "{ratio}");
     }
 }
