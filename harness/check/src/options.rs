@@ -8,9 +8,6 @@ use tally_model::Outcome;
 ///
 /// Each costs three signatures (0.1 ms). If one certificate in a thousand has a flaw, a sample of 5,000 misses all of them
 /// with a probability of 0.999^5000 = 0.7 %.
-///
-/// Each costs three signatures (0.1 ms). Of a flaw in one certificate in a thousand, 5,000 drawn by the seed miss all with
-/// probability 0.999^5000 = 0.7 %.
 pub const DEFAULT_AUDIT: u64 = 5_000;
 
 /// How many certificates to audit.

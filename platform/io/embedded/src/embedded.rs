@@ -30,8 +30,6 @@ impl Embedded {
     /// until the undeleted messages are read; after a crash a small file is checked completely first. Every undeleted
     /// message is visible again, with its number of receives.
     ///
-    /// Every message that was not deleted is visible again, with the number of its receives.
-    ///
     /// # Errors
     /// [`Error::InUse`], [`Error::Corrupt`] or [`Error::Io`].
     pub fn open(path: impl AsRef<Path>, settings: Settings) -> Result<Self, Error> {

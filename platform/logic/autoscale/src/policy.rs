@@ -37,7 +37,7 @@ pub struct Decision {
 }
 
 impl Decision {
-    /// A decision on the merits.
+    /// A decision from usable input.
     pub(crate) fn new(wanted: u32, why: String) -> Self {
         Self {
             wanted,

@@ -54,8 +54,6 @@ fn needs(rules: &Rules, forecast: &LayerForecast) -> Vec<u32> {
 /// needed again before a new one could be started.
 ///
 /// The plan's time begins with the first arrival that it sees.
-///
-/// The plan's time begins with the first arrival that it sees.
 #[derive(Clone, Debug)]
 pub struct Clairvoyant {
     rules: Rules,

@@ -44,9 +44,6 @@ impl Scheduler {
 
     /// The service time of a whole expression; zero for a single operation. It is added to `task-timeout`, since an
     /// expression takes longer and would otherwise be computed again and again elsewhere.
-    ///
-    /// `task-timeout` is about what is not meant to take long. An expression may take longer on purpose, and would be computed again and
-    /// again elsewhere if that counted.
     fn service_of_whole(&self, task: &TaskMessage) -> Duration {
         let whole = task.job.expression.as_ref();
         whole
