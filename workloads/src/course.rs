@@ -11,7 +11,7 @@ use crate::{Pattern, Rate, Span, Stream};
 pub(crate) enum Piece {
     /// Evenly spaced requests from `start` to `end`, the first at `start`.
     Even { start: u64, end: u64, rate: Rate },
-    /// A straight line of rates.
+    /// A straight line of rates. Its first request is at `start`, however low `from` is.
     Slope {
         start: u64,
         end: u64,
@@ -44,8 +44,8 @@ pub(crate) fn pieces(pattern: &Pattern, span: Span, stream: &mut Stream) -> Vec<
         Pattern::Constant { rate } => vec![even(0, end, rate)],
         Pattern::Poisson { rate } => vec![random(0, end, rate)],
         Pattern::Ramp { from, to } => {
-            let (start, slope) = (warmup, even(0, warmup, from));
-            vec![slope, Piece::Slope { start, end, from, to }]
+            let start = warmup;
+            vec![even(0, warmup, from), Piece::Slope { start, end, from, to }]
         }
         Pattern::Burst {
             base,
@@ -181,7 +181,7 @@ fn trace(warmup: u64, end: u64, counts: &[u32], bucket: u64) -> Vec<Piece> {
 }
 
 impl Pattern {
-    /// The most requests in a time; none of a closed load, whose answers decide.
+    /// The peak rate; zero for a closed load, whose answers decide.
     pub fn peak(&self) -> Rate {
         match *self {
             Self::Constant { rate } | Self::Poisson { rate } => rate,

@@ -173,9 +173,9 @@ pub struct PatternKind {
     /// What it means.
     pub help: &'static str,
     /// Its keys.
-    pub needs: &'static [&'static str],
+    pub required: &'static [&'static str],
     /// Keys that it has and that may be left out.
-    pub takes: &'static [&'static str],
+    pub optional: &'static [&'static str],
     /// Makes it from its keys.
     pub read: fn(&dyn Keys) -> Pattern,
 }
@@ -183,14 +183,14 @@ pub struct PatternKind {
 const fn kind(
     name: &'static str,
     help: &'static str,
-    needs: &'static [&'static str],
+    required: &'static [&'static str],
     read: fn(&dyn Keys) -> Pattern,
 ) -> PatternKind {
     PatternKind {
         name,
         help,
-        needs,
-        takes: &[],
+        required,
+        optional: &[],
         read,
     }
 }
@@ -281,7 +281,7 @@ impl PatternKind {
             },
         ),
         Self {
-            takes: &["think"],
+            optional: &["think"],
             ..kind(
                 "closed",
                 "`users` who ask, wait for the answer, think, and ask again: a slow platform is asked less.",

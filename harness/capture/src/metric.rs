@@ -67,7 +67,7 @@ const SCALED: &[Subject] = &[Subject::Platform, Subject::Workload];
 /// When a metric is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Known {
-    /// While the trial runs, of what is over.
+    /// While the trial runs, from completed events.
     DuringTrial,
     /// Only when it has ended.
     AtTheEnd,
@@ -327,12 +327,12 @@ impl Metric {
 
     /// True if it is known only at the end of a trial: requests may still get an answer, sets still serve, and the platform's
     /// observations are collected last.
-    pub fn is_of_the_end(self) -> bool {
+    pub fn needs_finished_trial(self) -> bool {
         self.known() == AtTheEnd
     }
 
     /// Whether a trial of `subject` can have data for it.
-    pub fn is_told_by(self, subject: Subject) -> bool {
+    pub fn is_available_for(self, subject: Subject) -> bool {
         self.subjects().contains(&subject)
     }
 }

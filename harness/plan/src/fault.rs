@@ -102,7 +102,7 @@ impl FaultKind {
                 .at(
                     &reader.place_of("kind"),
                     "F0210",
-                    format!("`{name}` is not there for {whom}"),
+                    format!("`{name}` is not supported for {whom}"),
                 )
                 .label("not for this target")
                 .help(format!("it can be hit by `{}`", kinds.join("`, `")));

@@ -16,6 +16,7 @@ mod key;
 mod meaning;
 mod plan;
 mod read;
+mod runtime;
 mod schema;
 mod section;
 mod service;
@@ -41,6 +42,7 @@ pub use fault::{
 pub use grpc::Proto;
 pub use plan::{ClosedLoad, MAX_CLOSED, MAX_SHOTS, Phase, Plan, PlannedFault, PlannedLoad, PlannedRequest};
 pub use read::{MAX_FILE_BYTES, parse, parse_live, parse_with};
+pub use runtime::{Managed, Runtime};
 pub use schema::schema;
 pub use section::Word;
 pub use service::{

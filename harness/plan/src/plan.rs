@@ -174,15 +174,6 @@ impl Plan {
         nanos(self.phases.total())
     }
 
-    /// The phase of an instant.
-    pub fn phase_at(&self, at: u64) -> Phase {
-        match at {
-            at if at < self.measure_start() => Phase::Warmup,
-            at if at < self.measure_end() => Phase::Measure,
-            _ => Phase::Drain,
-        }
-    }
-
     /// The windows of an expectation's `when`: in order, without overlap, possibly none.
     ///
     /// A request belongs to the window in which it was due.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use tally_request::{Check, Request, Template};
 use tally_workloads::Fingerprint;
 
-use crate::{Proto, Workload};
+use crate::{Managed, Proto, Workload};
 
 /// Folder of a stored run with copies of the files that its experiment names.
 pub const COPIES: &str = "files";
@@ -22,6 +22,9 @@ pub struct Service {
     /// Service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workload: Option<Workload>,
+    /// Its name in a runtime such as Docker, if one runs it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub managed: Option<Managed>,
     /// The programs that Tally starts in this order, and stops after the trial.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub programs: Vec<Program>,

@@ -29,6 +29,8 @@ pub struct Commands {
     pub undo: Vec<String>,
     /// Ends with exit code 0 while the fault is there, and with another before and after; empty if nothing shows it.
     pub proof: Vec<String>,
+    /// What `proof` looks for, as the ledger names it: "the status `paused` in Docker". None for commands of the user.
+    pub proves: Option<String>,
     /// Set beside what they inherit.
     pub environment: Vec<(String, String)>,
     /// Where they run; none for the current folder.
@@ -228,7 +230,7 @@ impl Fault for CommandFault<'_> {
         match self.next()? {
             Told::Began(Some(evidence)) => Ok(Effect {
                 at: self.asked,
-                evidence,
+                evidence: self.commands.proves.clone().unwrap_or(evidence),
             }),
             _ => {
                 // It lasts all the same: what it does to the service may be worth seeing.
@@ -246,6 +248,8 @@ impl Fault for CommandFault<'_> {
 
     fn confirm_recovery(&mut self) -> Result<Effect, Problem> {
         let evidence = self.over()?;
+        let proves = self.commands.proves.as_ref();
+        let evidence = proves.map_or(evidence, |sign| format!("{sign} is gone"));
         Ok(Effect {
             at: (self.now)(),
             evidence,

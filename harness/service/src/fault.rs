@@ -34,6 +34,10 @@ pub(crate) fn play(
         if let Some(remote) = &running.remote {
             return remote.fault(&fault.kind, order, &now, called_off);
         }
+        if let Some((_, commands)) = running.commands.iter().find(|(name, _)| order.name == *name) {
+            let fault = CommandFault::new(commands, order, &running.logs, &now, called_off);
+            return Ok(Box::new(fault));
+        }
         match &fault.kind {
             FaultKind::Network(network) => Ok(Box::new(network::NetworkFault::new(
                 running, network, fault, order, &now, called_off,
@@ -45,12 +49,6 @@ pub(crate) fn play(
                 &now,
                 called_off,
             ))),
-            FaultKind::Command(_) => {
-                let commands = running.commands.iter().find(|(name, _)| order.name == *name);
-                let (_, commands) = commands.ok_or("nobody read its commands")?;
-                let fault = CommandFault::new(commands, order, &running.logs, &now, called_off);
-                Ok(Box::new(fault))
-            }
             _ => {
                 let programs = running.programs.as_ref();
                 let programs = programs.ok_or("only programs that Tally starts can be hit")?;

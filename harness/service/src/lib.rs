@@ -1,8 +1,4 @@
 //! A trial of a user's service: starts it, sends the load, injects faults, and asks again for everything that it acknowledged.
-//!
-//! `RunningService::prepare` reads the files that an experiment names, starts its programs and waits until the service is ready. Then the load is
-//! sent, faults are injected, every answer is checked, and what was acknowledged is asked for again. Everything is recorded in the trial's
-//! files.
 
 mod address;
 mod agent;
@@ -19,6 +15,7 @@ mod recorder;
 mod remote;
 mod rows;
 mod running;
+mod runtime;
 mod schema;
 mod sender;
 mod system;

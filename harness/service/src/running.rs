@@ -17,6 +17,7 @@ use crate::probe::Probe;
 use crate::questions::Questions;
 use crate::questions::flawed;
 use crate::remote::RemoteTarget;
+use crate::runtime;
 use crate::schema;
 use crate::ways::Ways;
 use tally_trial::Problem;
@@ -71,7 +72,15 @@ impl RunningService {
             timeout: service.connection.timeout,
             ..Scope::default()
         };
-        let url = match &service.url {
+        let managed = service.managed.as_ref();
+        let instance = managed
+            .map(|managed| runtime::find(managed, service.url.as_ref()))
+            .transpose()?;
+        let given = instance
+            .as_ref()
+            .map(|found| found.url())
+            .or(service.url.as_ref());
+        let url = match given {
             Some(url) => url.clone(),
             None => own_url(service, &scope)?,
         };
@@ -79,7 +88,7 @@ impl RunningService {
         if let Some(last) = service.programs.last() {
             own_first(&mut scope, &last.name);
         }
-        let addresses = if service.url.is_some() {
+        let addresses = if given.is_some() {
             address::addresses(service, &url)?
         } else {
             address::own(url.port)
@@ -98,7 +107,7 @@ impl RunningService {
         };
         let ways = Ways::open(service, plan, &addresses, &scope)?;
         let probe = Probe::new(service, &url, &ways.entry().unwrap_or(addresses), &scope)?;
-        let commands = fault::commands(service, plan, &scope, scratch)?;
+        let commands = fault::commands(service, instance.as_deref(), plan, &scope, scratch)?;
         let programs = if service.programs.is_empty() {
             None
         } else {
@@ -262,7 +271,7 @@ pub fn check_files(experiment: &Experiment, service: &Service) -> Result<(), Pro
     let authority = match (&service.url, service.programs.last()) {
         (Some(url), _) => url.authority(),
         (None, Some(_)) => own_url(service, &scope)?.authority(),
-        (None, None) => "127.0.0.1".to_owned(), // a workload's address is found on its cluster
+        (None, None) => "127.0.0.1".to_owned(), // found later, on its cluster or in its runtime
     };
     if let Some(last) = service.programs.last() {
         own_first(&mut scope, &last.name);

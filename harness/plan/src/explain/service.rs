@@ -28,7 +28,13 @@ pub(super) fn write(service: &Service, trials: u32, phases: Duration, out: &mut 
             writeln!(out, "  asked through a port-forward to its pods")?;
         }
         (None, Some(_)) => writeln!(out, "  asked at the node port of its Service")?,
+        (None, None) if service.managed.is_some() => {
+            writeln!(out, "  its address is looked up when a trial begins")?
+        }
         (None, None) => writeln!(out, "  asked at the port it gets")?,
+    }
+    if let Some(managed) = &service.managed {
+        writeln!(out, "  it is the {} {}", managed.runtime.noun(), managed.name)?;
     }
     if let Some(workload) = &service.workload {
         let contexts = workload.contexts.join(" or ");

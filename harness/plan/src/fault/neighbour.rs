@@ -105,7 +105,9 @@ impl Family for Neighbour {
         // The addresses of loopback: 127.0.0.0/8 and ::1 (RFC 6890).
         let is_here = |host: &str| host == "localhost" || host == "::1" || host.starts_with("127.");
         let url = service.url.as_ref();
-        if matches!(self, Neighbour::Busy(_)) && url.is_some_and(|url| is_here(&url.host)) {
+        if matches!(self, Neighbour::Busy(_))
+            && url.map_or(service.managed.is_some(), |url| is_here(&url.host))
+        {
             return;
         }
         problems

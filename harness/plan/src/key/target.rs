@@ -1,7 +1,8 @@
 //! Keys of `[target]`, `[[program]]` and `[[check]]`: a service of the user's own.
 
 use super::HOUR;
-use crate::section::{Kind, Section, Word, optional, required};
+use crate::runtime;
+use crate::section::{Key, Kind, Section, Word, join, optional, required};
 
 /// Versions of HTTP.
 const HTTP: &[Word] = &[
@@ -19,146 +20,7 @@ const MOMENTS: &[Word] = &[
 
 pub(crate) static TARGET: Section = Section {
     title: "[target]",
-    keys: &[
-        optional(
-            "url",
-            Kind::Text,
-            "Where the service is: `http://127.0.0.1:8080`.",
-        ),
-        optional(
-            "workload",
-            Kind::Text,
-            "Which Deployment or StatefulSet on Kubernetes it is: `shop/deployment/checkout`. Its Service and autoscaler are found.",
-        ),
-        optional(
-            "service",
-            Kind::Text,
-            "workload: which Service leads to it, if several do.",
-        ),
-        optional(
-            "port",
-            Kind::Text,
-            "workload: name or number of the Service's port, if it has several.",
-        ),
-        optional(
-            "manifest",
-            Kind::Text,
-            "workload: file of a HorizontalPodAutoscaler, or a ScaledObject of KEDA, that replaces its autoscaler during a trial.",
-        ),
-        optional(
-            "patch",
-            Kind::Text,
-            "workload: a merge patch or JSON patch that changes its autoscaler during a trial: `spec: {maxReplicas: 9}`.",
-        ),
-        optional(
-            "port_forward",
-            Kind::Flag,
-            "workload: send the load to its pods through the API server. Slow, for a first look. Default false.",
-        ),
-        optional(
-            "agent_image",
-            Kind::Text,
-            "workload: the image of Tally that sends the load with `--in-cluster`. Default tally:dev.",
-        ),
-        optional(
-            "scaler",
-            Kind::Text,
-            "workload: [a program of your own](your-autoscaler.md#a-workload-on-kubernetes) that takes the place of its autoscaler during a trial: `./mine.py`.",
-        ),
-        optional(
-            "command",
-            Kind::Texts,
-            "Program and arguments that Tally starts and stops: `[\"./orders\", \"--port\", \"{{ port }}\"]`.",
-        ),
-        optional(
-            "environment",
-            Kind::Pairs,
-            "Variables for `command`, beside those of Tally's own environment.",
-        ),
-        optional(
-            "folder",
-            Kind::Text,
-            "Where `command` runs. Default the folder of this file.",
-        ),
-        optional(
-            "ready",
-            Kind::Text,
-            "Asked until the answer's status is below 400: `GET /healthz`. Default: until a connection is taken.",
-        ),
-        optional(
-            "patience",
-            Kind::Duration { min: 1, max: HOUR },
-            "How long the service may take until it is ready. Default 30s for one that Tally starts, 2s for any other.",
-        ),
-        optional(
-            "headers",
-            Kind::Pairs,
-            "Of every request: `{ authorization = \"Bearer {{ env.TOKEN }}\" }`.",
-        ),
-        optional(
-            "proto",
-            Kind::Text,
-            "gRPC: the `.proto` file of the service, or a set of descriptors as `buf build -o` and `protoc --descriptor_set_out` write it.",
-        ),
-        optional(
-            "import_paths",
-            Kind::Texts,
-            "gRPC: folders with what that file imports, unless it lies beside or above it.",
-        ),
-        optional(
-            "http",
-            Kind::Choice {
-                of: HTTP,
-                instead: &[],
-            },
-            "Version of HTTP. Default 1.1, and 2 for gRPC.",
-        ),
-        optional(
-            "ca",
-            Kind::Text,
-            "File of certificate authorities in PEM, instead of the system's.",
-        ),
-        optional(
-            "cert",
-            Kind::Text,
-            "File with a client certificate in PEM; needs `key`.",
-        ),
-        optional("key", Kind::Text, "File with its key in PEM."),
-        optional("insecure", Kind::Flag, "Believe any certificate. Default false."),
-        optional(
-            "timeout",
-            Kind::Duration { min: 1, max: HOUR },
-            "How long an answer may take; what became of the request is unknown after that. Default 10s.",
-        ),
-        optional(
-            "attempts",
-            Kind::Integer { min: 1, max: 64 },
-            "How often a request is sent at most. More than 1 doubles what a service does unless it honours the id. Default 1.",
-        ),
-        optional(
-            "connections",
-            Kind::Integer { min: 1, max: 20_000 },
-            "The most connections. Default 1024.",
-        ),
-        optional(
-            "connect_to",
-            Kind::Text,
-            "Where connections go instead of to the host of `url`, which stays the name that is asked for: `127.0.0.1:8443`.",
-        ),
-        optional(
-            "redirects",
-            Kind::Integer { min: 0, max: 50 },
-            "How often an answer may send a request on to another place of the same server. Default 0: a redirect is the answer.",
-        ),
-        optional(
-            "max_answer",
-            Kind::Size {
-                min: 1 << 10,
-                max: 1 << 30,
-            },
-            "The longest answer that is read, head and body as they are sent. Default 1MiB.",
-        ),
-    ],
+    keys: &KEYS,
     instead: &[
         ("base_url", "`url` says where the service is"),
         (
@@ -177,6 +39,150 @@ pub(crate) static TARGET: Section = Section {
         ("cwd", "`folder` says where the program runs"),
     ],
 };
+
+const KEYS: [Key; OWN.len() + runtime::KEYS.len()] = join(&[OWN, &runtime::KEYS]);
+
+/// Keys of `[target]` that belong to no runtime.
+const OWN: &[Key] = &[
+    optional(
+        "url",
+        Kind::Text,
+        "Where the service is: `http://127.0.0.1:8080`.",
+    ),
+    optional(
+        "workload",
+        Kind::Text,
+        "Which Deployment or StatefulSet on Kubernetes it is: `shop/deployment/checkout`. Its Service and autoscaler are found.",
+    ),
+    optional(
+        "service",
+        Kind::Text,
+        "workload: which Service leads to it, if several do.",
+    ),
+    optional(
+        "port",
+        Kind::Text,
+        "workload: name or number of the Service's port, if it has several.",
+    ),
+    optional(
+        "manifest",
+        Kind::Text,
+        "workload: file of a HorizontalPodAutoscaler, or a ScaledObject of KEDA, that replaces its autoscaler during a trial.",
+    ),
+    optional(
+        "patch",
+        Kind::Text,
+        "workload: a merge patch or JSON patch that changes its autoscaler during a trial: `spec: {maxReplicas: 9}`.",
+    ),
+    optional(
+        "port_forward",
+        Kind::Flag,
+        "workload: send the load to its pods through the API server. Slow, for a first look. Default false.",
+    ),
+    optional(
+        "agent_image",
+        Kind::Text,
+        "workload: the image of Tally that sends the load with `--in-cluster`. Default tally:dev.",
+    ),
+    optional(
+        "scaler",
+        Kind::Text,
+        "workload: [a program of your own](your-autoscaler.md#a-workload-on-kubernetes) that takes the place of its autoscaler during a trial: `./mine.py`.",
+    ),
+    optional(
+        "command",
+        Kind::Texts,
+        "Program and arguments that Tally starts and stops: `[\"./orders\", \"--port\", \"{{ port }}\"]`.",
+    ),
+    optional(
+        "environment",
+        Kind::Pairs,
+        "Variables for `command`, beside those of Tally's own environment.",
+    ),
+    optional(
+        "folder",
+        Kind::Text,
+        "Where `command` runs. Default the folder of this file.",
+    ),
+    optional(
+        "ready",
+        Kind::Text,
+        "Asked until the answer's status is below 400: `GET /healthz`. Default: until a connection is taken.",
+    ),
+    optional(
+        "patience",
+        Kind::Duration { min: 1, max: HOUR },
+        "How long the service may take until it is ready. Default 30s for one that Tally starts, 2s for any other.",
+    ),
+    optional(
+        "headers",
+        Kind::Pairs,
+        "Of every request: `{ authorization = \"Bearer {{ env.TOKEN }}\" }`.",
+    ),
+    optional(
+        "proto",
+        Kind::Text,
+        "gRPC: the `.proto` file of the service, or a set of descriptors as `buf build -o` and `protoc --descriptor_set_out` write it.",
+    ),
+    optional(
+        "import_paths",
+        Kind::Texts,
+        "gRPC: folders with what that file imports, unless it lies beside or above it.",
+    ),
+    optional(
+        "http",
+        Kind::Choice {
+            of: HTTP,
+            instead: &[],
+        },
+        "Version of HTTP. Default 1.1, and 2 for gRPC.",
+    ),
+    optional(
+        "ca",
+        Kind::Text,
+        "File of certificate authorities in PEM, instead of the system's.",
+    ),
+    optional(
+        "cert",
+        Kind::Text,
+        "File with a client certificate in PEM; needs `key`.",
+    ),
+    optional("key", Kind::Text, "File with its key in PEM."),
+    optional("insecure", Kind::Flag, "Believe any certificate. Default false."),
+    optional(
+        "timeout",
+        Kind::Duration { min: 1, max: HOUR },
+        "How long an answer may take; what became of the request is unknown after that. Default 10s.",
+    ),
+    optional(
+        "attempts",
+        Kind::Integer { min: 1, max: 64 },
+        "How often a request is sent at most. More than 1 doubles what a service does unless it honours the id. Default 1.",
+    ),
+    optional(
+        "connections",
+        Kind::Integer { min: 1, max: 20_000 },
+        "The most connections. Default 1024.",
+    ),
+    optional(
+        "connect_to",
+        Kind::Text,
+        "Where connections go instead of to the host of `url`, which stays the name that is asked for: `127.0.0.1:8443`.",
+    ),
+    optional(
+        "redirects",
+        Kind::Integer { min: 0, max: 50 },
+        "How often an answer may send a request on to another place of the same server. Default 0: a redirect is the answer.",
+    ),
+    optional(
+        "max_answer",
+        Kind::Size {
+            min: 1 << 10,
+            max: 1 << 30,
+        },
+        "The longest answer that is read, head and body as they are sent. Default 1MiB.",
+    ),
+];
 
 pub(crate) static PROGRAM: Section = Section {
     title: "[[program]]",

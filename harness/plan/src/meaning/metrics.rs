@@ -26,12 +26,12 @@ pub(super) fn check(experiment: &Experiment, places: &Places, problems: &mut Pro
                 .label("cannot stop anything")
                 .help("leave out `abort` and `when = \"before\"`");
         }
-        let Some(foreign) = metrics.find(|metric| !metric.is_told_by(subject)) else {
+        let Some(foreign) = metrics.find(|metric| !metric.is_available_for(subject)) else {
             continue;
         };
         let name = foreign.name();
         let (message, help) = match subject {
-            Subject::Service if foreign.is_told_by(Subject::Workload) => (
+            Subject::Service if foreign.is_available_for(Subject::Workload) => (
                 format!("`{name}` is told by Tally's own platform and by workloads on Kubernetes"),
                 "of a service nobody knows how it is scaled: name its `workload` in [target], or leave this out",
             ),

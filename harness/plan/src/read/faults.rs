@@ -29,6 +29,7 @@ pub(crate) fn of_service(reader: &Reader<'_>, service: &Service, problems: &mut 
     };
     let pick = pick(reader, &among, problems);
     match &kind {
+        Some(kind) if service.runtime_injects(kind) => {}
         Some(kind)
             if service.programs.is_empty() && FaultKind::plain(kind.name(), Subject::Service).is_some() =>
         {
@@ -36,10 +37,10 @@ pub(crate) fn of_service(reader: &Reader<'_>, service: &Service, problems: &mut 
                 .at(
                     &reader.place,
                     "F0701",
-                    "only programs that Tally starts can be killed or paused",
+                    format!("`{}` needs a target that Tally can stop", kind.name()),
                 )
                 .label("nobody to hit")
-                .help("give `[target]` a `command`; of a `url` only the way to it can be broken: `kind = \"silence\"`");
+                .help(format!("give `[target]` a `{}`; with only a `url`, use a fault of the network: `kind = \"silence\"`", crate::runtime::keys_for(kind.name()).join("` or a `")));
         }
         Some(kind) => kind.check(reader, service, &among, problems),
         None => {}

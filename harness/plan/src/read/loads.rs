@@ -61,7 +61,7 @@ fn pattern(reader: &Reader<'_>, problems: &mut Problems) -> Option<Pattern> {
     keys_of(reader, kind, problems);
     let pattern = (kind.read)(&Values(reader));
     if problems.count() == before && pattern.is_silent() {
-        let key = kind.needs[kind.needs.len().min(2) - 1];
+        let key = kind.required[kind.required.len().min(2) - 1];
         problems
             .at(&reader.place_of(key), "F0205", "this load never sends anything")
             .label("no requests")
@@ -71,7 +71,7 @@ fn pattern(reader: &Reader<'_>, problems: &mut Problems) -> Option<Pattern> {
 }
 
 fn has(kind: &PatternKind, key: &str) -> bool {
-    kind.needs.contains(&key) || kind.takes.contains(&key)
+    kind.required.contains(&key) || kind.optional.contains(&key)
 }
 
 /// Whether a key has a value that it takes; what is wrong with it is reported.
@@ -104,7 +104,7 @@ impl Keys for Values<'_, '_> {
 
 fn keys_of(reader: &Reader<'_>, kind: &PatternKind, problems: &mut Problems) {
     let name = kind.name;
-    for key in kind.needs.iter().filter(|key| !reader.has(key)) {
+    for key in kind.required.iter().filter(|key| !reader.has(key)) {
         let example = crate::key::LOAD
             .key(key)
             .map_or_else(String::new, |key| key.kind.example());

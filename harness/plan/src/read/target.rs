@@ -26,7 +26,9 @@ pub(crate) fn read(top: &Reader<'_>, problems: &mut Problems) -> Option<Service>
         without(&target, "connect_to", "url", problems);
     }
     let workload = workload::read(&target, problems);
-    let is_somewhere = target.has("url") || target.has("command") || target.has("workload");
+    let managed = crate::runtime::read(top, &target, problems);
+    let is_somewhere =
+        managed.is_some() || target.has("url") || target.has("command") || target.has("workload");
     if !is_somewhere && programs.is_empty() {
         problems
             .at(&target.place, "F0202", "nobody knows where the service is")
@@ -43,6 +45,7 @@ pub(crate) fn read(top: &Reader<'_>, problems: &mut Problems) -> Option<Service>
     Some(Service {
         url,
         workload,
+        managed,
         programs,
         ready,
         patience: target.duration("patience", problems).unwrap_or(patience),

@@ -152,6 +152,42 @@ fn of_services() -> impl Iterator<Item = (&'static str, String, String)> {
             (*key, file.to_owned(), other)
         })
         .chain([workload::port_forward()])
+        .chain(
+            RUNTIMES
+                .iter()
+                .map(|(key, one, other)| (*key, managed(one), managed(other))),
+        )
+}
+
+/// A key of a runtime, and two forms of `[target]` that differ in it.
+const RUNTIMES: &[(&str, &str, &str)] = &[
+    ("target.container", "container = 'a'", "container = 'b'"),
+    (
+        "target.container_port",
+        "container = 'a'",
+        "container = 'a'\ncontainer_port = '80'",
+    ),
+];
+
+/// An experiment that kills this target.
+fn managed(target: &str) -> String {
+    format!(
+        "version = 1\nname = 'x'\nphases = {{ measure = '9s' }}\n\
+         load = [{{ name = 'a', pattern = 'constant', rate = '9/s', request = 'GET /' }}]\n\
+         fault = [{{ name = 'f', kind = 'kill', at = '1s', for = '1s' }}]\n[target]\n{target}\n"
+    )
+}
+
+#[test]
+fn keys_of_two_kinds_of_target_are_refused() {
+    for (target, key) in [
+        ("container = 'a'\ncommand = ['x']", "command"),
+        ("container = 'a'\nworkload = 'a/deployment/b'", "workload"),
+        ("command = ['x']\ncontainer_port = '80'", "container_port"),
+    ] {
+        let said = format!("{:?}", parse(&managed(target)).unwrap_err());
+        assert!(said.contains(&format!("`{key}` means nothing")), "{said}");
+    }
 }
 
 /// A key about one way to do something is refused beside another way, unless that other way is only tried.

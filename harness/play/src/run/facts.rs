@@ -97,7 +97,7 @@ impl Facts<'_> {
         };
         // A service that was already asked after a fault has shown what it lost.
         let is_told = what == Metric::Lost && self.check.is_some_and(|check| !check.by_fault.is_empty());
-        if self.so_far && what.is_of_the_end() && !is_told {
+        if self.so_far && what.needs_finished_trial() && !is_told {
             return None;
         }
         if what.is_safety() {

@@ -1,4 +1,4 @@
-//! Faults made of the user's commands: fills in the values in their braces.
+//! Faults made of commands: those of the service's runtime, and the user's own with the values in their braces filled in.
 
 use std::path::Path;
 
@@ -7,17 +7,22 @@ use tally_programs::Commands;
 use tally_request::{Scope, Template};
 
 use crate::running::{scope_of, word};
+use crate::runtime::Instance;
 use tally_trial::Problem;
 
 /// The commands of every fault that is made of them, by its name. Nothing is run, and what cannot be is told.
 pub(crate) fn commands(
     service: &Service,
+    instance: Option<&dyn Instance>,
     plan: &Plan,
     scope: &Scope,
     scratch: &Path,
 ) -> Result<Vec<(String, Commands)>, Problem> {
     let mut all = Vec::new();
     for fault in &plan.faults {
+        if let Some(instance) = instance.filter(|_| service.runtime_injects(&fault.kind)) {
+            all.push((fault.name.clone(), instance.fault(&fault.kind)?));
+        }
         let FaultKind::Command(commands) = &fault.kind else {
             continue;
         };
@@ -38,6 +43,7 @@ pub(crate) fn commands(
             begin: words("do", &commands.begin)?,
             undo: words("undo", &commands.undo)?,
             proof: words("proof", &commands.proof)?,
+            proves: None,
             environment: Vec::new(),
             folder: (!service.folder.as_os_str().is_empty()).then(|| service.folder.clone()),
         };

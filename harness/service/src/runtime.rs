@@ -1,0 +1,24 @@
+//! Finds a service in its runtime, such as Docker. `harness/plan/src/runtime.rs` lists the runtimes and their keys.
+
+mod docker;
+
+use tally_plan::{FaultKind, Managed, Runtime, Url};
+use tally_programs::Commands;
+use tally_trial::Problem;
+
+/// A service that was found in its runtime. Nothing here changes it.
+pub(crate) trait Instance {
+    /// Where it takes requests.
+    fn url(&self) -> &Url;
+
+    /// The commands that begin, end and prove a fault of a kind that the runtime lists. A process of its own runs them, so the fault
+    /// ends even if Tally is killed. The proof must hold within 5 s and until the end; `undo` may take 10 s, and may be run twice.
+    fn fault(&self, kind: &FaultKind) -> Result<Commands, Problem>;
+}
+
+/// Finds a service; `url` is that of the experiment, if it has one.
+pub(crate) fn find(managed: &Managed, url: Option<&Url>) -> Result<Box<dyn Instance>, Problem> {
+    Ok(match managed.runtime {
+        Runtime::Docker => Box::new(docker::Container::find(managed, url)?),
+    })
+}
