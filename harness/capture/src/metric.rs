@@ -188,7 +188,7 @@ metrics! {
         "Requests with two different outcomes. Must be 0.";
     Wrong = "wrong", ALL, DuringTrial, Source::Checked,
         "Answers that differ from what Tally computes itself, or from what a service of your own had acknowledged. Must be 0.";
-    Unexpected = "unexpected", ALL, AtTheEnd, Source::Checked,
+    Unexpected = "unexpected", PLATFORM, AtTheEnd, Source::Checked,
         "Answers to requests that were refused or never sent. Must be 0.";
     Recovered = "recovered", ALL, DuringTrial, Source::Requested(|counts| counts.recovered),
         "Requests that were answered after more than one attempt.";

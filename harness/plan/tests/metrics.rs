@@ -96,3 +96,16 @@ fn a_fixed_number_of_sets_has_no_delay() {
     assert!(words("fixed-2").contains("`fixed-2` never adds anything"));
     assert!(!words("kalman").contains("never adds anything"));
 }
+
+#[test]
+fn a_flaw_that_nothing_looks_for_cannot_be_expected() {
+    for flaw in ["lost", "wrong", "duplicated", "conflicting"] {
+        check(&format!("{flaw} == 0"), [true, false, false]);
+    }
+    let [_, service, _] = subjects();
+    let after = "[[check]]\nname = 'kept'\nwhen = 'after'\nrequest = 'GET /'\nthat = 'status == 200'";
+    assert_eq!(refusal(&service, "lost == 0 && wrong == 0", after), None);
+    assert!(refusal(&service, "duplicated == 0", after).is_some());
+    let counted = format!("{after}\ncount = \"count('$.items')\"");
+    assert_eq!(refusal(&service, "duplicated == 0", &counted), None);
+}

@@ -29,7 +29,7 @@ pub(super) fn write(service: &Service, trials: u32, phases: Duration, out: &mut 
         }
         (None, Some(_)) => writeln!(out, "  asked at the node port of its Service")?,
         (None, None) if service.managed.is_some() => {
-            writeln!(out, "  its address is looked up when a trial begins")?
+            writeln!(out, "  its address is looked up when a trial begins")?;
         }
         (None, None) => writeln!(out, "  asked at the port it gets")?,
     }

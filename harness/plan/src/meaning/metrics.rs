@@ -4,7 +4,7 @@ use tally_capture::Subject;
 
 use super::Places;
 use crate::diagnose::Problems;
-use crate::{Experiment, Metric, MetricRef, When};
+use crate::{Experiment, Metric, MetricRef, Service, When};
 
 /// Refuses metrics of which a trial of this kind never has data.
 pub(super) fn check(experiment: &Experiment, places: &Places, problems: &mut Problems) {
@@ -26,6 +26,17 @@ pub(super) fn check(experiment: &Experiment, places: &Places, problems: &mut Pro
                 .label("cannot stop anything")
                 .help("leave out `abort` and `when = \"before\"`");
         }
+        let unchecked = |metric| Some((metric, missing_check(experiment.service.as_ref()?, metric)?));
+        if let Some((metric, help)) = metrics.clone().find_map(unchecked) {
+            let message = format!(
+                "nothing in this file can find `{}` answers, so their number is always 0",
+                metric.name()
+            );
+            problems
+                .at(place, "F0210", message)
+                .label("cannot fail")
+                .help(help);
+        }
         let Some(foreign) = metrics.find(|metric| !metric.is_available_for(subject)) else {
             continue;
         };
@@ -45,5 +56,22 @@ pub(super) fn check(experiment: &Experiment, places: &Places, problems: &mut Pro
             ),
         };
         problems.at(place, "F0210", message).label("no data").help(help);
+    }
+}
+
+/// What a file must add so that a flaw of a service can be found at all.
+fn missing_check(service: &Service, metric: Metric) -> Option<&'static str> {
+    let read_backs = || service.checks.iter().filter_map(|check| check.after.as_ref());
+    let has_keys = service.asks.iter().any(|ask| ask.register.is_some());
+    match metric {
+        Metric::Wrong if has_keys => None,
+        Metric::Lost | Metric::Wrong if read_backs().next().is_none() => {
+            Some("add a [[check]] with `when = \"after\"` that asks for what was acknowledged")
+        }
+        Metric::Duplicated if read_backs().all(|after| after.count.is_none()) => {
+            Some("add `count` to a [[check]] with `when = \"after\"`, or leave this out")
+        }
+        Metric::Conflicting if !has_keys => Some("say which keys the loads use, with `reads` and `writes`"),
+        _ => None,
     }
 }
