@@ -6,6 +6,8 @@ mod distribution;
 
 pub use distribution::Distribution;
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use hdrhistogram::Histogram;
 
 use crate::error::Result;
@@ -29,10 +31,11 @@ pub struct Analysis {
     rows: Vec<Row>,
     waits: Vec<Waits>,
     torn: bool,
+    of_service: bool,
     faults: Vec<FaultRecord>,
     layers: Vec<LayerTimes>,
     scale_ups: Vec<ScaleUp>,
-    /// When answers arrived, ascending.
+    /// When answers arrived, ascending. Failures and refusals are none.
     answers: Vec<u64>,
     view_changes: Vec<u64>,
     samples: Vec<Sample>,
@@ -58,10 +61,14 @@ impl Analysis {
     /// As for [`Analysis::read`].
     pub fn with_faults(trial: &TrialReader, threads: usize, faults: Vec<FaultRecord>) -> Result<Self> {
         let path = trial.history_path();
+        let of_service = AtomicBool::new(false);
         let (parts, tail) = fold_frames(&path, threads, Vec::new, |rows: &mut Vec<Row>, line, frame| {
             match parse_line(line, frame, &path)? {
                 Line::Op(op) => rows.push(Row::of(&op)),
-                Line::Asked(asked) => rows.push(Row::of_service(&asked)),
+                Line::Asked(asked) => {
+                    of_service.store(true, Ordering::Relaxed);
+                    rows.push(Row::of_service(&asked));
+                }
                 Line::Read(_) | Line::Stray(_) | Line::Kept(_) => {}
             }
             Ok(())
@@ -72,7 +79,9 @@ impl Analysis {
             rows.extend(part);
         }
         let (layers, waits) = read_tasks(&trial.certificates_path(), threads)?;
-        let arrived = rows.iter().filter(|row| row.latency != u64::MAX);
+        let arrived = rows
+            .iter()
+            .filter(|row| row.end == End::Answered && row.latency != u64::MAX);
         let mut answers: Vec<u64> = arrived
             .map(|row| row.intended.saturating_add(row.latency))
             .collect();
@@ -82,6 +91,7 @@ impl Analysis {
         let workload = trial.workload()?.0;
         let mut analysis = Self {
             answers,
+            of_service: of_service.into_inner(),
             view_changes: view_changes(&events),
             rows,
             waits,
@@ -121,7 +131,7 @@ impl Analysis {
 
     /// The whole of it; expectations are judged over `measure`, which leaves out the warm-up and the drain.
     pub fn summary(&self, measure: Window) -> Summary {
-        let named = window::named(measure, &self.faults);
+        let named = window::named(measure, &self.faults, |fault| self.felt(fault));
         Summary {
             schema_version: SCHEMA_VERSION,
             torn: self.torn,
@@ -269,7 +279,7 @@ impl Analysis {
         mut each: impl FnMut(&str, Window, &Histogram<u64>, &Histogram<u64>) -> Result<()>,
     ) -> Result<()> {
         for fault in &self.faults {
-            let window = window::of_fault(fault);
+            let window = self.felt(fault);
             let (mut latency, mut lag) = (histogram(), histogram());
             for row in self.rows.iter().filter(|row| window.contains(row.intended)) {
                 record(
@@ -284,8 +294,20 @@ impl Analysis {
         Ok(())
     }
 
+    /// The due times of the requests that a fault can have harmed. A service drops those that it is working on; the platform
+    /// keeps them.
+    fn felt(&self, fault: &FaultRecord) -> Window {
+        let window = window::of_fault(fault);
+        if self.of_service {
+            window::with_requests_under_way(window, &self.rows)
+        } else {
+            window
+        }
+    }
+
     /// Of every fault, in the order of their ledgers.
     pub(crate) fn fault_times(&self) -> Vec<FaultTimes> {
+        let last_due = self.rows.iter().map(|row| row.intended).max().unwrap_or(0);
         let times = |fault: &FaultRecord| {
             let since = |effect: &Option<crate::Effect>| {
                 let effective = fault.effective.as_ref()?;
@@ -297,7 +319,7 @@ impl Analysis {
                 name: fault.name.clone(),
                 time_to_detect: since(&fault.detected),
                 time_to_recover: since(&fault.recovered),
-                answer_gap: gaps::longest(&self.answers, window::of_fault(fault)),
+                answer_gap: gaps::longest(&self.answers, window::of_fault(fault), last_due),
             }
         };
         self.faults.iter().map(times).collect()

@@ -3,8 +3,11 @@
 use crate::window::Window;
 
 /// The longest time between two successive answers that overlaps `felt`, in nanoseconds; none if no answer came after its
-/// beginning. `answers` are times, ascending.
-pub(crate) fn longest(answers: &[u64], felt: Window) -> Option<u64> {
+/// beginning, or if answers ended for good in it while requests were due until `last_due`. `answers` are times, ascending.
+pub(crate) fn longest(answers: &[u64], felt: Window, last_due: u64) -> Option<u64> {
+    if *answers.last()? < felt.to.min(last_due) {
+        return None;
+    }
     let first = answers.partition_point(|at| *at <= felt.from);
     let after = answers.get(first..).filter(|after| !after.is_empty())?;
     // Time before the first answer does not count.
@@ -24,13 +27,18 @@ mod tests {
     #[test]
     fn the_longest_gap_reaches_from_answer_to_answer() {
         let answers = [10, 20, 30, 90, 100, 300];
-        let gap = |from, to| longest(&answers, Window { from, to });
+        let gap = |from, to| longest(&answers, Window { from, to }, 290);
         assert_eq!(gap(31, 95), Some(60));
         assert_eq!(gap(40, 50), Some(60));
         assert_eq!(gap(12, 25), Some(10));
         assert_eq!(gap(95, 200), Some(200));
         assert_eq!(gap(0, 15), Some(10));
         assert_eq!(gap(300, 400), None);
-        assert_eq!(longest(&[], Window { from: 0, to: 9 }), None);
+        assert_eq!(longest(&[], Window { from: 0, to: 9 }, 9), None);
+        assert_eq!(
+            longest(&[10, 20], Window { from: 15, to: 50 }, 90),
+            None,
+            "it never came back"
+        );
     }
 }

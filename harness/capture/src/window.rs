@@ -6,6 +6,10 @@
 use serde::{Deserialize, Serialize};
 
 use crate::record::FaultRecord;
+use crate::row::Row;
+
+/// How far the window of a fault reaches back at most, in nanoseconds.
+const REACH: u64 = 1_000_000_000;
 
 /// From `from` (included) to `to` (excluded), in nanoseconds since the start of the trial.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -57,11 +61,41 @@ pub(crate) fn of_fault(fault: &FaultRecord) -> Window {
     Window { from, to }
 }
 
+/// Lets the window of a fault begin with the oldest request that was under way when it struck. A request without a response has no
+/// recorded end: it is taken to last twice as long as the slowest that ended just before.
+pub(crate) fn with_requests_under_way(felt: Window, rows: &[Row]) -> Window {
+    let before = Window {
+        from: felt.from.saturating_sub(REACH),
+        to: felt.from,
+    };
+    let recent: Vec<&Row> = rows
+        .iter()
+        .filter(|row| before.contains(row.intended) && row.lag != u64::MAX)
+        .collect();
+    let ended = recent.iter().filter(|row| row.latency < felt.from - row.intended);
+    let slowest = ended.map(|row| row.latency).max().unwrap_or(0);
+    let lasted = |row: &Row| match row.latency {
+        u64::MAX => row.lag.saturating_add(2 * slowest),
+        latency => latency,
+    };
+    let under_way = recent
+        .iter()
+        .filter(|row| lasted(row) >= felt.from - row.intended);
+    Window {
+        from: under_way.map(|row| row.intended).min().unwrap_or(felt.from),
+        ..felt
+    }
+}
+
 /// The named windows of a trial, each a union of spans: `always`, `steady` (no fault has an effect), `before` the first
 /// fault, `during` any, `after` the last; for every fault `before:NAME` (since the previous one ended), `during:NAME` and
 /// `after:NAME` (until the next one begins). All are cut to `measure`.
-pub(crate) fn named(measure: Window, faults: &[FaultRecord]) -> Vec<(String, Vec<Window>)> {
-    let mut felt: Vec<(&str, Window)> = faults.iter().map(|f| (f.name.as_str(), of_fault(f))).collect();
+pub(crate) fn named(
+    measure: Window,
+    faults: &[FaultRecord],
+    span: impl Fn(&FaultRecord) -> Window,
+) -> Vec<(String, Vec<Window>)> {
+    let mut felt: Vec<(&str, Window)> = faults.iter().map(|f| (f.name.as_str(), span(f))).collect();
     felt.sort_by_key(|(name, window)| (*window, *name));
     let cut = |from: u64, to: u64| {
         Window {
@@ -159,6 +193,33 @@ fn gaps(measure: Window, felt: &[(&str, Window)]) -> Vec<Window> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn named(measure: Window, faults: &[FaultRecord]) -> Vec<(String, Vec<Window>)> {
+        super::named(measure, faults, of_fault)
+    }
+
+    /// A request that a fault broke off or held up belongs to it; one that failed long before does not.
+    #[test]
+    fn a_fault_has_the_requests_that_were_under_way() {
+        let row = |(intended, latency)| Row {
+            intended,
+            lag: 0,
+            first_byte: 0,
+            latency,
+            end: crate::row::End::Answered,
+            accepted: true,
+            retried: false,
+        };
+        for (request, from) in [
+            ((98, u64::MAX), 98),
+            ((70, 500), 70),
+            ((70, u64::MAX), 100),
+            ((90, 5), 100),
+        ] {
+            let felt = with_requests_under_way(Window { from: 100, to: 200 }, &[(50, 5), request].map(row));
+            assert_eq!(felt, Window { from, to: 200 }, "{request:?}");
+        }
+    }
 
     fn fault(name: &str, from: u64, to: u64) -> FaultRecord {
         let effect = |at| {
