@@ -68,12 +68,15 @@ fn a_fault_that_is_not_proven_is_inconclusive() {
     }
 }
 
-/// A service that Tally did not start suffers every fault that needs no program.
+/// A service that Tally did not start suffers every fault that needs no program. Its status 503 is an outage.
 #[test]
 fn a_service_behind_a_url_suffers_faults() {
     let _turn = turn();
     let desk = Desk::new();
-    let server = Answering::on("127.0.0.1:0", |_| response("200 OK", "", b""));
+    let sign = desk.path("on");
+    let server = Answering::on("127.0.0.1:0", move |_| {
+        response(if sign.exists() { "503 Down" } else { "200 OK" }, "", b"")
+    });
     let text = format!(
         r#"
         version = 1
@@ -81,9 +84,10 @@ fn a_service_behind_a_url_suffers_faults() {
         phases = {{ measure = "8s", drain = "5s" }}
         target = {{ url = "http://{}" }}
         load = [{{ name = "a", pattern = "constant", rate = "20/s", request = "GET /" }}]
+        expect = [{{ that = "answer_gap > 500ms", when = "during:own" }}]
         fault = [
           {{ name = "far", kind = "slow", delay = "20ms", at = "0s", for = "2s" }},
-          {{ name = "own", kind = "command", do = ["touch", "on"], undo = ["rm", "-f", "on"], proof = ["test", "-e", "on"], at = "4s", for = "1s" }},
+          {{ name = "own", kind = "command", do = ["touch", "on"], undo = ["rm", "-f", "on"], proof = ["test", "-e", "on"], at = "3s", for = "2s" }},
         ]
         "#,
         server.address
@@ -92,6 +96,9 @@ fn a_service_behind_a_url_suffers_faults() {
         .tally(&["run", &desk.write("x.toml", &text)])
         .expect_of_run(0);
     assert!(done.out.contains("`proof` holds"), "{}", done.out);
+    let without_folder = text.replace("\"on\"", "\"{{ folder }}/on\"");
+    desk.tally(&["validate", &desk.write("y.toml", &without_folder)])
+        .expect(2);
 }
 
 /// A majority and a named member of the platform are hit in turns. A turn that comes before the repair is left out.

@@ -208,3 +208,15 @@ fn a_stored_run_is_played_again_with_its_files() {
     desk.tally(&["run", &again]).expect_of_run(0);
     assert!(server.asked().iter().any(|request| request.contains("/bob")));
 }
+
+#[test]
+fn a_program_is_not_started_on_the_port_of_another() {
+    let other = Answering::on("127.0.0.1:0", |_| response("200 OK", "", b""));
+    let (url, port) = (
+        format!("http://{}", other.address),
+        other.address.port().to_string(),
+    );
+    let done = load(&Desk::new(), &url, &["--", "sleep", &port]).expect(6);
+    assert!((done.out + &done.err).contains("already listens"));
+    assert!(other.asked().is_empty());
+}

@@ -1,9 +1,10 @@
 //! Where a service is, and whether load may go there.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, ToSocketAddrs as _};
+use std::time::Duration;
 
 use tally_load::{Endpoint, Protocol, Tls, TlsFiles};
-use tally_plan::{Service, Url};
+use tally_plan::{Program, Service, Url};
 
 use tally_trial::Problem;
 
@@ -31,6 +32,30 @@ pub(crate) fn addresses(service: &Service, url: &Url) -> Result<Vec<SocketAddr>,
         Some(_) => Err(elsewhere(&url.host)),
         None => Ok(found),
     }
+}
+
+/// Refuses to start a program on a port where another one listens, which would get the load. A port that no program is told may
+/// be that of a proxy in front of it.
+pub(crate) fn must_be_free(service: &Service, addresses: &[SocketAddr]) -> Result<(), Problem> {
+    for address in addresses.iter().filter(|address| address.ip().is_loopback()) {
+        let port = address.port().to_string();
+        let mut words = service
+            .programs
+            .iter()
+            .filter(|program| program.name == service.asked())
+            .flat_map(Program::words);
+        let is_told = words.any(|word| {
+            word.text()
+                .split(|c: char| !c.is_ascii_digit())
+                .any(|number| number == port)
+        });
+        if is_told && TcpStream::connect_timeout(address, Duration::from_secs(1)).is_ok() {
+            return Err(Problem::Setup(format!(
+                "another program already listens on {address}: end it, or leave `command` out to test that one"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// This machine by both versions of IP.

@@ -12,7 +12,7 @@ use tally_programs::{CommandFault, ProgramFault, State};
 
 use crate::running::RunningService;
 
-pub(crate) use command::commands;
+pub(crate) use command::{commands, must_be_there};
 
 /// Plays every fault at its time; returns their ledgers.
 pub(crate) fn play(

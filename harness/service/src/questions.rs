@@ -15,6 +15,8 @@ use tally_trial::Problem;
 #[derive(Debug)]
 pub(crate) struct Again {
     pub(crate) name: String,
+    /// Its request as the experiment has it, without secrets.
+    pub(crate) line: String,
     pub(crate) request: BoundRequest,
     pub(crate) that: BoundCheck,
     pub(crate) count: Option<BoundCheck>,
@@ -172,6 +174,7 @@ impl Questions {
                 Some((|| {
                     Ok(Again {
                         name: check.name.clone(),
+                        line: after.request.line(),
                         request: after
                             .request
                             .bind(&later, authority, &service.headers)

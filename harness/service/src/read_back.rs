@@ -247,13 +247,12 @@ impl ReadBack<'_> {
 
     /// The record of what was found.
     fn kept(&self, again: &Again, one: Owed, found: Found, why: &str) -> Kept {
-        let is_there = found == Found::Kept;
         let fault = culprit(self.faults, one).filter(|_| !matches!(found, Found::Kept | Found::Unknown));
         Kept {
             n: u64::from(one.which.n),
             at: self.now(),
             found,
-            detail: if is_there {
+            detail: if found == Found::Kept {
                 String::new()
             } else {
                 let id = self
@@ -261,9 +260,10 @@ impl ReadBack<'_> {
                     .questions
                     .values(one.which, |values| values.id.to_owned());
                 format!(
-                    "`{}`: {why}; acknowledged {}; id {id}",
+                    "`{}`: {why}; acknowledged {}; id {id}; asked by {}",
                     again.name,
-                    moment(one, fault)
+                    moment(one, fault),
+                    again.line
                 )
             },
             fault: fault.map(|fault| fault.name.clone()),

@@ -105,9 +105,11 @@ impl RunningService {
         } else {
             bind(&scope)?
         };
+        address::must_be_free(service, &addresses)?;
         let ways = Ways::open(service, plan, &addresses, &scope)?;
         let probe = Probe::new(service, &url, &ways.entry().unwrap_or(addresses), &scope)?;
         let commands = fault::commands(service, instance.as_deref(), plan, &scope, scratch)?;
+        fault::must_be_there(&commands)?;
         let programs = if service.programs.is_empty() {
             None
         } else {
@@ -277,6 +279,9 @@ pub fn check_files(experiment: &Experiment, service: &Service) -> Result<(), Pro
         own_first(&mut scope, &last.name);
     }
     let plan = Plan::expand(experiment);
+    let scratch =
+        tempfile::tempdir().map_err(|error| Problem::Setup(format!("no temporary folder: {error}")))?;
+    fault::commands(service, None, &plan, &scope, scratch.path())?;
     let inputs = inputs::read(service, &plan, &authority)?;
     Questions::bind(experiment, service, &plan, inputs, &scope, &authority, "0").map(drop)
 }

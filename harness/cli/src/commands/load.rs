@@ -195,8 +195,10 @@ fn load(args: &Load, path: &str) -> Result<Value, Wrong> {
         .keys()
         .any(|name| name.eq_ignore_ascii_case("content-type"));
     if let Some(body) = &body {
-        // As curl does, but for what can only be JSON.
-        let kind = if body.trim_start().starts_with(['{', '[']) {
+        // A form, as with curl, unless it begins with a value in braces or can only be JSON.
+        let kind = if body.trim_start().starts_with("{{") {
+            "text/plain"
+        } else if body.trim_start().starts_with(['{', '[']) {
             "application/json"
         } else {
             "application/x-www-form-urlencoded"
@@ -210,6 +212,12 @@ fn load(args: &Load, path: &str) -> Result<Value, Wrong> {
         put("headers", Value::Table(headers));
     }
     if let Some(data) = &args.data {
+        if !data.exists() && data.to_string_lossy().contains(['{', '[', '=', '@']) {
+            return Err((
+                "`--data` names the file of a table, and there is no such file".to_owned(),
+                "a body is `-d '...'`".to_owned(),
+            ));
+        }
         put("data", named(data)?);
     }
     Ok(Value::Table(load))
@@ -254,6 +262,14 @@ mod tests {
             Command::Load(args) => experiment(&args),
             other => panic!("{other:?}"),
         }
+    }
+
+    #[test]
+    fn a_value_in_braces_is_not_json_and_a_body_is_no_table() {
+        let text = written(&["http://127.0.0.1:1", "-d", "{{ id }}"]).unwrap();
+        assert!(text.contains("text/plain"), "{text}");
+        let (_, help) = written(&["http://127.0.0.1:1", "--data", r#"{"a":1}"#]).unwrap_err();
+        assert!(help.contains("-d"), "{help}");
     }
 
     /// Flags become an experiment file with the same meaning, whatever quotes they contain.

@@ -47,11 +47,18 @@ pub(crate) fn commands(
             environment: Vec::new(),
             folder: (!service.folder.as_os_str().is_empty()).then(|| service.folder.clone()),
         };
-        commands.check().map_err(|error| {
-            let help = "a fault's commands are looked for like those of programs";
-            Problem::input(format!("fault `{}`: {error}", fault.name), help)
-        })?;
         all.push((fault.name.clone(), commands));
     }
     Ok(all)
+}
+
+/// Refuses commands whose programs are not there.
+pub(crate) fn must_be_there(all: &[(String, Commands)]) -> Result<(), Problem> {
+    for (name, commands) in all {
+        commands.check().map_err(|error| {
+            let help = "a fault's commands are looked for like those of programs";
+            Problem::input(format!("fault `{name}`: {error}"), help)
+        })?;
+    }
+    Ok(())
 }

@@ -215,7 +215,7 @@ impl Fault for NetworkFault<'_> {
         } else {
             loop {
                 if let Some(seen) = self.counted() {
-                    break seen;
+                    break format!("its first effect: {seen}");
                 }
                 if Instant::now() >= self.until || (self.called_off)() {
                     return Err(Problem::from(
