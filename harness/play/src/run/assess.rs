@@ -36,8 +36,13 @@ fn measured(summary: &Summary, judged: &[Judged], warnings: &mut Vec<(String, St
 fn with_crashes(crashes: Vec<String>, exit: Exit, warnings: &mut Vec<(String, String)>) -> Exit {
     let failed = !crashes.is_empty();
     for crash in crashes {
+        // Reports cut long warnings, and a program names the cause in its last lines.
+        let mut lines: Vec<&str> = crash.lines().collect();
+        if lines.len() > 4 {
+            lines.drain(1..lines.len() - 3);
+        }
         warnings.push((
-            crash,
+            lines.join("\n"),
             "a program that ends under load is not there for the next request".into(),
         ));
     }

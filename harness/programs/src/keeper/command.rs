@@ -4,9 +4,11 @@ use std::io::{self, PipeReader, PipeWriter, Read as _};
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{ExitStatus, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use rustix::event::{PollFd, PollFlags, poll};
+use rustix::io::{ioctl_fionread, retry_on_intr};
 use rustix::process::{Signal, WaitOptions, wait};
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{SignalKind, signal};
@@ -30,6 +32,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 struct Keep<'a> {
     job: &'a Job,
+    reader: PipeReader,
     writer: PipeWriter,
     log: Arc<Mutex<Log>>,
 }
@@ -39,9 +42,14 @@ pub(super) async fn keep(job: &Job, mut orders: Receiver<Begin>) -> io::Result<(
     let mut terminate = signal(SignalKind::terminate())?;
     let (reader, writer) = io::pipe()?;
     let log = Arc::new(Mutex::new(Log::open(Path::new(&job.log))?));
-    let kept = Arc::clone(&log);
-    std::thread::spawn(move || copy(reader, &kept));
-    let keep = Keep { job, writer, log };
+    let (pipe, kept) = (reader.try_clone()?, Arc::clone(&log));
+    std::thread::spawn(move || copy(&pipe, &kept));
+    let keep = Keep {
+        job,
+        reader,
+        writer,
+        log,
+    };
     tell(&Told::Before(keep.holds().await));
     if orders.recv().await.is_none() {
         return Ok(());
@@ -58,13 +66,21 @@ pub(super) async fn keep(job: &Job, mut orders: Receiver<Begin>) -> io::Result<(
 }
 
 /// Copies what the commands write, so that none of them waits for a reader.
-fn copy(mut from: PipeReader, log: &Mutex<Log>) {
-    let mut buffer = vec![0; 16 << 10];
-    while let Ok(length @ 1..) = from.read(&mut buffer) {
-        log.lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .write(&buffer[..length]);
+fn copy(from: &PipeReader, log: &Mutex<Log>) {
+    let mut pipe = [PollFd::new(from, PollFlags::IN)];
+    while retry_on_intr(|| poll(&mut pipe, None)).is_ok() && pipe[0].revents().contains(PollFlags::IN) {
+        drop(caught_up(from, log));
     }
+}
+
+/// The log, with everything that was written to the pipe until now. The pipe is read only under the lock.
+fn caught_up<'a>(mut from: &PipeReader, log: &'a Mutex<Log>) -> MutexGuard<'a, Log> {
+    let mut log = log.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut waiting = vec![0; ioctl_fionread(from).unwrap_or(0) as usize];
+    if from.read_exact(&mut waiting).is_ok() {
+        log.write(&waiting);
+    }
+    log
 }
 
 impl Keep<'_> {
@@ -118,7 +134,7 @@ impl Keep<'_> {
 
     /// What a command wrote last, as the end of a sentence.
     fn last_words(&self) -> String {
-        let log = self.log.lock().unwrap_or_else(PoisonError::into_inner);
+        let log = caught_up(&self.reader, &self.log);
         let last = log.last_lines().pop();
         last.map_or_else(String::new, |line| format!(": {line}"))
     }
