@@ -9,7 +9,7 @@ use redb::{Database, DatabaseError, ReadableTable, StorageError, WriteTransactio
 use tally_substrate::{Queues, Settings};
 
 use crate::disk::OnDisk;
-use crate::limits::CACHE;
+use crate::limits::{CACHE, CHECKED_ROWS};
 use crate::tables::{COUNTERS, FORMAT, FORMAT_KEY, OPENINGS_KEY, Tables};
 use crate::{Disk, Error};
 
@@ -107,6 +107,10 @@ pub(crate) fn load(database: &Database, settings: Settings) -> Result<Queues, re
         let mut tables = Tables::open(&transaction)?;
         tables.counters.insert(FORMAT_KEY, FORMAT)?;
         tables.counters.insert(OPENINGS_KEY, openings)?;
+        // redb notices a damaged page only when it reads it. In a larger file that may be later, and ends the process then.
+        for row in tables.metadata.iter()?.take(CHECKED_ROWS as usize) {
+            row?;
+        }
         let mut queues = Queues::persisted(settings, openings);
         tables.load(|id, placement, bytes| queues.restore_kept(id, placement, bytes))?;
         queues
