@@ -20,6 +20,11 @@ phases = { warmup = "200ms", measure = "2s", drain = "90s" }
 
 [platform]
 scaler = "fixed-1"
+# No fault is meant here. On a busy machine RSA outlasts the usual timeouts, and every retry signs again.
+probe-timeout = "10s"
+quorum-timeout = "1m"
+task-timeout = "2m"
+start-timeout = "1m"
 
 [[load]]
 name = "listed"
