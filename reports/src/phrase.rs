@@ -108,15 +108,15 @@ pub(crate) fn expectations(report: &RunReport) -> String {
         ", but see below"
     };
     match (failed, unknown) {
-        (0, _) if report.verdict == "UNSAFE" => "an answer was lost, wrong, doubled or in conflict".into(),
+        _ if report.verdict == "UNSAFE" => "an answer was lost or cannot be trusted".into(),
         _ if report.verdict == "SETUP FAILED" && report.trials.is_empty() => "nothing was measured".into(),
         _ if all == 0 => format!("no expectations{but}"),
         (0, 0) if all == 1 => format!("the expectation held{but}"),
         (0, 0) => format!("all {all} expectations held{but}"),
-        (0, _) if all == 1 => "the expectation could not be told".into(),
-        (0, _) => format!("{unknown} of {all} expectation{s} could not be told"),
+        (0, _) if all == 1 => "the expectation could not be evaluated".into(),
+        (0, _) => format!("{unknown} of {all} expectation{s} could not be evaluated"),
         (_, 0) => format!("{failed} of {all} expectation{s} failed"),
-        _ => format!("{failed} of {all} expectation{s} failed, {unknown} could not be told"),
+        _ => format!("{failed} of {all} expectation{s} failed, {unknown} could not be evaluated"),
     }
 }
 

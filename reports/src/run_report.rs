@@ -264,7 +264,7 @@ impl RunReport {
         Ok(())
     }
 
-    /// How many expectations held, failed, and could not be told.
+    /// How many expectations held, failed, and could not be evaluated.
     pub(crate) fn tally(&self) -> [usize; 3] {
         [Some(true), Some(false), None]
             .map(|held| self.expectations.iter().filter(|line| line.held == held).count())

@@ -27,7 +27,7 @@ fn the_summary_reads_as_agreed() {
 fn the_verdict_comes_first_and_colours_change_no_word() {
     let report = synthetic::run(60);
     let plain = text(&report, 80, false);
-    assert!(plain.starts_with("FAIL  1 of 5 expectations failed, 1 could not be told"));
+    assert!(plain.starts_with("FAIL  1 of 5 expectations failed, 1 could not be evaluated"));
     let mut colored = text(&report, 80, true);
     assert!(colored.contains("\u{1b}[1;31mFAIL\u{1b}[0m"));
     for code in [

@@ -37,10 +37,10 @@ fn expectations_are_counted_in_words() {
         (&[Some(true)], "the expectation held"),
         (&[Some(true), Some(true)], "all 2 expectations held"),
         (&[Some(true), Some(false)], "1 of 2 expectations failed"),
-        (&[Some(true), None], "1 of 2 expectations could not be told"),
+        (&[Some(true), None], "1 of 2 expectations could not be evaluated"),
         (
             &[None, Some(false)],
-            "1 of 2 expectations failed, 1 could not be told",
+            "1 of 2 expectations failed, 1 could not be evaluated",
         ),
     ] {
         assert_eq!(expectations(&report(held)), expected);
@@ -49,11 +49,7 @@ fn expectations_are_counted_in_words() {
     doubtful.verdict = "INCONCLUSIVE".into();
     assert_eq!(expectations(&doubtful), "the expectation held, but see below");
     for (verdict, held, expected) in [
-        (
-            "UNSAFE",
-            &[][..],
-            "an answer was lost, wrong, doubled or in conflict",
-        ),
+        ("UNSAFE", &[][..], "an answer was lost or cannot be trusted"),
         ("SETUP FAILED", &[None], "nothing was measured"),
     ] {
         let report = RunReport {
