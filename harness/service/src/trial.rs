@@ -124,6 +124,7 @@ impl Trial<'_> {
             fault::explain(
                 &mut faults,
                 &mut self.answered.lock().unwrap_or_else(PoisonError::into_inner),
+                self.plan.measure_end(),
             );
             for fault in &faults {
                 self.recorder.write(|writer| writer.fault(fault));

@@ -57,9 +57,17 @@ pub(super) fn verdict(
     for one in judged.iter().filter(|one| one.held.is_none()) {
         // Why nothing is known of a void trial is told once, below.
         if evidence.standing.counts() {
+            let is_of_recovery = ["time_to_recover", "answer_gap"]
+                .iter()
+                .any(|name| one.shown.contains(&format!("{name}) = no data")));
+            let remedy = if is_of_recovery {
+                "no recovery from a fault was seen: look whether the service is still down, or let the load last longer"
+            } else {
+                "lengthen the phase, raise the rate, or drop the expectation"
+            };
             warnings.push((
                 format!("`{}` ({}) has no data: {}", one.that, one.when, one.shown),
-                "lengthen the phase, raise the rate, or drop the expectation".into(),
+                remedy.into(),
             ));
         }
         exit = exit.worse(Exit::Inconclusive);
