@@ -165,6 +165,7 @@ fn an_edited_run_is_not_believed() {
         let compare = ["compare", &runs[0], &runs[1]];
         for (arguments, code) in [
             (&["report", "latest"][..], 0),
+            (&["report", "latest", "--format", "markdown"], 0),
             (&compare, 0),
             (&["check", "latest"], code),
         ] {

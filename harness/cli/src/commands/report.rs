@@ -39,7 +39,7 @@ pub(crate) fn run(args: &Report, global: &Global, output: &Output) -> Exit {
 
 /// Prints runs in another format, as one document.
 fn print(args: &Report, format: Format, global: &Global, output: &Output) -> Exit {
-    let read = |wanted: &String| stored(wanted, global);
+    let read = |wanted: &String| stored(wanted, global, output);
     let printed = args
         .runs
         .iter()
@@ -84,18 +84,12 @@ fn measured(run: &RunReader, report: RunReport) -> Result<MeasuredRun, String> {
     Ok(MeasuredRun { report, times })
 }
 
-/// A run and its results as they were stored.
-fn stored(wanted: &str, global: &Global) -> Result<(RunReader, RunReport), String> {
+/// A run and its results as they were stored, with a warning if they were edited.
+fn stored(wanted: &str, global: &Global, output: &Output) -> Result<(RunReader, RunReport), String> {
     let run = RunReader::open(&global.runs_dir, wanted).map_err(|error| error.to_string())?;
-    let report = run
+    let mut report: RunReport = run
         .document(Document::Results)
         .map_err(|error| error.to_string())?;
-    Ok((run, report))
-}
-
-fn one(wanted: &str, args: &Report, global: &Global, output: &Output) -> Result<String, String> {
-    let (run, mut report) = stored(wanted, global)?;
-    report.attach(&run).map_err(|error| error.to_string())?;
     let changed = run.changed().map_err(|error| error.to_string())?;
     if let Some(text) = tally_capture::told_changed(&changed) {
         let warning = Warning {
@@ -103,8 +97,18 @@ fn one(wanted: &str, args: &Report, global: &Global, output: &Output) -> Result<
             text: format!("{text}; what is shown here may not be what was measured."),
             remedy: "Run it again, or restore the files from a copy.".into(),
         };
+        output.note(&warning.text);
+        report
+            .sentence
+            .insert_str(0, "This run was edited after it ended. ");
         report.warnings.insert(0, warning);
     }
+    Ok((run, report))
+}
+
+fn one(wanted: &str, args: &Report, global: &Global, output: &Output) -> Result<String, String> {
+    let (run, mut report) = stored(wanted, global, output)?;
+    report.attach(&run).map_err(|error| error.to_string())?;
     output.line(&tally_reports::text(&report, 110, output.is_colored()));
     let page = tally_reports::html(&report).map_err(|error| error.to_string())?;
     let place = match &args.html {
