@@ -174,9 +174,11 @@ impl Analysis {
             }
         }
         let [queue_wait, dag_wait, critical_path] = waited.each_ref().map(Quantiles::of);
+        // The load lasts until the next request would have been due.
+        let spacing = latest / (self.rows.len() as u64).saturating_sub(1).max(1);
         let within = Window {
             from: 0,
-            to: latest.saturating_add(1),
+            to: latest.saturating_add(spacing.max(1)),
         };
         let changed = |at: &&u64| spans.iter().any(|span| span.contains(**at));
         let view_changes = self.view_changes.iter().filter(changed).count() as u64;

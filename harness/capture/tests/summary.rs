@@ -264,3 +264,13 @@ fn memory_is_of_the_looks_in_the_window() {
     assert_eq!(memory(Avg, 1, 4), Some(30.0));
     assert_eq!(memory(Max, 5, 9), None, "nobody could look");
 }
+
+#[test]
+fn the_load_lasts_one_interval_beyond_its_last_request() {
+    let root = tempfile::tempdir().unwrap();
+    let analysis = Analysis::read(&known_trial(root.path()), 1).unwrap();
+    assert_eq!(
+        analysis.window(String::new(), vec![Window::ALWAYS]).length,
+        4000 * MILLI
+    );
+}

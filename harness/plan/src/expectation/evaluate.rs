@@ -56,9 +56,9 @@ impl Comparison {
         let equal = measured.ends_with(&format!("= {limit}"));
         let word = match (self.comparator, turned) {
             (Less, false) | (Greater, true) if equal => "allowed less than",
-            (Greater, false) | (Less, true) if equal => "wanted more than",
+            (Greater, false) | (Less, true) => "wanted more than",
             (Less | AtMost, false) | (Greater | AtLeast, true) => "allowed",
-            (Greater | AtLeast, false) | (Less | AtMost, true) => "wanted at least",
+            (AtLeast, false) | (AtMost, true) => "wanted at least",
             (Equal, _) => "wanted",
             (NotEqual, _) => "wanted anything but",
         };
@@ -179,6 +179,7 @@ mod tests {
             ("success_rate >= 0.99", "success_rate = 98%, wanted at least 99%"),
             ("wrong == 0", "wrong = 2, wanted 0"),
             ("wrong > 2", "wrong = 2, wanted more than 2"),
+            ("wrong > 3", "wrong = 2, wanted more than 3"),
             ("wrong != 2", "wrong = 2, wanted anything but 2"),
         ];
         for (text, shown) in cases {

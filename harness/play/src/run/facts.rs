@@ -42,11 +42,21 @@ impl Facts<'_> {
             (None, None) if !self.so_far && self.due(&window) == 0 => Some("no request was due".to_owned()),
             _ => None,
         };
+        let mut metrics = expectation.metrics().into_iter().map(|metric| metric.sample);
+        let unanswered = window.counts.timeout;
+        let shown = if verdict.held == Some(true)
+            && unanswered > 0
+            && metrics.any(|sample| sample == Sample::One(Metric::Latency))
+        {
+            format!("{} (without {unanswered} unanswered)", verdict.shown)
+        } else {
+            verdict.shown
+        };
         Judged {
             that: expectation.that.clone(),
             when: expectation.when.to_string(),
             held: verdict.held,
-            shown: unknown.unwrap_or(verdict.shown),
+            shown: unknown.unwrap_or(shown),
         }
     }
 
