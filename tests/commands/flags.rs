@@ -68,6 +68,7 @@ const FLAGS: &[(&str, &str, Proof)] = &[
     ("run", "gateway", Refused(&["run", "small.toml", "--gateway", "127.0.0.1:1", "--target", "sim"])),
     ("run", "any-context", Refused(&["run", "small.toml", "--any-context"])),
     ("run", "seed", Changes(DRY, &["--seed", "8"])),
+    ("run", "against", Refused(&["run", "small.toml", "--dry-run", "--against", "fixed-1"])),
     ("run", "against", Changes(DRY, &["--against", "hpa"])),
     ("run", "no-compare", Shown("a_comparison_in_a_file_is_not_passed_over")),
     ("run", "trials", Changes(DRY, &["--trials", "3"])),

@@ -199,6 +199,14 @@ fn contest(
         }
         experiments.push(pairs);
     }
+    if let [only] = &arms[..] {
+        let problem = format!("`{}` is the only arm, so there is nothing to compare", only.label);
+        output.error(
+            &problem,
+            Some("name one with --against that differs from the file's own settings"),
+        );
+        return Err(Exit::BadInput);
+    }
     must_be_fair(&arms, &experiments, output)?;
     for (arm, pairs) in arms.iter().zip(&experiments).filter(|_| !args.dry_run) {
         super::workload::check(&pairs[0], args.in_cluster, output)
