@@ -220,3 +220,35 @@ fn a_program_is_not_started_on_the_port_of_another() {
     assert!((done.out + &done.err).contains("already listens"));
     assert!(other.asked().is_empty());
 }
+
+/// `timeout` holds for Tally's own questions too: whether the service is ready, and whether it kept a write.
+#[test]
+fn a_slow_service_is_ready_and_read_back() {
+    let _turn = service_turn();
+    let desk = Desk::new();
+    let server = Answering::on("127.0.0.1:0", |request| {
+        let millis = match request.split(' ').nth(1) {
+            Some("/") => 1_200,
+            Some("/read") => 5_200,
+            _ => 0,
+        };
+        std::thread::sleep(std::time::Duration::from_millis(millis));
+        response("200 OK", "", b"")
+    });
+    let experiment = format!(
+        r#"version = 1
+        name = "slow"
+        phases = {{ warmup = "0s", measure = "1s" }}
+        target = {{ url = "http://{}", timeout = "1m" }}
+        load = [{{ name = "write", pattern = "constant", rate = "20/s", request = "POST /write" }}]
+        check = [{{ name = "kept", when = "after", request = "GET /read", that = "status == 200" }}]"#,
+        server.address
+    );
+    let file = desk.write("slow.toml", &experiment);
+    desk.tally(&["run", &file]).expect_of_run(0);
+    let reads = server
+        .asked()
+        .into_iter()
+        .filter(|request| request.starts_with("GET /read"));
+    assert_eq!(reads.count(), 20, "each is asked once");
+}

@@ -13,8 +13,8 @@ use crate::questions::flawed;
 use crate::{address, called, schema};
 use tally_trial::Problem;
 
-/// How long one question whether the service is ready may take.
-const ASK: Duration = Duration::from_secs(1);
+/// How long one question whether the service is ready may take, if its requests have a shorter timeout.
+const MIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// What a server is asked that may have it or not: every answer of gRPC says that it is there.
 const HEALTH: &str = "GRPC grpc.health.v1.Health/Check";
 
@@ -26,6 +26,8 @@ pub(crate) struct Probe {
     /// The one that answered.
     chosen: OnceLock<usize>,
     ready: Vec<u8>,
+    /// At least that of other requests, or a slow service would never be ready.
+    timeout: Duration,
     /// What that calls, if it is a gRPC call.
     call: Option<Call>,
     /// See `tally_plan::Connection`.
@@ -55,8 +57,9 @@ impl Probe {
             Some(request) => request.clone(),
             None => usual()?,
         };
+        let timeout = service.connection.timeout.max(MIN_TIMEOUT);
         let mut scope = Scope {
-            timeout: ASK,
+            timeout,
             ..scope.clone()
         };
         if request.line() == HEALTH {
@@ -78,6 +81,7 @@ impl Probe {
             endpoints: endpoints.collect::<Result<_, _>>()?,
             chosen: OnceLock::new(),
             ready,
+            timeout,
             call: request.call().cloned(),
             redirects: service.connection.redirects,
             max_answer: service.connection.max_answer,
@@ -102,7 +106,7 @@ impl Probe {
         let Some(port) = state.port else { return Ok(()) };
         let mut why = String::new();
         for address in address::own(port) {
-            match std::net::TcpStream::connect_timeout(&address, ASK) {
+            match std::net::TcpStream::connect_timeout(&address, MIN_TIMEOUT) {
                 Ok(_) => return Ok(()),
                 Err(error) => why = format!("port {port}: {error}"),
             }
@@ -117,7 +121,7 @@ impl Probe {
             if self.chosen.get().is_some_and(|chosen| *chosen != place) {
                 continue;
             }
-            match fetch(endpoint, &self.ready, ASK) {
+            match fetch(endpoint, &self.ready, self.timeout) {
                 Ok(answer) => {
                     self.judge(&answer)?;
                     let _ = self.chosen.set(place);

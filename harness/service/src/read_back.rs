@@ -15,8 +15,8 @@ use crate::recorder::{Owed, Recorder};
 use crate::running::RunningService;
 use tally_trial::Problem;
 
-/// How long one answer may take.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// How long one answer may take, if the load has a shorter timeout.
+const MIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Between two rounds: what nobody answered is asked again.
 const PAUSE: Duration = Duration::from_millis(200);
 /// Between the first questions of two readers: a server may let few connections wait to be taken, and one that it forgets costs a second.
@@ -168,7 +168,7 @@ impl ReadBack<'_> {
             deadline: Duration::from_hours(24),
             retry: RetryPolicy {
                 attempts: 1,
-                attempt_timeout: PATIENCE,
+                attempt_timeout: self.running.scope.timeout.max(MIN_TIMEOUT),
                 ..RetryPolicy::default()
             },
             realtime: false,

@@ -172,8 +172,9 @@ impl RunningService {
                 Err(why) => why,
             };
             if began.elapsed() >= patience || called_off() {
+                let word = if tries == 1 { "try" } else { "tries" };
                 return Err(format!(
-                    "{url} is not ready after {tries} tries: {why}; is the service running there?"
+                    "{url} is not ready after {tries} {word}: {why}; is the service running there?"
                 ));
             }
             std::thread::sleep(PAUSE);

@@ -107,12 +107,12 @@ const OWN: &[Key] = &[
     optional(
         "ready",
         Kind::Text,
-        "Asked until the answer's status is below 400: `GET /healthz`. Default: until a connection is taken.",
+        "Asked until the answer's status is below 400: `GET /healthz`. Default: until `GET /` gets any answer.",
     ),
     optional(
         "patience",
         Kind::Duration { min: 1, max: HOUR },
-        "How long the service may take until it is ready. Default 30s for one that Tally starts, 2s for any other.",
+        "How long the service may take until it is ready; the last question gets its full `timeout`. Default 30s for one that Tally starts, 2s for any other.",
     ),
     optional(
         "headers",

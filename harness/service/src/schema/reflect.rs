@@ -11,8 +11,8 @@ use tally_request::{Code, Files, Request, Schema, Scope, Template, Values};
 use crate::called;
 use tally_trial::Problem;
 
-/// How long one answer may take.
-const ASK: Duration = Duration::from_secs(5);
+/// How long one answer may take, if other calls have a shorter timeout.
+const MIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// A server with more files than this is asked by the ones that it was built from.
 const MOST: usize = 2_000;
 /// Older servers have the same service under the second name.
@@ -34,7 +34,7 @@ pub(crate) fn ask(
             endpoint,
             scope: Scope {
                 schema: Some(super::reflection(version)?),
-                timeout: ASK,
+                timeout: scope.timeout.max(MIN_TIMEOUT),
                 ..scope.clone()
             },
             line: format!("GRPC grpc.reflection.{version}.ServerReflection/ServerReflectionInfo"),
@@ -130,7 +130,7 @@ impl Asking<'_> {
             },
             &mut bytes,
         );
-        let answer = fetch(self.endpoint, &bytes, ASK).map_err(|error| error.to_string())?;
+        let answer = fetch(self.endpoint, &bytes, self.scope.timeout).map_err(|error| error.to_string())?;
         let Some(call) = request.call() else {
             return Err(Refusal::Unknown);
         };
@@ -139,7 +139,7 @@ impl Asking<'_> {
             Code::UNIMPLEMENTED => return Err(Refusal::Unknown),
             code => return Err(format!("{}: {}", code.name(), called::text(&answer)).into()),
         }
-        let json = called::with_answer(&answer, call, ASK, |answer| answer.json().cloned())?;
+        let json = called::with_answer(&answer, call, self.scope.timeout, |answer| answer.json().cloned())?;
         let json = json.ok_or_else(|| "its answer cannot be read".to_owned())?;
         match json
             .pointer("/errorResponse/errorMessage")
