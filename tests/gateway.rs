@@ -327,6 +327,7 @@ fn the_files_of_a_platform_are_private() {
         "platform.json",
         "data",
         "data/tally.redb",
+        "data/tally.redb-wal",
         "data/events/control.jsonl",
         "data/logs/control-plane.log",
     ] {

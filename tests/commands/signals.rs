@@ -128,7 +128,7 @@ fn the_second_signal_leaves_at_once() {
     let store = desk
         .files("runs")
         .into_iter()
-        .find(|path| path.ends_with("tally.redb"));
+        .find(|path| path.to_string_lossy().contains("tally.redb"));
     assert_eq!(store, None);
 }
 

@@ -35,7 +35,9 @@ type Running = (Box<dyn World>, Option<Box<dyn Hold>>);
 impl System for Platform {
     fn play(&self, trial: &Trial<'_>, stage: &dyn Stage) -> Ended {
         let data = trial.folder("platform");
-        stage.owns(&data.join(STORE));
+        for file in STORE {
+            stage.owns(&data.join(file));
+        }
         let (world, mut own) = match self.start(trial, &data, stage) {
             Ok(running) => running,
             Err(problem) => return problem.into(),

@@ -10,8 +10,8 @@ use tally_model::{Observation, PodPhase};
 use super::{Hold, Sizes, World, current_sets};
 use crate::fault::{ControlPlaneFault, Does, LocalFault, LocalField, MemberFault, Order};
 
-/// The platform's store in its folder.
-pub(crate) const STORE: &str = "tally.redb";
+/// The files of the platform's store in its folder.
+pub(crate) const STORE: [&str; 2] = ["tally.redb", "tally.redb-wal"];
 
 /// A platform on this machine.
 #[derive(Debug)]
@@ -115,10 +115,11 @@ impl Hold for Owned {
 
 /// Removes the platform's store; its logs and observations stay.
 fn tidy(data: &Path) {
-    let store = data.join(STORE);
-    if store.exists()
-        && let Err(error) = std::fs::remove_file(&store)
-    {
-        tracing::warn!(path = %store.display(), %error, "the platform's store was not removed");
+    for store in STORE.map(|file| data.join(file)) {
+        if store.exists()
+            && let Err(error) = std::fs::remove_file(&store)
+        {
+            tracing::warn!(path = %store.display(), %error, "the platform's store was not removed");
+        }
     }
 }

@@ -1,63 +1,24 @@
 //! Tests of a disk that fails: whatever happens, nothing is acknowledged that is not durable.
 
-use std::io::{Error as IoError, Result as IoResult};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use redb::backends::InMemoryBackend;
-use redb::{Database, StorageBackend};
 use tally_model::{Precondition, QueueName};
 use tally_ports::{MetadataStore, Queue, Watch};
 use tally_substrate::Settings;
 
 use crate::limits::FEED;
-use crate::open::load;
-use crate::{Embedded, Error};
+use crate::{Disk, DiskFault, Embedded, Error};
 
-/// A disk whose `fsync` fails while it is told to.
-#[derive(Debug)]
-struct Disk {
-    memory: InMemoryBackend,
-    failing: Arc<AtomicBool>,
-}
-
-impl StorageBackend for Disk {
-    fn len(&self) -> IoResult<u64> {
-        self.memory.len()
-    }
-    fn read(&self, offset: u64, out: &mut [u8]) -> IoResult<()> {
-        self.memory.read(offset, out)
-    }
-    fn set_len(&self, len: u64) -> IoResult<()> {
-        self.memory.set_len(len)
-    }
-    fn sync_data(&self) -> IoResult<()> {
-        if self.failing.load(Ordering::SeqCst) {
-            return Err(IoError::other("the disk is on fire"));
-        }
-        self.memory.sync_data()
-    }
-    fn write(&self, offset: u64, data: &[u8]) -> IoResult<()> {
-        self.memory.write(offset, data)
-    }
-}
-
-fn open() -> (Embedded, Arc<AtomicBool>) {
-    let failing = Arc::new(AtomicBool::new(false));
-    let disk = Disk {
-        memory: InMemoryBackend::new(),
-        failing: Arc::clone(&failing),
-    };
-    let database = Database::builder().create_with_backend(disk).unwrap();
-    let queues = load(&database, Settings::default()).unwrap();
-    (Embedded::start(database, queues).unwrap(), failing)
+fn open() -> (tempfile::TempDir, Embedded, Disk) {
+    let (folder, disk) = (tempfile::tempdir().unwrap(), Disk::default());
+    let store = Embedded::open_on(&disk, folder.path(), Settings::default()).unwrap();
+    (folder, store, disk)
 }
 
 fn is_broken<T: std::fmt::Debug>(result: Result<T, Error>) {
     let error = result.unwrap_err();
     assert!(
-        matches!(&error, Error::Broken { detail } if detail.contains("on fire")),
+        matches!(&error, Error::Broken { detail } if detail.contains("os error 5")),
         "{error:?}"
     );
 }
@@ -66,14 +27,14 @@ fn is_broken<T: std::fmt::Debug>(result: Result<T, Error>) {
 /// recovers: what the failed one lost is lost.
 #[tokio::test]
 async fn a_failed_fsync_breaks_the_store_for_good() {
-    let (store, failing) = open();
+    let (_folder, store, disk) = open();
     let mut watch = store.watch("").await.unwrap();
     assert_eq!(watch.next().await, Ok(vec![]));
     store.put("before", "1".into(), Precondition::Any).await.unwrap();
     watch.next().await.unwrap();
     assert!(!store.is_broken());
 
-    failing.store(true, Ordering::SeqCst);
+    disk.suffer(DiskFault::Fail, Instant::now() + Duration::from_hours(1));
     let (put, sent, received, watched, broken) = tokio::join!(
         store.put("key", "2".into(), Precondition::Any),
         store.send(QueueName::Inbound, vec!["body".into()]),
@@ -87,7 +48,7 @@ async fn a_failed_fsync_breaks_the_store_for_good() {
     is_broken(watched);
     is_broken(Err::<(), _>(broken));
 
-    failing.store(false, Ordering::SeqCst);
+    disk.suffer(DiskFault::Fail, Instant::now());
     is_broken(store.put("key", "3".into(), Precondition::Any).await);
     is_broken(store.get("before").await);
     is_broken(store.list("", 1).await);
@@ -99,7 +60,7 @@ async fn a_failed_fsync_breaks_the_store_for_good() {
 /// included.
 #[tokio::test]
 async fn a_watch_that_fell_behind_lists_again() {
-    let (store, _) = open();
+    let (_folder, store, _) = open();
     store.put("gone", "0".into(), Precondition::Any).await.unwrap();
     let mut watch = store.watch("").await.unwrap();
     assert_eq!(watch.next().await.unwrap().len(), 1);

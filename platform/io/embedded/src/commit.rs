@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
-use redb::{Database, ReadableTable, ReadableTableMetadata, WriteTransaction};
-use tally_model::{Precondition, Put};
+use tally_model::{Precondition, Put, Versioned};
 use tally_substrate::{MessageId, Placement, QueueId, holds, may_delete};
 use tokio::sync::oneshot;
 
+use crate::appender::Appender;
 use crate::broker::Admitted;
+use crate::changes::Changes;
 use crate::feed::Committed;
-use crate::limits::CHECKED_ROWS;
-use crate::tables::{FORMAT, FORMAT_KEY, REVISION_KEY, Tables};
+use crate::storage::Storage;
+use crate::tables::versioned;
 
 /// Something to write, and the caller to notify when it is durable. If it is dropped without that, it failed.
 #[derive(Debug)]
@@ -94,144 +95,128 @@ impl Outcome {
 /// Writes a batch durably. Preconditions are checked here, by the only writer, so that writes are linearizable. Messages
 /// that depend on an absent key go to `admit` once the key is checked, before they are durable.
 pub(crate) fn commit(
-    database: &Database,
+    storage: &Storage,
+    appender: &mut Appender,
     batch: impl IntoIterator<Item = Work>,
     moved: &[(MessageId, Option<Placement>)],
     admit: impl FnOnce(Vec<Admitted>),
 ) -> Result<Outcome, redb::Error> {
-    let mut transaction: WriteTransaction = database.begin_write()?;
-    let rows;
-    let mut outcome = Outcome::default();
-    {
-        let mut tables = Tables::open(&transaction)?;
-        let before = tables.counter(REVISION_KEY)?;
-        let mut revision = before;
-        for work in batch {
-            apply(&mut tables, work, &mut revision, &mut outcome)?;
-        }
-        // After the batch's messages, because these may have moved as well.
-        for &(id, placement) in moved {
-            place(&mut tables, id, placement)?;
-        }
-        if revision > before {
-            tables.counters.insert(REVISION_KEY, revision)?;
-        }
-        rows = tables.messages.len()? + tables.metadata.len()?;
+    let mut transaction = Transaction {
+        storage,
+        changes: Changes::after(storage.revision()),
+        outcome: Outcome::default(),
+    };
+    for work in batch {
+        transaction.apply(work)?;
     }
+    let Transaction {
+        mut changes,
+        mut outcome,
+        ..
+    } = transaction;
     admit(std::mem::take(&mut outcome.admitted));
-    if moved.is_empty() && outcome.sent.is_empty() && outcome.changes.is_empty() && !outcome.proves {
-        transaction.abort()?;
-    } else {
-        transaction.set_quick_repair(rows > CHECKED_ROWS);
-        transaction.commit()?;
+    // After the batch's messages, because these may have moved as well.
+    for &(id, placement) in moved {
+        changes.place(id.0, placement.map(|to| (to.queue.0, to.received)));
+    }
+    if outcome.proves || !changes.is_empty() {
+        appender.append(changes)?;
     }
     Ok(outcome)
 }
 
-/// Writes where a message is now.
-fn place(tables: &mut Tables<'_>, id: MessageId, placement: Option<Placement>) -> Result<(), redb::Error> {
-    if let Some(Placement { queue, received }) = placement {
-        tables.placements.insert(id.0, (queue.0, received))?;
-    } else {
-        tables.messages.remove(id.0)?;
-        tables.placements.remove(id.0)?;
-    }
-    Ok(())
+/// A batch while it is decided. Each write sees those before it.
+struct Transaction<'a> {
+    storage: &'a Storage,
+    changes: Changes,
+    outcome: Outcome,
 }
 
-fn apply(
-    tables: &mut Tables<'_>,
-    work: Work,
-    revision: &mut u64,
-    outcome: &mut Outcome,
-) -> Result<(), redb::Error> {
-    match work {
-        Work::Flush => {}
-        Work::Prove { done } => {
-            tables.counters.insert(FORMAT_KEY, FORMAT)?;
-            outcome.proves = true;
-            outcome.replies.push(Reply::Done(done));
-        }
-        Work::Send {
-            queue,
-            messages,
-            done,
-            ..
-        } => {
-            for (id, body) in messages {
-                tables.messages.insert(id.0, (queue.0, body.as_str()))?;
-                outcome.sent.push(id);
+impl Transaction<'_> {
+    fn apply(&mut self, work: Work) -> Result<(), redb::Error> {
+        let reply = match work {
+            Work::Flush => return Ok(()),
+            Work::Prove { done } => {
+                self.outcome.proves = true;
+                Reply::Done(done)
             }
-            outcome.replies.push(Reply::Done(done));
-        }
-        Work::Put {
-            key,
-            value,
-            when,
-            done,
-        } => {
-            let put = put(tables, key, value, when, revision, outcome)?;
-            outcome.replies.push(Reply::Put(done, put));
-        }
-        Work::PutAndSend {
-            key,
-            value,
-            queue,
-            message,
-            done,
-        } => {
-            let put = put(tables, key, value, Precondition::Absent, revision, outcome)?;
-            if let (Put::Written(_), Some((id, body))) = (&put, message) {
-                tables.messages.insert(id.0, (queue.0, body.as_str()))?;
-                outcome.sent.push(id);
-                outcome.admitted.push(Admitted {
-                    queue,
-                    id,
-                    body,
-                    delay: Duration::ZERO,
-                });
+            Work::Send {
+                queue,
+                messages,
+                done,
+                ..
+            } => {
+                for (id, body) in messages {
+                    self.send(queue, id, body);
+                }
+                Reply::Done(done)
             }
-            outcome.replies.push(Reply::Put(done, put));
-        }
-        Work::Delete { key, when, done } => {
-            let version = tables.metadata.get(key.as_str())?.map(|row| row.value().0);
-            if may_delete(when, version) {
-                *revision += 1;
-                tables.metadata.remove(key.as_str())?;
-                outcome.changes.push(Committed {
-                    key,
-                    revision: *revision,
-                    value: None,
-                });
+            Work::Put {
+                key,
+                value,
+                when,
+                done,
+            } => Reply::Put(done, self.put(key, value, when)?),
+            Work::PutAndSend {
+                key,
+                value,
+                queue,
+                message,
+                done,
+            } => {
+                let put = self.put(key, value, Precondition::Absent)?;
+                if let (Put::Written(_), Some((id, body))) = (&put, message) {
+                    self.send(queue, id, body.clone());
+                    self.outcome.admitted.push(Admitted {
+                        queue,
+                        id,
+                        body,
+                        delay: Duration::ZERO,
+                    });
+                }
+                Reply::Put(done, put)
             }
-            outcome.replies.push(Reply::Delete(done, holds(when, version)));
-        }
+            Work::Delete { key, when, done } => {
+                let version = self.get(&key)?.map(|current| current.version);
+                if may_delete(when, version) {
+                    self.set(key, None);
+                }
+                Reply::Delete(done, holds(when, version))
+            }
+        };
+        self.outcome.replies.push(reply);
+        Ok(())
     }
-    Ok(())
-}
 
-fn put(
-    tables: &mut Tables<'_>,
-    key: String,
-    value: String,
-    when: Precondition,
-    revision: &mut u64,
-    outcome: &mut Outcome,
-) -> Result<Put, redb::Error> {
-    if when != Precondition::Any {
-        let current = tables.value(&key)?;
-        if !holds(when, current.as_ref().map(|current| current.version)) {
-            return Ok(Put::Refused(current));
+    fn send(&mut self, queue: QueueId, id: MessageId, body: String) {
+        self.changes.messages.insert(id.0, (queue.0, body));
+        self.outcome.sent.push(id);
+    }
+
+    fn put(&mut self, key: String, value: String, when: Precondition) -> Result<Put, redb::Error> {
+        if when != Precondition::Any {
+            let current = self.get(&key)?;
+            if !holds(when, current.as_ref().map(|current| current.version)) {
+                return Ok(Put::Refused(current));
+            }
+        }
+        self.set(key, Some(value));
+        Ok(Put::Written(self.changes.revision))
+    }
+
+    fn get(&self, key: &str) -> Result<Option<Versioned>, redb::Error> {
+        match self.changes.metadata.get(key) {
+            Some(row) => Ok(row.clone().map(versioned)),
+            None => self.storage.get(key),
         }
     }
-    *revision += 1;
-    tables
-        .metadata
-        .insert(key.as_str(), (*revision, value.as_str()))?;
-    outcome.changes.push(Committed {
-        key,
-        revision: *revision,
-        value: Some(value),
-    });
-    Ok(Put::Written(*revision))
+
+    /// Writes or deletes a key at the next revision.
+    fn set(&mut self, key: String, value: Option<String>) {
+        self.changes.revision += 1;
+        let revision = self.changes.revision;
+        let row = value.clone().map(|value| (revision, value));
+        self.changes.metadata.insert(key.clone(), row);
+        self.outcome.changes.push(Committed { key, revision, value });
+    }
 }

@@ -1,7 +1,8 @@
-//! The file under the store, on a disk that can be told to fail for a while.
+//! The files under the store, on a disk that can be told to fail for a while.
 
 mod held;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::File;
 use std::io::{Error as IoError, Result as IoResult};
@@ -69,6 +70,27 @@ struct Shared {
     tell: Box<Tell>,
 }
 
+/// One of the store's files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Part {
+    Tables,
+    Log,
+}
+
+/// What is held back of each file.
+#[derive(Debug, Default)]
+struct HeldFiles(BTreeMap<Part, Held>);
+
+impl HeldFiles {
+    fn of(&mut self, on: &OnDisk) -> IoResult<&mut Held> {
+        Ok(self.0.entry(on.part).or_insert(Held::new(on.file.len()?)))
+    }
+
+    fn bytes(&self) -> u64 {
+        self.0.values().map(Held::bytes).sum()
+    }
+}
+
 /// Where written pages are.
 #[derive(Debug, Default)]
 enum Pages {
@@ -76,7 +98,7 @@ enum Pages {
     #[default]
     File,
     /// Some are held back, until then at least.
-    Held(Held, Instant),
+    Held(HeldFiles, Instant),
     /// Lost.
     Off,
 }
@@ -133,6 +155,13 @@ impl Disk {
         self.0.is_faulty.load(Ordering::Acquire)
     }
 
+    fn check_power(&self) -> IoResult<()> {
+        if self.is_faulty() && matches!(*self.pages(), Pages::Off) {
+            return Err(off());
+        }
+        Ok(())
+    }
+
     /// The fault that is on.
     fn fault(&self) -> Option<DiskFault> {
         if !self.is_faulty() {
@@ -144,17 +173,19 @@ impl Disk {
     }
 }
 
-/// What redb stores its pages in.
+/// A file on such a disk.
 #[derive(Debug)]
 pub(crate) struct OnDisk {
     file: FileBackend,
+    part: Part,
     disk: Disk,
 }
 
 impl OnDisk {
-    pub(crate) fn new(file: File, disk: Disk) -> Result<Self, redb::DatabaseError> {
+    pub(crate) fn new(file: File, part: Part, disk: Disk) -> Result<Self, redb::DatabaseError> {
         Ok(Self {
             file: FileBackend::new(file)?,
+            part,
             disk,
         })
     }
@@ -164,10 +195,10 @@ impl OnDisk {
         let mut pages = self.disk.pages();
         match &mut *pages {
             Pages::Off => Err(off()),
-            // From here on the file is as it was synced last.
+            // From here on the files are as they were synced last.
             Pages::File if !cache.is_zero() => {
                 self.file.sync_data()?;
-                *pages = Pages::Held(Held::new(self.file.len()?), Instant::now() + cache);
+                *pages = Pages::Held(HeldFiles::default(), Instant::now() + cache);
                 Ok(())
             }
             Pages::File => self.file.sync_data(),
@@ -175,7 +206,7 @@ impl OnDisk {
             Pages::Held(held, _) => {
                 let mut lost = held.bytes();
                 if cache.is_zero() {
-                    lost -= held.survive(&self.file, seed)?;
+                    lost -= held.of(self)?.survive(&self.file, seed)?;
                 }
                 *pages = Pages::Off;
                 (self.disk.0.tell)(DiskSign::Outage(lost));
@@ -192,9 +223,9 @@ fn off() -> IoError {
 impl StorageBackend for OnDisk {
     fn len(&self) -> IoResult<u64> {
         if self.disk.is_faulty() {
-            match &*self.disk.pages() {
+            match &mut *self.disk.pages() {
                 Pages::File => {}
-                Pages::Held(held, _) => return Ok(held.len()),
+                Pages::Held(held, _) => return Ok(held.of(self)?.len()),
                 Pages::Off => return Err(off()),
             }
         }
@@ -203,9 +234,9 @@ impl StorageBackend for OnDisk {
 
     fn read(&self, offset: u64, out: &mut [u8]) -> IoResult<()> {
         if self.disk.is_faulty() {
-            match &*self.disk.pages() {
+            match &mut *self.disk.pages() {
                 Pages::File => {}
-                Pages::Held(held, _) => return held.read(&self.file, offset, out),
+                Pages::Held(held, _) => return held.of(self)?.read(&self.file, offset, out),
                 Pages::Off => return Err(off()),
             }
         }
@@ -217,7 +248,7 @@ impl StorageBackend for OnDisk {
             match &mut *self.disk.pages() {
                 Pages::File => {}
                 Pages::Held(held, _) => {
-                    held.set_len(len);
+                    held.of(self)?.set_len(len);
                     return Ok(());
                 }
                 Pages::Off => return Err(off()),
@@ -227,6 +258,7 @@ impl StorageBackend for OnDisk {
     }
 
     fn sync_data(&self) -> IoResult<()> {
+        self.disk.check_power()?;
         match self.disk.fault() {
             None | Some(DiskFault::Full) => self.file.sync_data(),
             Some(DiskFault::Slow(delay)) => {
@@ -243,6 +275,7 @@ impl StorageBackend for OnDisk {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> IoResult<()> {
+        self.disk.check_power()?;
         match self.disk.fault() {
             Some(DiskFault::Full) => {
                 (self.disk.0.tell)(DiskSign::Refused);
@@ -251,11 +284,11 @@ impl StorageBackend for OnDisk {
             Some(DiskFault::PowerLoss { cache, .. }) => {
                 let mut pages = self.disk.pages();
                 if matches!(*pages, Pages::File) && cache.is_zero() {
-                    *pages = Pages::Held(Held::new(self.file.len()?), Instant::now());
+                    *pages = Pages::Held(HeldFiles::default(), Instant::now());
                 }
                 match &mut *pages {
                     Pages::File => {}
-                    Pages::Held(held, _) => return held.write(&self.file, offset, data),
+                    Pages::Held(held, _) => return held.of(self)?.write(&self.file, offset, data),
                     Pages::Off => return Err(off()),
                 }
             }

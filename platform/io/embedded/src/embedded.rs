@@ -3,8 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use redb::Database;
-use tally_substrate::{Queues, Settings};
+use tally_substrate::Settings;
 
 use crate::broker::Broker;
 use crate::commit::Work;
@@ -14,7 +13,7 @@ use crate::open::{file_at, open};
 use crate::writer::{Parts, Writer};
 use crate::{Disk, Error};
 
-/// Durable queues and metadata in one file. Clones share it; dropping the last one (and the last watch) writes what is
+/// Durable queues and metadata in a file and its log. Clones share it; dropping the last one (and the last watch) writes what is
 /// left and closes the file.
 #[derive(Clone, Debug)]
 pub struct Embedded(pub(crate) Arc<Inner>);
@@ -42,21 +41,17 @@ impl Embedded {
     /// See [`Embedded::open`].
     pub fn open_on(disk: &Disk, path: impl AsRef<Path>, settings: Settings) -> Result<Self, Error> {
         let file = file_at(path.as_ref());
-        let (database, queues) = open(&file, settings, disk)?;
-        Self::start(database, queues).map_err(|error| Error::Io {
-            path: file,
-            detail: error.to_string(),
-        })
-    }
-
-    pub(crate) fn start(database: Database, queues: Queues) -> std::io::Result<Self> {
+        let (storage, log, queues) = open(&file, settings, disk)?;
         let parts = Parts {
-            database: Arc::new(database),
+            storage: Arc::new(storage),
             broker: Arc::new(Broker::new(queues)),
             feeds: Arc::new(Feeds::default()),
             health: Arc::new(Health::default()),
         };
-        let writer = Writer::start(parts.clone())?;
+        let writer = Writer::start(parts.clone(), log).map_err(|error| Error::Io {
+            path: file,
+            detail: error.to_string(),
+        })?;
         let opened = Self(Arc::new(Inner { parts, writer }));
         opened.flush_changes();
         Ok(opened)
@@ -73,7 +68,7 @@ impl Embedded {
         self.check().is_err()
     }
 
-    /// Writes a row that says nothing new, and returns once it is durable: proof that the disk works.
+    /// Writes a record that says nothing new, and returns once it is durable: proof that the disk works.
     ///
     /// # Errors
     /// [`Error::Broken`].

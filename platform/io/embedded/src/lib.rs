@@ -1,12 +1,15 @@
-//! Durable queues and metadata in one file: the default that needs no service.
+//! Durable queues and metadata on disk: the default that needs no service.
 //!
 //! [`Embedded`] puts a disk under the models of `tally-substrate`: queues live in memory and are written through, values
 //! are read from the file. One thread writes; it takes everything that waits into one transaction per commit (group
-//! commit), so that a commit costs the same for one write and for hundreds. [`Memory`] is the same without the file.
+//! commit), so that a commit costs the same for one write and for hundreds. A commit goes to a write-ahead log;
+//! checkpoints in the background move it into the tables of redb. [`Memory`] is the same without the file.
 
+mod appender;
 #[cfg(test)]
 mod broken;
 mod broker;
+mod changes;
 mod commit;
 mod disk;
 mod embedded;
@@ -15,10 +18,12 @@ mod feed;
 mod health;
 mod joint;
 mod limits;
+mod log;
 mod memory;
 mod metadata;
 mod open;
 mod queue;
+mod storage;
 mod tables;
 mod writer;
 

@@ -15,6 +15,9 @@ pub const KEY_LIMIT: usize = 1024;
 /// Bytes of the file kept in memory.
 pub const CACHE: usize = 32 << 20;
 
+/// Bytes of each half of the write-ahead log, about 700 small requests. Part of the layout.
+pub(crate) const SEGMENT: usize = 2 << 20;
+
 /// Bytes of durable messages held in memory. Beyond that they are read from the file when somebody receives them.
 pub(crate) const HELD: usize = 64 << 20;
 
@@ -27,8 +30,7 @@ pub(crate) const UNITS: usize = 16 * 1024;
 /// the writer free for answers: three operations on two levels take 1.4 ms instead of 1.9 ms.
 pub(crate) const LINGER: Duration = Duration::from_millis(3);
 /// With at most so many rows the whole file is checked after a crash (1.4 s at 100,000 rows of 1.5 kB). With more, every
-/// commit also writes the data that makes the check unnecessary, which takes up to 40 % more time for a commit of 64
-/// writes, and 1.5 to 5 times the time for a single write.
+/// checkpoint also writes the data that makes the check unnecessary, which takes up to 40 % more time for 64 writes.
 pub(crate) const CHECKED_ROWS: u64 = 20_000;
 /// Keys with unreported changes that a watch remembers; with more it lists again.
 pub(crate) const FEED: usize = 4096;

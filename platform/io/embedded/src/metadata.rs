@@ -3,24 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use redb::ReadableDatabase;
 use tally_model::{Change, Precondition, Put, Versioned};
 use tally_ports::{MetadataStore, Watch};
 
 use crate::commit::Work;
 use crate::feed::Feed;
 use crate::limits::{KEY_LIMIT, VALUE_LIMIT, at_most};
-use crate::{Embedded, Error, tables};
+use crate::{Embedded, Error};
 
 impl Embedded {
     /// All keys with a prefix at one revision, read on a thread that may block.
     async fn snapshot(&self, prefix: &str, limit: usize) -> Result<(u64, Vec<(String, Versioned)>), Error> {
         self.check()?;
-        let (database, prefix) = (Arc::clone(&self.0.parts.database), prefix.to_owned());
-        let read = move || {
-            let transaction = database.begin_read().map_err(Error::read)?;
-            tables::list(&transaction, &prefix, limit).map_err(Error::read)
-        };
+        let (storage, prefix) = (Arc::clone(&self.0.parts.storage), prefix.to_owned());
+        let read = move || storage.list(&prefix, limit).map_err(Error::read);
         let read = tokio::task::spawn_blocking(read).await;
         read.unwrap_or_else(|error| {
             Err(Error::Read {
@@ -36,9 +32,8 @@ impl MetadataStore for Embedded {
 
     async fn get(&self, key: &str) -> Result<Option<Versioned>, Error> {
         self.check()?;
-        // A list reads a few pages, mostly from the cache, which is cheaper than moving to another thread.
-        let transaction = self.0.parts.database.begin_read().map_err(Error::read)?;
-        tables::get(&transaction, key).map_err(Error::read)
+        // It reads a few pages, mostly from the cache, which is cheaper than moving to another thread.
+        self.0.parts.storage.get(key).map_err(Error::read)
     }
 
     async fn list(&self, prefix: &str, limit: usize) -> Result<Vec<(String, Versioned)>, Error> {

@@ -1,16 +1,19 @@
-//! Opening the file: locking it, checking it, loading the queues.
+//! Opening the file: locking it, checking it, replaying its log, loading the queues.
 
 use std::fs::{self, File};
 use std::io::ErrorKind;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 
 use redb::{Database, DatabaseError, ReadableTable, StorageError, WriteTransaction};
 use tally_substrate::{Queues, Settings};
 
-use crate::disk::OnDisk;
+use crate::disk::{OnDisk, Part};
 use crate::limits::{CACHE, CHECKED_ROWS};
-use crate::tables::{COUNTERS, FORMAT, FORMAT_KEY, OPENINGS_KEY, Tables};
+use crate::log::Log;
+use crate::storage::Storage;
+use crate::tables::{CLOSED, COUNTERS, FORMAT_KEY, LOGGED, OPENINGS_KEY, SALT_KEY, Tables};
 use crate::{Disk, Error};
 
 /// Name of the file in a data directory.
@@ -25,8 +28,15 @@ pub(crate) fn file_at(path: &Path) -> PathBuf {
     }
 }
 
+/// The write-ahead log of a file.
+fn log_of(file: &Path) -> PathBuf {
+    let mut name = file.as_os_str().to_owned();
+    name.push("-wal");
+    name.into()
+}
+
 /// Opens or creates the file and loads its queues, every undeleted message visible.
-pub(crate) fn open(file: &Path, settings: Settings, disk: &Disk) -> Result<(Database, Queues), Error> {
+pub(crate) fn open(file: &Path, settings: Settings, disk: &Disk) -> Result<(Storage, Log, Queues), Error> {
     let io = |error: std::io::Error| Error::Io {
         path: file.to_owned(),
         detail: error.to_string(),
@@ -39,26 +49,32 @@ pub(crate) fn open(file: &Path, settings: Settings, disk: &Disk) -> Result<(Data
     // redb trusts its checksums, but a damaged file can still lead it to an assertion.
     let opened = catch_unwind(AssertUnwindSafe(|| {
         let database = create(file, disk)?;
-        let queues = load(&database, settings).map_err(|error| unusable(file, &error))?;
-        Ok((database, queues))
+        let log = log_of(file);
+        let log = open_part(&log, Part::Log, disk).map_err(|error| Error::Io {
+            path: log,
+            detail: error.to_string(),
+        })?;
+        // The directory has to be synced too, or a new file may vanish in a crash.
+        File::open(directory)
+            .and_then(|directory| directory.sync_all())
+            .map_err(io)?;
+        load(database, Log::new(log), settings).map_err(|error| unusable(file, &error))
     }));
-    let opened = opened.unwrap_or_else(|_| Err(corrupt(file, &"its pages contradict each other")))?;
-    // The directory has to be synced too, or a new file may vanish in a crash.
-    File::open(directory)
-        .and_then(|directory| directory.sync_all())
-        .map_err(io)?;
-    Ok(opened)
+    opened.unwrap_or_else(|_| Err(corrupt(file, &"its pages contradict each other")))
+}
+
+fn open_part(path: &Path, part: Part, disk: &Disk) -> Result<OnDisk, DatabaseError> {
+    let mut options = File::options();
+    options.read(true).write(true).create(true).truncate(false);
+    if part == Part::Log {
+        // It has the same data as the tables, which their owner may have made private.
+        options.mode(0o600);
+    }
+    OnDisk::new(options.open(path)?, part, disk.clone())
 }
 
 fn create(path: &Path, disk: &Disk) -> Result<Database, Error> {
-    let file = File::options()
-        .read(true)
-        .write(true)
-        .create(true)
-        .truncate(false)
-        .open(path);
-    file.map_err(|error| DatabaseError::Storage(StorageError::Io(error)))
-        .and_then(|file| OnDisk::new(file, disk.clone()))
+    open_part(path, Part::Tables, disk)
         .and_then(|file| {
             Database::builder()
                 .set_cache_size(CACHE)
@@ -100,12 +116,19 @@ fn corrupt(file: &Path, detail: &dyn std::fmt::Display) -> Error {
 
 /// Counts this opening in the file, which also proves that it can be written, and reads the list of messages. Their bodies
 /// stay in the file.
-pub(crate) fn load(database: &Database, settings: Settings) -> Result<Queues, redb::Error> {
-    let transaction = database.begin_write()?;
-    let queues = {
+fn load(database: Database, mut log: Log, settings: Settings) -> Result<(Storage, Log, Queues), redb::Error> {
+    let mut transaction = database.begin_write()?;
+    let (queues, is_large) = {
         let openings = count_opening(&transaction)?;
         let mut tables = Tables::open(&transaction)?;
-        tables.counters.insert(FORMAT_KEY, FORMAT)?;
+        if tables.counter(FORMAT_KEY)? == LOGGED {
+            for changes in log.recover(tables.counter(SALT_KEY)?)? {
+                tables.apply(&changes)?;
+            }
+        } else {
+            log.allocate()?;
+        }
+        tables.set_salt(Some(log.salt()))?;
         tables.counters.insert(OPENINGS_KEY, openings)?;
         // redb notices a damaged page only when it reads it. In a larger file that may be later, and ends the process then.
         for row in tables.metadata.iter()?.take(CHECKED_ROWS as usize) {
@@ -113,10 +136,11 @@ pub(crate) fn load(database: &Database, settings: Settings) -> Result<Queues, re
         }
         let mut queues = Queues::persisted(settings, openings);
         tables.load(|id, placement, bytes| queues.restore_kept(id, placement, bytes))?;
-        queues
+        (queues, tables.is_large()?)
     };
+    transaction.set_quick_repair(is_large);
     transaction.commit()?;
-    Ok(queues)
+    Ok((Storage::new(database)?, log, queues))
 }
 
 /// The number of this opening. Refuses another layout before any other table is opened, because it may have other types.
@@ -125,9 +149,9 @@ fn count_opening(transaction: &WriteTransaction) -> Result<u64, redb::Error> {
     let counter = |key| Ok::<_, redb::Error>(counters.get(key)?.map_or(0, |value| value.value()));
     let openings = counter(OPENINGS_KEY)? + 1;
     let format = counter(FORMAT_KEY)?;
-    if format != FORMAT && openings > 1 {
+    if !matches!(format, CLOSED | LOGGED) && openings > 1 {
         return Err(redb::Error::Corrupted(format!(
-            "its layout is {format}, this program reads {FORMAT}"
+            "its layout is {format}, this program reads {CLOSED} and {LOGGED}"
         )));
     }
     Ok(openings)

@@ -8,7 +8,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use redb::ReadableDatabase;
 use tally_model::{Delivery, Depth, QueueName, Receipt};
 use tally_ports::Queue;
 use tally_substrate::{Census, MessageId, Policy, QueueId};
@@ -16,7 +15,7 @@ use tally_substrate::{Census, MessageId, Policy, QueueId};
 use crate::broker::Admitted;
 use crate::commit::Work;
 use crate::limits::{BODY_LIMIT, at_most};
-use crate::{Embedded, Error, tables};
+use crate::{Embedded, Error};
 
 impl Embedded {
     /// Makes a queue, or changes what it does from now on. Policies are not stored: configure again after opening.
@@ -118,11 +117,11 @@ impl Embedded {
             done,
         };
         self.0.writer.submit(0, count, || ()).await?;
-        let database = Arc::clone(&self.0.parts.database);
+        let storage = Arc::clone(&self.0.parts.storage);
         let ids: Vec<MessageId> = kept.iter().flatten().copied().collect();
         let read = tokio::task::spawn_blocking(move || {
-            let transaction = database.begin_read().map_err(Error::read)?;
-            tables::bodies(&transaction, &ids).map_err(Error::read)
+            let bodies = ids.into_iter().map(|id| storage.body(id));
+            bodies.collect::<Result<Vec<_>, _>>().map_err(Error::read)
         });
         let bodies = read.await.map_err(|error| Error::Read {
             detail: error.to_string(),

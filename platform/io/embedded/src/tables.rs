@@ -3,9 +3,15 @@
 //! A body is written once. Where its message is and how often it was received stands in a row of its own, written only
 //! once the message was received, so that receiving 64 KiB does not write 64 KiB.
 
-use redb::{ReadTransaction, ReadableTable, Table, TableDefinition, WriteTransaction};
+use redb::{
+    Database, ReadOnlyTable, ReadableDatabase, ReadableTable, ReadableTableMetadata, Table, TableDefinition,
+    WriteTransaction,
+};
 use tally_model::Versioned;
 use tally_substrate::{MessageId, Placement, QueueId};
+
+use crate::changes::Changes;
+use crate::limits::CHECKED_ROWS;
 
 /// Message id -> queue it was sent to (see [`QueueId`]), body.
 pub(crate) const MESSAGES: TableDefinition<u64, (u32, &str)> = TableDefinition::new("messages");
@@ -16,8 +22,12 @@ pub(crate) const METADATA: TableDefinition<&str, (u64, &str)> = TableDefinition:
 /// The numbers named below.
 pub(crate) const COUNTERS: TableDefinition<&str, u64> = TableDefinition::new("counters");
 
-/// Layout of these tables; raised when an old file can no longer be read.
-pub(crate) const FORMAT: u64 = 2;
+/// Layout of a file whose tables have everything.
+pub(crate) const CLOSED: u64 = 2;
+/// Layout of a file whose last commits are in the log. The tables are the same, but a program that knows no log must refuse it.
+pub(crate) const LOGGED: u64 = 3;
+/// Counter: marks the records of the log that follow these tables.
+pub(crate) const SALT_KEY: &str = "salt";
 /// Counter: the layout the file has.
 pub(crate) const FORMAT_KEY: &str = "format";
 /// Counter: how often the file was opened; makes receipts of earlier openings stale.
@@ -48,8 +58,39 @@ impl<'t> Tables<'t> {
         Ok(self.counters.get(key)?.map_or(0, |value| value.value()))
     }
 
-    pub(crate) fn value(&self, key: &str) -> Result<Option<Versioned>, redb::Error> {
-        Ok(self.metadata.get(key)?.map(|row| versioned(row.value())))
+    /// Whether checking the whole file after a crash would take too long.
+    pub(crate) fn is_large(&self) -> Result<bool, redb::Error> {
+        Ok(self.messages.len()? + self.metadata.len()? > CHECKED_ROWS)
+    }
+
+    /// Says which records of the log follow these tables, or that none do.
+    pub(crate) fn set_salt(&mut self, salt: Option<u64>) -> Result<(), redb::Error> {
+        self.counters
+            .insert(FORMAT_KEY, salt.map_or(CLOSED, |_| LOGGED))?;
+        self.counters.insert(SALT_KEY, salt.unwrap_or_default())?;
+        Ok(())
+    }
+
+    pub(crate) fn apply(&mut self, changes: &Changes) -> Result<(), redb::Error> {
+        for (key, row) in &changes.metadata {
+            match row {
+                Some((version, value)) => self.metadata.insert(key.as_str(), (*version, value.as_str()))?,
+                None => self.metadata.remove(key.as_str())?,
+            };
+        }
+        for (id, (queue, body)) in &changes.messages {
+            self.messages.insert(id, (*queue, body.as_str()))?;
+        }
+        for (id, placement) in &changes.placements {
+            if let Some(placement) = placement {
+                self.placements.insert(id, placement)?;
+            } else {
+                self.messages.remove(id)?;
+                self.placements.remove(id)?;
+            }
+        }
+        self.counters.insert(REVISION_KEY, changes.revision)?;
+        Ok(())
     }
 
     /// Shows every message with the length of its body, in order.
@@ -72,48 +113,50 @@ impl<'t> Tables<'t> {
 }
 
 /// A row of [`METADATA`].
-pub(crate) fn versioned((version, value): (u64, &str)) -> Versioned {
+pub(crate) fn versioned((version, value): (u64, impl Into<String>)) -> Versioned {
     Versioned {
-        value: value.to_owned(),
+        value: value.into(),
         version,
     }
 }
 
-/// The bodies of messages; one that is gone has none.
-pub(crate) fn bodies(
-    transaction: &ReadTransaction,
-    ids: &[MessageId],
-) -> Result<Vec<Option<String>>, redb::Error> {
-    let messages = transaction.open_table(MESSAGES)?;
-    let body = |id: &MessageId| Ok(messages.get(id.0)?.map(|row| row.value().1.to_owned()));
-    ids.iter().map(body).collect()
+/// The tables as one transaction left them.
+#[derive(Debug)]
+pub(crate) struct Snapshot {
+    messages: ReadOnlyTable<u64, (u32, &'static str)>,
+    metadata: ReadOnlyTable<&'static str, (u64, &'static str)>,
+    pub(crate) revision: u64,
 }
 
-/// The newest durable value.
-pub(crate) fn get(transaction: &ReadTransaction, key: &str) -> Result<Option<Versioned>, redb::Error> {
-    Ok(transaction
-        .open_table(METADATA)?
-        .get(key)?
-        .map(|row| versioned(row.value())))
-}
-
-/// The first `limit` keys with a prefix, and the revision they are of.
-pub(crate) fn list(
-    transaction: &ReadTransaction,
-    prefix: &str,
-    limit: usize,
-) -> Result<(u64, Vec<(String, Versioned)>), redb::Error> {
-    let revision = transaction
-        .open_table(COUNTERS)?
-        .get(REVISION_KEY)?
-        .map_or(0, |value| value.value());
-    let mut listed = Vec::new();
-    for row in transaction.open_table(METADATA)?.range(prefix..)? {
-        let (key, value) = row?;
-        if listed.len() >= limit || !key.value().starts_with(prefix) {
-            break;
-        }
-        listed.push((key.value().to_owned(), versioned(value.value())));
+impl Snapshot {
+    pub(crate) fn of(database: &Database) -> Result<Self, redb::Error> {
+        let transaction = database.begin_read()?;
+        let counters = transaction.open_table(COUNTERS)?;
+        Ok(Self {
+            messages: transaction.open_table(MESSAGES)?,
+            metadata: transaction.open_table(METADATA)?,
+            revision: counters.get(REVISION_KEY)?.map_or(0, |value| value.value()),
+        })
     }
-    Ok((revision, listed))
+
+    pub(crate) fn body(&self, id: MessageId) -> Result<Option<String>, redb::Error> {
+        Ok(self.messages.get(id.0)?.map(|row| row.value().1.to_owned()))
+    }
+
+    pub(crate) fn get(&self, key: &str) -> Result<Option<Versioned>, redb::Error> {
+        Ok(self.metadata.get(key)?.map(|row| versioned(row.value())))
+    }
+
+    /// The first `limit` keys with a prefix.
+    pub(crate) fn list(&self, prefix: &str, limit: usize) -> Result<Vec<(String, Versioned)>, redb::Error> {
+        let mut listed = Vec::new();
+        for row in self.metadata.range(prefix..)?.take(limit) {
+            let (key, value) = row?;
+            if !key.value().starts_with(prefix) {
+                break;
+            }
+            listed.push((key.value().to_owned(), versioned(value.value())));
+        }
+        Ok(listed)
+    }
 }

@@ -6,16 +6,18 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 use std::time::Instant;
 
-use redb::Database;
 use tally_substrate::{MessageId, Placement};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use crate::Error;
+use crate::appender::Appender;
 use crate::broker::Broker;
 use crate::commit::{Work, commit};
 use crate::feed::Feeds;
 use crate::health::Health;
 use crate::limits::{LINGER, UNIT, UNITS};
+use crate::log::Log;
+use crate::storage::Storage;
 
 /// Work for the thread. The permit limits what waits; it is returned when the work is done or dropped.
 struct Request {
@@ -26,7 +28,7 @@ struct Request {
 /// What the thread works on.
 #[derive(Clone, Debug)]
 pub(crate) struct Parts {
-    pub(crate) database: Arc<Database>,
+    pub(crate) storage: Arc<Storage>,
     pub(crate) broker: Arc<Broker>,
     pub(crate) feeds: Arc<Feeds>,
     pub(crate) health: Arc<Health>,
@@ -43,12 +45,13 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    pub(crate) fn start(parts: Parts) -> std::io::Result<Self> {
+    pub(crate) fn start(parts: Parts, log: Log) -> std::io::Result<Self> {
         // Every request holds a permit, and one flush needs none: the channel is never full.
         let (requests, receiver) = sync_channel(UNITS + 1);
         let flushing = Arc::new(AtomicBool::new(false));
         let health = Arc::clone(&parts.health);
         let work = Thread {
+            appender: Appender::new(log, Arc::clone(&parts.storage), Arc::clone(&health)),
             parts,
             receiver,
             flushing: Arc::clone(&flushing),
@@ -122,12 +125,13 @@ impl Drop for Writer {
 
 struct Thread {
     parts: Parts,
+    appender: Appender,
     receiver: Receiver<Request>,
     flushing: Arc<AtomicBool>,
 }
 
 impl Thread {
-    fn run(self) {
+    fn run(mut self) {
         let mut end = End {
             health: Arc::clone(&self.parts.health),
             orderly: false,
@@ -146,10 +150,15 @@ impl Thread {
             }
         }
         end.orderly = self.write(Vec::new(), &self.parts.broker.take_changes());
+        if end.orderly
+            && let Err(error) = self.appender.close()
+        {
+            tracing::warn!(%error, "the last checkpoint failed; the next opening reads the log");
+        }
     }
 
     /// One durable commit; false if it failed, and then nothing may ever be written again.
-    fn write(&self, batch: Vec<Request>, moved: &[(MessageId, Option<Placement>)]) -> bool {
+    fn write(&mut self, batch: Vec<Request>, moved: &[(MessageId, Option<Placement>)]) -> bool {
         if moved.is_empty() && batch.iter().all(|request| matches!(request.work, Work::Flush)) {
             return true;
         }
@@ -158,7 +167,7 @@ impl Thread {
             .map(|request| (request.work, request.permit))
             .unzip();
         let admit = |messages| self.parts.broker.admit(messages);
-        match commit(&self.parts.database, batch, moved, admit) {
+        match commit(&self.parts.storage, &mut self.appender, batch, moved, admit) {
             Ok(outcome) => {
                 self.parts.broker.written(&outcome.sent);
                 self.parts.feeds.tell(&outcome.changes);

@@ -259,8 +259,10 @@ async fn a_receive_of_an_earlier_lifes_message_is_counted_first() {
         let received = received.unwrap().remove(0);
         assert_eq!((received.body.as_str(), received.received), ("poison", life + 1));
         // What a kill leaves at this very moment.
-        let files = [life, life + 1].map(|life| directory.path().join(life.to_string()));
-        fs::copy(&files[0], &files[1]).unwrap();
+        for ending in ["", "-wal"] {
+            let files = [life, life + 1].map(|life| directory.path().join(format!("{life}{ending}")));
+            fs::copy(&files[0], &files[1]).unwrap();
+        }
     }
     let embedded = open(&SETTINGS.receives.to_string());
     let dead = embedded

@@ -1,0 +1,148 @@
+//! The write-ahead log: a file of fixed size in which a commit is one write and one sync.
+//!
+//! It has two segments; one takes records while a checkpoint stores what the other has. Each use of a segment has a salt,
+//! one more than the last, and the tables name the first salt that they lack. So old records need not be erased.
+//!
+//! A record begins at a sector, so that a torn write damages no earlier one. It is the salt, the length of its JSON (both
+//! 8 bytes, little-endian), the BLAKE3 hash of that, and the JSON: the record's number and its [`Changes`].
+
+use std::hash::{BuildHasher as _, RandomState};
+use std::io::Cursor;
+
+use redb::StorageBackend;
+
+use crate::changes::Changes;
+use crate::limits::SEGMENT;
+
+const LENGTH: u64 = 2 * SEGMENT as u64;
+const SECTOR: usize = 512;
+const PAGE: usize = 4096;
+const HEADER: usize = 8 + 8 + blake3::OUT_LEN;
+
+/// The end of the log, where the writer appends.
+#[derive(Debug)]
+pub(crate) struct Log {
+    file: Box<dyn StorageBackend>,
+    salt: u64,
+    /// Bytes used of the current segment.
+    end: usize,
+    /// Records since the store was opened.
+    count: u64,
+    buffer: Vec<u8>,
+}
+
+impl Log {
+    /// An empty log with a random salt, which must be durable in the tables before a record is appended.
+    pub(crate) fn new(file: impl StorageBackend) -> Self {
+        Self {
+            file: Box::new(file),
+            // Even, to begin in the first segment, and far from an overflow.
+            salt: RandomState::new().hash_one(0) >> 2 << 1,
+            count: 0,
+            end: 0,
+            buffer: vec![0; SEGMENT],
+        }
+    }
+
+    /// Gives the file all its blocks, so that a later sync has no metadata of the file system to write.
+    pub(crate) fn allocate(&self) -> std::io::Result<()> {
+        self.file.set_len(LENGTH)?;
+        for offset in (0..LENGTH).step_by(PAGE) {
+            self.file.write(offset, &[0; PAGE])?;
+        }
+        self.file.sync_data()
+    }
+
+    pub(crate) const fn salt(&self) -> u64 {
+        self.salt
+    }
+
+    /// Goes on in the other segment, whose records must be in the tables; false if the current one is still empty.
+    pub(crate) const fn switch(&mut self) -> bool {
+        let is_used = self.end > 0;
+        if is_used {
+            self.salt += 1;
+            self.end = 0;
+        }
+        is_used
+    }
+
+    /// Writes a record durably; false if the segment has no room for it.
+    pub(crate) fn append(&mut self, changes: &Changes) -> std::io::Result<bool> {
+        let Some((header, room)) = self.buffer[..SEGMENT - self.end].split_at_mut_checked(HEADER) else {
+            return Ok(false);
+        };
+        let mut json = Cursor::new(&mut *room);
+        if serde_json::to_writer(&mut json, &(self.count, changes)).is_err() {
+            return Ok(false);
+        }
+        let length = json.position();
+        let json = &room[..length as usize];
+        header[..8].copy_from_slice(&self.salt.to_le_bytes());
+        header[8..16].copy_from_slice(&length.to_le_bytes());
+        header[16..].copy_from_slice(blake3::hash(json).as_bytes());
+        let bytes = HEADER + json.len();
+        self.file
+            .write(start(self.salt) + self.end as u64, &self.buffer[..bytes])?;
+        self.file.sync_data()?;
+        self.end += bytes.next_multiple_of(SECTOR);
+        self.count += 1;
+        Ok(true)
+    }
+
+    /// The commits from this salt on, in order. Only the last one can be torn; it was not acknowledged and is left out.
+    pub(crate) fn recover(&mut self, salt: u64) -> Result<Vec<Changes>, redb::Error> {
+        if self.file.len()? != LENGTH {
+            return Err(damaged("has its last writes, but is missing or incomplete"));
+        }
+        let (first, second) = (self.read(salt)?, self.read(salt.wrapping_add(1))?);
+        if let Some((next, _)) = second.first()
+            && first.last().is_none_or(|(last, _)| last + 1 != *next)
+        {
+            return Err(damaged(&format!("is damaged before record {next}")));
+        }
+        Ok(first
+            .into_iter()
+            .chain(second)
+            .map(|(_, changes)| changes)
+            .collect())
+    }
+
+    /// The records of one segment.
+    fn read(&mut self, salt: u64) -> Result<Vec<(u64, Changes)>, redb::Error> {
+        self.file.read(start(salt), &mut self.buffer)?;
+        let (mut records, mut end) = (Vec::new(), 0);
+        while let Some(json) = record(&self.buffer[end..], salt) {
+            records
+                .push(serde_json::from_slice(json).map_err(|_| damaged("has a record of another layout"))?);
+            end += (HEADER + json.len()).next_multiple_of(SECTOR);
+        }
+        if (end..SEGMENT)
+            .step_by(SECTOR)
+            .any(|later| record(&self.buffer[later..], salt).is_some())
+        {
+            return Err(damaged(&format!(
+                "is damaged at byte {}",
+                start(salt) + end as u64
+            )));
+        }
+        Ok(records)
+    }
+}
+
+/// Where the segment with this salt begins.
+const fn start(salt: u64) -> u64 {
+    salt % 2 * SEGMENT as u64
+}
+
+fn damaged(why: &str) -> redb::Error {
+    redb::Error::Corrupted(format!("the file ending in -wal beside it {why}"))
+}
+
+/// The JSON of the record at the beginning of `bytes`, if it is whole and has this salt.
+fn record(bytes: &[u8], salt: u64) -> Option<&[u8]> {
+    let (length, rest) = bytes.strip_prefix(&salt.to_le_bytes())?.split_first_chunk()?;
+    let (hash, rest) = rest.split_first_chunk::<{ blake3::OUT_LEN }>()?;
+    let json = rest.get(..usize::try_from(u64::from_le_bytes(*length)).ok()?)?;
+    (blake3::hash(json) == *hash).then_some(json)
+}
