@@ -25,7 +25,7 @@ use crate::workload::WorkloadSummary;
 
 const SECOND: u64 = 1_000_000_000;
 
-/// A trial, ready to be asked.
+/// A trial loaded into memory for queries.
 #[derive(Debug)]
 pub struct Analysis {
     rows: Vec<Row>,
@@ -35,7 +35,7 @@ pub struct Analysis {
     faults: Vec<FaultRecord>,
     layers: Vec<LayerTimes>,
     scale_ups: Vec<ScaleUp>,
-    /// When answers arrived, ascending. Failures and refusals are none.
+    /// Arrival times of answers, ascending. Failures and refusals are not included.
     answers: Vec<u64>,
     view_changes: Vec<u64>,
     samples: Vec<Sample>,
@@ -110,12 +110,12 @@ impl Analysis {
         Ok(analysis)
     }
 
-    /// What became of the workload on Kubernetes that was tested; none if it was something else.
+    /// The summary of the Kubernetes workload under test; none if the trial tested something else.
     pub const fn workload(&self) -> Option<&WorkloadSummary> {
         self.workload.as_ref()
     }
 
-    /// What the trial tells about scaling.
+    /// The trial's scaling data.
     pub(crate) fn scaling(&self) -> Scaling<'_> {
         let last = self.rows.iter().map(|row| row.intended).max();
         let last = last.max(self.answers.last().copied());
@@ -129,7 +129,7 @@ impl Analysis {
         }
     }
 
-    /// The whole of it; expectations are judged over `measure`, which leaves out the warm-up and the drain.
+    /// The summary of the whole trial; expectations are judged over `measure`, which leaves out the warm-up and the drain.
     pub fn summary(&self, measure: Window) -> Summary {
         let named = window::named(measure, &self.faults, |fault| self.felt(fault));
         Summary {
@@ -206,13 +206,13 @@ impl Analysis {
         self.rows.iter().filter(inside)
     }
 
-    /// Their waits, of those that have all of their tasks.
+    /// The wait times of the requests due in `spans`, for those whose tasks were all recorded.
     pub(crate) fn waits_in<'a>(&'a self, spans: &'a [Window]) -> impl Iterator<Item = &'a Waits> {
         let inside = |waits: &&Waits| spans.iter().any(|span| span.contains(waits.intended));
         self.waits.iter().filter(inside)
     }
 
-    /// From due to sent, of every request of the trial that was sent.
+    /// The lag (from due to sent) of every request of the trial that was sent.
     pub fn lags(&self) -> Histogram<u64> {
         let mut lags = histogram();
         for row in &self.rows {
@@ -296,8 +296,8 @@ impl Analysis {
         Ok(())
     }
 
-    /// The due times of the requests that a fault can have harmed. A service drops those that it is working on; the platform
-    /// keeps them.
+    /// The window of due times of the requests that a fault can have harmed. For a service this includes requests already in
+    /// flight, because a service drops them; the platform keeps them.
     fn felt(&self, fault: &FaultRecord) -> Window {
         let window = window::of_fault(fault);
         if self.of_service {
@@ -307,7 +307,7 @@ impl Analysis {
         }
     }
 
-    /// Of every fault, in the order of their ledgers.
+    /// The times of every fault, in the order of their ledgers.
     pub(crate) fn fault_times(&self) -> Vec<FaultTimes> {
         let last_due = self.rows.iter().map(|row| row.intended).max().unwrap_or(0);
         let times = |fault: &FaultRecord| {

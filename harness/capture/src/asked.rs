@@ -1,4 +1,4 @@
-//! Lines of the history of a user's service: its requests, and what it still had when it was asked again.
+//! History lines for a user's service: its requests, and the results of reading them back.
 
 use serde::{Deserialize, Serialize};
 
@@ -27,38 +27,38 @@ pub struct Asked {
     /// `ok`: answered, and the answer passed its checks. `fail`: certainly refused. `info`: unknown, so the service need
     /// not have kept it.
     pub fate: Fate,
-    /// HTTP status; 0 if there was no answer. Of a gRPC call the one that `google/rpc/code.proto` gives its code.
+    /// HTTP status; 0 if there was no answer. For a gRPC call, the HTTP status that `google/rpc/code.proto` maps its code to.
     pub status: u16,
     /// How often it was sent.
     pub attempts: u32,
-    /// It was acknowledged and is asked for again.
+    /// Whether the request was acknowledged and is to be read back.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub owed: bool,
     /// The failed check, if the answer was neither a refusal nor a failure and should have passed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unmet: Option<String>,
-    /// What it did to a key, if its load says so.
+    /// The request's read or write of a key, if its load declares one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access: Option<Access>,
-    /// What went wrong, for people.
+    /// A human-readable description of what went wrong.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }
 
-/// What a request did to a key.
+/// A request's read or write of a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Access {
-    /// Which key.
+    /// The key.
     pub key: String,
-    /// What was written, or seen; none if a read found nothing.
+    /// The value written or read; none if a read found nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
-    /// Whether it wrote.
+    /// True for a write, false for a read.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub write: bool,
 }
 
-/// What was found of an acknowledged request.
+/// The result of reading back an acknowledged request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Found {
@@ -71,27 +71,27 @@ pub enum Found {
     Changed,
     /// It is there more than once.
     Doubled,
-    /// Nobody answered, however often it was asked for.
+    /// No attempt to read it back got an answer.
     Unknown,
 }
 
-/// An acknowledged request that was asked for again.
+/// The read-back of an acknowledged request.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Kept {
-    /// Which request.
+    /// The number of the request.
     pub n: u64,
     /// When the answer arrived.
     pub at: u64,
-    /// What there was.
+    /// What the read-back found.
     #[serde(default, skip_serializing_if = "is_kept")]
     pub found: Found,
-    /// For people: which check failed, when the request was acknowledged, and near which fault. Empty if it was kept.
+    /// Human-readable detail: which check failed, when the request was acknowledged, and near which fault. Empty if it was kept.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub detail: String,
-    /// The fault that it fell into, if it was not kept.
+    /// The fault that the request is attributed to, if it was not kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fault: Option<String>,
-    /// Asked right after a fault, during the load; the result that counts is the one after the load.
+    /// True if it was read back right after a fault, during the load; the result that counts is the one after the load.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub early: bool,
 }

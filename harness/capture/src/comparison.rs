@@ -43,9 +43,9 @@ pub struct PlayedTrial {
     pub pair: u32,
     /// The seed.
     pub seed: u64,
-    /// The run directory, from the comparison's; none if it could not be made.
+    /// The run directory, relative to the comparison's; none if it could not be created.
     pub run: Option<PathBuf>,
-    /// How it ended.
+    /// The trial's exit code.
     pub exit_code: u8,
 }
 
@@ -56,9 +56,9 @@ pub struct ComparisonRecord {
     pub schema_version: u32,
     /// The experiment's name.
     pub name: String,
-    /// UTC second and four digits.
+    /// The start time to the second in UTC, and four hexadecimal digits.
     pub stamp: String,
-    /// Where it is in its life.
+    /// Whether it is running, complete, interrupted or crashed.
     pub status: RunStatus,
     /// The worst exit code of its trials, once they are all played.
     pub exit_code: Option<u8>,
@@ -68,11 +68,11 @@ pub struct ComparisonRecord {
     pub command: Vec<String>,
     /// Nanoseconds since the Unix epoch when it began.
     pub started: u64,
-    /// The same when it ended.
+    /// Nanoseconds since the Unix epoch when it ended.
     pub ended: Option<u64>,
-    /// Trials of each arm that were wanted.
+    /// The requested number of trials per arm.
     pub pairs: u32,
-    /// The arms; the first is what the others are compared with.
+    /// The arms; the first is the baseline.
     pub arms: Vec<ArmRecord>,
     /// The trials in the order in which they were played.
     pub trials: Vec<PlayedTrial>,
@@ -108,7 +108,7 @@ impl ComparisonWriter {
     /// Makes `root/comparisons/NAME/STAMP` and points `latest` beside it and in `root/comparisons` at it.
     ///
     /// # Errors
-    /// If a name is unsafe, a directory on the way is a symbolic link, or the disk refuses.
+    /// If a name is unsafe, a directory on the way is a symbolic link, or writing to disk fails.
     pub fn create(root: &Path, start: ComparisonStart<'_>) -> Result<Self> {
         for arm in start.arms {
             check_name(&arm.folder)?;
@@ -157,7 +157,7 @@ impl ComparisonWriter {
     /// Adds a trial that was played; durable when this returns.
     ///
     /// # Errors
-    /// If the disk refuses.
+    /// If writing to disk fails.
     pub fn played(&mut self, mut trial: PlayedTrial) -> Result<()> {
         let below = |run: PathBuf| {
             run.strip_prefix(&self.directory)
@@ -172,7 +172,7 @@ impl ComparisonWriter {
     /// Records how it ended.
     ///
     /// # Errors
-    /// If the disk refuses.
+    /// If writing to disk fails.
     pub fn finish(&mut self, status: RunStatus, exit_code: u8) -> Result<()> {
         self.record.status = status;
         self.record.exit_code = Some(exit_code);
@@ -193,7 +193,7 @@ fn below(root: &Path, name: &str) -> Result<(PathBuf, String)> {
     fresh_directory(&parent)
 }
 
-/// A new directory for what is made of stored runs of the experiment `name`.
+/// Creates a directory for a comparison of stored runs of the experiment `name`.
 ///
 /// # Errors
 /// As [`ComparisonWriter::create`].
@@ -201,10 +201,10 @@ pub fn comparison_directory(root: &Path, name: &str) -> Result<PathBuf> {
     below(root, name).map(|(directory, _)| directory)
 }
 
-/// Writes texts into a directory of ours, each wholly or not at all.
+/// Writes documents into a directory that Tally created, each atomically.
 ///
 /// # Errors
-/// If the disk refuses.
+/// If writing to disk fails.
 pub fn write_documents(directory: &Path, documents: &[(&str, String)]) -> Result<()> {
     for (name, text) in documents {
         write_bytes(directory, name, text.as_bytes())?;
@@ -253,7 +253,7 @@ impl ComparisonReader {
         &self.directory
     }
 
-    /// `comparison.json`; one whose writer is gone without a word is `crashed`.
+    /// `comparison.json`. The status is `crashed` if the writing process exited without finishing it.
     pub const fn record(&self) -> &ComparisonRecord {
         &self.record
     }
@@ -325,7 +325,7 @@ mod tests {
         assert!(ComparisonReader::open(root.path(), "other").unwrap().is_none());
     }
 
-    /// A record that names a run outside of its directory leads nowhere, and no run may take the comparisons' name.
+    /// A run path that points outside the comparison's directory is ignored, and no run may be named `comparisons`.
     #[test]
     fn nothing_leads_out_of_the_directory() {
         let root = tempfile::tempdir().unwrap();

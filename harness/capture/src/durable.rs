@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::error::{CaptureError, Result};
 
-/// Writes `name` in `dir`, durably and at once; a crash leaves the old document or the new one.
+/// Writes `name` in `dir`, durably and atomically; a crash leaves the old document or the new one.
 pub(crate) fn write_bytes(dir: &Path, name: &str, bytes: &[u8]) -> Result<()> {
     write_with(dir, name, |file, path| {
         file.write_all(bytes).map_err(CaptureError::io("write", path))

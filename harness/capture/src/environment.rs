@@ -33,12 +33,12 @@ pub struct Environment {
     pub governor: Option<String>,
     /// Load averages over 1, 5 and 15 minutes when the run began.
     pub load_before: Option<[f64; 3]>,
-    /// The same when it ended.
+    /// The same load averages when the run ended.
     pub load_after: Option<[f64; 3]>,
 }
 
 impl Environment {
-    /// Looks at this machine. `profile` is what the caller was built as.
+    /// Collects the facts about this machine. `profile` is the caller's build profile.
     pub fn observe(profile: &str) -> Self {
         Self {
             schema_version: SCHEMA_VERSION,
@@ -79,15 +79,15 @@ fn field(path: &str, name: &str) -> Option<String> {
     value(&read(path)?, name)
 }
 
-/// What a table of `name : value` says first of a name.
+/// The first value for `name` in a text of `name : value` lines.
 fn value(text: &str, name: &str) -> Option<String> {
     let mut pairs = text.lines().filter_map(|line| line.split_once(':'));
     let (_, value) = pairs.find(|(known, _)| known.trim() == name)?;
     Some(value.trim().to_owned())
 }
 
-/// The processor by /proc/cpuinfo. Only some architectures have a name for it there; on ARM it is known by the numbers of its maker and its
-/// part, which `lscpu` and the registers' reference (MIDR_EL1) have names for.
+/// The processor model from /proc/cpuinfo. Only some architectures give a name there; ARM gives implementer and part numbers,
+/// whose names are in `lscpu` and in the register reference (MIDR_EL1).
 fn processor(text: &str) -> Option<String> {
     let named = ["model name", "uarch", "cpu", "cpu model"];
     named.iter().find_map(|name| value(text, name)).or_else(|| {
@@ -108,7 +108,7 @@ fn output(program: &str, arguments: &[&str]) -> Option<String> {
 mod tests {
     use super::*;
 
-    /// The processor is told on every architecture, as its kernel writes it.
+    /// The processor is identified from the /proc/cpuinfo format of every architecture.
     #[test]
     fn a_processor_is_told() {
         for (text, told) in [

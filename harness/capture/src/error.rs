@@ -11,9 +11,9 @@ pub enum CaptureError {
     Io {
         /// What was tried: "create", "write".
         action: &'static str,
-        /// Where.
+        /// The path concerned.
         path: PathBuf,
-        /// Why not.
+        /// The underlying error.
         source: std::io::Error,
     },
     /// A name that would not be safe as a path.
@@ -21,7 +21,7 @@ pub enum CaptureError {
         "`{name}` is not a run name: use 1 to 40 of a-z, 0-9 and `-`, beginning with a letter or digit, and not `latest` or `comparisons`"
     )]
     Name {
-        /// What was given.
+        /// The invalid name.
         name: String,
     },
     /// A directory of the run is a symbolic link, which could lead anywhere.
@@ -33,10 +33,10 @@ pub enum CaptureError {
     /// A pipe, a device or a folder where a file of the run should be.
     #[error("{} is no regular file, so it is not read; restore it from a copy", path.display())]
     NotAFile {
-        /// What it is.
+        /// The path concerned.
         path: PathBuf,
     },
-    /// No run there.
+    /// The run was not found.
     #[error("no run `{wanted}` under {}; `latest`, `NAME/latest`, `NAME/STAMP` and a path are understood", root.display())]
     Missing {
         /// What was asked for.
@@ -44,7 +44,7 @@ pub enum CaptureError {
         /// Where it was looked for.
         root: PathBuf,
     },
-    /// A file that is not what its name says.
+    /// A file whose content is corrupt.
     #[error("{} is damaged at byte {offset}: {what}; restore it from a copy, its run cannot be judged", path.display())]
     Damaged {
         /// The file.
@@ -59,7 +59,7 @@ pub enum CaptureError {
     Json {
         /// The file.
         path: PathBuf,
-        /// Why not.
+        /// The underlying error.
         source: serde_json::Error,
     },
     /// Written by a newer program.
@@ -67,9 +67,9 @@ pub enum CaptureError {
     Schema {
         /// The file.
         path: PathBuf,
-        /// Its version.
+        /// The file's schema version.
         found: u32,
-        /// Ours.
+        /// This program's schema version.
         known: u32,
     },
 }
@@ -88,5 +88,5 @@ impl CaptureError {
     }
 }
 
-/// Shorthand of this crate.
+/// This crate's result type.
 pub type Result<T, E = CaptureError> = std::result::Result<T, E>;

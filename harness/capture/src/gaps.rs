@@ -1,9 +1,9 @@
-//! Gaps between answers: how long nobody was served.
+//! Gaps between answers: how long no request was answered.
 
 use crate::window::Window;
 
-/// The longest time between two successive answers that overlaps `felt`, in nanoseconds; none if no answer came after its
-/// beginning, or if answers ended for good in it while requests were due until `last_due`. `answers` are times, ascending.
+/// The longest time between two successive answers that overlaps `felt`, in nanoseconds. None if no answer came after the start
+/// of `felt`, or if answers stopped for good before both its end and `last_due`. `answers` are times, ascending.
 pub(crate) fn longest(answers: &[u64], felt: Window, last_due: u64) -> Option<u64> {
     if *answers.last()? < felt.to.min(last_due) {
         return None;

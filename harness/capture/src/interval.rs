@@ -18,7 +18,7 @@ impl Analysis {
     /// Writes `latency.hdr` and `lag.hdr` into a trial's directory.
     ///
     /// # Errors
-    /// If the disk refuses.
+    /// If writing to disk fails.
     pub fn write_interval_logs(&self, directory: &Path) -> Result<()> {
         write_bytes(
             directory,

@@ -1,4 +1,4 @@
-//! Observations to histograms, history and run directory; owns the run schema.
+//! Records a run's observations as histograms and a history in its run directory, and defines the run schema.
 //!
 //! ```text
 //! runs/
@@ -6,13 +6,13 @@
 //!   burst/20260101T101500Z-4f2a/
 //!     run.json experiment.toml resolved.json plan.json env.json repro.sh    phase 0, before the first request
 //!     trials/0001/                                                          phase 1, as it happens
-//!       history.jsonl.zst        HistoryLine: every operation, later read and answer to nobody, without tasks
+//!       history.jsonl.zst        HistoryLine: every operation, later read and stray answer, without tasks
 //!       certificates.jsonl.zst   CertificateLine: the tasks of every answer, with certificates
 //!       faults.jsonl events.jsonl series.jsonl keys.json   and simulation.json of a simulated trial,
-//!                                                          hpa.jsonl of one with live autoscalers,
-//!                                                          workload.jsonl of one of a workload on Kubernetes
+//!                                                          hpa.jsonl of a trial with live autoscalers,
+//!                                                          workload.jsonl of a trial of a workload on Kubernetes
 //!       latency.hdr lag.hdr      HdrHistogram interval logs, made from the history
-//!       plan.json                what this trial was to send, from the second on: each is drawn from a seed of its own
+//!       plan.json                what this trial was to send, from trial 2 on: each is drawn from its own seed
 //!     check.json results.json summary.txt report.html BLAKE3SUMS            phase 2, after analysis
 //! ```
 //!

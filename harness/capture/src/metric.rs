@@ -1,8 +1,8 @@
-//! All metrics: what each is called and means, who tells it, and how it is computed from a stored trial.
+//! All metrics: the name and meaning of each, which systems under test provide it, and how it is computed from a stored trial.
 //!
-//! Expectations, `tally explain`, the manual, summaries and comparisons take names and numbers from here, so a metric is added
-//! in this file alone. Only a further kind of `Source` also needs `metric/number.rs`. Percentiles are no metrics, see [`Function`].
-//! Whatever is computed from stored files is known of old runs too.
+//! Expectations, `tally explain`, the manual, summaries and comparisons take names and numbers from here, so a metric is added in
+//! this file alone. Only a new kind of `Source` also needs `metric/number.rs`. Percentiles are not metrics, see [`Function`]. A
+//! metric that is computed from stored files is available for old runs too.
 
 mod function;
 mod number;
@@ -22,7 +22,7 @@ use crate::window::Window;
 /// What kind of value a metric has, which decides the functions that can be taken of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
-    /// Many durations, one for each of these.
+    /// Many durations, one per request, fault or scale-up.
     Times(Each),
     /// Many sizes in bytes, one per sample.
     Bytes,
@@ -43,13 +43,13 @@ pub enum Form {
 pub enum Each {
     /// A request.
     Request,
-    /// A fault; a bare name is the slowest.
+    /// A fault; without a function, the metric means the slowest one.
     Fault,
-    /// A rise of the load that scaling had to answer; a bare name is the slowest.
+    /// A rise in load that called for scaling; without a function, the metric means the slowest one.
     ScaleUp,
 }
 
-/// What can be tested, as far as it decides which metrics there are.
+/// The kind of system under test, which decides the available metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Subject {
     /// Tally's own platform, in any world.
@@ -79,27 +79,27 @@ use Known::{AtTheEnd, DuringTrial};
 pub(crate) enum Source {
     /// A duration of each request, if it has one; its percentiles are in summaries.
     Requests(fn(&Row) -> Option<u64>, fn(&WindowSummary) -> &Quantiles),
-    /// The same, from the tasks of a request.
+    /// A duration of each request, computed from its tasks.
     Tasks(fn(&Waits) -> u64, fn(&WindowSummary) -> &Quantiles),
     /// A duration of each fault; none if its end was not seen.
     Faults(fn(&FaultTimes) -> Option<u64>),
     /// A duration of each scale-up in some windows; none if its end was not seen.
     ScaleUps(fn(&Scaling<'_>, &[Window]) -> Vec<Option<u64>>),
-    /// Bytes in each sample; none if nobody could look.
+    /// Bytes in each sample; none if they could not be measured.
     Bytes(fn(&Sample) -> Option<u64>),
     /// A count in each sample.
     Levels(fn(&Sample) -> u64),
     /// A duration, read off the samples and decisions of scaling in some windows.
     ScalingTime(fn(&Scaling<'_>, &[Window]) -> Option<f64>),
-    /// The same for a count.
+    /// A count, computed from the samples and scaling decisions in some windows.
     ScalingCount(fn(&Scaling<'_>, &[Window]) -> Option<f64>),
     /// A count of requests.
     Requested(fn(&Counts) -> u64),
-    /// Another count.
+    /// A count of something other than requests.
     Counted(fn(&WindowSummary) -> u64),
     /// A share of requests.
     Share(fn(&Counts) -> Option<f64>),
-    /// Something per second.
+    /// A rate per second.
     Pace(fn(&WindowSummary) -> Option<f64>),
     /// The checker counts it over the whole trial (`tally_check::CheckReport`).
     Checked,
@@ -117,7 +117,7 @@ macro_rules! metrics {
             pub const fn name(self) -> &'static str { match self { $(Self::$variant => $name),+ } }
             /// What it measures.
             pub const fn help(self) -> &'static str { match self { $(Self::$variant => $help),+ } }
-            /// Who tells it.
+            /// The kinds of system under test that provide it.
             const fn subjects(self) -> &'static [Subject] { match self { $(Self::$variant => $subjects),+ } }
             const fn known(self) -> Known { match self { $(Self::$variant => $known),+ } }
             pub(crate) fn source(self) -> Source { match self { $(Self::$variant => $source),+ } }
@@ -198,7 +198,7 @@ metrics! {
         "Requests given up because they crashed too many schedulers in a row.";
 }
 
-/// Names that people look for and that are no metrics, with what to use instead.
+/// Names that users may try but that are not metrics, with what to use instead.
 pub const OTHER_METRICS: &[(&str, &str)] = &[
     (
         "error_rate",
@@ -307,7 +307,7 @@ impl Metric {
         matches!(self.source(), Source::Checked)
     }
 
-    /// True for counts of requests, which say nothing if none was due.
+    /// True for request counts, which are meaningless if no request was due.
     pub fn is_of_requests(self) -> bool {
         matches!(self.source(), Source::Requested(_))
     }
@@ -317,7 +317,7 @@ impl Metric {
         matches!(self.source(), Source::Tasks(..))
     }
 
-    /// True for numbers of scaling that need the record of a whole trial.
+    /// True for scaling metrics that need the record of a whole trial.
     pub fn is_of_scaling(self) -> bool {
         matches!(
             self.source(),
@@ -341,7 +341,7 @@ impl Metric {
 mod tests {
     use super::*;
 
-    /// A name means one thing: no metric has the name of another, or of something that is said not to be one.
+    /// Metric names are unique, and none is also in the list of names that are not metrics.
     #[test]
     fn every_metric_has_a_name_of_its_own() {
         for metric in Metric::ALL {

@@ -103,7 +103,7 @@ mod tests {
         }
     }
 
-    /// What is made is recognised, and near misses are not.
+    /// Generated stamps are recognised, and near misses are not.
     #[test]
     fn a_stamp_is_recognised() {
         assert!(is_stamp(&fresh_stamp(SystemTime::now(), 0)));
@@ -118,7 +118,7 @@ mod tests {
         }
     }
 
-    /// Nothing that could leave the run root, hide, or stand for another run is a name.
+    /// Names that could escape the run root, be hidden, or alias another run are refused.
     #[test]
     fn unsafe_names_are_refused() {
         for name in [

@@ -1,6 +1,6 @@
 //! What only Tally's own platform records: expressions, tasks with certificates, layers, sets and the policies that scale them.
 //!
-//! Everything else in this crate is of any service; where it needs something of the platform, it takes it from here.
+//! The rest of this crate applies to any service, and imports what is specific to the platform from here.
 
 mod dependencies;
 pub mod elasticity;

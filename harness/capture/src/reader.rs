@@ -130,16 +130,16 @@ impl RunReader {
     /// Replaces a document of the evaluation and renews only its checksum, so that changes of other files stay visible.
     ///
     /// # Errors
-    /// If the disk refuses.
+    /// If writing to disk fails.
     pub fn write_json<T: Serialize + ?Sized>(&self, document: Document, value: &T) -> Result<()> {
         write_json(&self.directory, document.file_name(), value)?;
         renew(&self.directory, document.file_name())
     }
 
-    /// The same for text.
+    /// Like `write_json`, for a text document.
     ///
     /// # Errors
-    /// If the disk refuses.
+    /// If writing to disk fails.
     pub fn write_text(&self, document: Document, text: &str) -> Result<()> {
         write_bytes(&self.directory, document.file_name(), text.as_bytes())?;
         renew(&self.directory, document.file_name())

@@ -35,17 +35,17 @@ pub enum Fate {
 pub enum HistoryLine {
     /// A planned request.
     Op(Operation),
-    /// A later sight of an outcome.
+    /// A later read or delivery of an outcome.
     Read(Read),
-    /// An answer to nobody.
+    /// An answer under an id that no request is known to have.
     Stray(Stray),
     /// A request to a service of the user's own.
     Asked(Asked),
-    /// One of those, asked for again.
+    /// The read-back of an acknowledged request to such a service.
     Kept(Kept),
 }
 
-/// Whether something was seen to happen.
+/// An observed effect, with its time and evidence.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Effect {
     /// When it was seen.
@@ -109,7 +109,7 @@ impl FaultRecord {
 /// One line of `series.jsonl`: the platform's status at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Sample {
-    /// When.
+    /// When the sample was taken.
     pub at: u64,
     /// Visible messages per layer, in the order of `tally_model::Operation::ALL`.
     pub visible: [u64; 4],

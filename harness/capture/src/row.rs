@@ -59,7 +59,7 @@ pub(crate) struct Exchanged {
     attempts: u32,
 }
 
-/// From one time to another; `u64::MAX` if one is missing.
+/// The time from `earlier` to `later`; `u64::MAX` if either is missing.
 pub(crate) fn since(later: Option<u64>, earlier: Option<u64>) -> u64 {
     match (later, earlier) {
         (Some(later), Some(earlier)) => later.saturating_sub(earlier),

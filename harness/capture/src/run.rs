@@ -17,7 +17,7 @@ use crate::record::SCHEMA_VERSION;
 use crate::seal::seal;
 use crate::trial::TrialWriter;
 
-/// Where a run is in its life.
+/// The state of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RunStatus {
@@ -25,7 +25,7 @@ pub enum RunStatus {
     Running,
     /// Has a verdict.
     Complete,
-    /// Ended early by the user; what is there is whole.
+    /// Ended early by the user; the files written so far are intact.
     Interrupted,
     /// Its writer ended without finishing it; the files are a prefix.
     Crashed,
@@ -38,9 +38,9 @@ pub struct RunRecord {
     pub schema_version: u32,
     /// The experiment's name.
     pub name: String,
-    /// UTC second and four digits; with the name it identifies the run.
+    /// The start time to the second in UTC, and four hexadecimal digits; with the name it identifies the run.
     pub stamp: String,
-    /// Where it is in its life.
+    /// Whether it is running, complete, interrupted or crashed.
     pub status: RunStatus,
     /// `pass`, `fail`, `unsafe`, `inconclusive`, once known.
     pub verdict: Option<String>,
@@ -56,9 +56,10 @@ pub struct RunRecord {
     pub command: Vec<String>,
     /// Nanoseconds since the Unix epoch when it began.
     pub started: u64,
-    /// The same when it ended.
+    /// Nanoseconds since the Unix epoch when it ended.
     pub ended: Option<u64>,
-    /// Process id of the writer, and its start time in clock ticks since boot, which tells it from a later process of that id.
+    /// Process id of the writer, and its start time in clock ticks since boot, which distinguishes it from a later process with
+    /// the same id.
     pub writer: (u32, Option<u64>),
 }
 
@@ -88,7 +89,7 @@ pub enum Document {
     Summary,
     /// `report.html`: one self-contained page.
     Report,
-    /// `repro.sh`: plays the stored experiment again. Whoever starts the run writes it at once.
+    /// `repro.sh`: runs the stored experiment again. The caller writes it right at the start of the run.
     Repro,
 }
 
@@ -117,7 +118,7 @@ impl RunWriter {
     /// Makes `root/NAME/STAMP`, points `root/NAME/latest` and `root/latest` at it, and writes phase 0.
     ///
     /// # Errors
-    /// If the name is unsafe, a directory on the way is a symbolic link, or the disk refuses.
+    /// If the name is unsafe, a directory on the way is a symbolic link, or writing to disk fails.
     pub fn create<R: Serialize + ?Sized, P: Serialize + ?Sized>(
         root: &Path,
         name: &str,
@@ -181,7 +182,7 @@ impl RunWriter {
     /// Begins trial `number`, from 1.
     ///
     /// # Errors
-    /// If that trial exists or the disk refuses.
+    /// If that trial exists or writing to disk fails.
     pub fn trial(&self, number: u32) -> Result<TrialWriter> {
         let directory = self.trial_directory(number);
         let parent = self.directory.join("trials");
@@ -194,7 +195,7 @@ impl RunWriter {
     /// Copies files into `folder` of the run, so that what the experiment names is there when it is played again.
     ///
     /// # Errors
-    /// If one cannot be copied. One that is not there is left out: whoever needs it says so.
+    /// If one cannot be copied. A missing file is skipped; the code that needs it reports that.
     pub fn keep(&self, folder: &str, files: impl Iterator<Item = PathBuf>) -> Result<()> {
         let place = self.directory.join(folder);
         for file in files.filter(|file| file.is_file()) {
@@ -217,7 +218,7 @@ impl RunWriter {
     /// Writes a document of phase 2.
     ///
     /// # Errors
-    /// If the disk refuses.
+    /// If writing to disk fails.
     pub fn write_text(&self, document: Document, text: &str) -> Result<()> {
         write_bytes(&self.directory, document.file_name(), text.as_bytes())
     }
@@ -225,7 +226,7 @@ impl RunWriter {
     /// Writes the final `run.json` and the checksums; the run is then only read.
     ///
     /// # Errors
-    /// If the disk refuses.
+    /// If writing to disk fails.
     pub fn finish(mut self, status: RunStatus, verdict: &str, exit_code: u8) -> Result<PathBuf> {
         self.environment.load_after = load_average();
         write_json(&self.directory, "env.json", &self.environment)?;

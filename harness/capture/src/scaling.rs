@@ -1,6 +1,6 @@
-//! What a trial tells about scaling: how soon more was there, how deep the queues were, and what it cost.
+//! A trial's scaling data: how soon capacity was added, how deep the queues were, and what it cost.
 //!
-//! Tally's platform tells it by samples and observations, a workload on Kubernetes by the sizes that were watched.
+//! For Tally's platform it comes from samples and observations, for a Kubernetes workload from the watched pod counts.
 
 use tally_model::Observation;
 
@@ -12,12 +12,12 @@ use crate::workload::{WorkloadRise, WorkloadStage, WorkloadSummary};
 
 const SECOND: u64 = 1_000_000_000;
 
-/// The evidence of a trial that numbers of scaling are computed from; see [`Scaling::number`].
+/// The data of a trial from which scaling metrics are computed; see [`Scaling::number`].
 #[derive(Clone, Debug)]
 pub struct Scaling<'a> {
     pub(crate) samples: &'a [Sample],
     pub(crate) scale_ups: &'a [ScaleUp],
-    /// When the platform's policy turned round; none if the platform told nothing.
+    /// When the platform's policy changed direction; none if the platform reported no events.
     pub(crate) turns: Option<Vec<u64>>,
     pub(crate) workload: Option<&'a WorkloadSummary>,
     /// Members of a worker set; none if it is not known.
@@ -27,7 +27,7 @@ pub struct Scaling<'a> {
 }
 
 impl<'a> Scaling<'a> {
-    /// Of a trial whose record was summed up before. The number of members of a set is not in it.
+    /// Builds it from a trial's stored summary, which lacks the number of members per set.
     pub fn of(
         summary: &'a Summary,
         samples: &'a [Sample],
@@ -65,7 +65,8 @@ impl<'a> Scaling<'a> {
         self.until(spans, Stage::Decision, WorkloadStage::Decision)
     }
 
-    /// Overloads that were over before anything was added are left out, and so is what was added without a rise of the load.
+    /// The time from each rise in load to the given stage. Leaves out overloads that ended before any capacity was added, and
+    /// scale-ups without a rise in load.
     fn until(&self, spans: &[Window], stage: Stage, of_pods: WorkloadStage) -> Vec<Option<u64>> {
         if self.workload.is_some() {
             let times = self.rises(spans).filter_map(|rise| {
@@ -97,13 +98,13 @@ impl<'a> Scaling<'a> {
         Some(times.fold(0.0, |sum, time| sum + time))
     }
 
-    /// Sets that take tasks or start, times seconds.
+    /// Set-seconds of the sets that are serving or starting.
     pub(crate) fn set_seconds(&self, spans: &[Window]) -> Option<f64> {
         let sizes = self.samples.iter().map(|sample| (sample.at, sample.sets()));
         (self.samples.len() > 1).then(|| area(sizes, spans, self.last_of(spans)))
     }
 
-    /// Pods of a workload, or members of the platform's sets, times seconds.
+    /// Pod-seconds of a workload's pods, or of the members of the platform's sets.
     pub(crate) fn pod_seconds(&self, spans: &[Window]) -> Option<f64> {
         match self.workload {
             Some(workload) => {
@@ -116,7 +117,7 @@ impl<'a> Scaling<'a> {
         }
     }
 
-    /// How often a number that was growing began to shrink or the other way round.
+    /// How often the desired size changed direction.
     pub(crate) fn flaps(&self, spans: &[Window]) -> Option<f64> {
         let turns = match self.workload {
             Some(workload) => {
@@ -128,7 +129,7 @@ impl<'a> Scaling<'a> {
         Some(turns.iter().filter(|at| is_in(spans, **at)).count() as f64)
     }
 
-    /// The end of the last window; of one without an end, when the platform was last looked at.
+    /// The end of the last window; if that is open-ended, the time of the last sample or request.
     fn last_of(&self, spans: &[Window]) -> u64 {
         let seen = self.samples.last().map_or(0, |sample| sample.at);
         last_of(spans, seen.max(self.end))
@@ -160,7 +161,7 @@ fn is_in(spans: &[Window], at: u64) -> bool {
     spans.iter().any(|span| span.contains(at))
 }
 
-/// When a number began to go the other way than the time before.
+/// The times at which a series changed direction.
 pub(crate) fn turned(wanted: impl Iterator<Item = (u64, f64)>) -> Vec<u64> {
     let (mut turns, mut last, mut grew) = (Vec::new(), None, None);
     for (at, wanted) in wanted {
@@ -189,7 +190,7 @@ impl Sample {
         self.visible.iter().sum()
     }
 
-    /// Resident bytes of the largest process that is tested; none if nobody could look.
+    /// Resident bytes of the largest process under test; none if memory could not be measured.
     pub(crate) fn largest(&self) -> Option<u64> {
         Some(self.rss[0].max(self.rss[1])).filter(|bytes| *bytes > 0)
     }

@@ -53,7 +53,7 @@ pub fn verify_seal(directory: &Path) -> Result<Vec<PathBuf>> {
     Ok(wrong)
 }
 
-/// The same for a run that may have no checksums because it was not finished; then no changes are known.
+/// Like `verify_seal`, but returns no files for an unfinished run, which has no checksums.
 pub(crate) fn changed(directory: &Path) -> Result<Vec<PathBuf>> {
     if directory.join(SUMS).exists() {
         verify_seal(directory)

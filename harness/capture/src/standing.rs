@@ -1,4 +1,5 @@
-//! Which results may be reported: times of which trials, percentiles of how many requests, intervals over which trials.
+//! Which results may be reported: which trials' times count, how many requests a percentile needs, and which trials enter a
+//! confidence interval.
 //!
 //! There is one rule: **a trial with a flaw says nothing about time.** What it proves beyond doubt, such as a lost or wrong
 //! answer, still counts. Verdicts, `abort`, tables, pages, comparisons and policies all follow this module.
@@ -11,7 +12,7 @@ use serde::{Deserialize, Serialize};
 pub enum Flaw {
     /// Requests were sent later than they were due, or never.
     GeneratorLate,
-    /// A closed load had no more requests before its time was over.
+    /// A closed-loop load ran out of planned requests before its time was over.
     NoMoreRequests,
     /// Some requests or answers are missing in the record.
     RecordIncomplete,
@@ -20,7 +21,7 @@ pub enum Flaw {
 }
 
 impl Flaw {
-    /// In words, as the end of "cannot tell:".
+    /// The flaw in words, to follow "cannot tell:".
     pub const fn reason(self) -> &'static str {
         match self {
             Self::GeneratorLate => "the generator was late",
@@ -37,7 +38,7 @@ impl Flaw {
 pub struct Standing(Vec<Flaw>);
 
 impl Standing {
-    /// Of a trial with these flaws, each counted once.
+    /// The standing of a trial with these flaws, without duplicates.
     pub fn with(flaws: impl IntoIterator<Item = Flaw>) -> Self {
         let mut flaws: Vec<Flaw> = flaws.into_iter().collect();
         flaws.sort_unstable();
@@ -50,7 +51,7 @@ impl Standing {
         self.0.is_empty()
     }
 
-    /// What is held against it.
+    /// The trial's flaws.
     pub fn flaws(&self) -> &[Flaw] {
         &self.0
     }
@@ -96,7 +97,7 @@ pub fn independent<T, D: PartialEq>(trials: Vec<T>, draw: impl Fn(&T) -> Option<
 mod tests {
     use super::*;
 
-    /// One flaw is enough, and each is told once.
+    /// One flaw is enough, and each is reported once.
     #[test]
     fn a_trial_with_a_flaw_does_not_count() {
         assert!(Standing::default().counts());

@@ -7,7 +7,7 @@ use crate::platform::{LayerTimes, ScaleUp};
 use crate::standing::is_decided;
 use crate::window::Window;
 
-/// Longest duration a histogram tells apart, in nanoseconds: an hour.
+/// The longest duration that a histogram can record, in nanoseconds: an hour.
 const LONGEST: u64 = 3_600_000_000_000;
 
 /// An empty histogram of nanoseconds, exact to three digits.
@@ -46,7 +46,7 @@ pub struct Quantiles {
 }
 
 impl Quantiles {
-    /// The names of the percentiles that too few durations decide.
+    /// The names of the percentiles for which there are too few values.
     pub fn too_few(&self) -> Vec<String> {
         let shares = [
             ("p50", 0.5),
@@ -88,7 +88,7 @@ impl Quantiles {
 /// Counts of the requests that were due in a window, by how they ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counts {
-    /// Due.
+    /// All requests that were due.
     pub offered: u64,
     /// Handed to the kernel.
     pub sent: u64,
@@ -113,7 +113,7 @@ pub struct Counts {
 }
 
 impl Counts {
-    /// Answered of sent; none if nothing was sent.
+    /// Answered requests divided by sent requests; none if nothing was sent.
     pub fn success_rate(&self) -> Option<f64> {
         (self.sent > 0).then(|| self.answered as f64 / self.sent as f64)
     }
@@ -122,9 +122,9 @@ impl Counts {
 /// One second of a trial; requests count in the second they were due.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Second {
-    /// Which, from 0.
+    /// The second's index, from 0.
     pub second: u64,
-    /// Due in it.
+    /// Requests due in this second.
     pub offered: u64,
     /// Of those, answered.
     pub answered: u64,
@@ -136,9 +136,9 @@ pub struct Second {
     pub failed: u64,
     /// Median latency of those answered, in nanoseconds.
     pub p50: u64,
-    /// 99th percentile.
+    /// 99th percentile of latency.
     pub p99: u64,
-    /// Longest.
+    /// Maximum latency.
     pub max: u64,
 }
 
@@ -149,7 +149,7 @@ pub struct WindowSummary {
     pub name: String,
     /// Its spans.
     pub spans: Vec<Window>,
-    /// Its length without what lies after the last request, in nanoseconds.
+    /// Its length in nanoseconds, excluding any time after the last request.
     pub length: u64,
     /// How often a set of replicas changed its view; the openings of epochs do not count.
     #[serde(default)]
@@ -180,7 +180,7 @@ pub struct WindowSummary {
 }
 
 impl WindowSummary {
-    /// Answered requests per second; none of a window without length.
+    /// Answered requests per second; none for an empty window.
     pub fn goodput(&self) -> Option<f64> {
         (self.length > 0).then(|| self.counts.answered as f64 * 1e9 / self.length as f64)
     }
@@ -193,14 +193,14 @@ pub struct FaultTimes {
     pub name: String,
     /// Until the platform noticed.
     pub time_to_detect: Option<u64>,
-    /// Until the platform had made up for it.
+    /// Until the platform had recovered.
     pub time_to_recover: Option<u64>,
     /// The longest time between two successive answers, of whatever request, that overlaps the time of the fault.
     #[serde(default)]
     pub answer_gap: Option<u64>,
 }
 
-/// What a trial comes to.
+/// The summary of a trial.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Summary {
     /// See `SCHEMA_VERSION`.
@@ -215,7 +215,7 @@ pub struct Summary {
     pub layers: Vec<LayerTimes>,
     /// The faults.
     pub faults: Vec<FaultTimes>,
-    /// The scale-ups, and the overloads to which the policy did not react; none in files of before this was computed.
+    /// The scale-ups, and the overloads to which the policy did not react; absent in older files.
     #[serde(default)]
     pub scale_ups: Vec<ScaleUp>,
 }

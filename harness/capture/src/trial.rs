@@ -24,7 +24,7 @@ pub struct TrialWriter {
     operations: u64,
 }
 
-/// What a finished trial occupies.
+/// The size of a finished trial.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TrialSize {
     /// Operations written.
@@ -60,7 +60,7 @@ impl TrialWriter {
     /// Writes an operation that has ended; its tasks go to the certificates.
     ///
     /// # Errors
-    /// If the disk refuses.
+    /// If writing to disk fails.
     pub fn operation(&mut self, mut operation: Operation) -> Result<()> {
         let tasks = std::mem::take(&mut operation.tasks);
         if !tasks.is_empty() {
@@ -77,10 +77,10 @@ impl TrialWriter {
         self.history.line(&HistoryLine::Op(operation))
     }
 
-    /// Writes a later sight of an outcome.
+    /// Writes a later read or delivery of an outcome.
     ///
     /// # Errors
-    /// If the disk refuses.
+    /// If writing to disk fails.
     pub fn read(&mut self, read: Read) -> Result<()> {
         self.history.line(&HistoryLine::Read(read))
     }
@@ -88,7 +88,7 @@ impl TrialWriter {
     /// Writes an answer under an id that no request is known to have.
     ///
     /// # Errors
-    /// If the disk refuses.
+    /// If writing to disk fails.
     pub fn stray(&mut self, stray: Stray) -> Result<()> {
         self.history.line(&HistoryLine::Stray(stray))
     }
@@ -96,16 +96,16 @@ impl TrialWriter {
     /// Writes a request to a service that has ended.
     ///
     /// # Errors
-    /// If the disk refuses.
+    /// If writing to disk fails.
     pub fn asked(&mut self, asked: Asked) -> Result<()> {
         self.operations += 1;
         self.history.line(&HistoryLine::Asked(asked))
     }
 
-    /// Writes what was found of an acknowledged request.
+    /// Writes the result of reading back an acknowledged request.
     ///
     /// # Errors
-    /// If the disk refuses.
+    /// If writing to disk fails.
     pub fn kept(&mut self, kept: Kept) -> Result<()> {
         self.history.line(&HistoryLine::Kept(kept))
     }
@@ -113,7 +113,7 @@ impl TrialWriter {
     /// Writes an observation of the platform.
     ///
     /// # Errors
-    /// If the disk refuses.
+    /// If writing to disk fails.
     pub fn event(&mut self, event: &Observation) -> Result<()> {
         self.events.line(event)
     }
@@ -121,7 +121,7 @@ impl TrialWriter {
     /// Writes a sample of the platform's state.
     ///
     /// # Errors
-    /// If the disk refuses.
+    /// If writing to disk fails.
     pub fn sample(&mut self, sample: &Sample) -> Result<()> {
         self.series.line(sample)
     }
@@ -129,7 +129,7 @@ impl TrialWriter {
     /// Writes the ledger of a fault that is over.
     ///
     /// # Errors
-    /// If the disk refuses.
+    /// If writing to disk fails.
     pub fn fault(&mut self, fault: &FaultRecord) -> Result<()> {
         self.faults.line(fault)
     }
@@ -137,7 +137,7 @@ impl TrialWriter {
     /// Closes frames that are a second old; call it about once a second.
     ///
     /// # Errors
-    /// If the disk refuses.
+    /// If writing to disk fails.
     pub fn tick(&mut self) -> Result<()> {
         self.history.tick()?;
         self.certificates.tick()
@@ -146,7 +146,7 @@ impl TrialWriter {
     /// Closes the open frames, so that whoever reads the trial now sees everything written so far.
     ///
     /// # Errors
-    /// If the disk refuses.
+    /// If writing to disk fails.
     pub fn flush(&mut self) -> Result<()> {
         self.history.flush()?;
         self.certificates.flush()
@@ -156,7 +156,7 @@ impl TrialWriter {
     /// even after a crash the certificates can be checked.
     ///
     /// # Errors
-    /// If the disk refuses.
+    /// If writing to disk fails.
     pub fn keys(&self, keys: &TrialKeys) -> Result<()> {
         write_json(&self.directory, "keys.json", keys)
     }
@@ -180,7 +180,7 @@ impl TrialWriter {
     /// Writes `hpa.jsonl`, durably: what live autoscalers were shown and decided.
     ///
     /// # Errors
-    /// If it is there already or the disk refuses.
+    /// If it is there already or writing to disk fails.
     pub fn autoscalers(&self, lines: &[HpaLine]) -> Result<()> {
         let mut file = LineWriter::create(&self.directory.join("hpa.jsonl"))?;
         for line in lines {
@@ -192,7 +192,7 @@ impl TrialWriter {
     /// Makes the trial durable.
     ///
     /// # Errors
-    /// If the disk refuses.
+    /// If writing to disk fails.
     pub fn finish(self) -> Result<TrialSize> {
         let history = self.history.finish()?;
         let certificates = self.certificates.finish()?;

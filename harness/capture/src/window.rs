@@ -32,7 +32,7 @@ impl Window {
         self.from <= at && at < self.to
     }
 
-    /// What both have in common; empty if nothing.
+    /// The intersection of two windows, which may be empty.
     pub fn intersect(self, other: Self) -> Self {
         let from = self.from.max(other.from);
         Self {
@@ -61,8 +61,8 @@ pub(crate) fn of_fault(fault: &FaultRecord) -> Window {
     Window { from, to }
 }
 
-/// Lets the window of a fault begin with the oldest request that was under way when it struck. A request without a response has no
-/// recorded end: it is taken to last twice as long as the slowest that ended just before.
+/// Extends a fault's window back to the oldest request that was in flight when the fault struck. A request without a response has
+/// no recorded end, so it is assumed to last twice as long as the slowest request that ended just before the fault.
 pub(crate) fn with_requests_under_way(felt: Window, rows: &[Row]) -> Window {
     let before = Window {
         from: felt.from.saturating_sub(REACH),
@@ -165,7 +165,7 @@ fn merged(felt: &[(&str, Window)]) -> Vec<Window> {
     spans
 }
 
-/// What of `measure` no fault covers.
+/// The parts of `measure` that no fault covers.
 fn gaps(measure: Window, felt: &[(&str, Window)]) -> Vec<Window> {
     let mut from = measure.from;
     let mut spans = Vec::new();
@@ -198,7 +198,7 @@ mod tests {
         super::named(measure, faults, of_fault)
     }
 
-    /// A request that a fault broke off or held up belongs to it; one that failed long before does not.
+    /// A request that a fault aborted or delayed is in the fault's window; one that failed long before is not.
     #[test]
     fn a_fault_has_the_requests_that_were_under_way() {
         let row = |(intended, latency)| Row {

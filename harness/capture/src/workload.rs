@@ -1,7 +1,7 @@
-//! `workload.jsonl`: what was heard of a workload on Kubernetes while it was tested.
+//! `workload.jsonl`: the events observed for a Kubernetes workload while it was tested.
 //!
-//! A line is dated by when the watch of the API server told it: the times in objects are whole seconds by the clock of whoever wrote
-//! them. Only trials of a workload have this file.
+//! Each line has the time at which the API server's watch delivered it, because timestamps in objects are whole seconds and use
+//! their writer's clock. Only trials of a workload have this file.
 
 mod pods;
 mod reaction;
@@ -16,13 +16,13 @@ use crate::lines::LineWriter;
 
 pub use reaction::{WorkloadRise, WorkloadStage, WorkloadSummary};
 
-/// Its name in the folder of a trial.
+/// The file's name in a trial's folder.
 pub(crate) const FILE: &str = "workload.jsonl";
 
 /// Begins the file in the folder of a trial.
 ///
 /// # Errors
-/// If it is there already or the disk refuses.
+/// If it is there already or writing to disk fails.
 pub fn write_workload(trial: &Path) -> Result<LineWriter<WorkloadLine>> {
     LineWriter::create(&trial.join(FILE))
 }
@@ -30,18 +30,18 @@ pub fn write_workload(trial: &Path) -> Result<LineWriter<WorkloadLine>> {
 /// One line.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct WorkloadLine {
-    /// When, in nanoseconds since the trial began; below 0 for what was so before.
+    /// Nanoseconds since the trial began; negative for the state before it.
     pub at: i64,
-    /// What.
+    /// The recorded event.
     #[serde(flatten)]
     pub fact: WorkloadFact,
 }
 
-/// What a line tells.
+/// The event that a line records.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum WorkloadFact {
-    /// What is tested.
+    /// Identifies the workload under test.
     Tested {
         /// `shop/deployment/checkout`.
         workload: String,
@@ -54,7 +54,7 @@ pub enum WorkloadFact {
     Size {
         /// Asked for (`spec.replicas`).
         wanted: u32,
-        /// There, ready or not.
+        /// Existing, ready or not.
         there: u32,
         /// Ready.
         ready: u32,
@@ -66,14 +66,14 @@ pub enum WorkloadFact {
         /// Its `spec`, as the server has it; null once it is deleted.
         spec: Value,
     },
-    /// What its autoscaler says, when that has changed.
+    /// The autoscaler's status, when it has changed.
     Look {
         /// `desiredReplicas`.
         desired: u32,
-        /// The largest of its metrics over its target: above 1 it wants more pods. None before it has read one.
+        /// The largest ratio of a metric to its target: above 1 the autoscaler wants more pods. None before it has read a metric.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pressure: Option<f64>,
-        /// How old the oldest sample was that it can have read, in nanoseconds; none where nobody says.
+        /// The age of the oldest sample that the autoscaler can have read, in nanoseconds; none if unknown.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         age: Option<u64>,
         /// `currentMetrics`, as the server has them.
@@ -95,7 +95,7 @@ pub enum WorkloadFact {
     },
 }
 
-/// The kind of the condition that says why the user's program, in the place of the autoscaler, did not decide.
+/// The condition type that says why the user's scaling program, which replaces the autoscaler, made no decision.
 pub const PROGRAM: &str = "Program";
 
 /// One condition of an autoscaler.
@@ -107,11 +107,11 @@ pub struct HpaCondition {
     pub status: String,
     /// The reason's name.
     pub reason: String,
-    /// For people.
+    /// The human-readable message.
     pub message: String,
 }
 
-/// How far a pod has come.
+/// A pod's progress through its life cycle.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PodState {
     /// Its name.
@@ -131,7 +131,7 @@ pub struct PodState {
     /// How often its containers were restarted.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub restarts: u32,
-    /// Why it does not go on: `Unschedulable: 0/2 nodes are available`; empty while it does.
+    /// Why the pod is stuck: `Unschedulable: 0/2 nodes are available`; empty if it is not.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub stuck: String,
 }

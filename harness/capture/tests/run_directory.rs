@@ -110,7 +110,7 @@ fn a_run_is_found_by_every_name_and_sealed() {
     assert_eq!(verify_seal(&directory).unwrap(), [Path::new("summary.txt")]);
 }
 
-/// A document that is made anew gets its new checksum, and no other file does: what somebody changed stays known.
+/// Rewriting a document updates only its own checksum, so edits to other files stay detectable.
 #[test]
 fn a_new_report_does_not_hide_an_edited_record() {
     let root = tempfile::tempdir().unwrap();
@@ -135,7 +135,7 @@ fn a_new_report_does_not_hide_an_edited_record() {
     );
 }
 
-/// A pipe under the name of a file is refused at once: whoever opened it would wait for a writer that never comes.
+/// A named pipe in place of a file is refused at once, because opening it would block forever.
 #[test]
 fn a_pipe_is_not_waited_for() {
     let root = tempfile::tempdir().unwrap();
@@ -171,7 +171,7 @@ fn a_pipe_is_not_waited_for() {
     assert_eq!(reader.changed().unwrap().len(), 4);
 }
 
-/// Cut anywhere, a history is a readable prefix that says that it is torn; changed anywhere, it is an error and never other data.
+/// A history truncated anywhere is a readable prefix marked as torn; corrupted anywhere, it gives an error and never wrong data.
 #[test]
 fn a_crash_leaves_a_readable_prefix_and_damage_is_noticed() {
     let root = tempfile::tempdir().unwrap();
@@ -252,7 +252,7 @@ fn tasks_are_kept_apart_from_the_history() {
     assert_eq!(times(tally_model::Operation::Mul).compute.count, 0);
 }
 
-/// What the tasks of a request waited for is told per request, in the window in which it was due, and divided request by request.
+/// Task wait times are reported per request, in the window in which it was due, and their ratios are computed per request.
 #[test]
 fn waits_are_told_per_request() {
     let root = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! What a trial comes to, from a history that is known.
+//! Tests the summary of a trial against a known history.
 
 #![allow(
     clippy::unwrap_used,
@@ -182,7 +182,7 @@ fn a_summary_says_what_happened() {
     assert!(log.contains("Tag=during:kill,1.000,1.000,"), "{log}");
 }
 
-/// A function of a time of faults is taken over the faults asked for; where one of them has no such time, nobody knows.
+/// A function of fault times covers the selected faults, and has no value if one of them lacks that time.
 #[test]
 fn a_function_of_faults_is_over_the_faults() {
     let root = tempfile::tempdir().unwrap();
@@ -226,7 +226,7 @@ fn a_function_of_faults_is_over_the_faults() {
     assert_eq!(milliseconds(Min, Metric::TimeToRecover, "b"), Some(900.0));
 }
 
-/// Memory is what was seen in the window, by any function; where nobody could look there is none, not 0 bytes.
+/// Memory metrics cover the samples in the window, for any function; unmeasured memory is none, not 0 bytes.
 #[test]
 fn memory_is_of_the_looks_in_the_window() {
     let root = tempfile::tempdir().unwrap();

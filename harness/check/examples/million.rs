@@ -34,8 +34,8 @@ fn peak() -> u64 {
         / 1024
 }
 
-/// Seconds of processor time of this process so far (fields 14 and 15 of proc_pid_stat(5), in hundredths): on a machine with other
-/// work, what the time would come to on idle cores.
+/// Seconds of processor time of this process so far (fields 14 and 15 of proc_pid_stat(5), in hundredths): on a machine with
+/// other work, this estimates the time that idle cores would need.
 fn processor() -> f64 {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let fields = stat
@@ -232,7 +232,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         _ => {
             let root = tempfile::tempdir()?;
             write(root.path(), count(arguments.first())?)?;
-            // Another process, so that nothing of the writing counts.
+            // Check in another process, so that the writing does not affect the measurement.
             let status = std::process::Command::new(std::env::current_exe()?)
                 .arg("check")
                 .arg(root.path())

@@ -23,12 +23,12 @@ fn mixed(n: u64) -> u64 {
     z ^ (z >> 31)
 }
 
-/// Half of its length, in nanoseconds: up to 10 ms in all, so that operations overlap.
+/// Half of an operation's duration, in nanoseconds. Durations are up to 10 ms, so that operations overlap.
 fn half(n: u64) -> u64 {
     100_000 + mixed(n) % 4_900_000
 }
 
-/// The operations in the order in which they happen, which is in the middle of each; the read number `old` sees what was there before.
+/// Writes the operations in the order in which they take effect, each at its midpoint; read number `old` returns a stale value.
 fn write(root: &Path, count: u64, old: u64) -> Result<(), Box<dyn std::error::Error>> {
     let start = RunStart {
         seed: 1,
@@ -91,7 +91,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // A read near the end, when every key has had several values.
     write(root.path(), count, count - 1_001)?;
     let trial = RunReader::open(root.path(), "latest")?.trials()?.remove(0);
-    // The peak from here on (proc_pid_clear_refs(5)); without the right to that it is the peak of the whole.
+    // Resets the peak (proc_pid_clear_refs(5)); without permission to do so, the peak is that of the whole process.
     let _ = std::fs::write("/proc/self/clear_refs", "5");
     let begun = Instant::now();
     let report = check_trial(&trial, &Options::default())?;

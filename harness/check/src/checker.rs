@@ -12,14 +12,14 @@ use crate::platform::relation::relate;
 use crate::platform::sample::{self, Sample};
 use crate::report::{Audit, CheckReport, Gaps, Safety};
 
-/// What is checked.
+/// The inputs of a check.
 #[derive(Clone, Debug)]
 pub struct Input {
     /// A `history.jsonl.zst`.
     pub history: PathBuf,
     /// A `certificates.jsonl.zst`, if there is one.
     pub certificates: Option<PathBuf>,
-    /// What certificates are checked with.
+    /// The keys for verifying certificates.
     pub keys: Option<TrialKeys>,
     /// What the platform reported.
     pub events: Vec<Observation>,

@@ -16,14 +16,14 @@ pub struct Example {
     /// Its id, if it ever got one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<RequestId>,
-    /// What was seen, for people.
+    /// A human-readable description.
     pub detail: String,
 }
 
-/// How often, and the first examples by number in the plan.
+/// How often a problem occurred, and its first examples by plan number.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
-    /// How often.
+    /// The number of occurrences.
     pub count: u64,
     /// At most [`EXAMPLES`].
     pub examples: Vec<Example>,
@@ -38,7 +38,7 @@ pub(crate) struct Collector {
 }
 
 impl Collector {
-    /// Notes one; `detail` is only asked for if the example is kept.
+    /// Records one occurrence; `detail` is called only if the example is kept.
     pub(crate) fn note(&mut self, n: u64, id: Option<RequestId>, detail: impl FnOnce() -> String) {
         self.count += 1;
         let beyond = self.kept.last_key_value().is_some_and(|(last, _)| n > last.n);
@@ -77,7 +77,7 @@ impl Collector {
         }
     }
 
-    /// The result.
+    /// Returns the collected finding.
     pub(crate) fn finish(self) -> Finding {
         let repeat = |(example, times): (Example, u32)| std::iter::repeat_n(example, times as usize);
         Finding {

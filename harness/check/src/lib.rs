@@ -12,16 +12,16 @@
 //! | finding | definition | safety |
 //! |---|---|---|
 //! | lost | accepted, and no outcome by the end of the drain, however often it was asked for | unsafe |
-//! | overdue | accepted, and no outcome because the harness stopped to wait: at the last look the platform worked on it and still answered others | broken |
+//! | overdue | accepted, and no outcome because the harness stopped waiting: at the last poll the platform was working on it and still answered others | broken |
 //! | wrong | an outcome that the arithmetic decides (a value, `syntax`, `too_large`, `too_deep`, `unsupported_number`, `div_by_zero`, `overflow`) differs, in one byte, from the reference evaluator's, or from the answer that the plan states | unsafe |
-//! | duplicated | one request got two ids; or one id was given to two requests; or the same outcome of one request was seen with two birth marks (`folded`), which are two outcome records | unsafe |
+//! | duplicated | one request got two ids; or one id was given to two requests; or the same outcome of one request was seen with two creation times (`folded`), which are two outcome records | unsafe |
 //! | conflicting | two different outcomes of one request were seen, in whatever way; or the platform reported so itself | unsafe |
-//! | unexpected | an outcome for a request that was certainly refused or never sent, or that is not in the history; or under an id that nobody was given, unless it is what a request of unknown fate comes to | broken |
+//! | unexpected | an outcome for a request that was certainly refused or never sent, or that is not in the history; or under an id that nobody was given, unless it is the result of a request of unknown fate | broken |
 //! | non-monotonic | a read after the answer shows nothing, or another outcome (which is a conflict too) | broken |
-//! | failed | ended in a failure of the platform (`tally_model::Failure`: `dead_lettered`, `answer_too_large`, `internal`, and those that the platform has names for but ends nothing in): not wrong, counted | clean |
+//! | failed | ended in a failure of the platform (`tally_model::Failure`: `dead_lettered`, `answer_too_large`, `internal`, and those that the platform defines but never produces): not wrong, counted | clean |
 //! | recovered | answered after more than one attempt | clean |
 //!
-//! Of a service of the user's own a request is *acknowledged* when its answer passed its checks, and asked for again if a check of the
+//! For a user's service, a request is *acknowledged* when its answer passed its checks, and asked for again if a check of the
 //! file says so. Gone is *lost*, something else is *wrong*, more than one is *duplicated*. An answer that should have passed a check
 //! and did not is *unmet*: broken. A refusal is refused; silence and a status of 5xx are unknown, and nothing is owed.
 //!

@@ -15,7 +15,7 @@ pub(crate) enum Line<'a> {
     /// A planned request.
     #[serde(borrow)]
     Op(Operation<'a>),
-    /// A later sight of an outcome.
+    /// A later read or delivery of an outcome.
     #[serde(borrow)]
     Read(Read<'a>),
     /// An answer under an id that no request is known to have.
@@ -23,7 +23,7 @@ pub(crate) enum Line<'a> {
     Stray(Stray<'a>),
     /// A request to a service of the user's own.
     Asked(tally_capture::Asked),
-    /// One of those, asked for again.
+    /// The read-back of an acknowledged request to such a service.
     Kept(tally_capture::Kept),
 }
 
@@ -117,7 +117,7 @@ impl<'a> End<'a> {
         })
     }
 
-    /// The same, on its own.
+    /// Converts to an owned outcome.
     pub(crate) fn to_outcome(&self) -> Outcome {
         match self {
             Self::Value(text) => Outcome::Value(text.as_ref().to_owned()),
@@ -183,7 +183,7 @@ mod tests {
 
     use super::*;
 
-    /// The checker reads the same values as the owner of the format, whether texts can be borrowed or not.
+    /// The checker parses the same values as `tally_capture`, whether or not strings can be borrowed.
     #[test]
     fn lines_are_read_as_their_owner_reads_them() {
         let id = "0123456789abcdef0123456789abcdef";
@@ -219,7 +219,7 @@ mod tests {
         }
     }
 
-    /// Anything that is not an outcome or an id is refused, as by the owner of the format.
+    /// Invalid outcomes and ids are refused, as `tally_capture` refuses them.
     #[test]
     fn nonsense_is_refused() {
         for text in [

@@ -13,9 +13,9 @@ pub const DEFAULT_AUDIT: u64 = 5_000;
 /// How many certificates to audit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AuditLimit {
-    /// Every one.
+    /// Audit every certificate.
     All,
-    /// About so many, as whole answers that are drawn by the seed.
+    /// Audit about this many, as whole answers chosen by the seed.
     Sample(u64),
 }
 
@@ -24,7 +24,7 @@ pub enum AuditLimit {
 pub struct Options {
     /// Threads to read and verify with; the report does not depend on it.
     pub threads: usize,
-    /// Draws the sample of certificates.
+    /// The seed for sampling certificates.
     pub seed: u64,
     /// How many certificates to audit.
     pub audit: AuditLimit,

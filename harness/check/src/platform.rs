@@ -1,4 +1,5 @@
-//! What only answers of Tally's own platform are checked for: arithmetic by an evaluator that shares no code with it, and certificates.
+//! Checks specific to Tally's own platform: arithmetic, using an evaluator that shares no code with the platform, and
+//! certificates.
 
 pub(crate) mod audit;
 pub(crate) mod entry;

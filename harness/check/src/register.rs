@@ -1,13 +1,14 @@
-//! Whether reads and writes of keys could have happened one after the other: a register for each key, every written value unique.
+//! Checks that reads and writes are linearizable, with one register per key and every written value unique.
 //!
-//! Gibbons and Korach (*Testing Shared Memories*, 1997) decide that in O(n log n). A write and the reads of its value are a *group*; `first`
-//! is when the earliest of them ended, `last` when the latest began. If `first < last` the register must have held the value for all of
-//! that time. A history is impossible exactly if a read returns what nobody wrote, or ended before its write began; if two groups must
-//! have held the register at the same time; or if all of a group lies within such a time of another.
+//! Gibbons and Korach (*Testing Shared Memories*, 1997) decide that in O(n log n). A write and the reads of its value are a
+//! *group*; `first` is when the earliest of them ended, `last` when the latest began. If `first < last` the register must have
+//! held the value for all of that time. A history is impossible exactly if a read returns what nobody wrote, or ended before its
+//! write began; if two groups must have held the register at the same time; or if all of a group lies within such a time of
+//! another.
 
 use std::collections::HashMap;
 
-/// Stands for a key or a value; equal texts have equal marks.
+/// A digest of a key or a value; equal texts have equal marks.
 pub(crate) type Mark = u128;
 
 /// A mark of a text.
@@ -46,7 +47,7 @@ pub(crate) enum Impossible {
 /// A write and the reads of its value.
 #[derive(Clone, Copy, Debug)]
 struct Group {
-    /// A request to name it by: the read that began last, else the write.
+    /// The request that identifies the group in reports: the read that began last, or else the write.
     n: u64,
     /// When its write began; none if nobody wrote it.
     written: Option<u64>,
@@ -120,7 +121,7 @@ fn judge(mut groups: Vec<Group>, found: &mut Vec<(u64, Impossible)>) {
     let (mut held, free): (Vec<Group>, Vec<Group>) =
         groups.into_iter().partition(|group| group.first < group.last);
     held.sort_unstable_by_key(|group| (group.first, group.last, group.n));
-    // The one that holds longest so far: whoever begins before its end is held at the same time.
+    // The group that holds the register until the latest time so far: any group that begins before then overlaps it.
     let mut longest: Option<Group> = None;
     for group in &held {
         match longest {
@@ -139,7 +140,8 @@ fn judge(mut groups: Vec<Group>, found: &mut Vec<(u64, Impossible)>) {
         }
     }
     for group in free {
-        // Of those that hold before it, the last to begin is the only one that can last beyond it, unless two overlap, which was told.
+        // Of the held groups that begin before this one, only the last can enclose it, unless two overlap, which was reported
+        // above.
         let place = held.partition_point(|other| other.first < group.last);
         if let Some(around) = place.checked_sub(1).map(|place| held[place])
             && group.first < around.last
@@ -210,7 +212,7 @@ mod tests {
         ) {
             let mut accesses = Vec::new();
             for (n, (is_write, value, start, long, lost)) in drawn.into_iter().enumerate() {
-                // Every written value is unique; times never meet, so that no order hangs on a tie.
+                // Every written value is unique, and no two times are equal, so that no order depends on a tie.
                 let n = n as u64;
                 let value = if is_write { u128::from(n) + 1 } else { value };
                 let (start, end) = (start * 16 + n, (start + long) * 16 + 8 + n);

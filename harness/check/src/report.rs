@@ -7,7 +7,7 @@ use tally_capture::Metric;
 
 use crate::finding::Finding;
 
-/// How bad it is.
+/// The severity of the findings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Safety {
@@ -15,8 +15,7 @@ pub enum Safety {
     Clean,
     /// The history has gaps, or what should have been audited was not: nothing can be said.
     Incomplete,
-    /// A promise was broken that is not about what the answers say: an answer nobody was owed, one that vanished, one that is late
-    /// beyond all waiting.
+    /// A guarantee other than the content of answers was broken: an answer was unexpected, vanished later, or was overdue.
     Broken,
     /// An answer was lost, wrong, doubled or in conflict, or its certificate does not hold.
     Unsafe,
@@ -42,11 +41,11 @@ pub struct Audit {
 pub struct Gaps {
     /// True if the history ends in a torn frame.
     pub torn_history: bool,
-    /// True if the certificates do.
+    /// True if the certificate file ends in a torn frame.
     pub torn_certificates: bool,
     /// True if there are certificates and no usable keys to check them with.
     pub missing_keys: bool,
-    /// Acknowledged requests that were to be asked for again, and were not, or nobody answered.
+    /// Acknowledged requests whose read-back was never sent or never answered.
     #[serde(default)]
     pub unread: u64,
     /// Plan entries without a line.
@@ -71,23 +70,23 @@ impl Gaps {
 pub struct CheckReport {
     /// `tally_capture::SCHEMA_VERSION`.
     pub schema_version: u32,
-    /// The judgement.
+    /// The overall result.
     pub safety: Safety,
     /// Plan entries with a line.
     pub requests: u64,
     /// Known to be accepted.
     pub accepted: u64,
-    /// With an outcome.
+    /// Requests with an outcome.
     pub answered: u64,
     /// Certainly refused.
     pub refused: u64,
     /// Sent, and neither known to be accepted nor refused nor answered: nothing is owed.
     pub unknown: u64,
-    /// Later sights of an outcome that were compared.
+    /// Later reads and deliveries of outcomes that were compared.
     pub reads: u64,
     /// Accepted, and no outcome.
     pub lost: Finding,
-    /// Accepted, and still worked on when the harness stopped to wait, by a platform that still answered others.
+    /// Accepted, and still in progress when the harness stopped waiting, while the platform was answering other requests.
     #[serde(default)]
     pub overdue: Finding,
     /// One request, two ids; one id, two requests; or two outcome records.
@@ -103,15 +102,15 @@ pub struct CheckReport {
     pub unexpected: Finding,
     /// A later read that shows nothing or something else.
     pub non_monotonic: Finding,
-    /// Ended in a failure of the platform (`dead_lettered`, `answer_too_large`, `internal`, and the names that nothing ends in): an
-    /// outcome, and not a wrong one.
+    /// Ended in a failure of the platform (`dead_lettered`, `answer_too_large`, `internal`, or one that is defined but never
+    /// produced). This is an outcome, and does not count as wrong.
     pub failed: Finding,
     /// Refused by a service, and why.
     #[serde(default)]
     pub declined: Finding,
     /// Answered after more than one attempt.
     pub recovered: Finding,
-    /// Of a service: how many acknowledged requests were lost, wrong or duplicated, by the fault that they fell into.
+    /// For a service: how many acknowledged requests were lost, wrong or duplicated, by the fault that they are attributed to.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub by_fault: BTreeMap<String, u64>,
     /// The certificates.
@@ -121,7 +120,7 @@ pub struct CheckReport {
 }
 
 impl CheckReport {
-    /// The judgement that the findings give.
+    /// The overall result that follows from the findings.
     pub(crate) fn judge(&self) -> Safety {
         let any = |findings: &[&Finding]| findings.iter().any(|finding| finding.count > 0);
         if any(&[&self.lost, &self.wrong, &self.duplicated, &self.conflicting])
@@ -137,7 +136,7 @@ impl CheckReport {
         }
     }
 
-    /// How often a metric of correctness was found; none for every other metric.
+    /// The count of a correctness metric; none for any other metric.
     pub fn count(&self, metric: Metric) -> Option<u64> {
         let finding = match metric {
             Metric::Lost => &self.lost,

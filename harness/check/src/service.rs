@@ -7,14 +7,14 @@ use tally_capture::{Asked, Fate, Found, Kept};
 use crate::finding::Collector;
 use crate::register::{Access, Impossible, impossible, mark};
 
-/// What one thread found, then all of them.
+/// The findings of one thread, or of all threads once merged.
 #[derive(Debug, Default)]
 pub(crate) struct Service {
-    /// Acknowledged requests that are asked for again.
+    /// Acknowledged requests that are to be read back.
     owed: Vec<u64>,
-    /// Those that were, with what was found last.
+    /// The results of read-backs, each with its request number and time.
     found: Vec<(u64, u64, Found)>,
-    /// The same of those that were not as acknowledged right after a fault, by its name.
+    /// Read-backs right after a fault that did not find what was acknowledged, by the fault's name.
     missed: BTreeMap<String, Vec<(u64, u64, Found)>>,
     /// Numbers of all requests.
     numbers: Vec<u32>,
@@ -23,7 +23,7 @@ pub(crate) struct Service {
     verdict: Verdict,
 }
 
-/// What the history of a service comes to.
+/// The result of checking a service's history.
 #[derive(Debug, Default)]
 pub(crate) struct Verdict {
     pub(crate) requests: u64,
@@ -42,12 +42,12 @@ pub(crate) struct Verdict {
     pub(crate) declined: Collector,
     pub(crate) recovered: Collector,
     pub(crate) malformed: Collector,
-    /// How many were not kept, by the fault that they fell into.
+    /// How many requests were not kept, by the fault that they are attributed to.
     pub(crate) by_fault: BTreeMap<String, u64>,
 }
 
 impl Verdict {
-    /// An acknowledged request that is not as it was acknowledged.
+    /// Records an acknowledged request that was lost, changed or duplicated.
     fn not_kept(&mut self, n: u64, found: Found, fault: Option<&str>, detail: impl FnOnce() -> String) {
         let finding = match found {
             Found::Kept | Found::Unknown => return,
@@ -93,7 +93,7 @@ impl Service {
             self.owed.push(asked.n);
         }
         let access = access(asked);
-        // A read of a key asks for what was written before.
+        // A read of a key counts as a read-back of earlier writes.
         verdict.reads += u64::from(access.is_some_and(|access| !access.is_write));
         self.accesses.extend(access);
     }
@@ -139,7 +139,7 @@ impl Service {
         }
     }
 
-    /// Compares what was owed with what was asked for again.
+    /// Compares the requests that had to be read back with those that were.
     pub(crate) fn finish(mut self) -> Verdict {
         self.numbers.sort_unstable();
         for pair in self.numbers.windows(2).filter(|pair| pair[0] == pair[1]) {
@@ -184,7 +184,8 @@ impl Service {
         self.verdict
     }
 
-    /// What was missed right after a fault: the last word counts, and if there is none, that it was missed. Wants `found` in order.
+    /// Judges a request that failed its read-back right after a fault. The final read-back decides; without one, the early
+    /// failure stands. `found` must be sorted.
     fn settle(&mut self, fault: &str, (n, at, missed): (u64, u64, Found)) {
         let seconds = at as f64 / 1e9;
         let first = self.found.partition_point(|sight| sight.0 < n);
@@ -200,7 +201,7 @@ impl Service {
                     || format!("not as acknowledged when asked for after {seconds:.3} s, after `{fault}`");
                 self.verdict.not_kept(n, missed, Some(fault), detail);
             }
-            // That is counted already.
+            // Already counted from the final read-back.
             Some(Found::Gone | Found::Changed | Found::Doubled) => {}
         }
     }
@@ -210,7 +211,7 @@ impl Service {
 fn access(asked: &Asked) -> Option<Access> {
     let access = asked.access.as_ref()?;
     let is_certain = asked.fate == Fate::Ok;
-    // A read of something that is not there is refused, and has seen that.
+    // A 404 or 410 is a refusal, but still observes that the key is absent.
     let has_seen = is_certain || matches!(asked.status, 404 | 410);
     let counts = if access.write {
         asked.fate != Fate::Fail
@@ -265,7 +266,7 @@ mod tests {
         }
     }
 
-    /// Gone is lost, changed is wrong, doubled is duplicated; who was not asked for again is no proof of anything.
+    /// Gone counts as lost, changed as wrong, doubled as duplicated; a request that was not read back proves nothing.
     #[test]
     fn what_was_acknowledged_is_accounted_for() {
         let mut service = Service::default();
@@ -291,7 +292,8 @@ mod tests {
         assert_eq!(counts, [1, 1, 1]);
     }
 
-    /// What was missing after a fault and is there at the end is no loss, but no clean record either; the last word counts, once.
+    /// A write missing after a fault but present at the end is not lost, but not clean either; the final read-back decides and
+    /// counts once.
     #[test]
     fn what_was_missed_after_a_fault_is_settled_at_the_end() {
         let mut service = Service::default();

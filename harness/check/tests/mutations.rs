@@ -48,7 +48,7 @@ impl Random {
     }
 }
 
-/// The platform's way to an answer: its parser, its frontier, its arithmetic; certificates by the paper platform.
+/// Computes an answer with the platform's parser, frontier and arithmetic; certificates come from the mock platform.
 fn answer(id: RequestId, expression: &str) -> (Outcome, Vec<CertifiedTask>) {
     let parsed = match parse(expression) {
         Ok(parsed) => parsed,
@@ -183,7 +183,7 @@ fn flaw(report: &CheckReport, name: &str) -> u64 {
     report.audit.flaws.get(name).map_or(0, |finding| finding.count)
 }
 
-/// Plants one defect in one operation and says where it must show.
+/// Plants one defect in one operation and returns the finding expected for it.
 fn plant(random: &mut Random, op: &mut Operation, extra: &mut Vec<HistoryLine>) -> (&'static str, Found) {
     let which = random.below(15);
     if which < 8 {
@@ -316,7 +316,7 @@ fn planted_defects_are_found_and_clean_histories_are_clean() {
     }
 }
 
-/// Of whole expressions there is one task, which is held against the expression, its last operation and its answer.
+/// An unsplit expression has one task, which is checked against the expression, its last operation and its answer.
 #[test]
 fn the_task_of_a_whole_expression_is_checked() {
     let laboratory = Laboratory::new();

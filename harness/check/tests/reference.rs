@@ -1,4 +1,4 @@
-//! The reference evaluator agrees with the platform's, which was written by somebody else, on everything that is thrown at both.
+//! The reference evaluator agrees with the platform's independently written one on every input.
 
 use proptest::prelude::*;
 use tally_check::reference::{evaluate, trace};
@@ -69,7 +69,7 @@ fn known_answers() {
     }
 }
 
-/// The operations of the trace are those of the platform's graph, in the same order, and the last word is the answer.
+/// The trace has the operations of the platform's graph in the same order, and its last result is the answer.
 #[test]
 fn the_trace_has_the_operations_in_order() {
     let reference = trace("-(1+2)*(3/0)");
@@ -108,20 +108,20 @@ fn expression() -> impl Strategy<Value = String> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(1000))]
 
-    /// On expressions.
+    /// The evaluators agree on valid expressions.
     #[test]
     fn agrees_on_expressions(text in expression()) {
         prop_assert_eq!(evaluate(&text), platform(&text));
         prop_assert_eq!(trace(&text).outcome, platform(&text));
     }
 
-    /// On what looks like expressions and mostly is none: the first problem has the same name.
+    /// On mostly invalid near-expressions, the evaluators report the same first error.
     #[test]
     fn agrees_on_near_expressions(text in "([0-9]{1,3}|[-+*/().]| |e5|e|0x|_|nan|inf|\u{2212}){0,20}") {
         prop_assert_eq!(evaluate(&text), platform(&text));
     }
 
-    /// On anything.
+    /// The evaluators agree on arbitrary text.
     #[test]
     fn agrees_on_anything(text in any::<String>()) {
         prop_assert_eq!(evaluate(&text), platform(&text));

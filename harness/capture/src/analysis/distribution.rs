@@ -21,11 +21,12 @@ const BOUNDS: [u64; 18] = {
 /// How many times are in each bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Distribution {
-    /// All of them.
+    /// The total count.
     pub count: u64,
-    /// Their sum, in nanoseconds.
+    /// The sum of all times, in nanoseconds.
     pub sum: u128,
-    /// Upper bound in nanoseconds, which belongs to the bucket, and how many are above the bound before; `u64::MAX` for the last.
+    /// For each bucket, its inclusive upper bound in nanoseconds (`u64::MAX` for the last) and its count, which is not
+    /// cumulative.
     pub buckets: Vec<(u64, u64)>,
 }
 
@@ -69,7 +70,7 @@ impl Analysis {
 mod tests {
     use super::*;
 
-    /// A time at a bound is in its bucket, none is left out, and the bounds are those that are promised.
+    /// A time equal to a bound falls in that bound's bucket, no time is left out, and the bounds are the documented ones.
     #[test]
     fn every_time_is_in_one_bucket() {
         let found = Distribution::of([0, 100_000, 100_001, 5_000_000_000, u64::MAX - 1].into_iter());

@@ -1,15 +1,15 @@
-//! Functions that make one number of many.
+//! Aggregate functions, which reduce many values to one.
 
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
 use crate::summary::Quantiles;
 
-/// How many values become one.
+/// The aggregate function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Function {
-    /// The one value there is: a counter, a share.
+    /// The value itself, for a single-valued metric such as a counter or a share.
     Value,
     /// In hundredths of a percent: p99 is 9,900, p99.99 is 9,999.
     Percentile(u16),
@@ -21,9 +21,9 @@ pub enum Function {
     Max,
     /// p50.
     Median,
-    /// A counter over `offered`, 0 to 1.
+    /// A counter divided by `offered`, 0 to 1.
     Rate,
-    /// How many.
+    /// The number of values.
     Count,
 }
 
@@ -41,7 +41,7 @@ impl Function {
     }
 }
 
-/// `p99.9`, `median`; nothing for the one value there is.
+/// `p99.9`, `median`; empty for `Value`.
 impl std::fmt::Display for Function {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
@@ -79,7 +79,7 @@ pub(crate) fn of_histogram(values: &Histogram<u64>, function: Function) -> Optio
     })
 }
 
-/// The same for values that are few enough to be sorted: exact, with percentiles by nearest rank.
+/// A function of values that are few enough to be sorted: exact, with percentiles by nearest rank.
 pub(super) fn of_values(mut values: Vec<u64>, function: Function) -> Option<f64> {
     values.sort_unstable();
     let count = values.len();
@@ -98,7 +98,7 @@ pub(super) fn of_values(mut values: Vec<u64>, function: Function) -> Option<f64>
     })
 }
 
-/// The same of stored percentiles; none for those that are not stored.
+/// A function of stored percentiles; none for a percentile that is not stored.
 pub(super) fn of_quantiles(quantiles: &Quantiles, function: Function) -> Option<f64> {
     if function == Function::Count {
         return Some(quantiles.count as f64);
@@ -155,7 +155,7 @@ mod tests {
         }
     }
 
-    /// Of nothing there is no number but 0 of them.
+    /// Without values, `count` is 0 and every other function has no result.
     #[test]
     fn nothing_measured_is_no_number() {
         let empty = crate::summary::histogram();

@@ -1,4 +1,4 @@
-//! Numbers of metrics: of a trial that was read, of a stored summary, and of what a trial tells about scaling.
+//! Computes metric values from a loaded trial, from a stored summary, and from a trial's scaling data.
 
 use hdrhistogram::Histogram;
 
@@ -67,8 +67,8 @@ impl Summary {
         self.windows.iter().find(|window| window.name == name)
     }
 
-    /// A function of a metric as the summary has it, of one of its windows; as [`Analysis::number`], but of percentiles only those that
-    /// are stored, and nothing about scaling.
+    /// A function of a metric over one window of the summary. Like [`Analysis::number`], but only for stored percentiles and
+    /// without scaling metrics.
     pub fn number(&self, function: Function, metric: Metric, window: &str) -> Option<f64> {
         let window = self.window(window)?;
         match metric.source() {
@@ -78,7 +78,8 @@ impl Summary {
         }
     }
 
-    /// The same of the whole measure phase, but none for a percentile that rests on too few values: for headlines and comparisons.
+    /// A function of a metric over the whole measure phase, for headlines and comparisons; none for a percentile of too few
+    /// values.
     pub fn decided(&self, function: Function, metric: Metric) -> Option<f64> {
         let value = self.number(function, metric, "")?;
         let count = self.number(Function::Count, metric, "");
@@ -136,7 +137,7 @@ fn of_window(window: &WindowSummary, metric: Metric) -> Option<f64> {
     }
 }
 
-/// A function of what is one value: itself, or its part of the requests that were due.
+/// A function of a single-valued metric: the value itself, or its ratio to the requests that were due.
 fn of_one(value: f64, function: Function, window: &WindowSummary) -> Option<f64> {
     match function {
         Function::Value | Function::Count => Some(value),
@@ -145,8 +146,8 @@ fn of_one(value: f64, function: Function, window: &WindowSummary) -> Option<f64>
     }
 }
 
-/// A function over the faults of a name, all if it is empty. If one of them has no such time, the longest is unknown, and so is every
-/// other function.
+/// A function of one time over the faults called `name`, or over all faults if `name` is empty. None if any of them lacks that
+/// time: the maximum is then unknown, and so is every other function.
 fn of_faults(
     faults: &[FaultTimes],
     time: fn(&FaultTimes) -> Option<u64>,

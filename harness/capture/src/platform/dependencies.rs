@@ -88,7 +88,7 @@ impl Reduction {
     }
 }
 
-/// How strongly an operator binds; 0 for what is none.
+/// An operator's precedence; 0 for any other byte.
 const fn strength(operator: u8) -> u8 {
     match operator {
         b'+' | b'-' => 1,

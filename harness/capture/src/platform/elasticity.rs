@@ -14,12 +14,12 @@ pub use curve::StepCurve;
 pub use needed::{ServedTask, needed_sets, violations};
 pub use scores::{Course, Criteria, Scores};
 
-/// Percentages of the time that is looked at; 0 is best.
+/// Elasticity scores, as percentages over the time judged; 0 is best.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Elasticity {
-    /// Accuracy: what was missing, as a share of what was needed, averaged over time.
+    /// Under-provisioning accuracy: the shortfall as a share of demand, averaged over time.
     pub under_accuracy: f64,
-    /// Accuracy: what was too much, as a share of what was needed, averaged over time.
+    /// Over-provisioning accuracy: the excess as a share of demand, averaged over time.
     pub over_accuracy: f64,
     /// Timeshare: the time with too little.
     pub under_time: f64,
@@ -69,7 +69,7 @@ pub fn elasticity(supply: &StepCurve, demand: &StepCurve, from: u64, to: u64, wi
     sums
 }
 
-/// How often a curve turned round from `from` to `to`: a rise after a fall or a fall after a rise.
+/// How often a curve changed direction between `from` and `to`: a rise after a fall or a fall after a rise.
 pub fn flaps(curve: &StepCurve, from: u64, to: u64) -> u32 {
     let mut last = curve.at(from);
     let mut direction = 0_i8;
@@ -86,12 +86,13 @@ pub fn flaps(curve: &StepCurve, from: u64, to: u64) -> u32 {
     turns
 }
 
-/// What a policy lost against the one that knows the future: V in points more, and K as a multiple; the first is never below 0.
+/// How much worse a policy did than the bound, the policy that knows the future: V as a difference, never below 0, and K as a
+/// ratio.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Regret {
-    /// Violations more, in the unit of V.
+    /// Additional violations, in the unit of V.
     pub violations: f64,
-    /// Replica-seconds by those of the bound.
+    /// Replica-seconds divided by those of the bound.
     pub cost: f64,
 }
 
@@ -141,7 +142,7 @@ mod tests {
         assert_eq!(flaps(&demand, 0, 10 * SECOND), 0);
     }
 
-    /// Supply that is demand scores 0 everywhere.
+    /// Supply equal to demand scores 0 everywhere.
     #[test]
     fn perfect_supply_scores_zero() {
         let demand = curve(&[(0, 1.0), (3, 7.0), (5, 2.0)]);

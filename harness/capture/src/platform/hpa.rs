@@ -11,8 +11,8 @@ use tally_model::Operation;
 
 use crate::workload::HpaCondition;
 
-/// Within this time, a third of the controller's period, its reaction to an answer of the metrics adapter is reported.
-/// Younger answers are left out, and a later status belongs to another reconcile.
+/// The controller's reaction to an answer of the metrics adapter is reported within this time, a third of its period. More recent
+/// answers are left out, and a later status belongs to another reconcile.
 pub const HPA_SETTLES: Duration = Duration::from_secs(5);
 
 /// One line.
@@ -20,12 +20,12 @@ pub const HPA_SETTLES: Duration = Duration::from_secs(5);
 pub struct HpaLine {
     /// When, in nanoseconds since the trial began; negative before it, because an autoscaler starts before the load.
     pub at: i64,
-    /// What.
+    /// The recorded event.
     #[serde(flatten)]
     pub fact: HpaFact,
 }
 
-/// What a line tells.
+/// The event that a line records.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum HpaFact {
@@ -58,7 +58,7 @@ pub enum HpaFact {
         desired: u32,
         /// `currentReplicas`.
         current: u32,
-        /// `currentMetrics`, as the server has them; null before the first look.
+        /// `currentMetrics`, as the server has them; null before the first reconcile.
         metrics: Value,
         /// Its conditions.
         conditions: Vec<HpaCondition>,
@@ -72,7 +72,7 @@ pub enum HpaFact {
         name: String,
         /// Pods asked for.
         wanted: u32,
-        /// Pods there are.
+        /// Pods that exist.
         there: u32,
         /// Pods that are ready.
         ready: u32,

@@ -22,16 +22,16 @@ pub struct LayerTimes {
     pub queue_wait: Quantiles,
     /// From handed to a worker to the certified answer: service time, computation and votes.
     pub compute: Quantiles,
-    /// Operations of this kind in whole expressions (`dispatch = whole`), whichever layer computed them; none where every task was a
-    /// single operation.
+    /// The number of operations of this kind in unsplit expressions (`dispatch = whole`), whichever layer computed them; none if
+    /// every task was a single operation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operations: Option<u64>,
 }
 
-/// One thread's part.
+/// One thread's partial result.
 struct Part {
     layers: [[Histogram<u64>; 2]; 4],
-    /// By kind, in whole expressions.
+    /// Operation counts by kind, in unsplit expressions.
     operations: [u64; 4],
     waits: Vec<Waits>,
     tasks: Vec<TaskTimes>,
@@ -76,7 +76,7 @@ pub(crate) fn read(path: &Path, threads: usize) -> Result<(Vec<LayerTimes>, Vec<
                 .flatten()
                 .zip(part.layers.iter().flatten())
             {
-                // All have the same bounds, so nothing can be out of range.
+                // All histograms have the same bounds, so adding cannot fail.
                 let _ = sum.add(some);
             }
             let operations = total.operations.iter_mut().zip(part.operations);

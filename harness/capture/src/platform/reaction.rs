@@ -36,7 +36,7 @@ pub enum Stage {
 }
 
 impl Stage {
-    /// All nine.
+    /// All stages, in order.
     pub const ALL: [Self; 9] = [
         Self::Onset,
         Self::OverThreshold,
@@ -49,7 +49,7 @@ impl Stage {
         Self::BacklogDrained,
     ];
 
-    /// For people.
+    /// The stage's name in reports.
     pub const fn label(self) -> &'static str {
         match self {
             Self::Onset => "onset",
@@ -163,7 +163,7 @@ impl NewSet {
 #[derive(Debug, Default)]
 struct Ledger {
     found: Vec<ScaleUp>,
-    /// Per layer: the open episode, the newest in which the policy acted, the sets wanted.
+    /// Per layer: the open episode, the latest episode in which the policy acted, and the desired number of sets.
     open: [Option<usize>; 4],
     acting: [Option<usize>; 4],
     wanted: [Option<f64>; 4],
@@ -265,7 +265,7 @@ impl Ledger {
             .into_iter()
             .filter_map(|(set, (owner, new))| Some((owner?, set, new)));
         let mut all: Vec<(usize, SetId, NewSet)> = self.gone.into_iter().chain(alive).collect();
-        // The set that came furthest, and of those the first to come there.
+        // Prefer the set that reached the latest stage; among those, the one that reached it first.
         let rank = |new: &NewSet| {
             let late = |at: Option<u64>| at.unwrap_or(u64::MAX);
             let [called, started, ready, answered] = new.reached().map(|(_, at)| late(at));

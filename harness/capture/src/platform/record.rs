@@ -87,23 +87,23 @@ impl Operation {
     }
 }
 
-/// How a further sight came about.
+/// How an answer came to be seen again.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Sight {
     /// The client asked again.
     #[default]
     Read,
-    /// Delivered by the platform without a question: on the event stream, or in the response to a repeated request.
+    /// The platform delivered it unasked: on the event stream, or in the response to a repeated request.
     Delivery,
 }
 
 /// Another reading of an answer after `done`: asked again, or delivered again.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Read {
-    /// Which request.
+    /// The number of the request.
     pub n: u64,
-    /// When.
+    /// When it was received.
     pub at: u64,
     /// Asked for or delivered.
     #[serde(default, skip_serializing_if = "is_read")]
@@ -128,7 +128,7 @@ fn is_read(sight: &Sight) -> bool {
 pub struct Stray {
     /// The id it came under.
     pub id: RequestId,
-    /// When.
+    /// When it was received.
     pub at: u64,
     /// What was answered.
     pub outcome: Outcome,
@@ -141,7 +141,7 @@ pub struct Stray {
 /// can be computed from this file alone.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertificateLine {
-    /// Which request.
+    /// The number of the request.
     pub n: u64,
     /// See [`Operation::intended`]; none in older files.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -40,10 +40,10 @@ impl TaskTimes {
     }
 }
 
-/// What stands before the tasks.
+/// The fields of a line that come before the tasks.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Head<'a> {
-    /// When the request was due; none in files of before this was recorded.
+    /// When the request was due; none in older files.
     pub(crate) intended: Option<u64>,
     pub(crate) expression: Cow<'a, str>,
 }
@@ -106,7 +106,7 @@ fn skim<'a>(line: &'a [u8], tasks: &mut Vec<TaskTimes>) -> Option<Head<'a>> {
     })
 }
 
-/// The number that stands here, and what follows it.
+/// Parses a leading number; returns it and the remaining bytes.
 fn number(bytes: &[u8]) -> Option<(u64, &[u8])> {
     let length = bytes.iter().take_while(|byte| byte.is_ascii_digit()).count();
     let (digits, rest) = bytes.split_at(length);

@@ -1,10 +1,10 @@
-//! When the policies of layers changed their mind.
+//! When the layers' scaling policies changed direction.
 
 use tally_model::{Observation, Operation as Layer, Step};
 
 use crate::scaling::turned;
 
-/// When the policy of a layer turned round, over all layers; none if the platform told nothing at all.
+/// The times at which any layer's policy changed direction; none if the platform reported no events at all.
 pub(crate) fn turns(events: &[Observation]) -> Option<Vec<u64>> {
     let decided = |layer: Layer| {
         let own = events.iter().filter(move |event| event.step == Step::Decision);

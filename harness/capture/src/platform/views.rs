@@ -1,4 +1,4 @@
-//! How often sets of replicas changed their view: the cost of a lost leader.
+//! How often replica sets changed their view: the cost of losing a leader.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Numbers of scaling out of hand-made samples, observations and sizes.
+//! Scaling metrics from hand-made samples, observations and sizes.
 
 use tally_model::{Instant, Operation as Layer, Step};
 
@@ -62,7 +62,7 @@ fn platform<'a>(samples: &'a [Sample], scale_ups: &'a [ScaleUp], events: &[Obser
     }
 }
 
-/// Cost is the area below the number of sets, and depth is of all layers; both of the window alone.
+/// Cost is the area under the number of sets, and depth is summed over all layers; both cover only the window.
 #[test]
 fn cost_and_depth_are_of_the_window() {
     let samples = samples();
@@ -94,7 +94,7 @@ fn cost_and_depth_are_of_the_window() {
     }
 }
 
-/// Each layer turns round by itself, asking for the same again is no turn, and a turn counts when it happens.
+/// Flaps are counted per layer, at the time they happen; repeating the same decision is not a flap.
 #[test]
 fn a_change_of_direction_is_a_flap() {
     let events = [
@@ -114,7 +114,7 @@ fn a_change_of_direction_is_a_flap() {
     assert_eq!(flaps(&window(6, 9)), Some(1.0));
 }
 
-/// A rise that was over before anything was added has no delay; one that nobody served in time leaves the slowest unknown.
+/// A rise that ended before capacity was added has no delay; a rise that was never served makes the maximum unknown.
 #[test]
 fn a_rise_that_was_not_served_is_not_forgotten() {
     let served = up([1, 2, 3, 3, 4, 5, 6, 7, 9].map(Some));
@@ -134,7 +134,7 @@ fn a_rise_that_was_not_served_is_not_forgotten() {
     assert_eq!(backlog(&window(0, 10)), Some(7e9));
 }
 
-/// A workload on Kubernetes has the same numbers of its pods.
+/// A Kubernetes workload has the same metrics, computed from its pods.
 #[test]
 fn a_workload_counts_its_pods() {
     let mut stages = [None; 8];

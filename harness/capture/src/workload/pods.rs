@@ -1,14 +1,14 @@
-//! How far the pods of a workload came, and when.
+//! Which stages of startup a workload's pods reached, and when.
 
 use std::collections::BTreeMap;
 
 use super::reaction::{WorkloadRise, WorkloadStage, since};
 use super::{PodState, WorkloadFact, WorkloadLine};
 
-/// Watches of different objects may tell of one moment in another order, this far apart, in nanoseconds.
+/// Watches of different objects may report simultaneous events out of order by up to this many nanoseconds.
 const SKEW: u64 = 500_000_000;
 
-/// When each pod was first seen to have come how far.
+/// When each pod was first seen at each stage.
 #[derive(Debug, Default)]
 pub(super) struct Pods {
     steps: BTreeMap<String, [Option<u64>; 4]>,
@@ -16,7 +16,7 @@ pub(super) struct Pods {
     images: BTreeMap<String, u64>,
     /// Restarts of containers.
     pub(super) restarts: u32,
-    /// Why pods did not go on, each once.
+    /// The distinct reasons why pods were stuck.
     pub(super) stuck: Vec<String>,
 }
 
@@ -44,7 +44,7 @@ impl Pods {
 
     fn pulled(&mut self, uid: &str, at: u64) {
         let started = self.steps.get(uid).and_then(|steps| steps[2]).unwrap_or(at);
-        // A later event is of a restart, or too late to date anything.
+        // A later pull event belongs to a restart, or arrived too late to be a usable time.
         if at <= started + SKEW {
             self.images.insert(uid.to_owned(), at.min(started));
         }
@@ -58,7 +58,8 @@ impl Pods {
         }
     }
 
-    /// The steps of the pod that was ready first of those made after the decision, or of the one that came furthest.
+    /// Fills in the stages of the first pod to become ready among those created after the decision, or else of the one that got
+    /// furthest.
     pub(super) fn follow(&self, rise: &mut WorkloadRise) {
         let Some(decision) = rise.at(WorkloadStage::Decision) else {
             return;

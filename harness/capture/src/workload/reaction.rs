@@ -1,4 +1,5 @@
-//! How an autoscaler reacted, from the rise of the load until latency was back, read off the stored lines and seconds alone.
+//! How an autoscaler reacted, from the rise in load until latency recovered, computed from the stored lines and per-second data
+//! alone.
 
 use std::collections::BTreeSet;
 
@@ -13,30 +14,30 @@ use crate::window::Window;
 const SECOND: u64 = 1_000_000_000;
 /// Load has risen if it is this many times what it was before.
 const RISEN: f64 = 1.3;
-/// Latency has left its bound above this many times the median of the seconds before.
+/// Latency is out of bounds when it exceeds this multiple of the median of the preceding seconds.
 const FELT: u64 = 2;
-/// Seconds in a row within the bound after which latency is back.
+/// Latency has recovered after this many consecutive seconds within its bound.
 const CALM: usize = 3;
 
 /// The stages of a reaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum WorkloadStage {
-    /// The first second in which more was due.
+    /// The first second with a higher request rate.
     LoadRises,
     /// The autoscaler read a metric above its target.
     MetricSeen,
     /// More pods were asked for.
     Decision,
-    /// The new pod that was ready first was made.
+    /// The first new pod to become ready was created.
     Created,
-    /// It had a machine.
+    /// That pod was assigned to a node.
     Scheduled,
     /// Its containers ran.
     Started,
     /// It took requests.
     Ready,
-    /// The first second from which on latency was within its bound again.
+    /// The first second from which latency stayed within its bound again.
     LatencyBack,
     /// The images of the new pod were on its machine.
     ImageThere,
@@ -56,7 +57,7 @@ impl WorkloadStage {
         Self::LatencyBack,
     ];
 
-    /// For people.
+    /// The stage's name in reports.
     pub const fn label(self) -> &'static str {
         match self {
             Self::LoadRises => "load rises",
@@ -77,18 +78,18 @@ impl WorkloadStage {
 pub struct WorkloadRise {
     /// Pods asked for before.
     pub from: u32,
-    /// The most that were asked for after; the same as `from` if nobody acted.
+    /// The most pods requested afterwards; equal to `from` if there was no scale-up.
     pub to: u32,
     /// When each of the first eight [`WorkloadStage`]s was reached, in nanoseconds since the trial began; none if it was not seen.
     pub stages: [Option<u64>; 8],
-    /// The same for [`WorkloadStage::ImageThere`].
+    /// When [`WorkloadStage::ImageThere`] was reached.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_there: Option<u64>,
-    /// How old the metric was when it was seen, in nanoseconds; none if nobody says.
+    /// How old the metric was when it was seen, in nanoseconds; none if unknown.
     pub metric_age: Option<u64>,
-    /// The 99th percentile of a second up to which latency is within its bound, in nanoseconds; none without answers before the rise.
+    /// The latency bound for a second's p99, in nanoseconds; none if there were no answers before the rise.
     pub bound: Option<u64>,
-    /// Whether latency ever left it.
+    /// Whether latency ever exceeded the bound.
     pub felt: bool,
 }
 
@@ -125,28 +126,29 @@ pub struct WorkloadSummary {
     pub server: String,
     /// Its autoscaler; none if it has none.
     pub autoscaler: Option<String>,
-    /// Whether that was changed during the trial, or put back by somebody who manages it.
+    /// Whether the autoscaler was changed during the trial, or reverted by whatever manages it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub changed: bool,
-    /// In the order in which they began.
+    /// The rises in load, in the order in which they began.
     pub rises: Vec<WorkloadRise>,
-    /// When the number of pods changed, in nanoseconds since the trial began, with those asked for, there and ready; the first is at 0.
+    /// Each change of the pod counts: nanoseconds since the trial began, and the desired, existing and ready pods. The first is
+    /// at 0.
     pub sizes: Vec<(u64, [u32; 3])>,
-    /// Pods that were there, times the seconds that they were.
+    /// The number of existing pods, integrated over time in seconds.
     pub pod_seconds: f64,
-    /// How often the number asked for went the other way than the time before.
+    /// How often the desired number of pods changed direction.
     pub flaps: u32,
     /// Restarts of containers.
     pub restarts: u32,
-    /// Why pods did not go on, each once.
+    /// The distinct reasons why pods were stuck.
     pub stuck: Vec<String>,
-    /// Why the user's own autoscaler did not decide, each once.
+    /// The distinct reasons why the user's own autoscaler made no decision.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub undecided: BTreeSet<String>,
 }
 
 impl WorkloadSummary {
-    /// From the lines of a trial and what its requests came to, second by second; none if there are no lines.
+    /// Summarises a trial's workload lines and per-second request data; none if there are no lines.
     pub fn of(lines: &[WorkloadLine], seconds: &[Second]) -> Option<Self> {
         let mut summary = Self::default();
         let first = lines.first()?;
@@ -190,7 +192,7 @@ impl WorkloadSummary {
     }
 }
 
-/// What the user's program, in the place of an autoscaler, answered that was no decision.
+/// The answers of the user's scaling program that were not decisions.
 fn undecided(lines: &[WorkloadLine]) -> BTreeSet<String> {
     let conditions = lines.iter().flat_map(|line| match &line.fact {
         WorkloadFact::Look { conditions, .. } => conditions.as_slice(),
@@ -200,12 +202,12 @@ fn undecided(lines: &[WorkloadLine]) -> BTreeSet<String> {
     of_program.map(|one| one.message.clone()).collect()
 }
 
-/// A moment of the trial; what was so before it is so at its beginning.
+/// Converts to a time within the trial; earlier times become 0.
 pub(super) fn since(at: i64) -> u64 {
     at.max(0).unsigned_abs()
 }
 
-/// Changes of size within the trial; what was so before it is at 0.
+/// The size changes within the trial; the size from before the trial is dated 0.
 fn sizes(lines: &[WorkloadLine], end: u64) -> Vec<(u64, [u32; 3])> {
     let mut sizes: Vec<(u64, [u32; 3])> = Vec::new();
     for line in lines {
@@ -227,7 +229,7 @@ fn sizes(lines: &[WorkloadLine], end: u64) -> Vec<(u64, [u32; 3])> {
     sizes
 }
 
-/// One for each row of scale-ups that no scale-down ends; if there is none, one for a load that rose all the same.
+/// One rise for each run of scale-ups without a scale-down in between. Without any scale-up, one rise if the load rose anyway.
 fn rises(sizes: &[(u64, [u32; 3])], seconds: &[Second]) -> Vec<WorkloadRise> {
     let mut found: Vec<WorkloadRise> = Vec::new();
     let (mut open, mut looked) = (false, 0);
@@ -267,7 +269,8 @@ fn rises(sizes: &[(u64, [u32; 3])], seconds: &[Second]) -> Vec<WorkloadRise> {
     found
 }
 
-/// The first second from `from` until `to` in which more is due than halfway between the least and the most there.
+/// The first second between `from` and `to` whose request count exceeds the midpoint of the lowest and highest level in that
+/// range.
 fn risen(seconds: &[Second], from: u64, to: u64) -> Option<u64> {
     let inside = |second: &&Second| (from..=to).contains(&(second.second * SECOND));
     let due: Vec<(u64, f64)> = seconds
@@ -275,7 +278,7 @@ fn risen(seconds: &[Second], from: u64, to: u64) -> Option<u64> {
         .filter(inside)
         .map(|second| (second.second * SECOND, second.offered as f64))
         .collect();
-    // Requests that come at random differ from second to second, so a level is a mean of three.
+    // Random arrivals vary from second to second, so a level is the mean of three seconds.
     let levels: Vec<f64> = due
         .windows(3)
         .map(|three| three.iter().map(|one| one.1).sum::<f64>() / 3.0)
@@ -291,7 +294,7 @@ fn risen(seconds: &[Second], from: u64, to: u64) -> Option<u64> {
         .map(|(at, _)| *at)
 }
 
-/// When the autoscaler saw it.
+/// Records when the autoscaler first saw a metric above its target.
 fn look(rise: &mut WorkloadRise, lines: &[WorkloadLine]) {
     let decision = rise.at(WorkloadStage::Decision);
     let from = rise.at(WorkloadStage::LoadRises).or(decision).unwrap_or(0);
@@ -305,7 +308,7 @@ fn look(rise: &mut WorkloadRise, lines: &[WorkloadLine]) {
         _ => None,
     });
     let Some((at, age)) = seen else { return };
-    // It writes its status after it has scaled; both are of one look.
+    // The autoscaler writes its status after it has scaled, in the same reconcile, so the time is capped at the decision.
     rise.reach(
         WorkloadStage::MetricSeen,
         Some(decision.map_or(at, |decision| at.min(decision))),
@@ -333,9 +336,10 @@ fn latency(rise: &mut WorkloadRise, seconds: &[Second]) {
         .iter()
         .filter(|second| second.second >= from && second.offered > 0)
         .collect();
-    // A second in which something was not answered is none of the quick ones.
+    // A second with unanswered requests does not count as fast.
     let is_calm = |second: &&&Second| second.p99 <= bound && second.answered == second.offered;
-    // One slow second among quick ones is chance, and so is a quick one among slow ones: the second between its neighbours decides.
+    // A single slow second among fast ones, or the reverse, is noise: each second takes the majority of itself and its two
+    // neighbours.
     let smooth = after
         .windows(3)
         .map(|row| (row[1].second, row.iter().filter(is_calm).count() >= 2));

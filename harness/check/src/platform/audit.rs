@@ -82,7 +82,7 @@ impl Auditor {
         self.found.flaws.entry(name).or_default().note(n, id, detail);
     }
 
-    /// The task is one of the expression's, with the operands and the result it must have.
+    /// Checks that the task belongs to the expression and has the right operands and result.
     fn task(
         &mut self,
         n: u64,
@@ -133,8 +133,8 @@ impl Auditor {
         }
     }
 
-    /// The task is the expression itself (`dispatch = whole`): the only one, with the same operations on the same operands, however
-    /// its text was written, and with the result that it must have.
+    /// Checks a task that is the whole expression (`dispatch = whole`): it must be the only task, have the same operations on the
+    /// same operands however its text is written, and have the right result.
     fn whole(
         &mut self,
         n: u64,
@@ -176,7 +176,7 @@ impl Auditor {
         }
     }
 
-    /// The certificate of the task holds.
+    /// Verifies the task's certificate.
     fn certificate(&mut self, n: u64, chosen: &Chosen, task: &CertifiedTask) {
         let index = task.job.task.index;
         let Some(text) = &task.certificate else {
@@ -205,7 +205,7 @@ impl Auditor {
         }
     }
 
-    /// The tasks give the answer: all of them for a value, the failed one for an error of the arithmetic.
+    /// Checks that the tasks yield the answer: a value needs all tasks, an arithmetic error needs the failed one.
     fn fold(&mut self, n: u64, chosen: &Chosen, reference: &Reference, present: &[bool]) {
         match &chosen.outcome {
             None => self.flaw(n, Some(chosen), "answer", || {
@@ -307,7 +307,7 @@ pub(crate) fn audit(
     all
 }
 
-/// Values that came without any task although the platform certifies them.
+/// Reports values that came without tasks although the platform certifies its answers.
 pub(crate) fn without_line(entries: &[Entry], answers: &[u64], audited: &mut Audited) {
     let mut answers = answers.iter().peekable();
     for entry in entries.iter().filter(|entry| entry.value && entry.tasks) {

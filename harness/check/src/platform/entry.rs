@@ -16,7 +16,7 @@ impl Mark {
         match outcome {
             End::Value(text) if text.len() < 16 => {
                 mark[..text.len()].copy_from_slice(text.as_bytes());
-                // The last byte tells short values from the others, where it is 255 or 254.
+                // The last byte distinguishes short values from other outcomes, for which it is 255 or 254.
             }
             End::Value(text) => {
                 mark.copy_from_slice(&blake3::hash(text.as_bytes()).as_bytes()[..16]);
@@ -39,7 +39,7 @@ pub(crate) struct Entry {
     pub(crate) outcome: Option<Mark>,
     pub(crate) folded: Option<u64>,
     pub(crate) fate: Fate,
-    /// Sent at all.
+    /// Whether the request was sent at all.
     pub(crate) sent: bool,
     /// The answer is a value, so that all of its tasks must be there.
     pub(crate) value: bool,
@@ -67,7 +67,7 @@ impl Entry {
     }
 }
 
-/// One later sight.
+/// A later read or delivery of an outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Seen {
     pub(crate) n: u64,

@@ -18,19 +18,19 @@ const TEXT_LIMIT: usize = 65_536;
 const DEPTH_LIMIT: usize = 256;
 const NODE_LIMIT: usize = 8_192;
 const BIT_LIMIT: u64 = 4_096;
-/// Operands and operators that wait at once in most expressions.
+/// Initial stack capacity for operands and operators; enough for most expressions.
 const ROOM: usize = 16;
 
 /// One operation of an expression, as it must have been computed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReferenceTask {
-    /// What to do.
+    /// The operation.
     pub operation: Operation,
     /// Left operand; a failed one means that the task is never run.
     pub left: Outcome,
     /// Right operand; likewise.
     pub right: Outcome,
-    /// What must come out.
+    /// The expected result.
     pub outcome: Outcome,
 }
 
@@ -73,7 +73,7 @@ fn outcome(value: &Value) -> Outcome {
     }
 }
 
-/// What waits on the operator stack.
+/// An entry of the operator stack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Waiting {
     Group,
@@ -159,7 +159,7 @@ impl<'t> Reader<'t> {
         Ok(true)
     }
 
-    /// A sign or parenthesis behind a number.
+    /// Handles an operator or parenthesis after an operand.
     fn after_operand(&mut self, byte: u8) -> Result<bool, Failure> {
         let operation = match byte {
             b'+' => Operation::Add,
@@ -232,7 +232,7 @@ impl<'t> Reader<'t> {
         Ok(())
     }
 
-    /// A run of digits and points, and what is wrong with it.
+    /// Parses a run of digits and points as a number, or returns its error.
     fn number(&mut self, operand_next: bool) -> Result<bool, Failure> {
         let start = self.at;
         while self.byte().is_some_and(|b| b.is_ascii_digit() || b == b'.') {
@@ -251,7 +251,7 @@ impl<'t> Reader<'t> {
         self.operand_complete()
     }
 
-    /// `1_000`, `0x1f`, `1e5`: known, and refused by name.
+    /// Detects notations such as `1_000`, `0x1f` and `1e5`, which are refused with a specific error.
     fn is_foreign_notation(&self, start: usize) -> bool {
         let next = |ahead: usize| self.text.get(self.at + ahead).map(u8::to_ascii_lowercase);
         match next(0) {
@@ -265,7 +265,7 @@ impl<'t> Reader<'t> {
         }
     }
 
-    /// Not a token: an infinity by name, or simply a mistake.
+    /// The error for a word, which is never a valid token: `unsupported_number` for NaN and infinity, otherwise `syntax`.
     fn word(&self) -> Failure {
         let rest = &self.text[self.at..];
         let length = rest
@@ -307,7 +307,8 @@ fn decimal(text: &str) -> Value {
     if let Some(number) = Number::short(whole, fraction) {
         return Ok(number);
     }
-    // More digits than the limit has bits cannot fit once trailing zeros are gone: the denominator keeps a factor 2 or 5 each.
+    // Without trailing zeros, a fraction with more digits than the bit limit cannot fit: each digit leaves a factor of 2 or 5 in
+    // the denominator.
     let fraction = fraction.trim_end_matches('0');
     if fraction.len() as u64 > BIT_LIMIT {
         return Err(Failure::Overflow);

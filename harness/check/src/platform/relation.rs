@@ -9,7 +9,7 @@ use crate::finding::Collector;
 use crate::line::Id;
 use crate::platform::entry::{Entry, Seen};
 
-/// What pairs of lines show.
+/// Findings from comparing lines with each other.
 #[derive(Debug, Default)]
 pub(crate) struct Relations {
     pub(crate) duplicated: Collector,
@@ -44,7 +44,7 @@ pub(crate) fn relate(entries: &[Entry], seen: &[Seen], events: &[Observation]) -
 }
 
 impl Relations {
-    /// Several lines for one plan entry: each must be explained.
+    /// Checks a plan entry that has several lines: each must be explained.
     fn same_entry(&mut self, lines: &[Entry]) {
         for pair in lines.windows(2) {
             let (a, b) = (pair[0], pair[1]);
@@ -64,7 +64,7 @@ impl Relations {
         }
     }
 
-    /// One id for several plan entries.
+    /// Finds ids that were given to several plan entries.
     fn same_id(&mut self, entries: &[Entry]) {
         let mut ids: Vec<(u64, u32)> = entries
             .iter()
@@ -86,7 +86,7 @@ impl Relations {
         }
     }
 
-    /// Later sights of the outcome of `entry`, in order of time.
+    /// Checks later reads and deliveries of the outcome of `entry`, in order of time.
     fn sights(&mut self, entry: &Entry, sights: &[Seen]) {
         let (mut known, mut record) = (entry.outcome, entry.folded);
         for seen in sights {
@@ -125,7 +125,7 @@ impl Relations {
         }
     }
 
-    /// What the platform itself reported.
+    /// Adds the findings that the platform itself reported.
     fn told(&mut self, entries: &[Entry], events: &[Observation]) {
         let told: Vec<&Observation> = events
             .iter()

@@ -19,7 +19,7 @@ pub(crate) struct Sample {
     pub(crate) lines: BTreeMap<u64, Vec<u8>>,
 }
 
-/// One thread's part.
+/// One thread's partial result.
 struct Part {
     answers: Vec<u64>,
     /// Hash and number; the text and how many tasks are in it.
@@ -93,7 +93,7 @@ pub(crate) fn read(path: &Path, options: &Options) -> Result<(Sample, Tail), Cap
     ))
 }
 
-/// The number of a line, which stands first; a line that has it elsewhere is parsed.
+/// The request number at the start of a line; if it is elsewhere, the line is parsed in full.
 fn number(line: &[u8], frame: &Frame, path: &Path) -> Result<u64, CaptureError> {
     let digits = line
         .strip_prefix(b"{\"n\":")

@@ -24,7 +24,7 @@ struct Answer {
     gave_up: bool,
 }
 
-/// Such answers, and the requests that may own them.
+/// Stray answers, and the requests of unknown fate that may explain them.
 #[derive(Debug, Default)]
 pub(crate) struct Strays {
     answers: BTreeMap<RequestId, Vec<Answer>>,
@@ -33,7 +33,7 @@ pub(crate) struct Strays {
 }
 
 impl Strays {
-    /// An answer to nobody.
+    /// An answer under an id that no request is known to have.
     pub(crate) fn answer(&mut self, stray: &Stray<'_>) {
         let gave_up = matches!(&stray.outcome, End::Error(failure) if !failure.is_deterministic());
         self.answers.entry(stray.id.name()).or_default().push(Answer {

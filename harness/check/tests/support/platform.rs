@@ -1,4 +1,4 @@
-//! A platform on paper: sets with keys, and certificates made from the protocol's description, not by its code.
+//! A mock platform: sets with keys, and certificates made from the protocol's description, not by its code.
 //!
 //! What is signed is written out here again, so that the audit is also a test of what a third party would have to implement.
 
@@ -18,36 +18,36 @@ const SIZE: u8 = 4;
 /// What is wrong with a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mint {
-    /// Nothing.
+    /// A valid certificate.
     Good,
-    /// Nothing: made before the last change of members.
+    /// A valid certificate from before the last change of members.
     Earlier,
-    /// A vote signed with a key of nobody.
+    /// A vote signed with an unknown key.
     Forged,
     /// Two votes.
     TooFew,
-    /// Three votes, two of one member.
+    /// Three votes, two of them from the same member.
     Doubled,
     /// A vote of a member that does not exist.
     Stranger,
-    /// Of an epoch that never was.
+    /// For an epoch that never existed.
     OtherEpoch,
-    /// Of the same computation for another request.
+    /// For the same computation in another request.
     OtherJob,
-    /// Of another result.
+    /// For another result.
     OtherOutcome,
-    /// Of another set.
+    /// From another set.
     OtherSet,
     /// Names another leader.
     OtherLeader,
-    /// Half of it.
+    /// Truncated to half its length.
     Cut,
-    /// None.
+    /// No certificate.
     None,
 }
 
 impl Mint {
-    /// As written in the hand-made histories.
+    /// Parses the name used in the hand-made histories.
     pub(crate) fn from_name(name: &str) -> Option<Self> {
         Some(match name {
             "good" => Self::Good,

@@ -12,7 +12,7 @@ pub(crate) struct Laboratory {
 }
 
 impl Laboratory {
-    /// An empty one.
+    /// Creates an empty directory.
     pub(crate) fn new() -> Self {
         Self {
             root: tempfile::tempdir().unwrap(),

@@ -1,6 +1,6 @@
 //! A step function: a value that stays until it changes.
 
-/// Values from times on, in nanoseconds; 0 before the first.
+/// Steps as (start time in nanoseconds, value); the value is 0 before the first.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct StepCurve(Vec<(u64, f64)>);
 
@@ -21,7 +21,7 @@ impl StepCurve {
         self.0.iter().copied()
     }
 
-    /// The sum of several.
+    /// The sum of several curves.
     pub fn sum<'a>(curves: impl Iterator<Item = &'a Self> + Clone) -> Self {
         let times: std::collections::BTreeSet<u64> = curves.clone().flat_map(Self::times).collect();
         let value = |at: u64| curves.clone().map(|curve| curve.at(at)).sum();

@@ -22,17 +22,17 @@ pub struct Course {
 /// The criteria for the scores, in nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Criteria {
-    /// What 95 % of the tasks of a window may take.
+    /// The response time that 95 % of a window's tasks must meet.
     pub objective: u64,
     /// Length of a window.
     pub window: u64,
-    /// What a task takes besides waiting and work.
+    /// The time that a task takes besides waiting and work.
     pub path: u64,
-    /// The most sets.
+    /// The maximum number of sets.
     pub most: u32,
 }
 
-/// The scores; of several layers together, percentages are means, numbers are sums.
+/// A policy's scores. Across several layers, percentages are averaged and counts are summed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Scores {
     /// V, in percent.
@@ -41,9 +41,9 @@ pub struct Scores {
     pub cost: f64,
     /// See [`Elasticity`].
     pub elasticity: Elasticity,
-    /// Turns of the wanted number.
+    /// How often the desired number of sets changed direction.
     pub flaps: f64,
-    /// Seconds that 99 % of the tasks took at most; of several layers the longest.
+    /// The p99 response time of tasks, in seconds; across several layers, the largest.
     pub p99: f64,
 }
 
@@ -85,7 +85,7 @@ impl Scores {
         }
     }
 
-    /// Several layers as one; none gives zeros.
+    /// Combines the scores of several layers; all zeros if there are none.
     pub fn together(layers: &[Self]) -> Self {
         let count = layers.len().max(1) as f64;
         let mean = |of: fn(&Self) -> f64| layers.iter().map(of).sum::<f64>() / count;

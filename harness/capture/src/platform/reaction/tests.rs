@@ -71,7 +71,7 @@ fn a_scale_up_has_nine_stages_in_order() {
     assert_eq!(found[0].since_onset(Stage::FirstAnswer), Some(60));
 }
 
-/// Whatever prefix of the record there is, the stages of that prefix are those of the whole, and never one too many.
+/// Any prefix of the record gives a prefix of the stages of the whole record, and never an extra stage.
 #[test]
 fn a_prefix_of_the_record_gives_a_prefix_of_the_stages() {
     let events = whole();
@@ -147,8 +147,8 @@ fn letters(scale_up: &ScaleUp) -> String {
         .collect()
 }
 
-/// The sight of a running member can overtake the answer to the call for it: then the call counts as accepted by that time, so that
-/// no stage comes before the one that it needs.
+/// A member can be seen running before the answer to the call that started it is recorded. The call then counts as accepted at
+/// that time, so that the stages stay in order.
 #[test]
 fn a_member_that_runs_was_called() {
     let mut events = whole();
@@ -184,7 +184,8 @@ fn layers_are_told_apart() {
     assert_ne!(found[0].operation, found[1].operation);
 }
 
-/// The age of a sample belongs to the look that acted: that of a later look in the same episode changes nothing, and none stays none.
+/// The sample age is that of the first evaluation that acted. A later one in the same episode does not change it, even if it is
+/// none.
 #[test]
 fn the_age_of_the_first_sample_counts() {
     let sampled = |at: u64, seconds: f64| layer(at, Step::MetricSampled).with_value(seconds);

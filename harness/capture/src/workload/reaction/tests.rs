@@ -1,4 +1,4 @@
-//! What a reaction is read from, and what is not told.
+//! Tests how the stages of a reaction are derived, and that unobserved stages are left out.
 
 use serde_json::Value;
 
@@ -69,7 +69,7 @@ fn seconds() -> Vec<Second> {
     (0..60).map(one).collect()
 }
 
-/// Every stage is dated by what shows it, and the new pod that was ready first shows the middle ones.
+/// Each stage gets the time of its evidence; the middle stages come from the first new pod to become ready.
 #[test]
 fn a_reaction_is_read_in_stages() {
     let lines = [
@@ -104,7 +104,7 @@ fn a_reaction_is_read_in_stages() {
     assert_eq!(summary.flaps, 0);
 }
 
-/// A load that nobody reacted to is told without the stages that did not come; without one there is nothing to tell.
+/// A rise without a reaction is reported without the missing stages; without a rise, nothing is reported.
 #[test]
 fn what_was_not_seen_is_not_told() {
     let summary = WorkloadSummary::of(&[size(-1, 2, 2)], &seconds()).unwrap();
@@ -135,7 +135,7 @@ fn flaps_are_changes_of_direction() {
     assert_eq!(of(&[1, 4, 2, 4, 2]), 3);
 }
 
-/// Whoever puts an autoscaler back during a trial makes its times worthless, which has to be seen.
+/// Reverting an autoscaler during a trial invalidates the trial's times, so it must be detected.
 #[test]
 fn a_change_of_the_autoscaler_is_seen() {
     let rule = |at: i64, most: u32| {
@@ -151,7 +151,7 @@ fn a_change_of_the_autoscaler_is_seen() {
     assert!(changed(&[rule(-1, 5), rule(9, 4)]));
 }
 
-/// Latency that suffers late is not back because it was slow for one second before.
+/// If latency degrades late, a single slow second before that does not make it count as recovered.
 #[test]
 fn one_slow_second_is_chance() {
     let back = |slow: &[u64]| {

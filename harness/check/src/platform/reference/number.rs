@@ -8,7 +8,7 @@ use num_rational::BigRational;
 use num_traits::Zero as _;
 use tally_model::{Failure, Operation};
 
-/// Bits of a numerator or denominator at most.
+/// The maximum size of a numerator or denominator, in bits.
 const BIT_LIMIT: u64 = 4_096;
 
 /// A rational in lowest terms with a positive denominator.
@@ -16,7 +16,7 @@ const BIT_LIMIT: u64 = 4_096;
 pub(super) enum Number {
     /// Numerator and denominator.
     Small(i64, i64),
-    /// One that did not fit when it was made.
+    /// A number that did not fit into machine words when it was created.
     Big(BigRational),
 }
 
