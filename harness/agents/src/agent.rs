@@ -12,9 +12,9 @@ use crate::message::{Assignment, Data, Frame, Note, Order};
 use crate::outbox::Outbox;
 use crate::{Zero, wall};
 
-/// The other end is gone.
+/// The error message for when the harness has closed the pipe.
 const ALONE: &str = "the harness is gone";
-/// Orders that may wait; there is one at a time.
+/// Capacity of the order channel; the harness sends only one order at a time.
 const ORDERS: usize = 16;
 
 /// Follows the orders of the harness at the other end of the standard streams until the harness closes them. `work` sends
@@ -53,7 +53,7 @@ pub fn serve(work: impl FnOnce(Assignment, &Harness) -> Result<(), String>) -> R
     worked
 }
 
-/// Orders from standard input; the end of it is the end of the channel.
+/// Reads orders from standard input into a channel, which closes at end of input.
 fn listen() -> Receiver<Order> {
     let (heard, orders) = sync_channel(ORDERS);
     std::thread::spawn(move || {
@@ -61,7 +61,7 @@ fn listen() -> Receiver<Order> {
             let Ok(line) = line else { return };
             let order = match serde_json::from_str(&line) {
                 Ok(order) => order,
-                // Not the text of the error, which may quote a secret.
+                // The error's text is not logged, because it may quote a secret.
                 Err(error) => {
                     return tracing::error!(
                         column = error.column(),
@@ -93,7 +93,7 @@ impl Harness {
             .ok()
     }
 
-    /// Says that the agent is ready for `plan`, and waits to hear when it begins; none if it was called off.
+    /// Reports that the agent is ready for `plan`, and waits for the start time; none if the trial was cancelled.
     ///
     /// # Errors
     /// If the harness is gone, or its order came too late.
@@ -113,7 +113,7 @@ impl Harness {
         }
     }
 
-    /// Follows orders until the harness waits for nothing more, or is gone. Sets `stop` when nothing more is to be sent.
+    /// Follows orders until the harness sends `Finish` or disconnects. Sets `stop` when no more requests are to be sent.
     pub fn obey(&self, stop: &AtomicBool) {
         while let Some(order) = self.next() {
             match order {
@@ -125,12 +125,12 @@ impl Harness {
         stop.store(true, Ordering::Release);
     }
 
-    /// Tells what became of a request.
+    /// Reports the result of a request to the harness.
     pub fn tell(&self, data: Data) {
         self.outbox.tell(&Frame::Data(data));
     }
 
-    /// Tells that everything is sent, or why not. The harness waits for this.
+    /// Reports that all requests were sent, or the problem that prevented it. The harness waits for this message.
     pub fn sent(&self, lanes: Result<Vec<LaneReport>, tally_trial::Problem>) {
         match lanes {
             Ok(lanes) => {

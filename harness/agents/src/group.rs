@@ -15,33 +15,33 @@ use crate::{Agents, Zero, wall};
 
 /// The time between the order to start and the start: the order must arrive, and the agent must connect.
 const LEAD: Duration = Duration::from_secs(1);
-/// Between two looks at flags.
+/// How often flags are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// Questions for each clock; the fastest answer counts.
+/// How often each agent's clock is queried; the reply with the shortest round trip is used.
 const CLOCKS: u32 = 5;
 
 /// The most time that a trial takes besides its phases: the start of agents, and the wait for answers at the end.
 const BEYOND: Duration = Duration::from_mins(15);
 
-/// What every agent of a trial is told; see [`Assignment`].
+/// The settings that all agents of a trial share; see [`Assignment`].
 #[derive(Debug)]
 pub struct Brief<'a> {
-    /// What is played.
+    /// The experiment to run.
     pub experiment: &'a Experiment,
-    /// The plan that every agent must make of it.
+    /// The plan that every agent must derive from the experiment.
     pub plan: &'a Plan,
-    /// Where the harness reaches what is tested.
+    /// The address at which the harness reaches the system under test.
     pub address: std::net::SocketAddr,
-    /// Names the run.
+    /// Identifies the run.
     pub tag: &'a str,
-    /// From 1.
+    /// The trial number, from 1.
     pub trial: u32,
-    /// What else this kind of system needs.
+    /// Extra settings for this kind of system under test.
     pub details: serde_json::Value,
 }
 
 impl Agents {
-    /// Starts them. On a cluster `jobs` makes their pods, which may run for the given time.
+    /// Starts the agents. On a cluster, `jobs` creates their pods, which may run for the given time.
     ///
     /// # Errors
     /// The first agent that is not ready, and why.
@@ -69,7 +69,7 @@ impl Agents {
     }
 }
 
-/// Agents that know what to do and wait for the start.
+/// Agents that have their assignment and wait for the start.
 pub struct AgentGroup {
     members: Vec<Member>,
     hosts: Box<dyn AgentHosts>,
@@ -137,7 +137,7 @@ impl AgentGroup {
         Ok(())
     }
 
-    /// How many.
+    /// The number of agents.
     pub fn count(&self) -> u32 {
         self.members.len() as u32
     }
@@ -145,7 +145,7 @@ impl AgentGroup {
     /// Sets the time of the start and sends it to all agents.
     ///
     /// # Errors
-    /// If one cannot be told.
+    /// If the order cannot be sent to an agent.
     pub fn begin(&self) -> Result<Playing<'_>, String> {
         let zero = Zero::after(LEAD);
         for member in &self.members {
@@ -215,15 +215,15 @@ fn clock(member: &Member) -> Result<(), String> {
 #[derive(Debug, Default)]
 struct State {
     reports: Vec<LaneReport>,
-    /// It will send nothing more: it said so, or it is lost.
+    /// The agent will send no more requests: it has reported that, or it is lost.
     settled: bool,
     lost: Option<String>,
 }
 
-/// Takes what an agent tells, and says whether it could be read.
+/// Receives an agent's data, and returns whether it could be parsed.
 type Listener<'a> = dyn Fn(&Data) -> bool + Sync + 'a;
 
-/// Agents at work.
+/// A group of agents during a trial.
 #[derive(Debug)]
 pub struct Playing<'a> {
     group: &'a AgentGroup,
@@ -284,7 +284,7 @@ impl Playing<'_> {
                 ),
             );
         }
-        // One that is gone already needs no leave.
+        // The error is ignored: an agent that has already exited need not be dismissed.
         let _ = member.order(&Order::Dismiss);
         self.change(index, |state| {
             if !state.settled {
@@ -320,7 +320,7 @@ impl Playing<'_> {
             .collect()
     }
 
-    /// Passes on what agents tell until `over` is set, and then the rest.
+    /// Passes the agents' data to `told` until `over` is set, then drains what remains.
     pub fn hear(&self, told: &Listener<'_>, over: &AtomicBool) {
         std::thread::scope(|scope| {
             for (index, member) in self.group.members.iter().enumerate() {
@@ -333,7 +333,7 @@ impl Playing<'_> {
         });
     }
 
-    /// Ends the load early once `interrupted` says so; returns then, or when `over` is set.
+    /// Orders the agents to stop sending once `interrupted` returns true. Returns after that, or when `over` is set.
     pub fn end(&self, interrupted: &dyn Fn() -> bool, over: &AtomicBool) {
         while !interrupted() {
             if over.load(Ordering::Acquire) {
@@ -344,7 +344,7 @@ impl Playing<'_> {
         self.order_all(&Order::Stop);
     }
 
-    /// Who did not tell everything, and why.
+    /// The agents whose reports are incomplete, each with the reason.
     pub fn lost(&self) -> Vec<String> {
         let states = self.states.lock().unwrap_or_else(PoisonError::into_inner);
         let named = self.group.members.iter().zip(states.iter());

@@ -2,9 +2,9 @@
 
 use std::process::Command;
 
-/// Places for agents, made for one trial.
+/// The hosts on which agents run, created for one trial.
 pub trait AgentHosts: Send + Sync {
-    /// Where agents reach what is tested, if not where the harness does.
+    /// The address at which agents reach the system under test, if it differs from the harness's.
     fn address(&self) -> Option<std::net::SocketAddr> {
         None
     }
@@ -13,14 +13,14 @@ pub trait AgentHosts: Send + Sync {
     /// # Errors
     /// If the program of the agents is not found.
     fn commands(&self) -> Result<Vec<(String, Command)>, String>;
-    /// Removes what was made for them.
+    /// Removes the resources that were created for the agents.
     ///
     /// # Errors
-    /// What is left.
+    /// Names what could not be removed.
     fn leave(self: Box<Self>) -> Result<(), String>;
 }
 
-/// Children of this process.
+/// Runs agents as child processes of this process.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ChildProcesses {
     pub agents: u32,

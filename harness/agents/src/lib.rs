@@ -23,20 +23,20 @@ pub use hosts::{AgentHosts, attach};
 pub use message::{Assignment, Data};
 pub use zero::{Zero, wall};
 
-/// Who sends the load instead of the harness.
+/// The agents that send the load in place of the harness.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Agents {
-    /// How many, at most [`AGENTS_MAX`].
+    /// The number of agents, at most [`AGENTS_MAX`].
     pub count: u32,
-    /// As Jobs on the cluster, not as children of this process.
+    /// Whether they run as Jobs on the cluster rather than as child processes.
     pub in_cluster: bool,
 }
 
-/// Agents of one run at most; the quota of deploy/base/quotas.yaml has room for as many.
+/// The most agents in one run; the quota in deploy/base/quotas.yaml allows as many.
 pub const AGENTS_MAX: u32 = 32;
 
 impl Agents {
-    /// The flags that ask for them.
+    /// The command-line flags that select these agents.
     pub fn flags(self) -> Vec<String> {
         let mut flags = vec!["--agents".to_owned(), self.count.to_string()];
         if self.in_cluster {

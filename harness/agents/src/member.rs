@@ -21,15 +21,15 @@ const SILENCE: Duration = Duration::from_secs(20);
 const LAST_WORDS: usize = 3;
 /// How long a dismissed agent may take to end.
 const END: Duration = Duration::from_secs(2);
-/// Between two looks at whether it has.
+/// How often to poll whether the agent has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 type Heard = Result<Frame, String>;
 type LastWords = Arc<Mutex<VecDeque<String>>>;
 
-/// See the module.
+/// The harness's handle to one agent process.
 pub(super) struct Member {
-    /// For people: `agent 1 (agent-1-x7k2p)`.
+    /// The display name: `agent 1 (agent-1-x7k2p)`.
     pub(super) name: String,
     child: Mutex<Child>,
     orders: Mutex<Option<SyncSender<Vec<u8>>>>,
@@ -64,7 +64,8 @@ impl Member {
                 }
             });
         }
-        // On a thread of its own: an assignment with tables is larger than a pipe, and `kubectl` may stop reading.
+        // Orders are written on a separate thread: an assignment with tables exceeds the pipe's buffer, and `kubectl` may stop
+        // reading.
         let (orders, lines) = sync_channel::<Vec<u8>>(ORDERS);
         if let Some(mut pipe) = child.stdin.take() {
             std::thread::spawn(move || lines.iter().try_for_each(|line| pipe.write_all(&line)));
@@ -88,7 +89,7 @@ impl Member {
             .map_err(|error| self.explained(&format!("it takes no orders: {error}")))
     }
 
-    /// The next frame that is more than a sign of life.
+    /// The next frame that is not a heartbeat.
     pub(super) fn next(&self) -> Result<Frame, String> {
         let frames = self.frames.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
@@ -152,7 +153,7 @@ fn read(mut pipe: impl std::io::Read, heard: &SyncSender<Heard>) {
     }
 }
 
-/// The last frame vouches for all before it.
+/// Verifies the frame count and checksum in the last frame against all frames before it.
 fn checked(frame: Frame, bytes: &[u8], seen: &mut Seen) -> Heard {
     if let Frame::Note(Note::Done { frames, hash, .. }) = &frame {
         if *frames != seen.frames || *hash != seen.hash() {

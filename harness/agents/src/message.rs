@@ -15,17 +15,17 @@ const BODY_MAX: usize = 64 << 20;
 pub struct Assignment {
     /// Every agent makes the plan from this; hashes show whether the plans are equal.
     pub experiment: Experiment,
-    /// Which agent, from 0.
+    /// The agent's index, from 0.
     pub index: u32,
-    /// How many there are.
+    /// The total number of agents.
     pub of: u32,
-    /// Where the agent reaches what is tested.
+    /// The address at which the agent reaches the system under test.
     pub address: std::net::SocketAddr,
     /// Names the run in the ids of requests.
     pub tag: String,
-    /// From 1.
+    /// The trial number, from 1.
     pub trial: u32,
-    /// What else this kind of system needs. It may hold secrets.
+    /// Extra settings for this kind of system under test. They may contain secrets.
     pub details: serde_json::Value,
 }
 
@@ -40,41 +40,41 @@ impl Assignment {
     }
 }
 
-/// From the harness.
+/// A message from the harness to an agent.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Order {
-    /// The first.
+    /// The agent's assignment; always the first order.
     Assign(Box<Assignment>),
-    /// Tell your clock.
+    /// Report the current wall-clock time.
     Clock,
     /// The trial begins when the wall clock shows this, in nanoseconds since 1970.
     Start(u64),
     /// Send nothing more.
     Stop,
-    /// Nothing more is waited for: tell the rest and end.
+    /// The harness waits for no more answers: report what remains and finish.
     Finish,
-    /// Everything was understood.
+    /// The harness has read all reports; the agent may exit.
     Dismiss,
 }
 
-/// From an agent, in a frame.
+/// A message from an agent to the harness.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Frame {
     Note(Note),
     Data(Data),
 }
 
-/// What became of a request. Its form is known only to the kind of system that is tested.
+/// The result of a request. Its encoding is specific to the kind of system under test.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Data {
-    /// Tells forms apart; from 1 to 3.
+    /// Identifies the encoding of the body; from 1 to 3.
     pub kind: u8,
     /// At most 64 MiB.
     pub body: Vec<u8>,
 }
 
-/// What is neither a request nor an answer.
+/// A control message: anything other than a request or an answer.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Note {
@@ -82,17 +82,17 @@ pub(crate) enum Note {
     Ready(String),
     /// The wall clock, in nanoseconds since 1970.
     Clock(u64),
-    /// A sign of life.
+    /// A heartbeat.
     Alive,
-    /// A lane is sent.
+    /// All requests of one lane have been sent.
     Lane {
         /// Whether its requests had fixed due times.
         open: bool,
         report: Box<tally_load::Report>,
     },
-    /// Every lane is sent.
+    /// All lanes have been sent.
     Sent,
-    /// It cannot go on.
+    /// The agent cannot continue, for this reason.
     Trouble(String),
     /// The last frame: the number of frames before it, and the BLAKE3 hash of all their bytes.
     Done { frames: u64, hash: String, held: u64 },
@@ -113,7 +113,7 @@ impl Frame {
         bytes
     }
 
-    /// The next frame of `from`, and its bytes for a checksum; none at the end between two frames.
+    /// Reads the next frame, and returns it with its raw bytes for the checksum; none if the stream ends between two frames.
     ///
     /// # Errors
     /// If the stream breaks, ends within a frame, or holds something else than frames.

@@ -11,10 +11,10 @@ use super::message::{Frame, Note};
 
 /// The most frames that may wait; with certificates, each has a few KiB.
 const WAITING: usize = 16_384;
-/// Silence that is broken by a sign of life.
+/// A heartbeat is sent after this much silence.
 const BEAT: Duration = Duration::from_secs(1);
 
-/// See the module.
+/// A queue of outgoing frames, with the thread that writes them.
 #[derive(Debug)]
 pub(super) struct Outbox {
     frames: SyncSender<Vec<u8>>,
@@ -24,7 +24,7 @@ pub(super) struct Outbox {
 }
 
 impl Outbox {
-    /// Frames leave through `to`.
+    /// Starts a thread that writes frames to `to`.
     pub(super) fn new(to: impl Write + Send + 'static) -> Self {
         let (frames, waiting) = sync_channel(WAITING);
         let held = Arc::new(AtomicU64::new(0));
@@ -40,11 +40,11 @@ impl Outbox {
         }
     }
 
-    /// Sends a frame; waits if too many wait already.
+    /// Queues a frame; blocks while the queue is full.
     pub(super) fn tell(&self, frame: &Frame) {
         if let Err(TrySendError::Full(bytes)) = self.frames.try_send(frame.bytes()) {
             let since = Instant::now();
-            // A writer that is gone has nobody to write to.
+            // This fails only if the writer thread has exited because nobody reads the output.
             let _ = self.frames.send(bytes);
             let waited = since.elapsed().as_nanos() as u64;
             self.held.fetch_max(waited, Ordering::AcqRel);
@@ -55,14 +55,14 @@ impl Outbox {
         self.tell(&Frame::Note(note));
     }
 
-    /// Sends what waits and the last frame.
+    /// Flushes the queue and sends the final frame.
     pub(super) fn close(self) {
         drop(self.frames);
         let _ = self.writing.join();
     }
 }
 
-/// What the receiving side checks the last frame against.
+/// The count and hash of the frames received, to verify the final frame against.
 #[derive(Debug, Default)]
 pub(super) struct Seen {
     pub(super) frames: u64,

@@ -1,4 +1,4 @@
-//! The start of a trial, as several machines can agree on it.
+//! The start time of a trial, in a form that several machines can share.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -12,7 +12,7 @@ pub struct Zero {
 }
 
 impl Zero {
-    /// `ahead` from now.
+    /// A start time that lies `ahead` in the future.
     pub fn after(ahead: Duration) -> Self {
         Self {
             start: Instant::now() + ahead,

@@ -1,5 +1,4 @@
-//! A neighbour that keeps processors of this machine busy. It is made of threads of this process, so it is gone with it, however that
-//! ends.
+//! A noisy neighbour that keeps this machine's processors busy. It consists of threads of this process, so it cannot outlive it.
 
 use std::hint::black_box;
 use std::sync::Arc;
@@ -12,11 +11,11 @@ use tally_capture::Effect;
 
 use crate::fault::{Fault, Problem, wait_until};
 
-/// Processor time that proves that a thread got some.
+/// The processor time that proves that a thread is running.
 const SEEN: Duration = Duration::from_millis(10);
-/// How long that may take on a machine that is full already.
+/// How long to wait for that proof on a machine that is already busy.
 const EFFECT: Duration = Duration::from_secs(10);
-/// How often a wait looks whether the trial was called off.
+/// How often a wait checks whether the trial was cancelled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A neighbour that uses processors.
@@ -42,8 +41,8 @@ impl std::fmt::Debug for BusyFault<'_> {
 }
 
 impl<'a> BusyFault<'a> {
-    /// Uses `cores` processors of this machine, which the ledger calls `machine`, for `duration`; `now` tells nanoseconds since the trial
-    /// began. It ends early once `called_off` says so.
+    /// Uses `cores` processors of this machine, which the ledger calls `machine`, for `duration`; `now` returns nanoseconds since
+    /// the trial began. It ends early once `called_off` returns true.
     pub fn new(
         machine: String,
         cores: u32,
@@ -73,13 +72,13 @@ impl<'a> BusyFault<'a> {
     fn end(&mut self) {
         self.stop.store(true, Ordering::Release);
         for (thread, _) in self.threads.drain(..) {
-            // It does not panic.
+            // The threads do not panic.
             let _ended = thread.join();
         }
     }
 }
 
-/// Computes until the end, and tells how much processor time that took.
+/// Spins until `until` or `stop`, and stores the processor time consumed in `used`.
 fn burn(stop: &AtomicBool, until: Instant, used: &AtomicU64) {
     let mut number = 1_u64;
     while !stop.load(Ordering::Acquire) && Instant::now() < until {
@@ -168,7 +167,7 @@ mod tests {
     use super::*;
     use crate::fault::{Order, Programs, play};
 
-    /// The neighbour uses a processor, tells how much, and is gone at the end.
+    /// The neighbour uses processor time, reports how much, and stops at the end.
     #[test]
     fn a_neighbour_uses_what_it_was_told_to() {
         let order = Order {

@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use tally_capture::{Effect, FaultRecord};
 
-/// Whom a fault is aimed at.
+/// The target of the fault.
 pub trait Aim {
-    /// What the ledger calls them.
+    /// The target's name in the ledger.
     fn name(&self) -> String;
 }
 
@@ -20,20 +20,20 @@ impl Aim for Programs {
     }
 }
 
-/// What is to be done to whom, and for how long.
+/// The description of a fault: its kind, target and duration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Order<A = Programs> {
     /// Its name in the experiment.
     pub name: String,
-    /// `kill`, `pause`, and what else can be done there.
+    /// `kill`, `pause`, or another kind that the system under test supports.
     pub kind: String,
-    /// Whom it is aimed at.
+    /// The target of the fault.
     pub aim: A,
-    /// How many of them at most.
+    /// The maximum number of victims.
     pub count: usize,
     /// How long it lasts; more than 0.
     pub duration: Duration,
-    /// Draws the victims.
+    /// The seed for choosing victims.
     pub seed: u64,
 }
 
@@ -62,10 +62,10 @@ pub trait Fault {
     /// If nothing has that role.
     fn set_up(&mut self) -> Result<String, Problem>;
 
-    /// Does it.
+    /// Injects the fault.
     ///
     /// # Errors
-    /// If it could not be asked for.
+    /// If the injection could not be requested.
     fn inject(&mut self) -> Result<(), Problem>;
 
     /// Confirms that the fault took effect.
@@ -83,7 +83,7 @@ pub trait Fault {
     /// Confirms that the victims or their replacements serve again.
     ///
     /// # Errors
-    /// If they are not in time.
+    /// If they do not serve again in time.
     fn confirm_recovery(&mut self) -> Result<Effect, Problem>;
 
     /// Leaves nothing behind.
@@ -164,13 +164,13 @@ fn steps(
     Ok(())
 }
 
-/// Between two looks at what cannot tell by itself.
+/// The polling interval for conditions that send no notification.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Repeats `seen` until it returns a result; `now` returns nanoseconds since the start of the trial.
 ///
 /// # Errors
-/// What it said last, if it returned none within `limit`.
+/// The last message of `seen`, if it returned no result within `limit`.
 pub fn wait_until(
     limit: Duration,
     now: &dyn Fn() -> u64,

@@ -14,11 +14,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// An order and its time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Planned<A = Programs> {
-    /// What.
+    /// The fault to inject.
     pub order: Order<A>,
     /// Nanoseconds since the trial began.
     pub at: u64,
-    /// Faults of one schedule are never on at the same time.
+    /// The fault's schedule, if any. Faults of one schedule are never active at the same time.
     pub schedule: Option<String>,
 }
 
@@ -38,7 +38,7 @@ impl<A> Planned<A> {
     }
 }
 
-/// Waits for a moment. False if `called_off` said so before it came.
+/// Sleeps until `due`. Returns false if `called_off` returned true before then.
 pub fn sleep_until(due: Instant, called_off: &dyn Fn() -> bool) -> bool {
     while let Some(left) = due.checked_duration_since(Instant::now()) {
         if called_off() {
@@ -49,8 +49,9 @@ pub fn sleep_until(due: Instant, called_off: &dyn Fn() -> bool) -> bool {
     true
 }
 
-/// Faults of one moment all choose their victims before the first is injected, which may kill whoever the others have to ask. Dropping
-/// this waits for the others, so one that fails early holds nobody up.
+/// A barrier that lets simultaneous faults all choose their victims before the first is injected, because that one may kill a
+/// process which the others must query. Dropping this waits at the barrier, so a fault that fails early does not block the
+/// others.
 struct Rendezvous(Arc<Barrier>);
 
 impl Drop for Rendezvous {
@@ -133,7 +134,7 @@ mod tests {
     use super::*;
     use crate::Problem;
 
-    /// Says in place of an injection how many were set up by then.
+    /// A fault whose injection fails with the number of faults set up so far.
     struct Counting<'a>(&'a AtomicUsize);
 
     impl Fault for Counting<'_> {
@@ -157,7 +158,7 @@ mod tests {
         }
     }
 
-    /// What becomes of faults of one moment, each with its name and schedule.
+    /// Runs simultaneous faults, each given by name and schedule, and returns their results.
     fn told<const N: usize>(faults: [(&str, Option<&str>); N]) -> Vec<String> {
         let faults = faults.map(|(name, schedule)| Planned {
             order: Order {

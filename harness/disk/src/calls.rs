@@ -16,7 +16,7 @@ use rustix::fs::{FallocateFlags, FileType as Kind};
 
 use crate::volume::Volume;
 
-/// How long the kernel may believe an answer. Not at all: a loss of power changes files behind its back.
+/// How long the kernel may cache a reply. Zero, because a power loss changes files without the kernel's knowledge.
 const VALID: Duration = Duration::ZERO;
 
 pub(crate) struct Calls(pub(crate) Arc<Volume>);

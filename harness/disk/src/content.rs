@@ -12,7 +12,8 @@ use rustix::fs::{AtFlags, Mode, OFlags, openat, unlinkat};
 
 const PAGE: u64 = 4096;
 
-/// Its files are opened for each call, so a program may have more files than this process may have descriptors.
+/// A file's content. The backing files are opened for each call, so a program may have more files than this process may have
+/// descriptors.
 #[derive(Debug)]
 pub(crate) struct Content {
     folder: Arc<File>,
@@ -97,7 +98,7 @@ impl Content {
         to.write_all_at(bytes, offset)
     }
 
-    /// From now on a loss of power leaves it as it is. Returns the file on the real disk.
+    /// Makes the current content survive a power loss. Returns the backing file on the real disk.
     pub(crate) fn sync(&mut self) -> io::Result<File> {
         self.synced_length = self.length;
         self.saved.clear();
@@ -105,7 +106,7 @@ impl Content {
         self.open(&self.name)
     }
 
-    /// Makes it what it was at its last sync. Returns how many bytes were written since.
+    /// Restores the content of the last sync. Returns how many bytes were written since.
     pub(crate) fn roll_back(&mut self) -> io::Result<u64> {
         if self.saved.is_empty() && self.length == self.synced_length {
             return Ok(std::mem::take(&mut self.unsynced));
@@ -138,7 +139,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 
-        /// Whatever is written, cut off and added in whatever order, it behaves like two copies of the whole file.
+        /// After any sequence of writes, truncations and appends, it behaves like a model that keeps two full copies of the file.
         #[test]
         fn a_roll_back_gives_the_bytes_of_the_last_sync(
             steps in prop::collection::vec((0..6_u8, 0..20_000_usize, 1..9_000_usize, 1..=255_u8), 1..30),

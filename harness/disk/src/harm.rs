@@ -1,4 +1,4 @@
-//! What is wrong with the disk at the moment, and how many calls have felt it.
+//! The disk's current fault, and how many calls it has affected.
 
 use std::io;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 pub enum Harm {
     /// Writes and new names fail with `ENOSPC`.
     Full,
-    /// Every sync takes so much longer.
+    /// Every sync is delayed by this long.
     Slow(Duration),
     /// Every sync fails with `EIO`.
     Fail,
@@ -35,7 +35,7 @@ impl Health {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Begins a harm, or ends it. Returns how many calls the one before it hit.
+    /// Sets or clears the fault. Returns how many calls the previous fault affected.
     pub(crate) fn set(&self, harm: Option<Harm>) -> u64 {
         let before = std::mem::replace(&mut *self.state(), State { harm, hits: 0 });
         self.changed.notify_all();
@@ -46,7 +46,7 @@ impl Health {
         self.state().harm == Some(Harm::Full)
     }
 
-    /// To be passed by every call that needs space.
+    /// Must be called before every operation that needs space.
     pub(crate) fn before_write(&self) -> io::Result<()> {
         let mut state = self.state();
         if state.harm != Some(Harm::Full) {
@@ -56,7 +56,8 @@ impl Health {
         Err(Errno::NOSPC.into())
     }
 
-    /// To be passed by every sync. A delay ends with its harm: a process cannot even be killed while its call is being answered.
+    /// Must be called before every sync. A delay ends as soon as the fault does, because a process cannot even be killed while
+    /// its call is pending.
     pub(crate) fn before_sync(&self) -> io::Result<()> {
         let mut state = self.state();
         match state.harm {

@@ -1,4 +1,4 @@
-//! Mounts a disk, harms it, and takes it away.
+//! Mounts a disk, injects faults into it, and unmounts it.
 
 use std::fs::File;
 use std::io;
@@ -18,7 +18,7 @@ use crate::volume::Volume;
 
 /// What to do where no disk can be mounted.
 pub const NEEDS: &str = "install the package fuse3 and let this user open /dev/fuse; a container needs `--device /dev/fuse --cap-add SYS_ADMIN`";
-/// Calls that are answered at a time. Each slow sync takes up one.
+/// How many calls are served concurrently. Each slow sync occupies one thread.
 const THREADS: usize = 16;
 
 /// A disk that is mounted until this is dropped. Everything on it is gone then.
@@ -45,7 +45,7 @@ impl Disk {
             MountOption::DefaultPermissions,
         ];
         config.n_threads = Some(THREADS);
-        // Servers that root starts often go on as another user. The rights of each file still hold.
+        // Servers started by root often switch to another user. File permissions still apply.
         if geteuid().is_root() {
             config.acl = SessionACL::All;
         }
@@ -55,20 +55,20 @@ impl Disk {
         })
     }
 
-    /// Makes it fail until it is healed.
+    /// Makes the disk fail until it is healed.
     pub fn hurt(&self, harm: Harm) {
         self.volume.health.set(Some(harm));
     }
 
-    /// Makes it work again. Returns how many calls were refused or delayed.
+    /// Makes the disk work again. Returns how many calls were refused or delayed.
     pub fn heal(&self) -> u64 {
         self.volume.health.set(None)
     }
 
-    /// Takes from every file what was not synced. No process may have one open, or it would go on reading the kernel's cache.
+    /// Discards the unsynced data of every file. No process may have a file open, or it would keep reading the kernel's cache.
     ///
     /// # Errors
-    /// Those of the real disk.
+    /// If an operation on the real disk fails.
     pub fn lose_power(&self) -> io::Result<Loss> {
         self.volume.tree().roll_back()
     }
@@ -77,13 +77,13 @@ impl Disk {
 /// Tries whether a disk can be mounted here.
 ///
 /// # Errors
-/// Why not.
+/// Why a disk cannot be mounted.
 pub fn probe() -> io::Result<()> {
     let folder = tempfile::tempdir()?;
     Disk::mount(folder.path()).map(drop)
 }
 
-/// Takes away the mount of a process that was killed. If that fails, so will the removal of the folder, which is reported.
+/// Unmounts the disk of a process that was killed. If that fails, so will the removal of the folder, which is reported.
 pub fn detach(folder: &Path) {
     if unmount(folder, UnmountFlags::DETACH) == Err(Errno::PERM) {
         let by = |helper| Command::new(helper).args(["-u", "-z", "--"]).arg(folder).output();

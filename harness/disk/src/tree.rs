@@ -1,6 +1,7 @@
-//! Inodes and their names. A name is safe as soon as it is made: a loss of power takes bytes only.
+//! Inodes and their names. A name is durable as soon as it is created: a power loss discards only file contents.
 //!
-//! The kernel checks rights, kinds and loops before it asks (`fs/namei.c`), so only what it cannot know is checked here.
+//! The kernel checks permissions, file types and loops before it calls (`fs/namei.c`), so only what it cannot know is checked
+//! here.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -16,29 +17,29 @@ use serde::{Deserialize, Serialize};
 
 use crate::content::Content;
 
-/// What a loss of power took.
+/// The data that a power loss discarded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Loss {
     /// Bytes that were ever written to the disk.
     pub written: u64,
-    /// Those that were not synced, and are gone.
+    /// Bytes that were not synced, and are lost.
     pub bytes: u64,
-    /// Files that they were in.
+    /// The number of files that lost bytes.
     pub files: u64,
 }
 
 #[derive(Debug)]
 pub(crate) struct Inode {
     pub(crate) attributes: FileAttr,
-    /// Of a regular file.
+    /// The content, if this is a regular file.
     pub(crate) content: Content,
-    /// Of a folder.
+    /// The entries, if this is a folder.
     pub(crate) entries: BTreeMap<OsString, INodeNo>,
-    /// Of a symbolic link.
+    /// The target, if this is a symbolic link.
     pub(crate) target: PathBuf,
     /// The folder in which it was named last.
     pub(crate) parent: INodeNo,
-    /// References of the kernel. A file without a name lives as long as there are some.
+    /// The kernel's reference count. An unlinked file lives until it drops to zero.
     lookups: u64,
 }
 
@@ -60,7 +61,7 @@ impl Inode {
 
 #[derive(Debug)]
 pub(crate) struct Tree {
-    /// The covered folder, which has the contents.
+    /// The folder under the mount, which stores the contents.
     pub(crate) folder: Arc<File>,
     inodes: BTreeMap<u64, Inode>,
     newest: u64,
@@ -68,7 +69,7 @@ pub(crate) struct Tree {
 }
 
 impl Tree {
-    /// An empty one, whose root only `owner` may enter.
+    /// An empty tree, whose root only `owner` may enter.
     pub(crate) fn new(folder: File, owner: Owner) -> Self {
         let mut tree = Self {
             folder: Arc::new(folder),
@@ -119,7 +120,7 @@ impl Tree {
         Ok(*self.inode(parent)?.entries.get(name).ok_or(Errno::NOENT)?)
     }
 
-    /// Finds a name for the kernel, which holds one more reference then.
+    /// Looks up a name for the kernel, and increments the inode's reference count.
     pub(crate) fn look_up(&mut self, parent: INodeNo, name: &OsStr) -> io::Result<FileAttr> {
         let number = self.find(parent, name)?;
         let inode = self.inode(number)?;
@@ -181,7 +182,7 @@ impl Tree {
         Ok(())
     }
 
-    /// Makes every file what it was at its last sync.
+    /// Restores every file to its last sync.
     pub(crate) fn roll_back(&mut self) -> io::Result<Loss> {
         let mut loss = Loss {
             written: self.written,

@@ -16,7 +16,7 @@ type Listing = Arc<Vec<(OsString, INodeNo, FileType)>>;
 pub(crate) struct Volume {
     pub(crate) health: Health,
     tree: Mutex<Tree>,
-    /// By handle, each as it was when its listing began: removing names meanwhile must not hide others.
+    /// Folder snapshots by handle, each taken when its listing began: removing names meanwhile must not hide others.
     listings: Mutex<BTreeMap<u64, Listing>>,
 }
 
@@ -56,7 +56,7 @@ impl Volume {
         self.tree().write(number, offset, bytes)
     }
 
-    /// Makes a file at least so long.
+    /// Extends a file to at least `least` bytes.
     pub(crate) fn allocate(&self, number: INodeNo, least: u64) -> io::Result<()> {
         self.health.before_write()?;
         let mut tree = self.tree();
@@ -64,7 +64,7 @@ impl Volume {
         content.resize(content.length().max(least))
     }
 
-    /// Syncs the real disk too, so that it takes a program as long as it would there.
+    /// Syncs the real disk too, so that a sync takes the program a realistic time.
     pub(crate) fn sync(&self, number: INodeNo) -> io::Result<()> {
         self.health.before_sync()?;
         let real = self.tree().inode(number)?.content.sync()?;
@@ -78,7 +78,7 @@ impl Volume {
         FileHandle(handle)
     }
 
-    /// The names in a folder; read `anew` when a listing begins or is rewound.
+    /// The names in a folder; `anew` rereads them, for when a listing begins or is rewound.
     pub(crate) fn listing(&self, folder: INodeNo, handle: FileHandle, anew: bool) -> io::Result<Listing> {
         if anew {
             let mut tree = self.tree();

@@ -96,7 +96,7 @@ fn names_and_locks_behave_as_on_any_disk() {
     mounted(|_, folder| {
         let at = |name: &str| folder.join(name);
         fs::create_dir_all(at("a/b")).unwrap();
-        // More than one answer to the kernel holds.
+        // More entries than fit into one reply to the kernel.
         for number in 0..1_500 {
             fs::write(at(&format!("a/b/{number}")), number.to_string()).unwrap();
         }

@@ -6,13 +6,13 @@ use std::collections::{BinaryHeap, VecDeque};
 use crate::Loop;
 use crate::supply::Supply;
 
-/// Answers that overtook their 202, remembered until it arrives.
+/// How many answers that arrived before their 202 are remembered.
 const EARLY: usize = 4096;
 
 /// The next due request, for either kind of loop.
 #[derive(Debug)]
 pub(crate) struct Agenda {
-    /// The first shot nobody has taken.
+    /// The first shot not taken yet.
     cursor: u32,
     len: u32,
     users: Option<Users>,
@@ -25,7 +25,7 @@ struct Users {
     /// Accepted and not yet answered, with the time after which the user no longer waits.
     waiting: Vec<(u128, u64)>,
     early: VecDeque<u128>,
-    /// Users whose shots are being exchanged.
+    /// Users with a request in flight.
     busy: u32,
 }
 
@@ -85,7 +85,7 @@ impl Agenda {
         self.next_of_user(supply, now);
     }
 
-    /// Request `id` is answered.
+    /// Notes that request `id` has been answered.
     pub(crate) fn answered(&mut self, supply: &mut Supply, id: u128, now: u64) {
         let Some(users) = &mut self.users else { return };
         if let Some(at) = users.waiting.iter().position(|(waiting, _)| *waiting == id) {
@@ -98,7 +98,7 @@ impl Agenda {
         users.early.push_back(id);
     }
 
-    /// Lets users go on whose answer did not come in time; how many.
+    /// Releases users whose answer did not come in time; returns how many.
     pub(crate) fn expire(&mut self, supply: &mut Supply, now: u64) -> u64 {
         let mut expired = 0;
         while let Some(users) = &mut self.users {
@@ -127,7 +127,7 @@ impl Agenda {
         })
     }
 
-    /// Whether nothing is left to send and nobody waits who would send more.
+    /// Whether nothing is left to send and no waiting user would send more.
     pub(crate) fn finished(&self) -> bool {
         self.cursor == self.len
             && self

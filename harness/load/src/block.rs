@@ -1,4 +1,4 @@
-//! A run of neighbouring requests with everything a sending thread needs of them.
+//! A block of consecutive requests with everything a sending thread needs of them.
 //!
 //! Requests are made, sent, and given back block by block, so that memory holds what is due soon and what is not resolved yet,
 //! whatever the length of the schedule.
@@ -24,7 +24,7 @@ pub(crate) struct Slot {
     end: u32,
 }
 
-/// Neighbouring requests of one thread's schedule.
+/// Consecutive requests of one thread's schedule.
 #[derive(Debug, Default)]
 pub(crate) struct Block {
     bytes: Vec<u8>,
@@ -34,7 +34,7 @@ pub(crate) struct Block {
 }
 
 impl Block {
-    /// Empties it; its memory stays.
+    /// Empties the block but keeps its allocations.
     pub(crate) fn clear(&mut self) {
         self.bytes.clear();
         self.slots.clear();

@@ -1,4 +1,4 @@
-//! A blocking client for what is not timed, on a connection that is kept.
+//! A blocking client with a persistent connection, for requests that are not timed.
 
 use std::io::{self, Write as _};
 use std::net::{SocketAddr, TcpStream};

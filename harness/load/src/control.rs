@@ -33,7 +33,7 @@ impl fmt::Debug for Control {
 }
 
 impl Control {
-    /// At most `capacity` answers wait to be noticed; in a closed loop give it the number of users or more.
+    /// `capacity` is how many answers may be queued for the generator; in a closed loop it must be at least the number of users.
     ///
     /// # Errors
     /// When the process may open no more files.
@@ -54,7 +54,7 @@ impl Control {
         self.wake();
     }
 
-    /// Tells a closed loop that request `id` is answered, so that its user may go on. False if too many wait unnoticed.
+    /// Tells a closed loop that request `id` is answered, so that its user may go on. Returns false if the queue is full.
     pub fn answered(&self, id: u128) -> bool {
         let mut answered = self
             .shared
@@ -74,7 +74,7 @@ impl Control {
         self.shared.stop.load(Ordering::Acquire)
     }
 
-    /// Moves the answers told since the last call to `into`, which has room for them.
+    /// Moves the answers reported since the last call to `into`, which must have capacity for them.
     pub(crate) fn take(&self, into: &mut Vec<u128>) {
         let mut answered = self
             .shared

@@ -1,7 +1,7 @@
-//! Hands answers over for checking: the sending thread copies their bytes, another makes responses of them.
+//! Hands answers over for checking: the sending thread copies their bytes, and another thread builds responses from them.
 //!
-//! Answers travel in parcels, so that a busy sending thread wakes the other one seldom. Whoever checks may be slower than the
-//! server for a while; what waits is bounded, and beyond the bound requests wait and their lag says so.
+//! Answers travel in batches (parcels), so that a busy sending thread rarely wakes the other one. The checker may be slower than
+//! the server for a while; the backlog is bounded, and beyond the bound requests are delayed, which shows as lag.
 
 use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
@@ -9,13 +9,13 @@ use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use crate::message::Message;
 use crate::{Response, Sent};
 
-/// A parcel is handed over when it is this old, in nanoseconds, or one of these is reached.
+/// A parcel is handed over when it is this old, in nanoseconds, or when it reaches one of the limits below.
 const OLD: u64 = 1_000_000;
 const FULL_BYTES: usize = 64 << 10;
 const FULL_ITEMS: usize = 256;
-/// Parcels that may be on their way.
+/// Capacity of the parcel channel.
 const PARCELS: usize = 64;
-/// Bytes of answers that may wait for a place among them.
+/// The most bytes of answers that may wait for room in that channel.
 const MOST_WAITING: usize = 64 << 20;
 
 /// One resolved request and its answer, for whoever checks answers.
@@ -27,7 +27,7 @@ pub struct Exchange {
     pub response: Option<Response>,
 }
 
-/// Some resolved requests.
+/// A batch of resolved requests.
 #[derive(Debug)]
 struct Parcel {
     bytes: Vec<u8>,
@@ -43,7 +43,7 @@ impl Parcel {
     }
 }
 
-/// The end of the sending thread.
+/// The sending thread's end of the channel.
 #[derive(Debug)]
 pub(crate) struct Delivery {
     to: SyncSender<Parcel>,
@@ -57,7 +57,7 @@ pub(crate) struct Delivery {
     waiting_bytes: usize,
 }
 
-/// The end of the thread that makes responses.
+/// The end of the channel in the thread that builds responses.
 #[derive(Debug)]
 pub(crate) struct Checkout {
     from: Receiver<Parcel>,
@@ -65,12 +65,12 @@ pub(crate) struct Checkout {
     to: SyncSender<Exchange>,
 }
 
-/// Both ends; exchanges come out at `to`.
+/// Creates both ends; finished exchanges are sent to `to`.
 pub(crate) fn delivery(to: SyncSender<Exchange>) -> (Delivery, Checkout) {
     let (parcels, from) = sync_channel(PARCELS);
     let (back, empty) = sync_channel(PARCELS);
     for _ in 0..4 {
-        // There is room for them.
+        // Cannot fail: the channel has room for these parcels.
         let _ = back.try_send(Parcel::new());
     }
     let delivery = Delivery {
@@ -91,7 +91,7 @@ pub(crate) fn delivery(to: SyncSender<Exchange>) -> (Delivery, Checkout) {
 }
 
 impl Delivery {
-    /// `message`, which lies in `bytes`, answers the request that may be resolved next.
+    /// Stores `message`, located in `bytes`, as the answer to the request that may be resolved next.
     pub(crate) fn answer(&mut self, bytes: &[u8], message: &Message) {
         self.forget();
         let start = self.open.bytes.len();
@@ -101,14 +101,14 @@ impl Delivery {
         self.answer = Some(message.moved_to(start));
     }
 
-    /// That answer resolves nothing.
+    /// Discards the stored answer, which did not resolve its request.
     pub(crate) fn forget(&mut self) {
         if let Some(answer) = self.answer.take() {
             self.open.bytes.truncate(answer.start);
         }
     }
 
-    /// A request is resolved, by the last answer if there was one.
+    /// Records a resolved request, with the stored answer if there is one.
     pub(crate) fn resolved(&mut self, sent: &Sent, now: u64) {
         if self.open.items.is_empty() {
             self.since = now;
@@ -119,7 +119,8 @@ impl Delivery {
         }
     }
 
-    /// There is time: hands over what has waited long enough. When to come again, if something waits.
+    /// Called when the sender is idle: hands over parcels that are old enough. Returns when to call again, if the open parcel has
+    /// items.
     pub(crate) fn rest(&mut self, now: u64) -> Option<u64> {
         let is_old = !self.open.items.is_empty() && self.since + OLD <= now;
         if is_old || !self.waiting.is_empty() {
@@ -128,7 +129,7 @@ impl Delivery {
         (!self.open.items.is_empty()).then_some(self.since + OLD)
     }
 
-    /// Hands over what there is, as far as there is room.
+    /// Hands over pending parcels, as far as the channel has room.
     fn hand_over(&mut self) {
         if !self.open.items.is_empty() {
             let next = self.empty.try_recv().unwrap_or_else(|_| Parcel::new());
@@ -150,18 +151,18 @@ impl Delivery {
         self.waiting_bytes < MOST_WAITING
     }
 
-    /// Hands over everything. Not for the time while something is still to be sent.
+    /// Hands over everything. This blocks, so call it only after sending has ended.
     pub(crate) fn close(mut self) {
         self.hand_over();
         for parcel in self.waiting {
-            // It fails only if the other thread is gone, which then has told why.
+            // This fails only if the other thread has exited, and that thread reports the reason.
             let _ = self.to.send(parcel);
         }
     }
 }
 
 impl Checkout {
-    /// Makes responses until the sending thread is done; how many exchanges nobody wanted.
+    /// Builds responses until the sending thread is done. Returns how many exchanges had no receiver.
     pub(crate) fn run(self) -> u64 {
         let mut unwanted = 0;
         while let Ok(mut parcel) = self.from.recv() {
@@ -171,7 +172,7 @@ impl Checkout {
             }
             parcel.bytes.clear();
             parcel.bytes.shrink_to(4 * FULL_BYTES);
-            // Beyond the number that is used again, a parcel is no loss.
+            // If the recycling channel is full, the parcel is simply dropped.
             let _ = self.empty.try_send(parcel);
         }
         unwanted

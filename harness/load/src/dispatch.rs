@@ -1,7 +1,7 @@
 //! The dispatcher: one thread that sends on time and reads in between, and one that stands by.
 //!
-//! Between sends the first sleeps in `epoll`, which doubles as its timer; shortly before a due time it spins. Meanwhile the
-//! state is free, so that the second may send what the first is late for.
+//! Between sends the first sleeps in `epoll`, which doubles as its timer; shortly before a due time it spins. Meanwhile it does
+//! not hold the lock on the state, so the standby thread can send requests that the first is late for.
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -47,7 +47,7 @@ pub(crate) fn dispatch(mut sender: Sender<'_>, index: usize) -> io::Result<Tally
     Ok(tally)
 }
 
-/// What the first thread used from the start of the run on.
+/// The resources that the first thread used since the start of the run.
 struct Effort {
     cpu_ns: u64,
     run_delay_ns: u64,
@@ -74,7 +74,7 @@ fn warm(sender: &mut Sender<'_>, inbox: &mut Inbox) {
     sender.started = true;
 }
 
-/// Drives with a second thread on `core`.
+/// Runs `drive` with a standby thread on `core`.
 fn drive_relieved(
     shared: &Mutex<Sender<'_>>,
     core: usize,
@@ -151,7 +151,7 @@ fn spin_until(clock: Clock, due: u64) {
     }
 }
 
-/// The state, unless the other thread panicked with it in hand: then nobody knows which requests it was about to send.
+/// Locks the state, unless the other thread panicked while holding it: then it is unknown which requests it was about to send.
 fn lock<'a, 'b>(shared: &'a Mutex<Sender<'b>>) -> MutexGuard<'a, Sender<'b>> {
     match shared.lock() {
         Ok(sender) => sender,

@@ -1,4 +1,4 @@
-//! Where requests go, and how one gets there.
+//! The server that requests go to, and how to connect to it.
 
 use std::io;
 use std::net::{SocketAddr, TcpStream};
@@ -6,19 +6,19 @@ use std::time::Duration;
 
 use crate::Tls;
 
-/// What is spoken on a connection.
+/// The protocol of a connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Protocol {
     /// HTTP/1.1.
     #[default]
     Http1,
-    /// HTTP/2, one request at a time on each connection: over TLS if the server agrees, without TLS by prior knowledge. Requests are
-    /// given as HTTP/1.1 writes them, with bodies of known length.
+    /// HTTP/2, one request at a time on each connection: over TLS if the server agrees, without TLS by prior knowledge. Requests
+    /// are given in HTTP/1.1 format, with bodies of known length.
     Http2,
 }
 
 impl Protocol {
-    /// Its name in TLS.
+    /// The protocol's ALPN name.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Http1 => "http/1.1",
@@ -84,7 +84,7 @@ mod tests {
 
     use super::*;
 
-    /// A socket that met itself is noticed, and its port is free for a server at once.
+    /// A self-connected socket is detected, and its port is free for a server at once.
     #[test]
     fn who_met_itself_leaves_the_port_to_the_server() {
         let reserved = TcpListener::bind("127.0.0.6:0").unwrap();

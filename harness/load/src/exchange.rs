@@ -76,22 +76,22 @@ impl Sender<'_> {
                 // The server may have answered without reading on.
                 self.read(slot, EventFlags::HUP);
             }
-            // Until the kernel, or an HTTP/2 server, takes more.
+            // Wait until the kernel, or an HTTP/2 server, accepts more bytes.
             _ => connection.phase = Phase::Writing,
         }
     }
 
-    /// Sends what HTTP/2 has to say beside requests.
+    /// Sends pending HTTP/2 control frames.
     pub(crate) fn write_frames(&mut self, slot: u32) {
         let connection = &mut self.pool.slots[slot as usize];
         if let (Some(stream), Some(session)) = (&mut connection.stream, &mut connection.session) {
             let secure = connection.secure.as_deref_mut();
-            // What finds no room goes with the next request, and of a lost connection an event tells.
+            // Frames that do not fit are sent with the next request, and a lost connection is reported by an epoll event.
             let _ = session.write(|out, sent| secure::write(stream, secure, out, sent));
         }
     }
 
-    /// Something happened on the connection of `token`.
+    /// Handles an epoll event for the connection of `token`.
     pub(crate) fn on_event(&mut self, token: u64, flags: EventFlags) {
         let Some(slot) = self.pool.slot_of(token) else {
             return;
@@ -142,7 +142,7 @@ impl Sender<'_> {
                     }
                 },
             };
-            // Nothing is what the two ends of TLS say to each other, unless it is that an idle connection ends.
+            // TLS records without application data are ignored, unless they close an idle connection.
             let is_told = text > 0 || (connection.ended && connection.phase == Phase::Idle);
             if is_told && !self.hear(slot, text, ending, now) {
                 return;
@@ -153,7 +153,7 @@ impl Sender<'_> {
         }
     }
 
-    /// Takes `count` bytes that the server said; false if the connection has no more to tell.
+    /// Processes `count` bytes from the server; returns false if there is nothing more to read on this connection.
     pub(crate) fn hear(&mut self, slot: u32, count: usize, ending: bool, now: u64) -> bool {
         let limit = self.options.response_limit;
         let connection = &mut self.pool.slots[slot as usize];
@@ -194,7 +194,7 @@ impl Sender<'_> {
         true
     }
 
-    /// Does what the frames of an HTTP/2 server mean.
+    /// Acts on the result of parsing the server's HTTP/2 frames.
     fn understand(&mut self, slot: u32, heard: Heard, ending: bool, now: u64) -> bool {
         let connection = &self.pool.slots[slot as usize];
         let is_closing = connection.session.as_ref().is_some_and(|session| session.closing);
@@ -222,11 +222,11 @@ impl Sender<'_> {
         false
     }
 
-    /// The server ended the connection, which may be how it ends a response.
+    /// Handles the server closing the connection, which may mark the end of a response.
     fn ended(&mut self, slot: u32) {
         let now = self.clock.now();
         let connection = &self.pool.slots[slot as usize];
-        // Over TLS an end that is not announced may be anybody's.
+        // Over TLS, a close without `close_notify` could come from anyone, so it does not complete a response.
         let announced = connection.secure.is_none() || connection.ended;
         let whole = connection.reading.ended(&connection.pending);
         if let Some(message) = whole.filter(|_| announced) {
@@ -247,7 +247,7 @@ impl Sender<'_> {
     /// A response is complete; `ending` says that the server ends the connection.
     fn finish(&mut self, slot: u32, message: Message, ending: bool, now: u64) {
         let connection = &self.pool.slots[slot as usize];
-        // An answer to half a request leaves the other half in the way.
+        // If the server answered before the request was fully written, the connection cannot be reused.
         let is_clean = !(ending || connection.ended) && connection.phase == Phase::Awaiting;
         let shot = connection.shot;
         let goes_on = shot != NONE && self.is_redirected(slot, &message);
@@ -283,7 +283,7 @@ impl Sender<'_> {
         }
     }
 
-    /// The connection is gone; what it carried is tried again.
+    /// Handles a lost connection; its request is retried.
     pub(crate) fn lose(&mut self, slot: u32) {
         let connection = &self.pool.slots[slot as usize];
         let silent = connection.phase != Phase::Connecting && connection.pending.is_empty();
@@ -291,8 +291,8 @@ impl Sender<'_> {
         self.part(slot, unread);
     }
 
-    /// Whether a request that the server left without a word may simply be sent again: its connection had been idle, which a server may end at
-    /// any time, and its method changes nothing (RFC 9110, section 9.2.2).
+    /// Whether a request that got no response can safely be resent: its connection had been idle, so the server was free to close
+    /// it, and its method is safe (RFC 9110, section 9.2.2).
     fn may_repeat(&self, slot: u32) -> bool {
         let connection = &self.pool.slots[slot as usize];
         let silent = connection.first_byte < connection.started && connection.session.is_none();
@@ -323,8 +323,8 @@ impl Sender<'_> {
 
 /// Whether the server closed the connection before all of the request had arrived, so that it never read it.
 ///
-/// Its end of the connection and then a reset is what a closed socket answers to bytes that come later (RFC 9293, section 3.6.1);
-/// Linux tells that order as `EPIPE`. A server that read the request and then died leaves the end alone, or the reset alone.
+/// A closed socket sends FIN, and then RST in reply to later bytes (RFC 9293, section 3.6.1); Linux reports that sequence as
+/// `EPIPE`. A server that read the request and then died sends only FIN or only RST.
 fn closed_before(stream: &TcpStream) -> bool {
     matches!(stream.take_error(), Ok(Some(error)) if error.kind() == ErrorKind::BrokenPipe)
 }

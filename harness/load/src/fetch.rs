@@ -1,4 +1,4 @@
-//! One request and its answer on a connection of their own, for probes and for what is not timed.
+//! One request and its answer on a dedicated connection, for probes and other untimed requests.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -17,10 +17,10 @@ use crate::{Endpoint, Protocol, Response};
 /// Why there is no answer.
 #[derive(Debug, Error)]
 pub enum FetchError {
-    /// No connection came about, or none that is secure: the server has certainly not seen the request.
+    /// Connecting or the TLS handshake failed: the server has certainly not seen the request.
     #[error("{address}: no connection: {reason}")]
     Refused {
-        /// Who was asked.
+        /// The server's address.
         address: SocketAddr,
         /// What happened.
         reason: String,
@@ -28,7 +28,7 @@ pub enum FetchError {
     /// The request was sent, at least in part, and no complete answer came: what the server made of it is unknown.
     #[error("{address}: no answer: {reason}")]
     Lost {
-        /// Who was asked.
+        /// The server's address.
         address: SocketAddr,
         /// What happened.
         reason: String,
@@ -71,7 +71,7 @@ pub fn fetch(endpoint: &Endpoint, request: &[u8], timeout: Duration) -> Result<R
     })
 }
 
-/// What went wrong, in words; of TLS, what is behind it.
+/// Describes the error; for a TLS error, its underlying cause.
 pub(crate) fn cause(error: &io::Error) -> String {
     let secure = error
         .get_ref()
@@ -91,7 +91,7 @@ fn exchange(stream: &mut (impl Read + Write), endpoint: &Endpoint, request: &[u8
     }
     let wrote = stream.write_all(request).and_then(|()| stream.flush());
     let mut received = Vec::new();
-    // A server may have its say, an answer or why there is none, without taking the whole request.
+    // A server may send an answer or an error before reading the whole request, so read even if the write failed.
     match (
         wrote,
         receive(stream, request.starts_with(b"HEAD "), &mut received),
@@ -102,7 +102,7 @@ fn exchange(stream: &mut (impl Read + Write), endpoint: &Endpoint, request: &[u8
     }
 }
 
-/// The same over HTTP/2.
+/// Exchanges one request and its answer over HTTP/2.
 fn exchange_frames(stream: &mut (impl Read + Write), secure: bool, request: &[u8]) -> io::Result<Response> {
     let broken = |reason| io::Error::new(ErrorKind::InvalidData, reason);
     let (mut frames, mut answer, mut written) = (Vec::new(), Vec::new(), 0);
@@ -140,7 +140,7 @@ fn exchange_frames(stream: &mut (impl Read + Write), secure: bool, request: &[u8
 }
 
 const CUT: &str = "the connection closed before a whole answer";
-/// The first word in HTTP/2 is the server's.
+/// An HTTP/2 server always begins by sending a frame.
 const SILENT: &str = "the server hung up without a word; does it want TLS, or speak only HTTP/1.1?";
 
 /// Reads one response into `received`, which is empty.
@@ -165,7 +165,7 @@ pub(crate) fn receive(stream: &mut impl Read, headless: bool, received: &mut Vec
     }
 }
 
-/// A socket whose reads and writes together end at a time.
+/// A socket whose reads and writes share one deadline.
 struct Hurried {
     stream: TcpStream,
     end: Instant,

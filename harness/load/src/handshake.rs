@@ -1,7 +1,7 @@
-//! A thread that shakes hands for https, so that the sending one never waits for it.
+//! A thread that does the TLS handshakes, so that the sending thread never waits for one.
 //!
-//! A handshake takes a third of a millisecond of CPU, as long as thirty requests. The sending thread connects, gives the socket
-//! away, and gets it back when the connection is secure.
+//! A handshake takes a third of a millisecond of CPU, as much as thirty requests. The sending thread connects, hands the socket
+//! over, and gets it back when the handshake is done.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -18,15 +18,15 @@ use crate::Tls;
 use crate::clock::timespec;
 use crate::fetch::cause;
 
-/// The epoll token under which the sending thread hears of finished handshakes.
+/// The epoll token that notifies the sending thread of finished handshakes.
 pub(crate) const SHAKEN: u64 = u64::MAX - 1;
-/// Under which the other thread hears of new ones.
+/// The epoll token that notifies the handshake thread of new sockets.
 const ASKED: u64 = u64::MAX;
 
-/// A connection that is secure, or why it is not.
+/// A connection after its handshake, or why the handshake failed.
 pub(crate) type Shaken = Result<(TcpStream, Box<ClientConnection>), String>;
 
-/// The end of the sending thread.
+/// The sending thread's end of the channel.
 #[derive(Debug)]
 pub(crate) struct Handshakes {
     to: SyncSender<(u64, TcpStream)>,
@@ -35,7 +35,7 @@ pub(crate) struct Handshakes {
     shaken: Arc<OwnedFd>,
 }
 
-/// The end of the thread that does the work.
+/// The handshake thread's end of the channel.
 #[derive(Debug)]
 pub(crate) struct Shaker {
     security: Tls,
@@ -100,14 +100,14 @@ impl Handshakes {
         watch(epoll, &self.shaken, SHAKEN)
     }
 
-    /// Gives a connected socket away; false if too many are on their way.
+    /// Hands a connected socket to the handshake thread; returns false if its queue is full.
     pub(crate) fn begin(&self, token: u64, stream: TcpStream) -> bool {
         let given = self.to.try_send((token, stream)).is_ok();
         wake(&self.asked);
         given
     }
 
-    /// The next that is finished.
+    /// The next finished handshake, if any.
     pub(crate) fn next(&self) -> Option<(u64, Shaken)> {
         self.from.try_recv().ok()
     }
@@ -115,14 +115,14 @@ impl Handshakes {
 
 impl Drop for Handshakes {
     fn drop(&mut self) {
-        // The channels must be closed before the other thread looks.
+        // The channels must be closed before the handshake thread is woken to check them.
         self.to = sync_channel(0).0;
         wake(&self.asked);
     }
 }
 
 impl Shaker {
-    /// Shakes hands until the sending thread is done.
+    /// Runs handshakes until the sending thread is done.
     pub(crate) fn run(mut self) {
         let empty = epoll::Event {
             flags: epoll::EventFlags::empty(),
@@ -130,7 +130,7 @@ impl Shaker {
         };
         let mut events = [empty; 64];
         loop {
-            // Each has the same time, so the first to end is among the earliest begun; there are few.
+            // Find the earliest deadline by a linear scan; there are few open handshakes.
             let end = self.open.values().map(|(.., end)| *end).min();
             let left = end.map(|end| end.saturating_duration_since(Instant::now()));
             let left = left.map(|left| timespec(left.as_nanos() as u64 + 1_000_000));
@@ -162,7 +162,7 @@ impl Shaker {
         }
     }
 
-    /// Begins what was asked for; false when nobody will ask again.
+    /// Starts the queued handshakes; returns false once the sending thread has closed the channel.
     fn take_new(&mut self) -> bool {
         loop {
             let (token, stream) = match self.from.try_recv() {
@@ -186,14 +186,14 @@ impl Shaker {
         }
     }
 
-    /// Reads and writes what can be for the handshake of `token`.
+    /// Advances the handshake of `token` as far as possible without blocking.
     fn go_on(&mut self, token: u64) {
         let Some((mut stream, mut connection, end)) = self.open.remove(&token) else {
             return;
         };
         let outcome = loop {
             if !connection.is_handshaking() && !connection.wants_write() {
-                // It is watched by the sending thread from here on.
+                // The handshake is done; from here on the sending thread watches the socket.
                 if let Some(reason) = self.security.disagrees(&connection) {
                     break Err(reason.to_owned());
                 }
@@ -213,7 +213,7 @@ impl Shaker {
     }
 
     fn tell(&self, token: u64, outcome: Shaken) {
-        // Nobody there to hear it means that the run is over.
+        // This fails only if the run is over.
         let _ = self.to.send((token, outcome));
         wake(&self.shaken);
     }

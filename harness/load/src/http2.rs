@@ -1,7 +1,7 @@
 //! One connection of HTTP/2, one request at a time (RFC 9113); it neither reads nor writes sockets.
 //!
-//! Requests come as frames that lack only the number of their stream. Answers' headers are kept as they came, for whoever wants
-//! to know them: the table that would tie them to each other is turned off.
+//! Requests come as frames that lack only the number of their stream. Response headers are kept encoded and decoded on demand,
+//! which works because the HPACK dynamic table is turned off.
 
 pub(crate) mod hpack;
 pub(crate) mod request;
@@ -20,14 +20,14 @@ const GOAWAY: u8 = 7;
 const WINDOW_UPDATE: u8 = 8;
 pub(crate) const CONTINUATION: u8 = 9;
 
-/// Also ACK.
+/// The ACK flag has the same value.
 pub(crate) const END_STREAM: u8 = 1;
 pub(crate) const END_HEADERS: u8 = 4;
 const PADDED: u8 = 8;
 const PRIORITY: u8 = 0x20;
 
 const HEADER: usize = 9;
-/// What we take at most, and what every server takes.
+/// The largest frame payload that we accept, and that every server must accept.
 const LONGEST: usize = 16_384;
 const FIRST_WINDOW: i64 = 65_535;
 const WIDEST: u32 = 0x7fff_ffff;
@@ -52,18 +52,18 @@ pub(crate) enum Heard {
     Nothing,
     /// Its answer is complete.
     Answer(Message),
-    /// The server says that it did not look at it; it may be sent again.
+    /// The server says that it did not process the request; it may be sent again.
     Unread,
-    /// The server gave it up.
+    /// The server reset the request's stream.
     Reset,
-    /// The server breaks the rules; the connection is of no further use.
+    /// The server violated the protocol; the connection is unusable.
     Broken(&'static str),
 }
 
 /// The state of a connection.
 #[derive(Debug)]
 pub(crate) struct Session {
-    /// Bytes to be sent, of which `sent` are.
+    /// The output buffer; its first `sent` bytes have been written.
     pub(crate) out: Vec<u8>,
     pub(crate) sent: usize,
     /// Whether the server takes no more requests here.
@@ -72,23 +72,23 @@ pub(crate) struct Session {
     cut: Vec<u8>,
     /// The stream of the last request.
     stream: u32,
-    /// What the server lets us send: in all, on this stream, and at first on each.
+    /// Send windows for flow control: of the connection, of the current stream, and the initial one of each stream.
     window: i64,
     stream_window: i64,
     first_window: i64,
-    /// Bytes of bodies that the server must be allowed to send again.
+    /// Body bytes received and not yet returned to the server in a window update.
     taken: u32,
-    /// How far the answer is.
+    /// The part of the answer that is being read.
     part: Part,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Part {
-    /// In its headers; whether they end the answer.
+    /// Reading the headers; `last` if they end the answer.
     Head { last: bool },
-    /// In its body, which begins there.
+    /// Reading the body, which begins at this offset.
     Body(usize),
-    /// In what follows the body, which ends there.
+    /// Reading the trailers; the body spans `body..end`.
     Trailers { body: usize, end: usize, last: bool },
     /// No answer is awaited.
     Over,
@@ -98,7 +98,7 @@ impl Session {
     /// A new connection, whose first bytes wait to be sent.
     pub(crate) fn new() -> Self {
         let mut out = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
-        // No table of headers, no answers that nobody asked for, and as much of a body as comes.
+        // No dynamic header table, no server push, and the largest flow-control window.
         let mut settings = Vec::with_capacity(18);
         for (name, value) in [(1u16, 0u32), (2, 0), (4, WIDEST)] {
             settings.extend_from_slice(&name.to_be_bytes());
@@ -122,7 +122,7 @@ impl Session {
         }
     }
 
-    /// Puts the frames of a request, from `from` on, among what is to be sent, as far as the server has room; up to where.
+    /// Queues the frames of a request from offset `from`, as far as flow control allows. Returns the offset reached.
     pub(crate) fn submit(&mut self, frames: &[u8], mut from: usize) -> usize {
         if from == 0 {
             self.stream = self.stream.wrapping_add(2);
@@ -145,7 +145,7 @@ impl Session {
         from
     }
 
-    /// Has `write` send what waits; it moves its second argument on.
+    /// Sends the queued bytes through `write`, which advances the offset in its second argument.
     pub(crate) fn write(
         &mut self,
         write: impl FnOnce(&[u8], &mut usize) -> io::Result<()>,
@@ -182,7 +182,7 @@ impl Session {
             match self.take(kind, rest[4], stream, payload, answer) {
                 Heard::Nothing => {}
                 broken @ Heard::Broken(_) => return broken,
-                // An answer is not undone by what follows it.
+                // Keep the first result: later frames do not undo an answer.
                 told => heard = if heard == Heard::Nothing { told } else { heard },
             }
             if answer.len() > limit {
@@ -225,7 +225,7 @@ impl Session {
             }
             GOAWAY => {
                 self.closing = true;
-                // Of a stream above the last one it names, the server has seen nothing (section 6.8).
+                // The server has not processed streams above the last one that it names (section 6.8).
                 let last = word(payload).unwrap_or(0) & WIDEST;
                 if self.part != Part::Over && self.stream > last {
                     self.part = Part::Over;
@@ -329,7 +329,7 @@ impl Session {
         }
     }
 
-    /// The answer is there: its headers, from `body` on its body, and from `end` on what followed that.
+    /// Completes the answer: its headers end at offset `body`, and its body at `end`, where the trailers begin.
     fn complete(&mut self, body: usize, end: usize, answer: &[u8]) -> Heard {
         self.part = Part::Over;
         let Ok(status) = hpack::status(&answer[..body]) else {
@@ -337,7 +337,7 @@ impl Session {
         };
         let mut retry_after = None;
         if matches!(status, 429 | 503) {
-            // It was read a moment ago.
+            // Errors are ignored: this block was decoded just above.
             let _ = hpack::decode(&answer[..body], |name, value| {
                 if name == b"retry-after" {
                     retry_after = std::str::from_utf8(value)

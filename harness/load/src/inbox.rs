@@ -1,4 +1,4 @@
-//! What the kernel has to say about the connections of one sending thread.
+//! The epoll events for the connections of one sending thread.
 
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ pub(crate) struct Inbox {
 }
 
 impl Inbox {
-    /// Of the connections that `epoll` watches.
+    /// An inbox for the connections that `epoll` watches.
     pub(crate) fn new(epoll: Arc<OwnedFd>) -> Self {
         let empty = epoll::Event {
             flags: epoll::EventFlags::empty(),
@@ -32,7 +32,7 @@ impl Inbox {
         }
     }
 
-    /// Asks the kernel for events, waiting at most `nanos`. Not while some are left.
+    /// Asks the kernel for events, waiting at most `nanos`. Must not be called while unhandled events remain.
     ///
     /// `epoll_wait` counts in whole milliseconds, and `epoll_pwait2` came with Linux 5.11 only. An epoll instance is readable
     /// when it has events, and `ppoll` waits for that to the nanosecond on every Linux.
@@ -53,7 +53,7 @@ impl Inbox {
         self.cursor == self.count
     }
 
-    /// The next one that is not handled.
+    /// The next unhandled event.
     pub(crate) fn next(&mut self) -> Option<epoll::Event> {
         let event = *self.events[..self.count].get(self.cursor)?;
         self.cursor += 1;

@@ -1,9 +1,9 @@
 //! The open-loop generator and its own lag record.
 //!
-//! A schedule ([`Shots`], or a [`Source`] that makes its requests as they are needed) is fixed before the run; [`run`] sends it from its own OS threads, whatever comes back, and
-//! reports for every request when it was meant, sent and answered ([`Sent`]), and how well the schedule was kept
-//! ([`Report`]). Latency counts from the intended time, so a stalled server cannot hide its stall; lag is published
-//! beside it, so a stalled generator cannot blame the server. [`Client`] is for what is not timed.
+//! A schedule ([`Shots`], or a [`Source`] that makes its requests as they are needed) is fixed before the run; [`run`] sends it
+//! from its own OS threads, whatever comes back, and reports for every request when it was due, sent and answered ([`Sent`]), and
+//! how well the schedule was kept ([`Report`]). Latency counts from the intended time, so a stalled server cannot hide its stall;
+//! lag is published beside it, so a stalled generator cannot blame the server. [`Client`] is for untimed requests.
 
 mod agenda;
 mod block;

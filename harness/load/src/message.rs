@@ -7,7 +7,7 @@ use httparse::Status;
 
 const HEADERS: usize = 128;
 
-/// What the bytes received so far amount to.
+/// The result of parsing the bytes received so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Parsed {
     /// More is needed.
@@ -18,21 +18,21 @@ pub(crate) enum Parsed {
     Refused(&'static str),
 }
 
-/// A complete response, as places in the buffer that holds it.
+/// A complete response, as offsets into the buffer that holds it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Message {
     pub(crate) status: u16,
-    /// Where its head begins; before it lie answers that were only informational.
+    /// Where its head begins, after any informational (1xx) responses.
     pub(crate) start: usize,
     /// Where its body begins.
     pub(crate) body: usize,
     /// Where the message ends.
     pub(crate) end: usize,
-    /// How many of its last bytes are what followed the body, as HTTP/2 writes it.
+    /// The length of the HPACK-encoded trailers at the end of the message.
     pub(crate) trailers: usize,
     /// Whether the body is in chunks.
     pub(crate) chunked: bool,
-    /// Whether the head is as HTTP/2 writes it.
+    /// Whether the head is HPACK-encoded (HTTP/2).
     pub(crate) packed: bool,
     /// Whether the connection may be used again.
     pub(crate) keep_alive: bool,
@@ -41,7 +41,7 @@ pub(crate) struct Message {
 }
 
 impl Message {
-    /// The same where only the message was copied, to `start`.
+    /// The same message with its offsets shifted, after it was copied to `start`.
     pub(crate) fn moved_to(self, start: usize) -> Self {
         Self {
             start,
@@ -56,11 +56,11 @@ impl Message {
 enum Ending {
     Length(usize),
     Chunked,
-    /// With the connection.
+    /// The body ends when the connection closes.
     Close,
 }
 
-/// A response that is being received: nothing is read twice but the line that was cut.
+/// An incremental response parser; it parses nothing twice except an incomplete line.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Reading {
     /// What is known of the message, once its head is there.
@@ -70,8 +70,8 @@ pub(crate) struct Reading {
 }
 
 impl Reading {
-    /// Reads on. `bytes` are all received since the request, of which at most `limit` may be needed; `headless` says that a
-    /// response to HEAD is awaited.
+    /// Continues parsing. `bytes` are all received since the request, of which at most `limit` may be needed; `headless` says
+    /// that a response to HEAD is awaited.
     pub(crate) fn read(&mut self, bytes: &[u8], headless: bool, limit: usize) -> Parsed {
         let (mut message, ending) = match self.head {
             Some(head) => head,
@@ -104,7 +104,7 @@ impl Reading {
         }
     }
 
-    /// The connection has ended after `bytes`: the message, if that was its end.
+    /// Called when the connection closed after `bytes`: returns the message if the close ends it.
     pub(crate) fn ended(&self, bytes: &[u8]) -> Option<Message> {
         let (mut message, ending) = self.head?;
         message.end = bytes.len();

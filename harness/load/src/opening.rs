@@ -1,4 +1,4 @@
-//! How a connection comes about: the socket, the handshake on another thread, and then its first use.
+//! Opening a connection: the socket, the handshake on another thread, and then its first use.
 
 use rustix::event::epoll::EventFlags;
 
@@ -17,7 +17,7 @@ impl Sender<'_> {
         }
     }
 
-    /// Something happened on a connection that is being opened.
+    /// Handles an epoll event for a connection that is being opened.
     pub(crate) fn on_opening(&mut self, slot: u32, flags: EventFlags) {
         let stream = self.pool.slots[slot as usize].stream.as_ref();
         if flags.intersects(EventFlags::ERR | EventFlags::HUP) {
@@ -26,7 +26,7 @@ impl Sender<'_> {
         } else if stream.is_some_and(met_itself) {
             self.lose(slot);
         } else if !flags.contains(EventFlags::OUT) {
-            // Not yet.
+            // Not connected yet.
         } else if self.pool.handshakes.is_none() {
             self.use_first(slot);
         } else if !self.pool.shake(slot) {
@@ -34,10 +34,10 @@ impl Sender<'_> {
         }
     }
 
-    /// Takes back the connections that are secure now.
+    /// Takes back the connections whose handshakes have finished.
     pub(crate) fn take_shaken(&mut self) {
         while let Some((token, outcome)) = self.pool.handshakes.as_ref().and_then(|shaken| shaken.next()) {
-            // Given up meanwhile, if there is no such connection.
+            // If there is no such connection, it was closed during the handshake.
             let Some(slot) = self.pool.slot_of(token) else {
                 continue;
             };
@@ -56,7 +56,7 @@ impl Sender<'_> {
         }
     }
 
-    /// A connection is open: sends what it was opened for.
+    /// Sends the request that a newly opened connection was opened for.
     fn use_first(&mut self, slot: u32) {
         self.pool.connected(slot);
         let connection = &mut self.pool.slots[slot as usize];
@@ -73,13 +73,13 @@ impl Sender<'_> {
         self.hear_early(slot);
     }
 
-    /// Hears what the other thread read behind the handshake: the first word in HTTP/2 is the server's.
+    /// Processes data that the handshake thread read past the handshake: an HTTP/2 server sends its first frame unasked.
     fn hear_early(&mut self, slot: u32) {
         let connection = &mut self.pool.slots[slot as usize];
         let (Some(secure), true) = (&mut connection.secure, connection.session.is_some()) else {
             return;
         };
-        // What is wrong is told again with the next bytes.
+        // An error here is reported again when the next bytes are read.
         if let Ok((count @ 1.., _)) = secure::read(secure, &[], &mut self.plain) {
             let now = self.clock.now();
             self.hear(slot, count, false, now);

@@ -23,13 +23,14 @@ pub struct RetryPolicy {
     pub attempts: u16,
     /// An attempt without a complete response after this long is given up and its connection closed.
     pub attempt_timeout: Duration,
-    /// Pause before the second attempt; doubles from then on. Half to one and a half of it is drawn.
+    /// The backoff before the second attempt, doubled for each later one. Jitter scales it by 0.5 to 1.5.
     pub base: Duration,
     /// No pause is longer than this.
     pub cap: Duration,
     /// Whether 429 and 503 are tried again (after `Retry-After`) rather than being the outcome.
     pub busy: bool,
-    /// The same for 503 alone: for a server that does not know then whether it took the request, and knows its key.
+    /// Like `busy`, but only for 503: for a server whose 503 leaves open whether it took the request, and that honours its
+    /// idempotency key.
     pub unavailable: bool,
 }
 
@@ -83,9 +84,9 @@ pub struct Options {
     pub connections_min: usize,
     /// Connections each thread may have open. When all are busy, due requests wait and their lag says so.
     pub connections_max: usize,
-    /// A connection of HTTP/1.1 is closed after about this long, between two requests, and another is opened in its place: from half of it
-    /// to one and a half, so that they do not all end at once. Whoever spreads connections over servers then also reaches new ones. None
-    /// keeps them as long as the server does.
+    /// An HTTP/1.1 connection is replaced between two requests after 0.5 to 1.5 times this long; the spread keeps connections
+    /// from all ending at once. This lets a load balancer that distributes connections reach new servers too. None keeps
+    /// connections for as long as the server does.
     pub life: Option<Duration>,
     /// Sent once on every connection opened before the run, and its response read: a warm path. None sends nothing.
     pub warm_up: Option<Vec<u8>>,
@@ -93,8 +94,8 @@ pub struct Options {
     pub spin: Spin,
     /// Whether to ask for `SCHED_FIFO`; refused silently without the right to it, see [`crate::Report::realtime`].
     pub realtime: bool,
-    /// Whether a second thread sends what a sending thread of an open loop is 20 us late for. The two stay on different cores, so
-    /// that it takes two; there is no second one with [`Spin::Off`], where being so late is usual.
+    /// Whether a standby thread sends the requests that an open-loop sending thread is 20 us late for. The two threads stay on
+    /// different cores, so this needs two cores. There is no standby thread with [`Spin::Off`], where that much lag is usual.
     pub standby: bool,
     /// The zero of every time in the run; shots are due relative to it. Leave about 50 ms for warming.
     pub start: Instant,
@@ -106,8 +107,8 @@ pub struct Options {
     pub seed: u64,
     /// Open or closed.
     pub mode: Loop,
-    /// For a server that accepts a request with a 202 and answers it later: finds in the body of the 202 what it calls the request. None if
-    /// every response is the answer.
+    /// For a server that accepts a request with a 202 and answers it later: extracts the request's id from the body of the 202.
+    /// None if every response is the answer.
     pub name: Option<fn(&[u8]) -> Option<u128>>,
     /// Gets a copy of every resolved request as it happens. A full channel never delays sending: what does not fit is forwarded
     /// later and counted in [`crate::Report::spilled`]. The run ends when all are forwarded, so the other end has to be emptied
@@ -117,12 +118,12 @@ pub struct Options {
     /// does not fit is forwarded later, in full. Only when more than 64 MiB of answers wait do requests wait, too, and count as
     /// [`crate::Report::starved`]. Like `live`, it has to be emptied by another thread, or dropped.
     pub exchanges: Option<SyncSender<Exchange>>,
-    /// How often a request may be sent on by a redirect. Only those that stay on the server are followed; the answer is the last one, and
-    /// counts from when the first request was due.
+    /// The most redirects to follow per request. Only those to the same server are followed; the answer is the last response,
+    /// timed from when the first request was due.
     pub redirects: u8,
     /// An answer may be this long, head and body as they are sent; a longer one is malformed.
     pub response_limit: usize,
-    /// Whether the report lists every request. Of a long run that costs more memory than everything else.
+    /// Whether the report lists every request. In a long run that costs more memory than everything else.
     pub keep: bool,
 }
 

@@ -25,14 +25,14 @@ pub(crate) enum Phase {
     Idle,
     Writing,
     Awaiting,
-    /// The server ended it without an answer, and a reset may still tell that it had not read the request.
+    /// The server closed the connection without an answer; a reset may still arrive and show that it had not read the request.
     Doubtful,
 }
 
 /// One slot of the pool.
 #[derive(Debug)]
 pub(crate) struct Connection {
-    /// Away while the handshake lasts.
+    /// None while the handshake thread has the socket.
     pub(crate) stream: Option<TcpStream>,
     /// For https.
     pub(crate) secure: Option<Box<ClientConnection>>,
@@ -63,7 +63,7 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// What its events are known by.
+    /// The connection's epoll token.
     fn token(&self, slot: u32) -> u64 {
         u64::from(self.generation) << 32 | u64::from(slot)
     }
@@ -150,7 +150,7 @@ impl Pool {
         self.idle.push(slot);
     }
 
-    /// Whether a connection has been open for about `life` nanoseconds: each has a length of its own, from half to one and a half of it.
+    /// Whether a connection has been open for about `life` nanoseconds: each has its own limit, between 0.5 and 1.5 times that.
     pub(crate) fn is_old(&self, slot: u32, life: u64, now: u64) -> bool {
         let connection = &self.slots[slot as usize];
         // Fibonacci hashing (Knuth, TAOCP 3, 6.4) spreads neighbours evenly.
@@ -185,7 +185,7 @@ impl Pool {
         Ok(())
     }
 
-    /// Gives a connected socket away to be made secure; false if that cannot be.
+    /// Hands a connected socket to the handshake thread; returns false if that fails.
     pub(crate) fn shake(&mut self, slot: u32) -> bool {
         let connection = &mut self.slots[slot as usize];
         let (Some(stream), Some(handshakes)) = (connection.stream.take(), &self.handshakes) else {
@@ -194,7 +194,7 @@ impl Pool {
         epoll::delete(&self.epoll, &stream).is_ok() && handshakes.begin(connection.token(slot), stream)
     }
 
-    /// Takes a socket back that is secure now.
+    /// Takes a socket back after its handshake.
     pub(crate) fn secured(
         &mut self,
         slot: u32,
@@ -221,7 +221,7 @@ impl Pool {
         (connection.phase != Phase::Closed && u64::from(connection.generation) == token >> 32).then_some(slot)
     }
 
-    /// Closes a connection; the request it carried, or [`NONE`].
+    /// Closes a connection; returns the request it carried, or [`NONE`].
     pub(crate) fn close(&mut self, slot: u32) -> u32 {
         let connection = &mut self.slots[slot as usize];
         if connection.phase == Phase::Idle {

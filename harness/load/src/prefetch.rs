@@ -1,7 +1,7 @@
-//! Prepares requests ahead of need, and takes the records of those that are over; one thread beside each sending thread.
+//! Prepares requests ahead of time and collects the records of finished ones; one such thread runs beside each sending thread.
 //!
-//! So that the sending thread neither serialises, nor allocates, nor waits for whoever listens: what the live channel cannot take
-//! at once is kept here and forwarded later, in full.
+//! This way the sending thread never serialises, allocates or waits for a consumer: records that the live channel cannot take at
+//! once are kept here and forwarded later, in full.
 
 use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
@@ -14,14 +14,14 @@ use crate::{Control, Loop, Options, Protocol, Sent, Source};
 /// Blocks that are ready at once: 8,192 requests, 0.4 s at 20,000 a second.
 const AHEAD: usize = 16;
 
-/// What came of the requests of one sending thread.
+/// The collected results of one sending thread's requests.
 #[derive(Debug, Default)]
 pub(crate) struct Collected {
-    /// All of them, if they are to be kept.
+    /// Every request's record, if records are to be kept.
     pub(crate) requests: Vec<Sent>,
-    /// Records that were forwarded later than at once.
+    /// Records that could not be forwarded at once.
     pub(crate) spilled: u64,
-    /// Records that nobody wanted any more.
+    /// Records that were dropped because the receiver was gone.
     pub(crate) unforwarded: u64,
 }
 
@@ -43,7 +43,7 @@ pub(crate) struct Prefetch<'a> {
     collected: Collected,
 }
 
-/// A sending thread's supply, and who prepares it: every `of`-th request from `part` on.
+/// Creates a sending thread's supply and the prefetcher that fills it with every `of`-th request from `part` on.
 pub(crate) fn prefetch<'a>(
     options: &Options,
     source: &'a dyn Source,
@@ -88,7 +88,7 @@ impl Prefetch<'_> {
             for place in start..len.min(start + BLOCK) {
                 let index = index(place);
                 let shot = self.source.shot(index);
-                // A run that is stopped wants its records, not its requests.
+                // After a stop, records are still needed, but the requests' bytes are not.
                 let wanted = !self.control.stopped();
                 let sent = Sent::scheduled(shot.n, shot.due_ns);
                 block.push(index as u32, sent, |bytes| match self.frames {
@@ -135,7 +135,7 @@ impl Prefetch<'_> {
         self.collected
     }
 
-    /// The order in which requests are due, unless it is the order they are in.
+    /// The indices of the requests sorted by due time; none if they are already in that order.
     fn order(&self, len: usize) -> Option<Vec<u32>> {
         let due = |index: u32| self.source.shot(index as usize).due_ns;
         let all = || (0..len).map(|place| (self.part + place * self.of) as u32);
@@ -161,7 +161,7 @@ fn collect(block: &Block, keep: bool, live: bool, collected: &mut Collected, spi
     }
 }
 
-/// Forwards what fits now; how many records nobody wanted.
+/// Forwards the records that fit now; returns how many were dropped because the receiver was gone.
 fn forward(live: Option<&SyncSender<Sent>>, spill: &mut VecDeque<Sent>) -> u64 {
     let Some(live) = live else { return 0 };
     while let Some(sent) = spill.front() {

@@ -18,7 +18,7 @@ pub(crate) fn tighten_timers() {
     let _ = rustix::thread::set_current_timer_slack(NonZeroU64::new(1));
 }
 
-/// Asks for `SCHED_FIFO`; whether it was granted.
+/// Requests `SCHED_FIFO`; returns whether it was granted.
 pub(crate) fn request_fifo() -> bool {
     let Ok(value) = ThreadPriorityValue::try_from(PRIORITY) else {
         return false;
@@ -31,8 +31,8 @@ pub(crate) fn request_fifo() -> bool {
     .is_ok()
 }
 
-/// Keeps this thread off one core, which it leaves to another thread; none if it may use only one anyway. Threads that do so one
-/// after the other leave different cores, and so do, as a rule, those of different processes.
+/// Removes one core from this thread's affinity, for another thread to use, and returns it; none if only one core is available.
+/// Successive callers give up different cores, and so, usually, do callers in different processes.
 pub(crate) fn leave_a_core() -> Option<usize> {
     static LEFT: AtomicUsize = AtomicUsize::new(0);
     let mut mine = sched_getaffinity(None).ok()?;
@@ -47,11 +47,11 @@ pub(crate) fn leave_a_core() -> Option<usize> {
     Some(left)
 }
 
-/// Keeps this thread on `core`.
+/// Pins this thread to `core`.
 pub(crate) fn stay_on(core: usize) {
     let mut only = CpuSet::new();
     only.set(core);
-    // Elsewhere it still helps, unless that is where the other one is.
+    // If pinning fails the thread still helps, unless it runs on the same core as the sending thread.
     let _ = sched_setaffinity(None, &only);
 }
 
@@ -72,7 +72,7 @@ pub(crate) fn run_delay() -> u64 {
 mod tests {
     use super::*;
 
-    /// Whoever leaves a core may not run on it, and has some other.
+    /// A thread that gives up a core cannot run on it, and still has another.
     #[test]
     fn a_core_that_is_left_is_left() {
         let before = sched_getaffinity(None).unwrap();

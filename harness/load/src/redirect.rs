@@ -1,6 +1,6 @@
-//! Redirects that stay on the server: the next request is made of the last one, and its answer is the answer.
+//! Follows redirects on the same server: the next request is derived from the last one, and the final response is the answer.
 //!
-//! What leads elsewhere is not followed. Load goes only where somebody said that it may.
+//! Redirects to other servers are not followed, because load may go only where the user allowed it.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::message::Message;
 use crate::sender::Sender;
 use crate::{Protocol, Response};
 
-/// Requests that were sent on, by their place in the schedule.
+/// Redirected requests, by their index in the schedule.
 #[derive(Debug, Default)]
 pub(crate) struct Redirects {
     open: BTreeMap<u32, Followed>,
@@ -17,9 +17,9 @@ pub(crate) struct Redirects {
 
 #[derive(Debug)]
 struct Followed {
-    /// As HTTP/1.1 writes it.
+    /// The request in HTTP/1.1 format.
     request: Vec<u8>,
-    /// As it is sent, if that is not the same.
+    /// The request as HTTP/2 frames; empty for HTTP/1.1.
     frames: Vec<u8>,
     times: u8,
     /// Not sent yet: it is still the same attempt.
@@ -43,14 +43,14 @@ impl Redirects {
         followed.is_some_and(|followed| std::mem::take(&mut followed.fresh))
     }
 
-    /// The request is over.
+    /// Forgets the redirects of a finished request.
     pub(crate) fn end(&mut self, shot: u32) {
         self.open.remove(&shot);
     }
 }
 
 impl Sender<'_> {
-    /// Whether `message`, the answer on a connection, sends its request on; then that is ready to be sent.
+    /// Whether the response `message` is a redirect to follow; if so, the next request is prepared.
     pub(crate) fn is_redirected(&mut self, slot: u32, message: &Message) -> bool {
         let most = self.options.redirects;
         if most == 0 || !matches!(message.status, 301 | 302 | 303 | 307 | 308) {
@@ -91,7 +91,7 @@ impl Sender<'_> {
         if self.options.endpoint.protocol == Protocol::Http2 {
             translate(&request, connection.secure.is_some(), &mut frames);
         }
-        // The server did what it was asked first.
+        // A redirect shows that the server has processed the original request.
         self.supply.slot_mut(shot).exposed = true;
         let followed = Followed {
             request,
@@ -104,7 +104,7 @@ impl Sender<'_> {
     }
 }
 
-/// The request after `request`, whose answer had `status` and led to `location`; none if that is another server, or no place at all.
+/// The request that follows `request` after a redirect with `status` to `location`; none if that is another server or is invalid.
 fn follow(request: &[u8], status: u16, location: &str, secure: bool) -> Option<Vec<u8>> {
     let end = request.windows(4).position(|four| four == b"\r\n\r\n")?;
     let (head, body) = (std::str::from_utf8(&request[..end]).ok()?, &request[end + 4..]);
@@ -205,7 +205,7 @@ fn without_dots(whole: &str) -> String {
 mod tests {
     use super::*;
 
-    /// Every way of naming a place on the same server is followed there, and no other server is.
+    /// Every form of location on the same server is followed, and none on another server.
     #[test]
     fn only_places_of_the_same_server_are_followed() {
         for (location, expected) in [
@@ -237,7 +237,7 @@ mod tests {
         );
     }
 
-    /// The next request is the last one at another place, or a GET without a body where that is meant.
+    /// The next request is the same one at the new location, or a GET without a body where the status calls for that.
     #[test]
     fn the_next_request_is_what_clients_make_of_it() {
         let post =

@@ -40,7 +40,7 @@ pub struct Report {
     pub relieved: u64,
     /// Responses that could not be read, and connections that could not be made secure.
     pub malformed: u64,
-    /// Why the first of them could not.
+    /// The reason for the first of those failures.
     pub malformed_reason: Option<Cow<'static, str>>,
     /// Records that did not fit the live channel at once and were forwarded later.
     pub spilled: u64,
@@ -63,7 +63,7 @@ pub struct Report {
 }
 
 impl Default for Report {
-    /// Of a run that sent nothing.
+    /// The report of a run that sent nothing.
     fn default() -> Self {
         Self::merge(Vec::new())
     }
@@ -148,7 +148,7 @@ impl Report {
     }
 }
 
-/// A histogram in HdrHistogram's V2 format, so that what is told elsewhere adds up to the count.
+/// Serialises a histogram in HdrHistogram's V2 format, so that reports from other processes can be added up exactly.
 mod exactly {
     use hdrhistogram::Histogram;
     use hdrhistogram::serialization::{Deserializer as Decoder, Serializer as _, V2Serializer};
@@ -182,7 +182,7 @@ fn rate_error(total: &Tally) -> f64 {
 mod tests {
     use super::*;
 
-    /// What threads count adds up; the run had real-time scheduling if each of them had.
+    /// The threads' counts are summed; the run had real-time scheduling only if every thread had it.
     #[test]
     fn the_report_is_of_all_sending_threads() {
         let part = |realtime, relieved, cpu_ns| {

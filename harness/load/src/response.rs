@@ -1,4 +1,4 @@
-//! A server's answer, kept as it came; what a check asks of it is worked out when it asks.
+//! A server's answer, stored as received and decoded on demand when a check needs it.
 
 use std::borrow::Cow;
 use std::io::Read;
@@ -9,9 +9,9 @@ use thiserror::Error;
 use crate::http2::hpack;
 use crate::message::{Message, Parsed, Reading, chunk};
 
-/// A body may be this long when it is decompressed; a few bytes can stand for any number.
+/// The maximum size of a decompressed body; a few compressed bytes can expand to any size.
 pub const BODY_LIMIT: usize = 64 << 20;
-/// What a browser accepts as well (RFC 9659).
+/// The largest zstd window, the same as browsers accept (RFC 9659).
 const ZSTD_WINDOW: u64 = 8 << 20;
 
 /// An answer with all its headers. Those of HTTP/2 look the same, with names in lower case.
@@ -22,7 +22,7 @@ pub struct Response {
     bytes: Vec<u8>,
     body: usize,
     chunked: bool,
-    /// What followed the body, in lines.
+    /// The trailers, as lines.
     trailers: String,
 }
 
@@ -69,7 +69,7 @@ impl Response {
         }
     }
 
-    /// The response that `bytes` are, as a server would send it over HTTP/1.1 before it closes the connection.
+    /// Parses `bytes` as an HTTP/1.1 response after which the server closes the connection.
     pub fn parse(bytes: &[u8]) -> Option<Self> {
         let mut reading = Reading::default();
         let message = match reading.read(bytes, false, usize::MAX) {
@@ -120,7 +120,7 @@ impl Response {
                 .flat_map(|(_, value)| value.split(',').map(str::trim))
                 .filter(|coding| !coding.is_empty())
         };
-        // Applied in the order in which they are named, those for the way last.
+        // Codings were applied in the order listed, transfer codings last.
         let applied: Vec<&str> = codings("content-encoding")
             .chain(codings("transfer-encoding"))
             .collect();
@@ -157,38 +157,39 @@ impl Response {
     }
 }
 
-/// Names and values of lines.
+/// Splits header lines into names and values.
 fn fields(lines: &str) -> impl Iterator<Item = (&str, &str)> {
     let fields = lines.lines().filter_map(|line| line.split_once(':'));
     fields.map(|(name, value)| (name, value.trim()))
 }
 
-/// The head of an HTTP/2 answer in lines, as HTTP/1.1 has it.
+/// Converts the head of an HTTP/2 answer to HTTP/1.1 lines.
 fn unpack(status: u16, block: &[u8]) -> Vec<u8> {
     format!("HTTP/2 {status}\r\n{}\r\n", lines(block)).into_bytes()
 }
 
-/// Headers of HTTP/2 in lines.
+/// Converts an HPACK block to header lines.
 fn lines(block: &[u8]) -> String {
     let mut lines = String::new();
-    // Lines end where values do: no header may hold their end (RFC 9113, section 8.2.1), and none is made of one that does.
+    // Headers must not contain CR or LF (RFC 9113, section 8.2.1); any that occur become spaces, so that they cannot create extra
+    // lines.
     let plain = |text: &[u8]| String::from_utf8_lossy(text).replace(['\r', '\n'], " ");
     let told = hpack::decode(block, |name, value| {
         if !name.starts_with(b":") {
             lines.extend([&plain(name), ": ", &plain(value), "\r\n"]);
         }
     });
-    // The status was read, so what cannot be read comes later: what was before it stands.
+    // The status was already decoded, so any error comes later in the block; the headers before it are kept.
     let _ = told;
     lines
 }
 
 fn decode<'a>(coding: &str, body: Cow<'a, [u8]>) -> Result<Cow<'a, [u8]>, BodyError> {
     match coding.to_ascii_lowercase().as_str() {
-        // Chunks were taken apart before.
+        // Chunked encoding was already removed.
         "identity" | "chunked" => Ok(body),
         "gzip" | "x-gzip" => expand(flate2::read::MultiGzDecoder::new(&*body), "gzip"),
-        // Meant is zlib's format; some servers send the bare stream (RFC 9110, section 8.4.1.2).
+        // `deflate` means the zlib format, but some servers send a raw stream (RFC 9110, section 8.4.1.2).
         "deflate" => match expand(flate2::read::ZlibDecoder::new(&*body), "deflate") {
             Err(BodyError::Damaged(_)) => expand(flate2::read::DeflateDecoder::new(&*body), "deflate"),
             expanded => expanded,

@@ -20,7 +20,7 @@ pub enum LoadError {
     /// An option makes no sense.
     #[error("{option}: {problem}; {remedy}")]
     Option {
-        /// Which.
+        /// The option's name.
         option: &'static str,
         /// What is wrong with it.
         problem: &'static str,

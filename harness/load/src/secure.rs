@@ -1,4 +1,4 @@
-//! Bytes of a secure connection on their way between the kernel and us.
+//! Reads and writes the bytes of a connection, with TLS where it is used.
 
 use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::net::TcpStream;
@@ -57,8 +57,8 @@ fn encrypt(
     }
 }
 
-/// Decrypts what was `received` into `plain`, which holds [`PLAIN`] bytes; how many there are, and whether the server said that
-/// these are its last.
+/// Decrypts `received` into `plain`, which holds [`PLAIN`] bytes. Returns the number of plain bytes, and whether the server
+/// closed the TLS session.
 pub(crate) fn read(
     secure: &mut ClientConnection,
     mut received: &[u8],

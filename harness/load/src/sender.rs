@@ -20,7 +20,7 @@ use crate::tally::Tally;
 use crate::window::Window;
 use crate::{Options, Protocol, Source};
 
-/// Sends in a row before answers get a turn, when the thread is behind.
+/// The most consecutive sends before answers are read, when the thread is behind.
 const BURST: u64 = 16;
 /// A read begins only if the next send is further away than one takes.
 const READ_COST: u64 = 12_000;
@@ -31,12 +31,12 @@ const SPARE_HOLDOFF: u64 = 50_000_000;
 /// How often attempts are checked for having taken too long.
 const SWEEP: u64 = 20_000_000;
 
-/// How a sending thread spends the time until it is needed again. None of it needs the state.
+/// How a sending thread waits until it is needed again. Waiting does not need the lock on the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rest {
-    /// Not at all: there is more to do.
+    /// No waiting: there is more to do.
     No,
-    /// Looking for events.
+    /// Polling for events.
     Look,
     /// Spinning until the time given.
     Spin(u64),
@@ -44,10 +44,10 @@ pub(crate) enum Rest {
     Sleep(u64),
 }
 
-/// What threads beside a sending one do for it.
+/// The sending thread's channels to its auxiliary threads.
 #[derive(Debug, Default)]
 pub(crate) struct Beside {
-    /// For those who check answers.
+    /// Passes answers on for checking.
     pub(crate) delivery: Option<Delivery>,
     /// For https.
     pub(crate) handshakes: Option<Handshakes>,
@@ -65,11 +65,11 @@ pub(crate) struct Sender<'a> {
     pub(crate) retries: Retries,
     pub(crate) redirects: Redirects,
     pub(crate) pool: Pool,
-    /// For those who check answers.
+    /// Passes answers on for checking.
     pub(crate) delivery: Option<Delivery>,
     pub(crate) tally: Tally,
     pub(crate) scratch: Box<[u8]>,
-    /// The same as plain text, where connections are secure.
+    /// The decrypted content of `scratch`, for TLS connections.
     pub(crate) plain: Box<[u8]>,
     /// [`Options::warm_up`] as it is sent.
     pub(crate) warm_up: Vec<u8>,
@@ -101,7 +101,7 @@ impl<'a> Sender<'a> {
             clock: Clock::starting_at(options.start),
             unresolved: supply.len(),
             agenda: {
-                // The first requests are there before the start.
+                // Waits until the first requests are prepared, so that they are ready before the start.
                 if supply.len() > 0 {
                     supply.ensure(0);
                 }
@@ -166,7 +166,7 @@ impl<'a> Sender<'a> {
         self.has_room() && (self.pool.idle_count() > 0 || self.pool.may_grow())
     }
 
-    /// Whether the answers to more requests would find a place.
+    /// Whether there is room to buffer more answers.
     fn has_room(&self) -> bool {
         self.delivery.as_ref().is_none_or(Delivery::has_room)
     }
@@ -178,7 +178,7 @@ impl<'a> Sender<'a> {
         self.read_between(inbox)
     }
 
-    /// Sends what is due, at most [`BURST`] requests; how many.
+    /// Sends the requests that are due, at most [`BURST`]; returns how many.
     pub(crate) fn fire_due(&mut self) -> u64 {
         let mut sent = 0;
         for _ in 0..BURST {
@@ -278,7 +278,7 @@ impl<'a> Sender<'a> {
         Rest::No
     }
 
-    /// A sleep that began at `slept_at` and was to end at `wake` is over.
+    /// Called after a sleep that began at `slept_at` and was to end at `wake`.
     pub(crate) fn woke(&mut self, inbox: &Inbox, slept_at: u64, wake: u64) {
         let now = self.clock.now();
         let by_timer = inbox.is_empty() && now >= wake;
@@ -336,7 +336,8 @@ impl<'a> Sender<'a> {
         self.answered = answered;
     }
 
-    /// Timeouts of attempts and the limit on real-time CPU; the nanoseconds that the thread must sleep for the latter, if any.
+    /// Enforces attempt timeouts and the limit on real-time CPU. Returns the nanoseconds that the thread must sleep for the
+    /// latter, if any.
     pub(crate) fn keep_limits(&mut self) -> Option<u64> {
         let now = self.clock.now();
         if now >= self.next_sweep {

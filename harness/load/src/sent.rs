@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Why it is not known what the platform made of a request, or that it never saw it.
+/// Why a request has no response: it never reached the server, or its fate is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SendError {
@@ -15,7 +15,7 @@ pub enum SendError {
     Unknown,
 }
 
-/// One request: when it was meant, what was done, what came back. All times are nanoseconds since the start of the run.
+/// One request: when it was due, what was done, what came back. All times are nanoseconds since the start of the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sent {
     /// See [`crate::Shot::n`].
@@ -30,10 +30,10 @@ pub struct Sent {
     pub last_byte_ns: u64,
     /// HTTP status; zero when `error` is set.
     pub status: u16,
-    /// What a 202 called it, see [`crate::Options::name`].
+    /// The id given in a 202, see [`crate::Options::name`].
     pub id: Option<u128>,
-    /// How often it was attempted. One that the server certainly never read, because it had closed the idle connection before, is
-    /// followed by another at once, whatever the policy.
+    /// The number of attempts. If the server certainly never read an attempt, because it had closed the idle connection before,
+    /// another follows at once, whatever the retry policy.
     pub attempts: u16,
     /// Seconds of `Retry-After`, if the last response had one.
     pub retry_after: Option<u32>,

@@ -1,10 +1,10 @@
-//! From an attempt's end to the request's: answered, tried again, or given up.
+//! Decides after each attempt whether the request is answered, retried or given up.
 
 use crate::SendError;
 use crate::pool::{NONE, Phase};
 use crate::sender::Sender;
 
-/// A server that closes so many connections in a row under one request is not closing idle ones.
+/// The most free retries of one request: a server that closes this many connections in a row is not just closing idle ones.
 const MOST_UNREAD: u16 = 16;
 
 /// How long a reset may take to arrive.
@@ -24,7 +24,7 @@ impl Sender<'_> {
             let wait = u64::from(record.retry_after.unwrap_or(0)) * 1_000_000_000;
             if record.attempts < self.options.retry.attempts && now.saturating_add(wait) < self.deadline(shot)
             {
-                // It may have been taken all the same.
+                // After a 503 the server may still have accepted the request.
                 let taken = record.status == 503;
                 self.supply.slot_mut(shot).exposed |= taken;
                 return self.attempt_failed(shot, Some(wait));
@@ -32,7 +32,7 @@ impl Sender<'_> {
         }
         let slot = self.supply.slot_mut(shot);
         if slot.exposed && matches!(slot.sent.status, 408 | 429) {
-            // It speaks of this attempt; an earlier one without a response may have been accepted.
+            // The status applies only to this attempt; an earlier one without a response may have been accepted.
             slot.sent.error = Some(SendError::Unknown);
         }
         self.resolve(shot, now);
@@ -59,8 +59,8 @@ impl Sender<'_> {
         slot.sent.attempts.saturating_sub(slot.unread) >= self.options.retry.attempts
     }
 
-    /// An attempt was lost before the server can have read it, as when it closed the idle connection a moment earlier: another
-    /// one cannot make the server do anything twice.
+    /// Retries an attempt that was lost before the server could read it, as when it had just closed the idle connection. Such a
+    /// retry cannot make the server do anything twice.
     pub(crate) fn attempt_unread(&mut self, shot: u32) {
         let now = self.clock.now();
         let until = self.deadline(shot);

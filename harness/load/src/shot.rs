@@ -12,7 +12,7 @@ pub struct Shot {
     pub due_ns: u64,
 }
 
-/// A schedule that can be asked for each of its requests, in any order and more than once, and always says the same.
+/// A schedule that can be asked for each of its requests, in any order and more than once, and always returns the same.
 ///
 /// Requests are asked for shortly before they are due, on a thread beside the sending one: a schedule of millions need not be
 /// serialised at once.
@@ -37,7 +37,7 @@ pub trait Source: Debug + Send + Sync {
 pub struct Shots {
     bytes: Vec<u8>,
     shots: Vec<Shot>,
-    /// Where the bytes of each end.
+    /// The end offset of each request in the buffer.
     ends: Vec<usize>,
 }
 
@@ -57,7 +57,7 @@ impl Shots {
         });
     }
 
-    /// How many there are.
+    /// The number of requests.
     pub fn len(&self) -> usize {
         self.shots.len()
     }

@@ -1,8 +1,8 @@
-//! A second thread, on another core, that sends what the first one is late for.
+//! A standby thread on another core, which sends the requests that the sending thread is late for.
 //!
-//! A core can stand still: a hypervisor gives it to somebody else, a sleeping one is woken late, an interrupt takes long. Two
-//! cores seldom do at the same moment. So while the first thread sleeps or spins, this one sleeps towards a little after the
-//! next due time; if the request is still there by then, it sends it.
+//! A core can stall: a hypervisor deschedules it, it wakes late from sleep, or an interrupt takes long. Two cores rarely stall at
+//! the same moment. So while the first thread sleeps or spins, this one sleeps until shortly after the next due time, and sends
+//! the request if it is still unsent.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, OnceLock, TryLockError};
@@ -13,9 +13,9 @@ use crate::clock::{Clock, thread_cpu};
 use crate::realtime;
 use crate::sender::Sender;
 
-/// How late the first thread is when it is relieved; one that spun is late by less than a microsecond.
+/// The lag at which the standby thread takes over; a thread that was spinning is late by less than a microsecond.
 const RELIEF: u64 = 20_000;
-/// While the first thread works, this one looks after it less and less often, down to this.
+/// While the first thread is busy, the standby thread backs off between checks, up to this interval.
 const LONGEST: u64 = 1_000_000;
 /// No request is to be sent.
 const NOTHING: u64 = u64::MAX;
@@ -47,7 +47,7 @@ impl Default for Watch {
     }
 }
 
-/// Ends the watch when dropped, also by a panic of the first thread.
+/// Stops the standby thread when dropped, also if the first thread panics.
 pub(crate) struct Shift<'a>(&'a Watch);
 
 impl Drop for Shift<'_> {
@@ -57,18 +57,18 @@ impl Drop for Shift<'_> {
 }
 
 impl Watch {
-    /// The watch is kept by `thread`, for as long as the result lives.
+    /// Registers `thread` as the standby thread until the returned guard is dropped.
     pub(crate) fn by(&self, thread: Thread) -> Shift<'_> {
         self.thread.get_or_init(|| thread);
         Shift(self)
     }
 
-    /// Says what is due next; to be called with the state in hand.
+    /// Publishes the next due time; call it while holding the lock on the state.
     pub(crate) fn post(&self, due: Option<u64>) {
         self.change(due.unwrap_or(NOTHING));
     }
 
-    /// Times only grow, so that a thread that sleeps towards one need not be told of the next. What is over stays so.
+    /// Due times only increase, so a thread that sleeps until one need not be woken for the next. `OVER` is final.
     fn change(&self, to: u64) {
         let change = |from| (from != OVER).then_some(to);
         let changed = self.due.fetch_update(Ordering::AcqRel, Ordering::Acquire, change);
@@ -81,13 +81,13 @@ impl Watch {
     }
 }
 
-/// The second thread's life, on `core`.
+/// The standby thread's main loop, pinned to `core`.
 pub(crate) fn stand_by(core: usize, shared: &Mutex<Sender<'_>>, watch: &Watch, clock: Clock) -> Relief {
     // The scheduling class is that of the first thread, which started this one.
     realtime::tighten_timers();
     realtime::stay_on(core);
     let mut sent = 0;
-    // Nothing is tried before `rest`, and the next time `pause` later.
+    // `rest` is the earliest time of the next try, and `pause` the current backoff.
     let (mut seen, mut pause, mut rest) = (NOTHING, RELIEF, 0);
     loop {
         let due = watch.due.load(Ordering::Acquire);
@@ -106,7 +106,7 @@ pub(crate) fn stand_by(core: usize, shared: &Mutex<Sender<'_>>, watch: &Watch, c
             thread::park_timeout(Duration::from_nanos(until - now));
             continue;
         }
-        // Never waits for the first thread: while it has the state it is at work.
+        // Never block on the lock: if the first thread holds it, that thread is running.
         match shared.try_lock() {
             Ok(mut sender) if !sender.control.stopped() => {
                 sent += sender.fire_due();
@@ -137,7 +137,8 @@ mod tests {
 
     const SHOTS: u64 = 40;
 
-    /// `first` plays the first thread of a run whose requests are all due; what the second did, and how many were sent in all.
+    /// Runs `first` as the first thread of a run whose requests are all due. Returns what the standby thread did, and the total
+    /// sent.
     fn relieved(first: impl FnOnce(&Mutex<Sender<'_>>, &TcpListener, &Watch)) -> (Relief, u64) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         // Bounds `accept`, so that a second thread that sends nothing fails the test.
@@ -175,7 +176,7 @@ mod tests {
         })
     }
 
-    /// A first thread that does nothing more is relieved of everything that is due.
+    /// If the first thread stalls, the standby thread sends everything that is due.
     #[test]
     fn what_the_first_thread_does_not_send_the_second_does() {
         let (relief, sent) = relieved(|_, listener, watch| {
@@ -187,7 +188,7 @@ mod tests {
         assert_eq!((relief.sent, sent), (SHOTS, SHOTS));
     }
 
-    /// A first thread that is at work is left alone, however late it is, and not watched all the time.
+    /// While the first thread holds the lock, the standby thread sends nothing, however late it is, and does not poll constantly.
     #[test]
     fn a_first_thread_at_work_is_not_disturbed() {
         let (relief, sent) = relieved(|shared, _, watch| {
@@ -220,7 +221,7 @@ mod tests {
         assert_eq!((relief.sent, sent), (0, 0));
     }
 
-    /// The second thread may say what is due next after the first has gone.
+    /// A due time that the standby thread posts after the first has finished does not restart the watch.
     #[test]
     fn what_is_over_stays_over() {
         let watch = Watch::default();

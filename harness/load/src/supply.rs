@@ -1,4 +1,4 @@
-//! The sending thread's end: requests that are ready, and blocks that are done with.
+//! The sending thread's end of the prefetcher: it takes prepared blocks of requests and returns finished ones.
 
 use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, SyncSender, TryRecvError, TrySendError};
@@ -76,7 +76,7 @@ impl Supply {
         &self.block(shot).slots[shot as usize % BLOCK]
     }
 
-    /// The same, to be changed.
+    /// Like `slot`, but mutable.
     pub(crate) fn slot_mut(&mut self, shot: u32) -> &mut Slot {
         match &mut self.held[shot as usize / BLOCK - self.first] {
             Some(block) => &mut block.slots[shot as usize % BLOCK],
@@ -84,7 +84,7 @@ impl Supply {
         }
     }
 
-    /// What is sent.
+    /// The bytes of the request.
     pub(crate) fn bytes(&self, shot: u32) -> &[u8] {
         self.block(shot).bytes(shot as usize % BLOCK)
     }
@@ -111,11 +111,11 @@ impl Supply {
         }
     }
 
-    /// Gives back what is left. Not for the time while something is still to be sent.
+    /// Returns the remaining blocks. This may block, so call it only after sending has ended.
     pub(crate) fn close(self) {
         drop(self.ready);
         for block in self.waiting.into_iter().chain(self.held.into_iter().flatten()) {
-            // Nobody there to take it means that nobody wants its records.
+            // If the receiver is gone, the records are not needed.
             let _ = self.used.send(block);
         }
     }

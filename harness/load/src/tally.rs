@@ -19,7 +19,7 @@ pub fn nanos_histogram() -> Histogram<u64> {
     }
 }
 
-/// The span of both.
+/// The smallest range that covers both.
 pub(crate) fn widen(a: (u64, u64), b: (u64, u64)) -> (u64, u64) {
     (a.0.min(b.0), a.1.max(b.1))
 }
@@ -84,7 +84,7 @@ impl Tally {
         self.late += u64::from(nanos > LATE);
     }
 
-    /// Something came that is no answer, or a connection could not be made secure; the first reason is kept.
+    /// Counts a malformed response or a failed TLS handshake; the first reason is kept.
     pub(crate) fn malformed(&mut self, reason: impl Into<Cow<'static, str>>) {
         self.unreadable += 1;
         if self.malformed_reason.is_none() {
@@ -92,7 +92,7 @@ impl Tally {
         }
     }
 
-    /// A request is over.
+    /// Counts a finished request.
     pub(crate) fn resolved(&mut self, request: &Sent) {
         if let Some(sent) = request.sent_ns {
             self.sent += 1;

@@ -1,4 +1,4 @@
-//! What https needs: whom to trust, and who we are.
+//! TLS configuration: trusted authorities and the client's identity.
 
 mod verifier;
 
@@ -20,26 +20,26 @@ use verifier::{Anybody, Known};
 pub struct TlsFiles {
     /// Certificates of the authorities that are trusted, or of the server itself. If there are none, the authorities of the system.
     pub authorities: Vec<PathBuf>,
-    /// The client's certificate, with those that lead to its authority.
+    /// The client's certificate, with its chain.
     pub certificate: Option<PathBuf>,
     /// Its key; if there is none, it lies in the same file as the certificate.
     pub key: Option<PathBuf>,
 }
 
-/// How a server is made sure of. Shared by clones, with the tickets that shorten later handshakes.
+/// The TLS settings for one server. Clones share them, including the session tickets that shorten later handshakes.
 #[derive(Clone)]
 pub struct Tls {
     name: ServerName<'static>,
     config: Arc<ClientConfig>,
 }
 
-/// Why there is no https.
+/// Why TLS could not be configured.
 #[derive(Debug, Error)]
 pub enum TlsError {
     /// A file cannot be used.
     #[error("{path}: {problem}")]
     File {
-        /// Which.
+        /// The file's path.
         path: PathBuf,
         /// What is wrong with it.
         problem: String,
@@ -47,7 +47,7 @@ pub enum TlsError {
     /// The name is neither a host name nor an address.
     #[error("`{0}` is no name that a server could have a certificate for")]
     Name(String),
-    /// The system trusts nobody.
+    /// The system has no trusted certificate authorities.
     #[error("this system has no certificates of authorities; install `ca-certificates` or name a file")]
     NoAuthorities,
     /// Certificate, key and authorities do not fit together.
@@ -97,7 +97,7 @@ impl Tls {
         })
     }
 
-    /// Takes any server for `name`: whoever is in between can read and change everything.
+    /// Accepts any server as `name`: a man in the middle can read and change everything.
     ///
     /// # Errors
     /// See [`TlsError`].
@@ -136,7 +136,7 @@ impl Tls {
         })
     }
 
-    /// The same, offering `protocol` by its name in TLS (ALPN).
+    /// A copy of these settings that offers `protocol` by ALPN.
     pub(crate) fn offering(&self, protocol: &str) -> Self {
         let mut config = (*self.config).clone();
         config.alpn_protocols = vec![protocol.as_bytes().to_vec()];
@@ -146,14 +146,14 @@ impl Tls {
         }
     }
 
-    /// Why a connection that is secure now does not speak what it has to.
+    /// An error message if the handshake did not negotiate the required protocol.
     pub(crate) fn disagrees(&self, connection: &rustls::ClientConnection) -> Option<&'static str> {
         let agreed = connection.alpn_protocol().unwrap_or(b"http/1.1");
         let wanted = self.config.alpn_protocols.iter().any(|name| name == agreed);
         (!wanted).then_some("the server does not speak the version of HTTP that is asked for")
     }
 
-    /// A connection that is to be secured.
+    /// A new TLS client session, before its handshake.
     pub(crate) fn connection(&self) -> Result<rustls::ClientConnection, Error> {
         rustls::ClientConnection::new(Arc::clone(&self.config), self.name.clone())
     }
@@ -190,12 +190,12 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     }
 }
 
-/// Why a handshake failed, in the words of who has to mend it.
+/// Explains a failed handshake in terms that the user can act on.
 pub(crate) fn explain(error: &Error) -> String {
     match error {
         Error::InvalidCertificate(problem) => match problem {
-            // A signature is bad when the authority was made anew under its old name.
-            // Others are those of a certificate that is its own authority.
+            // `BadSignature` occurs when an authority was recreated under its old name, `Other` when the certificate is its own
+            // authority.
             CertificateError::UnknownIssuer | CertificateError::BadSignature | CertificateError::Other(_) => {
                 "the server's certificate was issued by an authority that is not trusted; name its file, if it is yours".to_owned()
             }

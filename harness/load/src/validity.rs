@@ -1,4 +1,4 @@
-//! When a measurement may be believed.
+//! Whether the generator was punctual enough for a measurement to count.
 
 use std::time::Duration;
 
@@ -20,8 +20,8 @@ pub fn sent_beyond(lag: &Histogram<u64>, bound: Duration) -> u64 {
 
 /// Whether the generator kept its schedule well enough for the trial to count. A void trial is not a slow platform.
 ///
-/// It did if its lag p99.9 is within the [`lag_bound`]. Of fewer than a thousand sends that percentile is the slowest of
-/// them, so there one may be later: a pause of the machine that met a single request moves no percentile that is shown.
+/// It did if its lag p99.9 is within the [`lag_bound`]. With fewer than a thousand sends that percentile is the maximum, so one
+/// send may exceed the bound: a pause of the machine that hit a single request moves no percentile that is shown.
 pub fn is_valid(lag: &Histogram<u64>, latency_p99: Duration) -> bool {
     sent_beyond(lag, lag_bound(latency_p99)) <= (lag.len() / 1000).max(1)
 }
@@ -57,7 +57,7 @@ mod tests {
         }
     }
 
-    /// One in a thousand may be late; of fewer, one.
+    /// One send in a thousand may be late; with fewer sends, one may be.
     #[test]
     fn one_late_send_in_a_thousand_is_no_void_trial() {
         for (in_time, late, is_kept) in [

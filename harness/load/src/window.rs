@@ -57,7 +57,7 @@ impl Window {
         }
     }
 
-    /// Closes a slice when one is over; the nap in nanoseconds that a thread of real-time class must take now, if any.
+    /// Ends the current time slice if it is over. Returns the nanoseconds that a real-time thread must sleep now, if any.
     pub(crate) fn settle(&mut self, now: u64) -> Option<u64> {
         let elapsed = now.saturating_sub(self.slice_start);
         if elapsed < SLICE {

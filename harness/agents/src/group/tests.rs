@@ -6,7 +6,7 @@ use std::process::Command;
 use super::super::outbox::Outbox;
 use super::*;
 
-/// Agents that say what their files hold and take any order.
+/// Fake agents that print the content of their files and accept any order.
 struct Readers(Vec<PathBuf>);
 
 impl AgentHosts for Readers {
@@ -62,7 +62,7 @@ fn an_agent_with_another_plan_is_refused() {
     );
 }
 
-/// All that agents tell is passed on, and one whose words cannot be read is lost.
+/// All data from agents is passed on, and an agent whose data cannot be parsed counts as lost.
 #[test]
 fn what_agents_tell_is_heard() {
     let folder = tempfile::tempdir().unwrap();

@@ -1,5 +1,5 @@
-//! Lag behind the declared schedule, seen at a sink that stamps arrivals, idle and with a hog on every core; first of a thread
-//! that sends nothing.
+//! Lag behind the schedule as seen by a sink that timestamps arrivals, idle and with a CPU hog on every core. The baseline is a
+//! thread that sends nothing.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -10,7 +10,7 @@ use crate::Hogs;
 use crate::peer::{Grid, PEERS, WORKERS};
 use crate::sink::{Arrival, Sink};
 
-/// Pairs of a thread that sends nothing and our generator. A shared machine halts its cores now and then, also in one of these.
+/// Rounds of the baseline thread and our generator. Several are run, because a shared machine may stall its cores during any one.
 const ROUNDS: usize = 3;
 
 /// What one run looked like at the sink.
@@ -23,7 +23,7 @@ struct Seen {
 }
 
 impl Seen {
-    /// Of at least one lag, in order, in microseconds.
+    /// Summarises lags in microseconds, which must be sorted and not empty.
     fn of(lags: &[f64], rate_error: f64) -> Self {
         let at = |q: f64| lags[((lags.len() as f64 * q).ceil() as usize).clamp(1, lags.len()) - 1];
         Self {
@@ -51,7 +51,8 @@ pub(crate) fn measure(full: bool) {
     }
 }
 
-/// All generators at one rate, each of ours after a thread that only waits, which is what the machine then allows one thread.
+/// Measures all generators at one rate. Each round of ours follows a thread that only waits, which shows the machine's best case
+/// at that time.
 fn row(rate: u64, seconds: u64, hogged: bool, full: bool) {
     let cores = if hogged { "hog" } else { "idle" };
     let mut sink = Sink::start("fifo");
@@ -72,7 +73,7 @@ fn row(rate: u64, seconds: u64, hogged: bool, full: bool) {
     noted(&mut sink, (rate, cores, "tally plain"), seconds, |options| {
         options.realtime = false;
     });
-    // A peer runs once, so it is held against the middle one of ours.
+    // A peer runs once, so it is compared with the median of our runs.
     let own = spread(&mut at_sink).0;
     let (middle, worst) = spread(&mut by_own_record);
     println!(
@@ -106,13 +107,13 @@ fn row(rate: u64, seconds: u64, hogged: bool, full: bool) {
     }
 }
 
-/// The median and the greatest of at least one.
+/// The median and maximum; `values` must not be empty.
 fn spread(values: &mut [f64]) -> (f64, f64) {
     values.sort_by(f64::total_cmp);
     (values[values.len() / 2], values[values.len() - 1])
 }
 
-/// One run of ours, with what its own record says: what was seen, and its own p99.9, in microseconds.
+/// Runs our generator once; returns what the sink saw, and the p99.9 lag by the generator's own record, in microseconds.
 fn noted(
     sink: &mut Sink,
     (rate, cores, name): (u64, &str, &str),

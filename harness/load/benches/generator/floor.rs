@@ -1,4 +1,4 @@
-//! What this machine lets the most privileged thread have: one that does nothing but wait for its deadlines.
+//! The lowest lag this machine allows: that of a top-priority thread that only waits for its deadlines.
 
 use std::num::NonZeroU64;
 use std::time::{Duration, Instant};
@@ -8,12 +8,12 @@ use thread_priority::unix::{
 };
 use thread_priority::{ThreadPriority, ThreadPriorityValue};
 
-/// Above the generator's own class.
+/// Higher than the generator's priority.
 const PRIORITY: u8 = 20;
-/// Before its deadline the thread no longer sleeps, as the generator does not either: a core that is awake is on time.
+/// The thread spins for this long before its deadline, as the generator does, to avoid wake-up latency.
 const SPIN: Duration = Duration::from_micros(60);
 
-/// Asks for the highest class of the scheduler for this thread; without the right to it the thread stays as it is.
+/// Requests real-time scheduling for this thread; without permission, nothing changes.
 pub(crate) fn first_in_line() {
     let _ = ThreadPriorityValue::try_from(PRIORITY).map(|value| {
         set_thread_priority_and_policy(
@@ -24,7 +24,7 @@ pub(crate) fn first_in_line() {
     });
 }
 
-/// Microseconds by which each of so many deadlines was missed, in order. No single thread on this machine, now, is less late.
+/// The lag at each deadline in microseconds, sorted. No single thread on this machine can currently do better.
 pub(crate) fn lags(rate: u64, seconds: u64) -> Vec<f64> {
     let waiting = std::thread::spawn(move || {
         first_in_line();

@@ -1,7 +1,7 @@
-//! What generators say of a server that stands still for one second of ten.
+//! What generators report for a server that freezes for one second out of ten.
 //!
-//! A thousand requests are due in that second, and wait from a whole second to nothing. Of ten thousand that is one in ten, so 95 % of all
-//! take at most half a second, and 99 % at most nine tenths.
+//! A thousand requests are due in that second, and wait between a whole second and no time. They are a tenth of all ten thousand,
+//! so p95 is half a second and p99 is 0.9 seconds.
 
 use std::net::SocketAddr;
 use std::process::{Command, Stdio};
@@ -16,7 +16,7 @@ const RATE: u64 = 1_000;
 const SECONDS: u64 = 10;
 const STOP: Duration = Duration::from_secs(1);
 
-/// Programs that are told the same, and how each writes a percentile.
+/// Peers that are run with the same load, and how each labels a percentile.
 const PEERS: [(&str, &str, [&str; 2]); 2] = [
     ("wrk", "-t1 -c16 -d10s --latency", ["90%", "99%"]),
     ("hey", "-c=16 -q=63 -z=10s", ["95% in", "99% in"]),
@@ -62,7 +62,7 @@ fn stand_still(server: &Server, full: bool) {
     kill_process(process, Signal::CONT).unwrap();
 }
 
-/// Milliseconds that 95 and 99 % of the requests took at most.
+/// The p95 and p99 latency in milliseconds.
 fn ours(address: SocketAddr, seconds: u64, hurt: &(dyn Fn() + Sync)) -> (f64, f64) {
     let mut shots = Shots::new();
     for n in 0..RATE * seconds {

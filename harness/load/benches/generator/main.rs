@@ -17,7 +17,7 @@ mod throughput;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// A hog ends itself if whoever started it is gone.
+/// A hog exits after this long, in case its parent has died.
 const HOG_LIFE: Duration = Duration::from_mins(1);
 
 fn main() {
@@ -28,7 +28,7 @@ fn main() {
         Some("--list") => println!("generator: benchmark"),
         _ => {
             let full = arguments.iter().any(|argument| argument == "--bench");
-            // A word that names a part measures that part alone.
+            // An argument that names a part of the benchmark runs only that part.
             let wanted = |part: &str| {
                 let mut words = arguments
                     .iter()

@@ -16,12 +16,12 @@ use tally_load::{Control, Endpoint, Options, Protocol, RetryPolicy, Shots, Spin,
 const CONNECTIONS: usize = 16;
 const BODY: &str = "{\"answer\":42}";
 
-/// A way to ask, by its place among nginx's ports.
+/// A protocol variant; its index selects nginx's port.
 struct Way {
     name: &'static str,
     protocol: Protocol,
     secure: bool,
-    /// Programs to compare with, and what they are told before the URL; `N` stands for the number of requests.
+    /// Programs to compare with, and their arguments before the URL; `N` stands for the number of requests.
     peers: &'static [(&'static str, &'static str)],
 }
 
@@ -90,7 +90,7 @@ pub(crate) fn measure(full: bool) {
     }
 }
 
-/// Of at least one.
+/// `values` must not be empty.
 fn median(values: &mut [f64]) -> f64 {
     values.sort_by(f64::total_cmp);
     values[values.len() / 2]

@@ -1,7 +1,7 @@
-//! An HTTP server that says 202 to everything and remembers when each request arrived, on which connection.
+//! An HTTP server that answers 202 to everything and records when each request arrived, on which connection.
 //!
-//! The time is the kernel's own stamp: on one machine that of the sender's system call, so that a sink that wakes late does not
-//! count against who sent.
+//! Times are kernel timestamps. On one machine that is the time of the sender's system call, so a sink that wakes late does not
+//! count against the sender.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, IoSliceMut, Read, Write};
@@ -25,15 +25,15 @@ const MOST: usize = 4_000_000;
 /// A request as the sink saw it: nanoseconds of the wall clock, and which connection.
 pub(crate) type Arrival = (u64, u32);
 
-/// The child's whole life: serves until standard input ends; a line on it asks for the arrivals since the last one.
+/// The child process: serves until standard input ends. Each line of input requests the arrivals since the previous one.
 pub(crate) fn serve(fifo: bool) {
     if fifo {
-        // Above the generator's class, so that arrivals are stamped when they arrive. Without the right to it: later.
+        // A higher priority than the generator's, so that arrivals are read promptly. Without permission they are read later.
         crate::floor::first_in_line();
     }
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     listener.set_nonblocking(true).unwrap();
-    // Inherited by its connections; before the first of them, because the kernel takes a moment to begin with stamps.
+    // Connections inherit this option. It is set before the first one, because the kernel takes a moment to start timestamping.
     setsockopt(&listener, sockopt::ReceiveTimestampns, &true).unwrap();
     let mut output = std::io::stdout().lock();
     writeln!(output, "{}", listener.local_addr().unwrap()).unwrap();
@@ -85,7 +85,7 @@ pub(crate) fn serve(fifo: bool) {
     }
 }
 
-/// Reads what is there and answers complete requests; whether the connection is still of use.
+/// Reads available bytes and answers complete requests; returns whether the connection is still usable.
 fn answer(
     stream: &mut TcpStream,
     buffer: &mut Vec<u8>,

@@ -1,4 +1,4 @@
-//! Headers of HTTP/2 without its dynamic table, so that each block stands for itself (RFC 7541).
+//! HPACK without the dynamic table, so that each header block can be decoded on its own (RFC 7541).
 
 use std::borrow::Cow;
 
@@ -85,7 +85,7 @@ const BITS: [u8; 256] = [
     27, 27, 26,
 ];
 
-/// The codes by length: the first of each, and where its byte stands among all, which are in the order of their codes.
+/// The Huffman codes by length: the first code of each length, and the position of its byte in the list of bytes sorted by code.
 struct Codes {
     first: [u32; 31],
     place: [usize; 32],
@@ -114,7 +114,7 @@ const CODES: Codes = {
     Codes { first, place, bytes }
 };
 
-/// Text in Huffman's code.
+/// Decodes Huffman-coded text.
 fn expand(coded: &[u8]) -> Result<Vec<u8>, Damaged> {
     let mut text = Vec::with_capacity(coded.len() * 2);
     let (mut code, mut length) = (0u32, 0);
@@ -132,7 +132,7 @@ fn expand(coded: &[u8]) -> Result<Vec<u8>, Damaged> {
             }
         }
     }
-    // What is left is filled with ones, and is less than a byte (section 5.2).
+    // Padding must be all ones and shorter than a byte (section 5.2).
     if length < 8 && code == (1 << length) - 1 {
         Ok(text)
     } else {
@@ -175,7 +175,7 @@ fn text<'a>(block: &mut &'a [u8]) -> Result<Cow<'a, [u8]>, Damaged> {
     Ok(Cow::Borrowed(text))
 }
 
-/// Tells every header of `block`, in order.
+/// Calls `tell` for every header of `block`, in order.
 pub(crate) fn decode(mut block: &[u8], mut tell: impl FnMut(&[u8], &[u8])) -> Result<(), Damaged> {
     let known = |index: usize| {
         index
@@ -190,7 +190,7 @@ pub(crate) fn decode(mut block: &[u8], mut tell: impl FnMut(&[u8], &[u8])) -> Re
             continue;
         }
         if first & 0xe0 == 0x20 {
-            // The other side says how much of the table it uses: none.
+            // A dynamic table size update; the table is not used, so it is skipped.
             number(&mut block, 5)?;
             continue;
         }
@@ -205,10 +205,10 @@ pub(crate) fn decode(mut block: &[u8], mut tell: impl FnMut(&[u8], &[u8])) -> Re
     Ok(())
 }
 
-/// The status in the headers of an answer, which is the first of them.
+/// The status of an answer, which is its first header.
 pub(crate) fn status(block: &[u8]) -> Result<u16, Damaged> {
     match block.first() {
-        // In the table with its value.
+        // An indexed field: the static table has both name and value.
         Some(0x88) => return Ok(200),
         Some(0x89) => return Ok(204),
         _ => {}
@@ -224,7 +224,7 @@ pub(crate) fn status(block: &[u8]) -> Result<u16, Damaged> {
     status.ok_or(Damaged)
 }
 
-/// Appends a header that the other side is not to remember.
+/// Appends a header that the peer must not add to its dynamic table.
 pub(crate) fn encode(name: &[u8], value: &[u8], out: &mut Vec<u8>) {
     let same = |(known, with): &(&str, &str)| known.as_bytes() == name && with.as_bytes() == value;
     if let Some(place) = STATIC.iter().position(|entry| !value.is_empty() && same(entry)) {
@@ -243,7 +243,7 @@ pub(crate) fn encode(name: &[u8], value: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(value);
 }
 
-/// Appends a number that has `bits` of its first byte, whose other bits are zero.
+/// Appends an integer with a prefix of `bits` bits; the other bits of its first byte are zero.
 fn write_number(value: usize, bits: u32, out: &mut Vec<u8>) {
     let most = (1 << bits) - 1;
     if value < most {
@@ -295,7 +295,7 @@ mod tests {
     }
 
     proptest! {
-        /// What is written is read.
+        /// Encoded headers decode to the same values.
         #[test]
         fn headers_survive(headers in prop::collection::vec(("[a-z-]{1,200}", ".{0,300}"), 0..10)) {
             let mut block = Vec::new();
@@ -305,7 +305,7 @@ mod tests {
             prop_assert_eq!(decoded(&block), Ok(headers));
         }
 
-        /// No bytes make it panic.
+        /// Arbitrary bytes never cause a panic.
         #[test]
         fn any_bytes_are_survived(block in prop::collection::vec(any::<u8>(), 0..60)) {
             let _ = decoded(&block);

@@ -1,15 +1,15 @@
-//! Turns a request as HTTP/1.1 writes it into the frames of HTTP/2, ahead of need; only the number of its stream is missing.
+//! Converts an HTTP/1.1 request to HTTP/2 frames ahead of time; only the stream id is left to fill in.
 
 use httparse::Status;
 
 use super::hpack::encode;
 use super::{CONTINUATION, DATA, END_HEADERS, END_STREAM, HEADERS, frame};
 
-/// No server takes less; none is asked whether it takes more.
+/// The frame size that every server must accept; larger limits of a server are not used.
 const MOST: usize = 16_384;
 /// Small enough that a server which opens its window by halves always has room for one.
 const PIECE: usize = 8_192;
-/// Headers that speak of the connection, which HTTP/2 does by itself (RFC 9113, section 8.2.2).
+/// Connection-specific headers, which HTTP/2 does not allow (RFC 9113, section 8.2.2).
 const DROPPED: [&str; 7] = [
     "host",
     "connection",

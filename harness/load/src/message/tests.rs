@@ -10,7 +10,7 @@ fn read(bytes: &[u8]) -> Parsed {
     Reading::default().read(bytes, false, LIMIT)
 }
 
-/// Responses that end by themselves, with what is their body as it lies in the buffer, and whether the connection is kept.
+/// Self-delimiting responses, each with its raw body and whether the connection is kept.
 const WHOLE: &[(&[u8], &[u8], bool)] = &[
     (b"HTTP/1.1 202 Accepted\r\nContent-Length: 5\r\nRetry-After: 7\r\n\r\nhello", b"hello", true),
     (b"HTTP/1.1 200 OK\r\nContent-Length: 2, 2\r\nConnection: TE, Close\r\n\r\nhi", b"hi", false),
@@ -24,7 +24,7 @@ const WHOLE: &[(&[u8], &[u8], bool)] = &[
     (b"HTTP/1.1 200 OK\r\ntransfer-encoding: gzip, Chunked\r\nContent-Length: 1\r\n\r\n1\r\n\n\r\n0\r\nSum: 1\r\n\r\n", b"1\r\n\n\r\n0\r\nSum: 1\r\n\r\n", true),
 ];
 
-/// However the network cuts a response, it is complete exactly when its last byte is there, whether it is read again or on.
+/// However the network splits a response, it is complete exactly at its last byte, whether parsed from scratch or incrementally.
 #[test]
 fn every_cut_of_a_response_is_partial_and_the_whole_is_complete() {
     for (bytes, body, kept) in WHOLE {
@@ -150,7 +150,7 @@ proptest! {
         }
     }
 
-    /// No bytes make it panic.
+    /// Arbitrary bytes never cause a panic.
     #[test]
     fn any_bytes_are_survived(bytes in prop::collection::vec(any::<u8>(), 0..200), chunked: bool) {
         let head = if chunked { "Transfer-Encoding: chunked" } else { "X: y" };

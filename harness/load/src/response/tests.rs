@@ -66,7 +66,7 @@ fn a_body_is_the_same_however_it_was_sent() {
     assert_eq!(&*Response::parse(&chunked).unwrap().body().unwrap(), text);
 }
 
-/// What cannot be read is said, and a few bytes that stand for gigabytes are not unpacked.
+/// An unreadable body gives the reason, and a decompression bomb is not unpacked.
 #[test]
 fn a_body_that_cannot_be_read_says_why() {
     let coded = |coding: &str, body: &[u8]| {

@@ -1,4 +1,4 @@
-//! Who is believed to be the server.
+//! Verifiers of server certificates.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
 
-/// Believes a server with a certificate of an authority, or with one that was named itself.
+/// Accepts a certificate issued by a trusted authority, or one that is itself listed as trusted.
 #[derive(Debug)]
 pub(super) struct Known {
     pub(super) authorities: Arc<WebPkiServerVerifier>,
@@ -28,8 +28,8 @@ impl ServerCertVerifier for Known {
         let found =
             self.authorities
                 .verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now);
-        // `openssl req -x509` makes certificates that are authorities, which the library takes for no server's. Other clients take one
-        // that they were given.
+        // `openssl req -x509` creates CA certificates, which the library rejects as server certificates. Other clients accept one
+        // that they were given explicitly.
         let is_authority = matches!(&found, Err(Error::InvalidCertificate(CertificateError::Other(_))));
         if is_authority && self.named.iter().any(|named| named == end_entity) {
             verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
@@ -63,7 +63,7 @@ impl ServerCertVerifier for Known {
     }
 }
 
-/// Asks for no proof of who the server is.
+/// Accepts any server certificate.
 #[derive(Debug)]
 pub(super) struct Anybody(pub(super) Arc<CryptoProvider>);
 

@@ -15,7 +15,7 @@ use crate::sink::{Sink, reply};
 
 const PATIENCE: Duration = Duration::from_mins(2);
 
-/// A request for each path, one every millisecond, each tried once; everything that is said of them, in their order.
+/// Sends one request per path, one every millisecond, without retries; returns their results in order.
 pub(crate) fn ask(
     target: SocketAddr,
     requests: &[(&str, &str)],
@@ -105,7 +105,7 @@ fn answers_of_any_server_are_handed_over() {
     }
 }
 
-/// No answer is handed over as none, and one that is too long is refused with its reason.
+/// A request without an answer is handed over with none, and an answer that is too long is refused with the reason.
 #[test]
 fn what_is_no_answer_is_handed_over_as_none() {
     let sink = Sink::start(|arrival| match arrival.key.as_str() {
@@ -163,7 +163,7 @@ fn a_connection_closed_while_idle_costs_no_request() {
     assert_eq!(answered.try_iter().count(), 400, "none was made twice");
 }
 
-/// A server that resets an idle connection just when a request comes costs none that changes nothing, and repeats none that may.
+/// If a server resets an idle connection just as a request arrives, safe requests are retried and unsafe ones are not.
 #[test]
 fn what_changes_nothing_is_asked_again() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -192,7 +192,7 @@ fn what_changes_nothing_is_asked_again() {
     assert!(missing("POST") > 0);
 }
 
-/// Whoever checks late gets everything, and nothing is delayed for it.
+/// A slow checker gets every answer, and does not delay sending.
 #[test]
 fn who_checks_late_misses_nothing() {
     let sink = Sink::start(|_| reply("200 OK", &"x".repeat(2_000)));
@@ -221,7 +221,7 @@ fn who_checks_late_misses_nothing() {
     assert_eq!(running.join().unwrap().unforwarded, 0);
 }
 
-/// A probe reads what the generator reads, and tells what certainly was not asked from what perhaps was.
+/// A probe parses what the generator parses, and distinguishes requests that certainly did not arrive from those that may have.
 #[test]
 fn a_probe_gets_an_answer_or_the_reason() {
     let sink = Sink::start(|arrival| match arrival.key.as_str() {
@@ -241,7 +241,7 @@ fn a_probe_gets_an_answer_or_the_reason() {
     assert!(matches!(error, FetchError::Refused { .. }), "{error}");
 }
 
-/// The time given is for everything together: a server that sends a byte now and then does not stretch it.
+/// The timeout covers the whole exchange: a server that trickles bytes does not extend it.
 #[test]
 fn a_probe_ends_in_time() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();

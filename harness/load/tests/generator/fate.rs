@@ -1,4 +1,4 @@
-//! What is said of requests that were not answered.
+//! The recorded fate of requests that were not answered.
 
 use std::net::TcpListener;
 use std::time::Duration;
@@ -14,7 +14,7 @@ fn fire(options: &Options, shots: &Shots) -> Report {
     run(options, shots, &Control::new(0).unwrap()).unwrap()
 }
 
-/// Without an answer the end says what is known: refused if nothing can have arrived, unknown if something may have.
+/// An unanswered request is refused if nothing can have arrived, and unknown if something may have.
 #[test]
 fn what_cannot_be_resolved_is_refused_or_unknown_and_never_guessed() {
     let retry = RetryPolicy {

@@ -27,7 +27,7 @@ const PATIENCE: Duration = Duration::from_mins(2);
 /// After so many requests a connection takes no more, as nginx does after a thousand.
 const MOST: usize = 20;
 
-/// A server that tells the path of every request that it answers.
+/// A server that sends the path of every request that it answers to `told`.
 fn serve(tls: Option<ServerConfig>, told: SyncSender<String>) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     listener.set_nonblocking(true).unwrap();
@@ -79,7 +79,7 @@ async fn converse(stream: impl AsyncRead + AsyncWrite + Unpin, told: SyncSender<
     }
 }
 
-/// Says back what was sent, in one of the ways there are.
+/// Echoes the request, in one of several forms of response.
 async fn answer(request: Request<h2::RecvStream>, mut respond: SendResponse<Bytes>) {
     let (head, mut body) = request.into_parts();
     let mut received = Vec::new();
@@ -112,7 +112,7 @@ async fn answer(request: Request<h2::RecvStream>, mut respond: SendResponse<Byte
 }
 
 fn request(n: u64) -> Vec<u8> {
-    // Some fit no window and no frame.
+    // Some bodies are larger than any window or frame.
     let length = match n % 10 {
         0 => 0,
         7 => 150_000 + n as usize,
@@ -171,7 +171,7 @@ fn all_is_answered(endpoint: Endpoint, arrived: &std::sync::mpsc::Receiver<Strin
             Some(&*format!("POST {scheme}://shop.example/{n}"))
         );
         assert!(response.header("x-note").unwrap().starts_with("a note"));
-        // What followed the body is no header.
+        // Trailers are not headers.
         let has_trailers = n % 10 != 0 && (sent.len() - body).is_multiple_of(2);
         assert_eq!(response.trailer("X-Sum"), has_trailers.then_some("17"), "{n}");
         assert_eq!(response.header("x-sum"), None, "{n}");
@@ -222,7 +222,7 @@ fn load_over_http_2_and_tls_is_answered() {
     assert!(error.to_string().contains("version of HTTP"), "{error}");
 }
 
-/// A server of HTTP/1.1 is told from one of HTTP/2.
+/// An HTTP/1.1 server is distinguished from an HTTP/2 one.
 #[test]
 fn a_server_of_another_version_is_named() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -233,7 +233,7 @@ fn a_server_of_another_version_is_named() {
     thread::spawn(move || {
         let (mut stream, _) = listener.accept().unwrap();
         stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").unwrap();
-        // Until the other side has read it.
+        // Keep the connection open until the client has read the response.
         let _ = stream.read_to_end(&mut Vec::new());
     });
     let error = fetch(&endpoint, &request(1), PATIENCE).unwrap_err().to_string();

@@ -1,4 +1,4 @@
-//! The generator against servers that delay, freeze, refuse, lose and stammer.
+//! The generator against servers that delay, freeze, refuse, lose responses and fragment them.
 //!
 //! Only counts and lower bounds are asserted: a busy machine makes everything later, never earlier.
 
@@ -37,7 +37,7 @@ pub(crate) fn submission(target: SocketAddr, n: u64, body: &str, out: &mut Vec<u
     out.extend_from_slice(body.as_bytes());
 }
 
-/// What the sink calls a request in its 202.
+/// Extracts the request's id from the sink's 202.
 fn name(body: &[u8]) -> Option<u128> {
     let digits = body.strip_prefix(b"{\"id\":\"")?.get(..32)?;
     u128::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()

@@ -1,4 +1,4 @@
-//! Open loop: truth about time, and nothing is left unresolved.
+//! Open loop: times are recorded accurately, and no request is left unresolved.
 
 use std::net::TcpListener;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -311,7 +311,7 @@ fn a_request_is_sent_once_whichever_thread_sends_it() {
     assert!(report.relieved <= report.sent);
 }
 
-/// Connections that live for a time reach servers that are new behind the same address; others go on with those they have.
+/// Connections with a limited life reach new servers behind the same address; unlimited ones stay with their servers.
 #[test]
 fn a_connection_past_its_life_is_not_used_again() {
     for (life, alone) in [(Some(Duration::from_nanos(1)), true), (None, false)] {

@@ -3,7 +3,7 @@
 use crate::checking::ask;
 use crate::sink::{Sink, reply};
 
-/// The answer is that of the last place, for one attempt; loops end, and nobody else is asked.
+/// The answer is the final response and counts as one attempt; redirect loops end, and no other server is contacted.
 #[test]
 fn redirects_are_followed_on_the_same_server() {
     let elsewhere = Sink::start(|_| reply("200 OK", "elsewhere"));

@@ -21,7 +21,7 @@ use crate::options;
 
 const PATIENCE: Duration = Duration::from_mins(2);
 
-/// An authority, and a folder with its certificate and one that it gave a client.
+/// A certificate authority, and a folder with its certificate and a client certificate that it issued.
 pub(crate) struct Authority {
     issuer: CertifiedIssuer<'static, KeyPair>,
     folder: PathBuf,
@@ -54,7 +54,7 @@ impl Authority {
         }
     }
 
-    /// What a server on 127.0.0.1 needs; `demanding` wants to know the client.
+    /// The TLS configuration of a server on 127.0.0.1; `demanding` requires a client certificate.
     pub(crate) fn config(&self, expired: bool, demanding: bool) -> ServerConfig {
         let secret = key();
         let mut params = CertificateParams::new(vec!["127.0.0.1".to_owned()]).unwrap();
@@ -134,7 +134,7 @@ fn endpoint(address: SocketAddr, tls: Tls) -> Endpoint {
 
 const GET: &[u8] = b"GET / HTTP/1.1\r\nHost: x\r\n\r\n";
 
-/// Load over https is load: all is answered, whether a connection is kept or ends with its answer.
+/// Over https every request is answered, whether its connection is kept or closes with the answer.
 #[test]
 fn load_over_https_is_answered() {
     let authority = Authority::new("load");
@@ -175,7 +175,7 @@ fn load_over_https_is_answered() {
     assert_eq!(bodies, vec![b"hello".to_vec(); 300]);
 }
 
-/// Each way in which a server is not who it should be, or we are not, is told as what it is, and nothing was sent.
+/// Each kind of server or client authentication failure is reported with its cause, and nothing was sent.
 #[test]
 fn who_cannot_be_trusted_is_told_by_name() {
     let (ours, other) = (Authority::new("ours"), Authority::new("other"));
@@ -189,7 +189,7 @@ fn who_cannot_be_trusted_is_told_by_name() {
     thread::spawn(move || {
         let (mut stream, _) = listener.accept().unwrap();
         stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").unwrap();
-        // Until the other side has read it.
+        // Keep the connection open until the client has read the response.
         let _ = stream.read_to_end(&mut Vec::new());
     });
     let trusted = |name: &str| Tls::new(name, &ours.files()).unwrap();
@@ -212,7 +212,7 @@ fn who_cannot_be_trusted_is_told_by_name() {
         assert!(matches!(error, FetchError::Refused { .. }), "{error}");
         assert!(error.to_string().contains(cause), "{error}");
     }
-    // With TLS 1.3 the server says so after the handshake, as far as the client can see.
+    // With TLS 1.3 the client learns of the rejection only after its side of the handshake is done.
     let error = ask(demanding, trusted("127.0.0.1")).unwrap_err();
     assert!(
         error.to_string().contains("certificate of this client"),
@@ -234,7 +234,7 @@ fn who_cannot_be_trusted_is_told_by_name() {
     assert!(report.malformed_reason.unwrap().contains("expired"));
 }
 
-/// `openssl req -x509` makes a certificate that is its own authority: it is believed where its file is named, for its own name.
+/// `openssl req -x509` makes a self-signed certificate: it is trusted if its file is given, and only for its own name.
 #[test]
 fn a_certificate_of_its_own_authority_is_believed_when_named() {
     let secret = key();

@@ -17,8 +17,8 @@ pub(crate) struct Arrival {
     pub(crate) body: usize,
 }
 
-/// What it does about it: the pieces to write, each flushed, of which an empty one closes the connection; `None` closes it without
-/// a word.
+/// The sink's response to a request: the pieces to write, each flushed. An empty piece closes the connection; `None` closes it
+/// without a response.
 pub(crate) type Behaviour = dyn Fn(&Arrival) -> Option<Vec<Vec<u8>>> + Send + Sync;
 
 /// A listening sink; it lives as long as the test process.
