@@ -1,8 +1,9 @@
-//! What a lost leader costs, by what follows it: `cargo run --release -p tally --example leaders [SEEDS] [REPLICAS]`.
+//! Measures the cost of losing a leader under each recovery strategy: `cargo run --release -p tally --example leaders [SEEDS]
+//! [REPLICAS]`.
 //!
-//! One set adds 500 times per second; the replica that leads it is killed, or stands still for three seconds, at a moment that the
-//! seed draws. Every way to go on is played with the same seeds. A seed's gap is its longest time between two answers in a row; the
-//! median of the gaps has the interval that reports give medians, which needs six seeds.
+//! One set does 500 additions per second; its leader is killed, or paused for three seconds, at a time drawn from the seed. Every
+//! strategy runs with the same seeds. A seed's gap is its longest time between two successive answers. The median gap has the
+//! same confidence interval as medians in reports, which needs six seeds.
 
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must end the example")]
 
@@ -18,15 +19,15 @@ use tally_model::{
 use tally_reports::{Interval, median, median_interval};
 use tally_simulated::{Options, Shot, Timeline, World};
 
-/// Requests of a seed, and the time between two: the resolution of a gap.
+/// Requests per seed, and the time between two of them, which is the resolution of a gap.
 const REQUESTS: u64 = 2_500;
 const EVERY: Duration = Duration::from_millis(2);
-/// Where the moment of the fault lies, since the first request.
+/// The range of the fault's time, counted from the first request.
 const FALLS: std::ops::Range<u64> = 500_000..1_500_000;
-/// How long a leader stands still: beyond every timeout and probe of the default configuration.
+/// How long a leader is paused: longer than every timeout and probe of the default configuration.
 const STILL: Duration = Duration::from_secs(3);
 
-/// A way to go on: its name, and what it changes.
+/// A recovery strategy: its name and its settings.
 type Way = (&'static str, Protocol, LeaderChange, bool);
 
 const WAYS: [Way; 5] = [
@@ -69,7 +70,7 @@ enum Loss {
     Still,
 }
 
-/// What a seed came to.
+/// The result of one seed.
 struct Seed {
     /// In milliseconds.
     gap: f64,
@@ -155,7 +156,7 @@ fn play(way: Way, loss: Loss, replicas: u8, seed: u64) -> Seed {
         Loss::Still => {
             world.pause(&victim).unwrap();
             world.advance(STILL);
-            // It was replaced meanwhile, or it goes on.
+            // This fails if the victim was replaced meanwhile, which is fine.
             let _gone = world.resume(&victim);
         }
     }
@@ -183,7 +184,7 @@ fn play(way: Way, loss: Loss, replicas: u8, seed: u64) -> Seed {
     }
 }
 
-/// The value of which so many of `sorted` are no larger (nearest rank).
+/// The quantile `share` of `sorted`, by nearest rank.
 fn quantile(sorted: &[f64], share: f64) -> f64 {
     let rank = (share * sorted.len() as f64).ceil() as usize;
     sorted[rank.clamp(1, sorted.len()) - 1]

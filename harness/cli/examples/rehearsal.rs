@@ -1,7 +1,8 @@
-//! What the harness itself needs for a million requests: plan, generator, recorder and files, against a gateway that only says yes.
+//! Measures the harness's own cost for a million requests (plan, generator, recorder and files) against a gateway that accepts
+//! everything.
 //!
-//! `cargo run --release -p tally --example rehearsal [REQUESTS [RATE]]`; the gateway is another process, so that the memory printed is
-//! the harness's alone.
+//! `cargo run --release -p tally --example rehearsal [REQUESTS [RATE]]`; the gateway is another process, so that the memory
+//! printed is the harness's alone.
 
 #![allow(clippy::print_stdout, reason = "an example speaks to its user")]
 
@@ -35,7 +36,7 @@ fn main() -> Result<(), Failure> {
     let mut line = String::new();
     BufReader::new(child.stdout.take().ok_or("no output")?).read_line(&mut line)?;
     let result = play(count, rate, line.trim().parse()?);
-    // The gateway ends with its input.
+    // The gateway exits when its standard input closes.
     drop(child.stdin.take());
     child.wait()?;
     result
@@ -79,7 +80,7 @@ fn play(count: u64, rate: u64, target: std::net::SocketAddr) -> Result<(), Failu
     Ok(())
 }
 
-/// The most memory that this process has had so far (`VmHWM`, proc_pid_status(5)).
+/// Prints the peak memory of this process so far (`VmHWM`, proc_pid_status(5)).
 fn say(what: &str) {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let peak = status

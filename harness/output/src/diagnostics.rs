@@ -9,7 +9,7 @@ use tally_model::Diagnostic;
 
 use super::harmless::{acts, harmless};
 
-/// One problem for people. Without colour the plain theme is used, which screen readers and logs can take.
+/// Renders one problem as text. Without colour the plain theme is used, which suits screen readers and logs.
 pub(super) fn render(name: &str, source: &str, problem: &Diagnostic, color: bool) -> String {
     let shown = |text: &String| harmless(text, false);
     let mut diagnostic = MietteDiagnostic::new(shown(&problem.message))
@@ -43,7 +43,7 @@ pub(super) fn render(name: &str, source: &str, problem: &Diagnostic, color: bool
     text
 }
 
-/// Control and bidirectional characters must not reach a terminal; each is replaced by as many bytes, so that places hold.
+/// Control and bidirectional characters must not reach a terminal; each is replaced by as many bytes, so that offsets stay valid.
 fn visible(source: &str) -> String {
     source
         .chars()
@@ -63,7 +63,7 @@ struct Located<'a> {
     problem: &'a Diagnostic,
 }
 
-/// All problems for programs.
+/// All problems as JSON.
 pub(super) fn to_json(name: &str, source: &str, problems: &[Diagnostic]) -> Vec<serde_json::Value> {
     let located = |problem| {
         let place = problem_place(problem, source);
@@ -121,7 +121,7 @@ mod tests {
         assert!(render("x", "1+", &problem, false).contains("unexpected end"));
     }
 
-    /// Escape sequences in a file, in its name and in what is said of it do not reach the terminal.
+    /// Escape sequences in a file, its name or its diagnostics do not reach the terminal.
     #[test]
     fn control_characters_are_not_printed() {
         let problem = Diagnostic::new("F0414", "unknown key `\u{1b}[31m`")

@@ -24,7 +24,7 @@ pub enum Exit {
     Setup,
     /// Something could not be healed or removed.
     Cleanup,
-    /// A bug of ours.
+    /// A bug in Tally.
     Bug,
     /// SIGINT.
     Interrupted,
@@ -81,7 +81,7 @@ impl Exit {
         }
     }
 
-    /// What people call it.
+    /// The human-readable name.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Pass => "pass",
@@ -119,7 +119,7 @@ impl Exit {
         }
     }
 
-    /// What to do then.
+    /// Advice for the user after this exit code.
     pub const fn advice(self) -> &'static str {
         match self {
             Self::Pass => "`tally report latest` shows what it rests on.",
@@ -155,7 +155,7 @@ impl Exit {
         }
     }
 
-    /// The one that counts of two.
+    /// The one of two exit codes that takes precedence.
     #[must_use]
     pub const fn worse(self, other: Self) -> Self {
         if other.rank() < self.rank() { other } else { self }
@@ -168,7 +168,7 @@ impl From<Exit> for ExitCode {
     }
 }
 
-/// How one is chosen of several.
+/// The help text on the precedence of exit codes.
 const ORDER: &str = "\
 When several apply, the first of 70, 4, 130/143, 1, 2, 6, 5, 3, 7, 0 is used; the report and --json tell
 the others in words, as warnings and errors.";
@@ -197,7 +197,7 @@ mod tests {
         assert_eq!(Exit::Inconclusive.worse(Exit::Cleanup), Exit::Inconclusive);
     }
 
-    /// The order in words is the one that is used, and the table has every code.
+    /// The documented precedence is the one that is used, and the table has every code.
     #[test]
     fn the_table_says_what_is_so() {
         let table = table();

@@ -1,7 +1,7 @@
-//! Text of users and of the outside, as it may reach a terminal.
+//! Escapes untrusted text, so that it is safe to print to a terminal.
 
-/// `text` with every control character, and every one that turns the direction of writing, shown as `\u{1b}`; lines and tabs stay. Where
-/// output is `colored`, the colours of our own texts stay too.
+/// `text` with every control and bidirectional character escaped, as in `\u{1b}`; newlines and tabs stay. If output is `colored`,
+/// Tally's own colour sequences stay too.
 pub fn harmless(text: &str, colored: bool) -> String {
     let mut shown = String::with_capacity(text.len());
     let mut rest = text;
@@ -34,7 +34,7 @@ pub(super) fn acts(c: char) -> bool {
         )
 }
 
-/// The length of the change of colour that the text begins with.
+/// The length of the colour escape sequence at the start of the text.
 fn color(text: &str) -> Option<usize> {
     let inside = text.strip_prefix("\u{1b}[")?;
     let end = inside.find(|c: char| !c.is_ascii_digit() && c != ';')?;
@@ -45,7 +45,8 @@ fn color(text: &str) -> Option<usize> {
 mod tests {
     use super::*;
 
-    /// What moves a cursor, sets a title or turns a line round becomes text; only colours of our own go through, and only where wanted.
+    /// Sequences that move the cursor, set a title or reverse text are escaped; only Tally's own colours pass, and only if
+    /// enabled.
     #[test]
     fn nothing_acts_on_a_terminal() {
         for (text, colored, shown) in [

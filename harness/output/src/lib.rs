@@ -48,7 +48,7 @@ impl Colors {
         )
     }
 
-    /// What was `asked` for, where it is `wanted` at all and by which of the streams are terminals.
+    /// Decides from the `asked` setting, whether colour is `wanted` at all, and which streams are terminals.
     const fn choose(asked: Color, wanted: bool, results: bool, problems: bool) -> Self {
         match asked {
             Color::Always => Self {
@@ -67,7 +67,7 @@ impl Colors {
     }
 }
 
-/// What programs were told, so that they are told once.
+/// What has been reported so far, so that nothing is printed twice.
 #[derive(Debug, Default)]
 struct Told {
     printed: bool,
@@ -76,7 +76,7 @@ struct Told {
 }
 
 impl Output {
-    /// Of this process; it also begins to log.
+    /// Creates the output of this process, and starts logging.
     pub fn new(style: Style) -> Self {
         let colors = Colors::of_this_process(style.color);
         let level = match style.verbose {
@@ -121,7 +121,7 @@ impl Output {
         }
     }
 
-    /// The result as JSON, with every error told before; left out without `--json`. Once per process.
+    /// Prints the result as JSON, with every error reported so far; does nothing without `--json`. Call it once per process.
     pub fn document(&self, value: &impl Serialize) {
         if !self.json {
             return;
@@ -140,7 +140,7 @@ impl Output {
         }
     }
 
-    /// The end of a command: with `--json`, one that had no result has told its errors by now.
+    /// Ends a command. With `--json`, prints a document with the exit code and errors if no result was printed.
     pub fn finish(&self, exit: Exit) {
         let printed = self.told.lock().unwrap_or_else(PoisonError::into_inner).printed;
         if !printed {
@@ -171,7 +171,7 @@ impl Output {
         }
     }
 
-    /// A remark that one command may have reason for many times.
+    /// Prints a remark only the first time that it occurs.
     pub fn note_once(&self, text: &str) {
         let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
         if told.notes.iter().any(|note| note == text) {
@@ -182,7 +182,7 @@ impl Output {
         self.note(text);
     }
 
-    /// A line on standard error: text, or an object where everything there is one.
+    /// Prints a line on standard error: text, or a JSON object with `--progress json`.
     fn tell(&self, event: &str, text: &str, help: Option<&str>) {
         if self.progress == ProgressForm::Json {
             write_err(&json!({ "event": event, "text": text, "help": help }).to_string());
@@ -222,7 +222,7 @@ impl Output {
 
     /// A progress display of the kind that was asked for.
     pub fn progress(&self) -> Progress {
-        // A way to show progress that was asked for is shown; otherwise quiet means none.
+        // An explicit progress format is always used; otherwise `--quiet` turns progress off.
         Progress::new(match self.progress {
             ProgressForm::Auto if self.quiet => ProgressForm::None,
             asked => asked,

@@ -42,7 +42,7 @@ impl Progress {
         }
     }
 
-    /// Something was reached.
+    /// Reports that a step was reached.
     pub fn step(&mut self, text: &str) {
         match self.kind {
             Kind::Auto => {
@@ -60,7 +60,7 @@ impl Progress {
         self.last = None;
     }
 
-    /// How it stands; shown at most every five seconds where lines are printed.
+    /// Reports the current status; in line mode at most every five seconds.
     pub fn tick(&mut self, text: &str) {
         if let Some(bar) = &self.bar {
             bar.set_message(harmless(text, false));
@@ -80,7 +80,7 @@ impl Progress {
         }
     }
 
-    /// Something to know about.
+    /// Reports a notable event.
     pub fn event(&mut self, text: &str) {
         match self.kind {
             Kind::Auto => {
@@ -115,7 +115,7 @@ fn write(line: &str) {
     let _ = writeln!(std::io::stderr().lock(), "{line}");
 }
 
-/// A line for people; what JSON cannot hold as it is, it escapes itself.
+/// Prints a line of plain text. JSON output does not come here, because it does its own escaping.
 fn write_plain(line: &str) {
     write(&harmless(line, false));
 }

@@ -1,4 +1,4 @@
-//! What is said to a command line that cannot be read, and to a wish for help: text as wanted, and JSON where that was promised.
+//! Prints command-line errors and help: as text in the requested colour mode, or as JSON where that was promised.
 
 use std::io::Write;
 
@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::{Color, Colors, Exit, harmless, write_out};
 
-/// Prints it; how the process ends.
+/// Prints the error or help text, and returns the exit code.
 pub fn refuse(error: &clap::Error) -> Exit {
     let given: Vec<String> = std::env::args_os()
         .map(|argument| argument.to_string_lossy().into_owned())
@@ -26,7 +26,7 @@ pub fn refuse(error: &clap::Error) -> Exit {
         write_out(&shown(colors.results));
         return Exit::Pass;
     }
-    // A closed standard error leaves nobody to tell.
+    // If standard error is closed, the failure cannot be reported anywhere.
     let _ = writeln!(std::io::stderr().lock(), "{}", shown(colors.problems));
     if given.iter().any(|argument| argument == "--json") {
         let plain = text.to_string();
@@ -58,7 +58,7 @@ fn color(given: &[String]) -> Color {
 mod tests {
     use super::*;
 
-    /// The wish for no colour is kept also where the rest makes no sense.
+    /// `--color` is honoured even if the rest of the command line is invalid.
     #[test]
     fn colour_is_as_asked_for_in_any_line() {
         let of = |line: &str| color(&line.split(' ').map(str::to_owned).collect::<Vec<_>>());

@@ -2,14 +2,14 @@
 
 use clap::ValueEnum;
 
-/// See the module.
+/// The settings for how results, progress and problems are shown.
 #[derive(Clone, Copy, Debug)]
 pub struct Style {
     /// Results are one JSON document.
     pub json: bool,
     /// Results only.
     pub quiet: bool,
-    /// 0 logs warnings, 1 also what happens, more everything.
+    /// 0 logs warnings, 1 also informational messages, 2 or more everything.
     pub verbose: u8,
     /// When to use colour.
     pub color: Color,

@@ -62,7 +62,7 @@ fn shots(experiment: &Experiment, index: u32, load: &Load, shots: &mut Shots) {
     let expected = load.pattern.expected_requests(span.warmup, span.measure) as usize;
     shots.reserve(expected.min(room));
     if experiment.service.is_some() {
-        // What is asked stands in templates; here it is only when.
+        // A service's requests come from templates, so only due times are planned here.
         for due in Arrivals::new(&load.pattern, span, stream("arrivals")).take(room) {
             shots.push(index, due, "", None, 0);
         }

@@ -68,7 +68,7 @@ pub enum Comparator {
 }
 
 impl Comparator {
-    /// As written.
+    /// The operator as written in a file.
     pub const fn symbol(self) -> &'static str {
         match self {
             Self::Less => "<",
@@ -101,7 +101,7 @@ pub enum Term {
     Constant {
         /// The value.
         value: f64,
-        /// What it is.
+        /// The term's unit.
         unit: Unit,
     },
     /// Something measured.
@@ -114,13 +114,13 @@ pub enum Term {
         left: Box<Term>,
         /// Right operand.
         right: Box<Term>,
-        /// What the result is.
+        /// The unit of the result.
         unit: Unit,
     },
 }
 
 impl Term {
-    /// What the term is.
+    /// The term's unit.
     pub fn unit(&self) -> Unit {
         match self {
             Self::Constant { unit, .. } | Self::Arithmetic { unit, .. } => *unit,

@@ -13,13 +13,13 @@ use crate::{Condition, Fault, MetricRef, Service, Verdict};
 pub struct Experiment {
     /// `[a-z0-9][a-z0-9-]{0,39}`, not `latest` or `comparisons`; it becomes a folder.
     pub name: String,
-    /// For people; the name if none was given.
+    /// The display title; the name if none was given.
     pub title: String,
-    /// Of everything that is drawn.
+    /// The seed of everything random.
     pub seed: u64,
     /// How long each phase lasts.
     pub phases: Phases,
-    /// How often the whole is done; at least 1.
+    /// The number of trials; at least 1.
     pub trials: u32,
     /// What is tested.
     pub platform: PlatformConfig,
@@ -37,7 +37,7 @@ pub struct Experiment {
     pub expectations: Vec<Expectation>,
     /// Kept for comparisons.
     pub compare: Option<Compare>,
-    /// What an experiment may not do.
+    /// The safety limits of an experiment.
     pub safety: Safety,
 }
 
@@ -53,7 +53,7 @@ pub struct Phases {
 }
 
 impl Phases {
-    /// All three.
+    /// The length of all three phases together.
     pub fn total(&self) -> Duration {
         self.warmup
             .saturating_add(self.measure)
@@ -64,9 +64,9 @@ impl Phases {
 /// Requests of one kind.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Load {
-    /// Unique in the file; it also names its streams of chance.
+    /// Unique in the file; it also names the load's random streams.
     pub name: String,
-    /// When they come.
+    /// The arrival pattern of its requests.
     pub pattern: Pattern,
     /// The expressions that are sent to the platform; an empty list if a service is tested, see [`Service::asks`].
     pub shape: Shape,
@@ -113,13 +113,13 @@ impl std::fmt::Display for When {
 /// Something that must hold.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Expectation {
-    /// Given, or the condition itself.
+    /// The given name, or else the condition's text.
     pub name: String,
     /// The condition as written.
     pub that: String,
-    /// The condition as understood.
+    /// The parsed condition.
     pub condition: Condition,
-    /// Of which part of the trial.
+    /// The part of the trial that it applies to.
     pub when: When,
     /// Whether the trial is stopped as failed when the expectation does not hold during the load.
     pub abort: bool,
@@ -163,7 +163,7 @@ pub enum CompareOrder {
     Blocked,
 }
 
-/// What an experiment may not do.
+/// The safety limits of an experiment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Safety {
     /// The longest fault.

@@ -52,8 +52,8 @@ fn write(experiment: &Experiment, plan: &Plan, out: &mut String) -> std::fmt::Re
         writeln!(out, "{}: {}", experiment.name, experiment.title)?;
     }
     writeln!(out, "seed {}, plan {}", experiment.seed, plan.fingerprint)?;
-    // Only tables of arms tell how many are played: to a list of names the file's own policy may be added. A lone table is
-    // compared with the file as it stands.
+    // The number of arms is known only if they are given as tables: a list of names may be extended by the file's own policy. A
+    // single table is compared with the unchanged file.
     let arms = experiment
         .compare
         .as_ref()

@@ -38,8 +38,8 @@ const PROCESSES: &[Subject] = &[Subject::Platform, Subject::Service];
 const PODS: &[Subject] = &[Subject::Platform, Subject::Workload];
 const WORKLOAD: &[Subject] = &[Subject::Workload];
 
-// Every kind of fault. One with keys of its own has a file in `fault/` and a name in the first list. One without is a line: its name, who
-// can suffer it, and whether only on a cluster.
+// Every kind of fault. A kind with its own keys has a file in `fault/` and a name in the first list. Any other kind is one line:
+// its name, the systems that it applies to, and whether it needs a cluster.
 kinds! {
     [Lie, Network, Disk, Neighbour, Clock, Command]
     /// The process is killed (SIGKILL). Your program is started again when `for` is over; the platform replaces its members itself.
@@ -58,7 +58,7 @@ kinds! {
     NodeKill = "node-kill", PODS, CLUSTER_ONLY;
 }
 
-/// The name of every kind, and whether only a cluster can suffer it.
+/// The name of every kind, and whether it needs a cluster.
 pub fn fault_kinds() -> impl Iterator<Item = (&'static str, bool)> {
     KINDS.iter().map(|(name, _)| {
         let subjects = [Subject::Platform, Subject::Service, Subject::Workload];
@@ -160,11 +160,11 @@ impl Pick {
 pub struct Fault {
     /// Its name, unique in the file.
     pub name: String,
-    /// What is done.
+    /// The kind of fault.
     pub kind: FaultKind,
-    /// To whom.
+    /// The role of the victims.
     pub role: FaultType,
-    /// To how many.
+    /// How many victims are hit.
     pub pick: Pick,
     /// Only at sets of this operation.
     pub operation: Option<Operation>,
@@ -177,7 +177,7 @@ pub struct Fault {
     /// A program of a service that is tested, or labels of a workload's pods (its name for any of them); `role` means nothing then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub program: Option<String>,
-    /// Programs of which `pick` hits some; empty where `program` says it all.
+    /// The programs from which `pick` selects victims; empty if `program` names the only one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub among: Vec<String>,
     /// Start, from the start of the measure phase.
@@ -193,8 +193,8 @@ pub struct Fault {
 }
 
 impl Fault {
-    /// When it begins, each time, from the start of a measure phase of that length; it is over before the phase is. The first time is
-    /// always among them.
+    /// The start of each occurrence, counted from the start of a measure phase of length `measure`. Repetitions must end before
+    /// the phase does; the first occurrence is always included.
     pub fn times(&self, measure: Duration) -> impl Iterator<Item = Duration> + use<> {
         let (first, length, every) = (self.at, self.length, self.every);
         let next = move |at: &Duration| at.checked_add(every?);

@@ -7,7 +7,7 @@ use tally_model::{Dispatch, Forecast, Operation, PlatformConfig};
 
 use crate::Plan;
 
-/// Length of the stretches of a forecast.
+/// The length of a forecast's buckets.
 const BUCKET: Duration = Duration::from_millis(500);
 
 impl Plan {

@@ -1,4 +1,4 @@
-//! What a gRPC service needs beside one of HTTP: where its methods are described, and nothing else among its requests.
+//! gRPC services: where their methods are described, and the check that a file does not mix gRPC and HTTP requests.
 
 use std::path::PathBuf;
 
@@ -27,7 +27,7 @@ impl Service {
     }
 }
 
-/// What the file asks: `request` of every load and check, and `targets`, which are requests of HTTP.
+/// The file's requests: `request` of every load and check, and `targets`, which are HTTP requests.
 fn requests<'a>(top: &Reader<'a>) -> Vec<&'a Node> {
     let mut found = Vec::new();
     let mut open: Vec<&'a Node> = ["load", "check"]
@@ -56,7 +56,7 @@ fn is_call(node: &Node) -> bool {
     method.eq_ignore_ascii_case("GRPC")
 }
 
-/// Whether the file calls methods instead of asking by HTTP. It does one or the other.
+/// Whether the file makes gRPC calls instead of HTTP requests. It may not mix them.
 pub(crate) fn is_called(top: &Reader<'_>, problems: &mut Problems) -> bool {
     let (calls, others): (Vec<_>, Vec<_>) = requests(top).into_iter().partition(|node| is_call(node));
     if let (Some(_), Some(other)) = (calls.first(), others.first()) {

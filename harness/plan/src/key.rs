@@ -15,7 +15,7 @@ use crate::section::{Kind, Section, optional, required};
 pub(crate) const DAY: u64 = 86_400_000;
 pub(crate) const HOUR: u64 = 3_600_000;
 
-/// The table of what changes beside a live autoscaler.
+/// The table of overrides for comparisons with a live autoscaler.
 pub(crate) const LIVE: &str = "live";
 
 pub(crate) static TOP: Section = Section {

@@ -16,7 +16,7 @@ use crate::{Experiment, Fault, Function, role_name};
 
 /// The fewest trials that give a 95 % confidence interval by order statistics (`1 - 2/2^n >= 0.95`).
 const FEWEST_TRIALS: u32 = 6;
-/// How often a fault comes in a trial at most.
+/// The most occurrences of one fault in a trial.
 const MOST_TIMES: usize = 100;
 
 /// The places in the file of values that are checked against each other.
@@ -28,14 +28,14 @@ pub(crate) struct Places {
     pub(crate) expectations: Vec<Place>,
 }
 
-/// Of a load.
+/// The places of a load's values.
 pub(crate) struct LoadPlaces {
     pub(crate) name: Place,
     pub(crate) at: Place,
     pub(crate) length: Place,
 }
 
-/// Of a fault.
+/// The places of a fault's values.
 pub(crate) struct FaultPlaces {
     pub(crate) name: Place,
     pub(crate) role: Place,
@@ -234,7 +234,7 @@ fn overlaps(experiment: &Experiment, places: &Places, problems: &mut Problems) {
             other.role == fault.role && programs && operations && members && !fault.shares_schedule(other)
         };
         let end = |other: &Fault, at: Duration| at.saturating_add(other.length);
-        // When the other one is over that is on while this one begins, or begins before this one is over.
+        // The end of the first occurrence of `other` that overlaps an occurrence of this fault.
         let meets = |other: &Fault| {
             let mut times = other.times(measure).take(MOST_TIMES);
             times.find_map(|theirs| {

@@ -18,7 +18,7 @@ pub const MAX_CLOSED: u64 = 100_000;
 /// The plan of a trial. All times are nanoseconds since its start.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Plan {
-    /// Version of this form: 1.
+    /// The version of the plan format: 1.
     pub version: u32,
     /// Name of the experiment.
     pub name: String,
@@ -43,9 +43,9 @@ pub struct Plan {
 pub struct PlannedLoad {
     /// Its name.
     pub name: String,
-    /// When its requests come.
+    /// The arrival pattern of its requests.
     pub pattern: Pattern,
-    /// How many; 0 for a closed load.
+    /// The number of requests; 0 for a closed load.
     pub requests: u64,
 }
 
@@ -73,7 +73,7 @@ pub struct ClosedLoad {
     pub users: u32,
     /// Nanoseconds between an answer and the next request of the same user.
     pub think: u64,
-    /// What they ask.
+    /// The shape of the users' expressions.
     pub shape: Shape,
 }
 
@@ -108,11 +108,11 @@ pub enum Phase {
 pub struct PlannedFault {
     /// Its name; for a repeated fault with the number of the occurrence: `crash#2`.
     pub name: String,
-    /// What is done.
+    /// The kind of fault.
     pub kind: FaultKind,
-    /// To whom.
+    /// The role of the victims.
     pub role: FaultType,
-    /// To how many.
+    /// How many victims are hit.
     pub pick: Pick,
     /// Only at sets of this operation.
     pub operation: Option<Operation>,

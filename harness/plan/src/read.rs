@@ -59,7 +59,7 @@ pub fn parse_live(source: &str, overrides: &[(String, String)]) -> Result<Experi
     parse_for(source, overrides, Beside::Live)
 }
 
-/// What an experiment is played beside.
+/// Whether an experiment is compared with a live autoscaler.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Beside {
     Nothing,

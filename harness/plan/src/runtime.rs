@@ -23,7 +23,7 @@ macro_rules! runtimes {
         const ALL: &[(Runtime, &[&str])] = &[$((Runtime::$runtime, &[$($key),+])),+];
 
         impl Runtime {
-            /// What it calls a service.
+            /// The runtime's term for a service.
             pub(crate) const fn noun(self) -> &'static str {
                 match self { $(Self::$runtime => $noun,)+ }
             }

@@ -3,7 +3,7 @@
 /// A name that stands in a file, and what it means.
 pub type Word = (&'static str, &'static str);
 
-/// The parts of a list, one after the other. The first has an entry, and `N` is the number of all.
+/// Concatenates `parts`. The first must not be empty, and `N` is the total length.
 pub(crate) const fn join<T: Copy, const N: usize>(parts: &[&[T]]) -> [T; N] {
     let mut all = [parts[0][0]; N];
     let (mut part, mut place) = (0, 0);
@@ -111,13 +111,13 @@ pub(crate) enum Kind {
     Counts,
     /// A list of texts.
     Texts,
-    /// A table of texts by names of the user's own.
+    /// A table of texts with user-chosen keys.
     Pairs,
     /// A name, or a list of names.
     Names,
     /// Any keys of the file, with other values.
     Changes,
-    /// A list of names, or for each name a table as of [`Kind::Changes`].
+    /// A list of names, or for each name a table like [`Kind::Changes`].
     Arms,
     /// A table.
     Table(&'static Section),
@@ -151,7 +151,7 @@ pub(crate) const fn required(name: &'static str, kind: Kind, doc: &'static str) 
 }
 
 impl Kind {
-    /// The names of which it takes one.
+    /// The names that this key allows as its value.
     pub(crate) const fn words(&self) -> &'static [Word] {
         match self {
             Self::Choice { of, .. } | Self::Scaler { of, .. } => of,

@@ -28,20 +28,20 @@ pub struct Service {
     /// The programs that Tally starts in this order, and stops after the trial.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub programs: Vec<Program>,
-    /// Asked until it is answered with a status below 400.
+    /// The readiness probe, repeated until it gets a status below 400.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready: Option<Request>,
-    /// How long that may take.
+    /// How long to wait for readiness.
     pub patience: Duration,
-    /// Of every request that has none of the name.
+    /// Default headers, added to every request that has no header of the same name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub headers: Vec<(String, Template)>,
     /// How connections are made.
     pub connection: Connection,
-    /// Of a gRPC service, if the file says where its methods are described.
+    /// For a gRPC service, where its methods are described, if the file says so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proto: Option<Proto>,
-    /// What each load asks, in the order of the loads.
+    /// The requests of each load, in the order of the loads.
     pub asks: Vec<Ask>,
     /// In the order of the file.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -49,7 +49,7 @@ pub struct Service {
     /// The folder of the experiment file; paths in the file are relative to it.
     #[serde(skip)]
     pub folder: PathBuf,
-    /// Hosts beside this machine that may be sent load.
+    /// Hosts other than this machine that may receive load.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<String>,
 }
@@ -68,10 +68,10 @@ pub struct Url {
     pub path: String,
 }
 
-/// A program that is tested, or that one needs.
+/// A program under test, or one that it depends on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Program {
-    /// What faults call it.
+    /// The name by which faults refer to it.
     pub name: String,
     /// The program and its arguments.
     pub command: Vec<Template>,
@@ -84,7 +84,7 @@ pub struct Program {
 }
 
 impl Program {
-    /// All that it is told: its command, and the values of its environment.
+    /// All its templates: the command, and the values of its environment.
     pub fn words(&self) -> impl Iterator<Item = &Template> {
         let environment = self.environment.iter().map(|(_, value)| value);
         self.command.iter().chain(environment)
@@ -103,7 +103,7 @@ pub struct Connection {
     /// A certificate of the client's own and its key, in PEM.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub identity: Option<(PathBuf, PathBuf)>,
-    /// Believe any certificate.
+    /// Accept any server certificate.
     #[serde(default)]
     pub insecure: bool,
     /// How long an answer may take; after that it is unknown.
@@ -144,18 +144,18 @@ impl Default for Connection {
     }
 }
 
-/// What a load asks.
+/// The requests of a load.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ask {
-    /// In turns; at least one, unless they stand in `targets`.
+    /// Sent in rotation; at least one, unless `targets` supplies them.
     pub requests: Vec<Request>,
     /// A file of requests, in the formats of vegeta.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub targets: Option<PathBuf>,
-    /// What it does to a key.
+    /// The key that each request reads or writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub register: Option<Register>,
-    /// The expression for what an answer calls the thing that was made: `json('$.id')`.
+    /// The expression that extracts the id of the created object from an answer: `json('$.id')`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capture: Option<Check>,
     /// A table, a row for each request.
@@ -169,14 +169,14 @@ pub struct Ask {
 pub enum Register {
     /// The value must be unique to the request.
     Writes {
-        /// Which key.
+        /// The key.
         key: Template,
         /// What is written.
         value: Template,
     },
-    /// What the answer says is there.
+    /// A read; the answer contains the value.
     Reads {
-        /// Which key.
+        /// The key.
         key: Template,
         /// The expression for the value in the answer: `json('$.value')`, `body`.
         value: Check,
@@ -186,7 +186,7 @@ pub enum Register {
 /// A table of values.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Data {
-    /// CSV or JSON Lines, from the folder of the experiment file on.
+    /// A CSV or JSON Lines file, relative to the folder of the experiment file.
     pub file: PathBuf,
     /// Which row comes next.
     pub order: RowOrder,
@@ -215,17 +215,17 @@ pub struct ServiceCheck {
     /// Only answers to this load.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load: Option<String>,
-    /// None for the answers to the load itself.
+    /// The read-back request; none if the check applies to the load's own answers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<ReadBack>,
 }
 
-/// What is asked again when a request was acknowledged.
+/// The request that reads back an acknowledged request.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ReadBack {
-    /// Has the values of the request that was acknowledged.
+    /// The request, whose templates get the values of the acknowledged request.
     pub request: Request,
-    /// How many there are; one is right.
+    /// The expression that counts the stored copies; the count must be 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count: Option<Check>,
 }
@@ -255,7 +255,7 @@ impl Service {
         data.chain(targets).chain(manifest).chain(proto)
     }
 
-    /// Of the workload: `arrivals`, which says when, and what is asked.
+    /// The workload's fingerprint, from the due times (`arrivals`) and the requests.
     pub(crate) fn fingerprint(&self, arrivals: &str) -> String {
         let mut fingerprint = Fingerprint::default();
         fingerprint.add_fact("arrivals", arrivals);
@@ -368,7 +368,7 @@ impl From<Url> for String {
 mod tests {
     use super::*;
 
-    /// URLs are read as people write them, and written so that they are read again.
+    /// URLs parse in the forms that people write, and print in a form that parses again.
     #[test]
     fn urls_are_read_as_people_write_them() {
         for (text, shown) in [

@@ -76,7 +76,7 @@ mod tests {
         }
     }
 
-    /// There is no part beyond the last, and no part of nothing.
+    /// An index beyond the last part, or a total of zero parts, is refused.
     #[test]
     fn a_part_that_is_not_there_is_refused() {
         assert_eq!(Share::new(3, 3), None);

@@ -58,7 +58,7 @@ pub struct Shots {
 }
 
 impl Shots {
-    /// How many.
+    /// The number of requests.
     pub const fn len(&self) -> usize {
         self.rows.len()
     }
@@ -68,7 +68,7 @@ impl Shots {
         self.rows.is_empty()
     }
 
-    /// Number `n`.
+    /// The request with number `n`.
     pub fn get(&self, n: u64) -> Option<Shot<'_>> {
         let row = self.rows.get(usize::try_from(n).ok()?)?;
         let start = row.start as usize;

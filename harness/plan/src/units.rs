@@ -34,7 +34,7 @@ impl Decimal {
         Some((Self { mantissa, scale }, rest))
     }
 
-    /// In whole units; the largest number for all above it.
+    /// `self * factor / divisor`, rounded down; saturates at `u64::MAX`.
     fn times(self, factor: u128, divisor: u128) -> u64 {
         u64::try_from(self.mantissa * factor / (self.scale * divisor)).unwrap_or(u64::MAX)
     }
@@ -113,7 +113,7 @@ pub(crate) fn range(text: &str) -> Option<ValueRange> {
     (min <= max && within.contains(&min) && within.contains(&max)).then_some(ValueRange { min, max })
 }
 
-/// A duration as one would say it, to three digits: `212 ms`, `1.5 s`, `2 min`.
+/// Formats a duration to three digits: `212 ms`, `1.5 s`, `2 min`.
 pub(crate) fn say_seconds(seconds: f64) -> String {
     let size = seconds.abs();
     let (value, unit) = match size {
@@ -132,7 +132,7 @@ pub(crate) fn say_duration(duration: Duration) -> String {
     say_seconds(duration.as_secs_f64())
 }
 
-/// Two digits behind the point, and more where a share would seem to be all or nothing.
+/// Formats a percentage with two decimals, or more if it would otherwise round to 0 or 100 %.
 pub(crate) fn say_percent(value: f64) -> String {
     let say = |digits: usize| {
         let text = format!("{value:.digits$}");
@@ -142,7 +142,7 @@ pub(crate) fn say_percent(value: f64) -> String {
     (2..=5).map(say).find(is_plain).unwrap_or_else(|| say(6))
 }
 
-/// Whole numbers whole, others to about three significant digits.
+/// Formats integers exactly, and other numbers to about three significant digits.
 pub(crate) fn say_number(value: f64) -> String {
     let size = value.abs();
     let digits = match size {
@@ -164,7 +164,7 @@ pub(crate) fn say_number(value: f64) -> String {
 mod tests {
     use super::*;
 
-    /// What is nearly all is not called all.
+    /// A share just below 100 % is not shown as 100 %.
     #[test]
     fn shares_are_percent() {
         for (value, text) in [
@@ -253,7 +253,7 @@ mod tests {
         assert_eq!(size("64"), None);
     }
 
-    /// Numbers are said without digits that mean nothing.
+    /// Numbers are formatted without insignificant digits.
     #[test]
     fn numbers_are_said_shortly() {
         assert_eq!(say_seconds(0.2124), "212 ms");

@@ -12,19 +12,19 @@ use crate::{CODES, Metric};
 /// What one name means in one place; a name may mean several things.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Meaning {
-    /// What it is one of: `Policies`, `Keys of [platform]`.
+    /// The topic that it is listed under: `Policies`, `Keys of [platform]`.
     pub topic: String,
-    /// As it is written; that of a key without its table.
+    /// The name as written; for a key, without its table.
     pub name: &'static str,
     /// Where it is written, as a path in the file: `platform.scaler`; empty for names that are not in files.
     pub place: String,
     /// The explanation; its first sentence says the most.
     pub help: &'static str,
-    /// Of a key that takes one of several names: these.
+    /// The allowed values, for a key that takes one of several names.
     pub values: &'static [Word],
 }
 
-/// What the values of a key are called together.
+/// The topic headings for the values of keys.
 const TOPICS: &[(&str, &str)] = &[
     ("platform.scaler", "Policies"),
     ("platform.protocol", "Protocols"),
@@ -61,7 +61,7 @@ const TIMES: &[Word] = &[
     ("always", "The whole trial, warm-up and drain included."),
 ];
 
-/// What makes one number of many.
+/// The aggregate functions.
 const FUNCTIONS: &[Word] = &[
     (
         "p99",

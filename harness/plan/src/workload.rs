@@ -16,7 +16,7 @@ pub struct Workload {
     /// Name or number of the Service's port, if it has several.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<String>,
-    /// Objects that are applied before a trial and put back after it, from the folder of the experiment file on.
+    /// Objects that are applied before a trial and put back after it, relative to the folder of the experiment file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub manifest: Option<PathBuf>,
     /// A change of its autoscaler for a trial, as `kubectl patch` takes it.
@@ -28,11 +28,11 @@ pub struct Workload {
     /// The image of agents on the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent_image: Option<String>,
-    /// Whether its autoscaler is deleted and made anew before a trial, so that it forgets earlier load.
+    /// Whether its autoscaler is deleted and recreated before a trial, so that it forgets earlier load.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub recreate_autoscaler: bool,
-    /// A program that takes the place of its autoscaler for a trial, with its arguments after spaces, from the folder of the experiment
-    /// file on.
+    /// A program that takes the place of its autoscaler for a trial, with its arguments after spaces, relative to the folder of
+    /// the experiment file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scaler: Option<String>,
     /// Contexts of the kubeconfig that may be used; at least one.
@@ -42,7 +42,7 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// As it is found, on no cluster yet.
+    /// A workload with default settings and no allowed cluster yet.
     pub const fn new(object: WorkloadName) -> Self {
         Self {
             object,
@@ -71,13 +71,13 @@ impl Workload {
 pub struct WorkloadName {
     /// Its namespace.
     pub namespace: String,
-    /// What it is.
+    /// The kind of object.
     pub kind: WorkloadKind,
     /// Its name.
     pub name: String,
 }
 
-/// What makes pods.
+/// The kind of controller that creates the pods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum WorkloadKind {
     /// Pods that are alike.
@@ -87,7 +87,7 @@ pub enum WorkloadKind {
 }
 
 impl WorkloadKind {
-    /// As Kubernetes writes it.
+    /// The kind as Kubernetes spells it.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Deployment => "Deployment",
@@ -95,7 +95,7 @@ impl WorkloadKind {
         }
     }
 
-    /// As the API names its objects.
+    /// The plural resource name in the API.
     pub const fn plural(self) -> &'static str {
         match self {
             Self::Deployment => "deployments",
@@ -169,7 +169,7 @@ impl From<WorkloadName> for String {
 mod tests {
     use super::*;
 
-    /// Workloads are read as people write them, and written so that they are read again.
+    /// Workload names parse in the forms that people write, and print in a form that parses again.
     #[test]
     fn workloads_are_read_as_people_write_them() {
         for (text, shown) in [

@@ -96,7 +96,7 @@ fn the_catalog_is_strict_and_short() {
             assert!(found, "{}: {needed}", entry.name);
         }
         let load = experiment.phases.warmup + experiment.phases.measure;
-        // What policies do takes minutes; these are made for virtual time.
+        // Scaling policies take minutes to act; those experiments are meant for virtual time.
         let longest = if entry.name.contains("scaling") { 200 } else { 30 };
         assert!(load <= Duration::from_secs(longest), "{}", entry.name);
         assert!(

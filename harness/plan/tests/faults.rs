@@ -1,10 +1,10 @@
-//! Faults of services: whom they can hit, which ways they hurt, and when they come again.
+//! Faults of services: which programs they can hit, which routes they affect, and when they repeat.
 
 use std::time::Duration;
 
 use tally_plan::{FaultKind, LOAD, Pick, Plan, When, parse};
 
-/// A front that finds three members of a store, which find each other.
+/// A front end that connects to three members of a store, which connect to each other.
 fn experiment(faults: &str) -> String {
     let member = |own: &str, others: [&str; 2]| {
         let [a, b] = others.map(|other| format!("{{{{ port.{other} }}}}"));
@@ -26,7 +26,7 @@ fn experiment(faults: &str) -> String {
     )
 }
 
-/// Each time has a name, a draw and an instant of its own, and expectations call all of them by one name.
+/// Each occurrence has its own name, random draw and time, and expectations refer to all of them by one name.
 #[test]
 fn a_fault_comes_again_until_the_phase_ends() {
     let text =
@@ -50,7 +50,7 @@ fn a_fault_comes_again_until_the_phase_ends() {
     );
 }
 
-/// Each time has exactly one fault, each fault comes equally often, and the seed decides the order.
+/// Each slot has exactly one fault, all faults occur equally often, and the seed decides the order.
 #[test]
 fn a_schedule_draws_one_fault_for_each_time() {
     let turns = "every = \"3s\"\nschedule = \"s\"";
@@ -99,7 +99,8 @@ fn picks_are_of_those_that_there_are() {
     }
 }
 
-/// What is cut off together can still talk; a slow program is slow for whoever asks it, and asks others as before.
+/// Programs on the same side of a partition still reach each other; a slow program is slow for its callers, but not in its own
+/// calls.
 #[test]
 fn a_fault_hurts_the_ways_that_it_says() {
     let hurt = |fault: &str, victims: &[&str]| -> Vec<String> {
@@ -208,7 +209,7 @@ fn told(target: &str, fault: &str) -> Vec<String> {
     problems.iter().map(|problem| problem.message.clone()).collect()
 }
 
-/// Disk, clock, processors and memory: read where they can be hurt, and refused by name where they cannot.
+/// Disk, clock, processor and memory faults are accepted where they can have an effect, and refused by name elsewhere.
 #[test]
 fn faults_of_the_machine_hit_what_is_on_it() {
     const CONTROL: &str = "role = \"control-plane\"";

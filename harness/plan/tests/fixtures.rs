@@ -50,7 +50,7 @@ fn render(source: &str, problems: &[Diagnostic]) -> String {
     out
 }
 
-/// The stored problems are exactly the ones found; `TALLY_BLESS` stores them anew.
+/// The stored problems are exactly the ones found; `TALLY_BLESS` rewrites them.
 #[test]
 fn bad_files_give_the_stored_problems() {
     for path in fixtures() {
@@ -66,7 +66,7 @@ fn bad_files_give_the_stored_problems() {
     }
 }
 
-/// Every problem of a file says what to do, and every code that can be told has a page.
+/// Every problem of a file has a remedy, and every code that can be reported has a help page.
 #[test]
 fn every_problem_has_a_remedy_and_a_page() {
     for path in fixtures() {

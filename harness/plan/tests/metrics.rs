@@ -13,7 +13,7 @@ rate = "50/s"
 expr = { kind = "flat" }
 "#;
 
-/// Of the platform, a service and a workload on Kubernetes.
+/// Experiments for the platform, a service and a workload on Kubernetes.
 fn subjects() -> [String; 3] {
     let service = PLATFORM
         .replace("expr = { kind = \"flat\" }", "request = \"GET /\"")
@@ -35,7 +35,7 @@ fn refusal(file: &str, that: &str, more: &str) -> Option<String> {
     Some(problems[0].message.clone())
 }
 
-/// Numbers of scaling are there wherever something scales, and sets where there are sets.
+/// Scaling metrics are available wherever something scales, and set metrics only where there are sets.
 #[test]
 fn a_metric_is_refused_where_nobody_tells_it() {
     for (that, told) in [
@@ -72,7 +72,7 @@ fn check(that: &str, told: [bool; 3]) {
     }
 }
 
-/// What only a whole trial shows cannot stop it, and an expectation that never acts is not accepted.
+/// A metric that is known only at the end of a trial is refused in expectations that are judged earlier (`abort`, `before`).
 #[test]
 fn the_end_of_a_trial_does_not_stop_it() {
     for more in ["abort = true", "when = \"before\""] {
@@ -85,7 +85,7 @@ fn the_end_of_a_trial_does_not_stop_it() {
     }
 }
 
-/// A number of sets that never changes has no delay, which is told before anything runs.
+/// A fixed number of sets has no scaling delay, which is reported before anything runs.
 #[test]
 fn a_fixed_number_of_sets_has_no_delay() {
     let words = |scaler: &str| {

@@ -52,7 +52,7 @@ fn values_anywhere_can_be_set() {
     assert_eq!((base, peak), (Rate::per_second(7), Rate::per_second(9)));
 }
 
-/// Whole expressions are for workers without replicas: both settings are named otherwise, and what is said in words says it.
+/// Whole expressions need workers without replicas: otherwise the error names both settings. The explanation mentions the mode.
 #[test]
 fn whole_expressions_have_no_replicas() {
     let whole = ("platform.dispatch", "whole");
@@ -79,7 +79,7 @@ fn a_file_is_played_without_its_replicas() {
     assert!(parse_with(entry.source, &both).is_err());
 }
 
-/// What cannot be set is an error that names the override, never silence.
+/// An override that cannot be applied is never ignored: it gives an error that names it.
 #[test]
 fn unknown_keys_and_bad_values_are_errors() {
     let cases = [
@@ -112,7 +112,7 @@ fn unknown_keys_and_bad_values_are_errors() {
     }
 }
 
-/// Beside a live autoscaler values of `[live]` hold, `--set` has the last word, and otherwise the table changes nothing.
+/// With a live autoscaler the values of `[live]` apply and `--set` overrides them; otherwise the table changes nothing.
 #[test]
 fn live_values_hold_only_beside_a_live_autoscaler() {
     let plain = burst();
@@ -131,7 +131,7 @@ fn live_values_hold_only_beside_a_live_autoscaler() {
     assert_eq!(length(&parse_live(&source, &set).unwrap()), 5);
 }
 
-/// What is wrong in `[live]` is told at its place whenever the file is read, and what is wrong in the file only once.
+/// Errors in `[live]` are reported at their place whenever the file is read, and errors in the rest of the file only once.
 #[test]
 fn live_values_are_checked_with_the_file() {
     let plain = burst();

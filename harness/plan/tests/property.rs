@@ -42,7 +42,7 @@ fn piece() -> impl Strategy<Value = String> {
 }
 
 proptest! {
-    /// Arbitrary text gives an answer, and every span lies on letters of the text.
+    /// Arbitrary text never causes a panic, and every span lies on character boundaries of the text.
     #[test]
     fn arbitrary_text_never_panics(pieces in proptest::collection::vec(piece(), 0..20)) {
         let source = pieces.concat();

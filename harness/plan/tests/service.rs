@@ -58,7 +58,7 @@ fn a_service_is_read_whole() {
     );
 }
 
-/// What does not fit together is told at its place, once, with what to write.
+/// Each conflict between values is reported once, at its place, with a remedy.
 #[test]
 fn what_does_not_fit_is_told_at_its_place() {
     for (old, new, place, help) in [

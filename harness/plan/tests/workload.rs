@@ -25,7 +25,7 @@ at = "8s"
 for = "10s"
 "#;
 
-/// What the file says arrives, goes through JSON unchanged as a stored run has it, and is told in words.
+/// A workload's settings are all read, survive a JSON round trip as in a stored run, and appear in the explanation.
 #[test]
 fn a_workload_is_read_whole() {
     let experiment = parse(CHECKOUT).unwrap_or_else(|problems| panic!("{problems:#?}"));
@@ -57,7 +57,7 @@ fn a_workload_is_read_whole() {
     assert!(words.contains("app=checkout"), "{words}");
 }
 
-/// Every kind of fault that a workload can suffer is read, and what cannot be done to one names them all.
+/// Every kind of fault that applies to a workload is read, and the error for any other kind lists them all.
 #[test]
 fn a_workload_suffers_what_a_cluster_can_do() {
     let read = |kind: &str| parse(&CHECKOUT.replacen("pod-delete", kind, 1));
@@ -80,7 +80,7 @@ fn a_workload_suffers_what_a_cluster_can_do() {
     }
 }
 
-/// Each mistake is one problem with its remedy, told before anybody looks at a cluster.
+/// Each mistake gives one problem with its remedy, before any cluster is contacted.
 #[test]
 fn what_a_workload_cannot_have_is_refused() {
     for (from, to, told) in [
@@ -123,7 +123,7 @@ fn what_a_workload_cannot_have_is_refused() {
     }
 }
 
-/// An arm names its manifest without `target.`, and the time that is told is that of all arms and of the rests between their trials.
+/// An arm names its manifest without `target.`, and the reported duration covers all arms and the pauses between their trials.
 #[test]
 fn arms_are_read_and_counted() {
     let experiment = parse(include_str!("../../../tests/workload/arms.toml")).unwrap();

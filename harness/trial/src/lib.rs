@@ -1,8 +1,8 @@
-//! The interface between whoever plays experiments and what is tested: Tally's own platform, a user's service, a workload on a cluster, or
-//! a simulation.
+//! The interface between the experiment runner and the system under test: Tally's own platform, a user's service, a workload on a
+//! cluster, or a simulation.
 //!
-//! A [`System`] plays a [`Trial`] and says in [`Played`] what came of it. Meanwhile it tells the [`Stage`] how it stands, which may end the
-//! trial early.
+//! A [`System`] plays a [`Trial`] and returns the result as [`Played`]. Meanwhile it reports progress to the [`Stage`], which may
+//! end the trial early.
 
 mod problem;
 mod stage;

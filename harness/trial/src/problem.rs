@@ -1,9 +1,9 @@
-//! Why a trial could not be played, and who can mend it: the user, the machine or Tally.
+//! Why a trial could not be played, and whose problem that is: the user's, the machine's or Tally's.
 
 use tally_capture::CaptureError;
 use tally_load::LoadError;
 
-/// Why there is no trial.
+/// Why a trial could not be played.
 #[derive(Debug, thiserror::Error)]
 pub enum Problem {
     /// The experiment, or a file that it names, cannot be used.
@@ -14,13 +14,13 @@ pub enum Problem {
         /// What to do.
         help: String,
     },
-    /// What was asked for does not fit what is there.
+    /// The experiment's settings do not fit the system that it is to run on.
     #[error("{0}")]
     Refused(String),
-    /// What is tested did not come up.
+    /// The system under test did not come up.
     #[error("{0}")]
     Setup(String),
-    /// This machine has not what is needed.
+    /// This machine lacks something that is needed.
     #[error("{0}")]
     Environment(String),
     /// The generator did not run.
@@ -29,7 +29,7 @@ pub enum Problem {
     /// The record could not be written.
     #[error("the trial could not be recorded: {0}; is the disk full?")]
     Record(#[from] CaptureError),
-    /// A thread of ours panicked.
+    /// One of Tally's threads panicked.
     #[error("{0} panicked, which is a bug of ours; please report what stands above")]
     Panicked(&'static str),
 }

@@ -1,4 +1,4 @@
-//! Who plays a trial, and may end it.
+//! The runner's side of a trial.
 
 use std::path::Path;
 use std::sync::mpsc::Receiver;
@@ -6,36 +6,36 @@ use std::sync::mpsc::Receiver;
 use tally_capture::FaultRecord;
 use tally_output::Progress;
 
-/// Who plays a trial, and may end it.
+/// The runner of a trial: it receives progress, and may end the trial early.
 pub trait Stage: Sync {
-    /// Nothing more is sent or broken.
+    /// Whether the trial has been ended, so that no more requests or faults may begin.
     fn is_ended(&self) -> bool;
-    /// This process is about to end, so nothing more may be started.
+    /// Whether this process is about to exit, so that nothing more may be started.
     fn is_leaving(&self) -> bool;
-    /// A file or folder that is removed if this process ends at once.
+    /// Registers a file or folder to be removed if this process exits abruptly.
     fn owns(&self, path: &Path);
     /// Called before the first fault may be due, on the thread that plays faults; `flush` brings the record to the disk.
     fn before_faults(&self, flush: &dyn Fn(), now: &dyn Fn() -> u64);
-    /// Called while the load lasts, on a thread of its own; returns when the other end of `load` is gone.
+    /// Called while the load lasts, on a thread of its own; returns when the sender of `load` is dropped.
     fn watch(&self, flush: &dyn Fn(), now: &dyn Fn() -> u64, load: &Receiver<()>);
-    /// A fault is over.
+    /// Called when a fault is over.
     fn over(&self, fault: &FaultRecord);
-    /// Calls `act` once with the display of progress, which no other thread has meanwhile.
+    /// Calls `act` once with exclusive access to the progress display.
     fn progress(&self, act: &mut dyn FnMut(&mut Progress));
 }
 
 impl dyn Stage + '_ {
-    /// Something was reached.
+    /// Reports that a step was reached.
     pub fn step(&self, text: &str) {
         self.progress(&mut |progress| progress.step(text));
     }
 
-    /// How the trial stands.
+    /// Reports the trial's current status.
     pub fn tick(&self, text: &str) {
         self.progress(&mut |progress| progress.tick(text));
     }
 
-    /// Something to know about.
+    /// Reports a notable event.
     pub fn event(&self, text: &str) {
         self.progress(&mut |progress| progress.event(text));
     }

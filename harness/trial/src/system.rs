@@ -1,4 +1,4 @@
-//! What can be tested, and what a trial of it gives.
+//! The system under test, and the results of a trial.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,20 +11,20 @@ use crate::{Problem, Stage};
 
 /// A system under test. It sends load only where the user allows it; for services `harness/service/src/address.rs` sees to that.
 pub trait System {
-    /// Starts or finds it, plays the trial, and leaves everything as it was before.
+    /// Starts or finds the system, plays the trial, and leaves everything as it was before.
     fn play(&self, trial: &Trial<'_>, stage: &dyn Stage) -> Ended;
 }
 
 /// One trial of an experiment.
 #[derive(Clone, Copy, Debug)]
 pub struct Trial<'a> {
-    /// From 1.
+    /// The trial number, from 1.
     pub number: u32,
-    /// What is to be played.
+    /// The experiment to play.
     pub experiment: &'a Experiment,
-    /// The same as requests and faults with their times.
+    /// The experiment expanded into timed requests and faults.
     pub plan: &'a Arc<Plan>,
-    /// Where it is recorded.
+    /// The run that records the trial.
     pub run: &'a RunWriter,
 }
 
@@ -42,7 +42,7 @@ impl Trial<'_> {
         Ok(writer)
     }
 
-    /// A name for this run that can be part of others.
+    /// The run's id in a form that can be embedded in other names.
     pub fn tag(&self) -> String {
         tag_of(&self.run.id())
     }
@@ -53,7 +53,7 @@ impl Trial<'_> {
     }
 }
 
-/// The id of a run as a part of other names.
+/// A run's id with its slash replaced, so that it can be embedded in other names.
 pub fn tag_of(id: &str) -> String {
     id.replace('/', "-")
 }
@@ -61,14 +61,14 @@ pub fn tag_of(id: &str) -> String {
 /// How a trial ended.
 #[derive(Debug)]
 pub struct Ended {
-    /// What it gave, or why there is none.
+    /// The trial's result, or why there is none.
     pub played: Result<Played, Problem>,
     /// What could not be stopped, removed or put back.
     pub left: Result<(), String>,
 }
 
 impl From<Problem> for Ended {
-    /// Nothing was begun.
+    /// A trial that failed before anything was started.
     fn from(problem: Problem) -> Self {
         Self {
             played: Err(problem),
@@ -77,18 +77,18 @@ impl From<Problem> for Ended {
     }
 }
 
-/// What a trial gave, beside its record.
+/// The results of a trial, apart from its record on disk.
 #[derive(Debug, Default)]
 pub struct Played {
     /// The ledgers of its faults.
     pub faults: Vec<FaultRecord>,
-    /// Of every run of the generator.
+    /// One report per run of the generator.
     pub lanes: Vec<LaneReport>,
-    /// The most memory that was used.
+    /// Peak memory use.
     pub memory: Memory,
-    /// Whether a closed load used up its planned requests before its time was over, as far as `lanes` do not tell.
+    /// Whether a closed load used up its planned requests before its time was over, in cases that `lanes` do not show.
     pub ran_dry: bool,
-    /// Agents whose record is not complete: who, and why.
+    /// Agents whose record is incomplete, each with the reason.
     pub lost: Vec<String>,
     /// Answers that were dropped on their way because the harness read them too slowly.
     pub dropped: u64,
@@ -107,13 +107,13 @@ pub struct LaneReport {
     pub report: Report,
 }
 
-/// Bytes in memory; 0 where nobody can tell.
+/// Memory use in bytes; 0 if it could not be measured.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Memory {
-    /// Of a process that directs others.
+    /// The memory of the control plane's process.
     pub control_plane: u64,
-    /// Of the largest other process that is tested.
+    /// The memory of the largest other process under test.
     pub member: u64,
-    /// Of the harness.
+    /// The memory of the harness.
     pub harness: u64,
 }

@@ -6,7 +6,7 @@ use clap::{ArgMatches, Command};
 /// Flags of a command, and when they have no effect.
 struct Rule {
     command: &'static str,
-    /// By their ids.
+    /// The flags' clap ids.
     flags: &'static [&'static str],
     idle: fn(&ArgMatches) -> bool,
     why: &'static str,

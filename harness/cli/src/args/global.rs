@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{ArgAction, Args};
 use tally_output::{Color, ProgressForm, Style};
 
-/// Their heading, so that what a command alone can do comes first.
+/// The help heading of global options, which lists them after a command's own options.
 const HEADING: &str = "Global options";
 
 /// Options of every command. They have no effect on a command that records, colours or shows nothing.
@@ -45,7 +45,7 @@ pub(crate) struct Global {
 }
 
 impl Global {
-    /// What of it decides how things are printed.
+    /// The options that decide how output is printed.
     pub(crate) const fn style(&self) -> Style {
         Style {
             json: self.json,

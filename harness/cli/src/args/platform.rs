@@ -1,4 +1,4 @@
-//! Flags of the commands about a platform that stays: `up`, `down`, `status`, `calc`.
+//! Flags of the commands for a long-running platform: `up`, `down`, `status`, `calc`.
 
 use std::path::PathBuf;
 

@@ -43,7 +43,7 @@ pub(crate) struct QueueArgs {
     pub(crate) message_bytes: usize,
 }
 
-/// The address of `HOST:PORT`, where the host may be a name; that of IPv4 if it has both, since clients try it in any case.
+/// Resolves `HOST:PORT`, where the host may be a name. Prefers IPv4 if the host has both, since clients always try it.
 pub(crate) fn address(text: &str) -> Result<SocketAddr, String> {
     let found: Vec<SocketAddr> = match text.to_socket_addrs() {
         Ok(found) => found.collect(),
@@ -88,7 +88,7 @@ pub(crate) enum Role {
 mod tests {
     use super::*;
 
-    /// A name stands for its address; without a port there is none.
+    /// A host name resolves to its address; a missing port is an error.
     #[test]
     fn hosts_may_have_names() {
         let found = address("localhost:9324").unwrap();

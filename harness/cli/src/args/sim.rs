@@ -1,4 +1,4 @@
-//! Flags of virtual time.
+//! Flags of the simulation commands.
 
 use std::path::PathBuf;
 

@@ -78,7 +78,7 @@ pub(super) fn run(
 
 /// A file that was played on every arm.
 struct Compared {
-    /// Of each arm: the experiment and the arm.
+    /// For each arm, the names of the experiment and the arm.
     names: Vec<String>,
     exit: Exit,
     seconds: f64,

@@ -1,4 +1,4 @@
-//! `tally calc EXPR`: one expression, for first contact and for looking closely.
+//! `tally calc EXPR`: computes one expression, as a first try or to inspect it closely.
 
 use std::time::Duration;
 
@@ -14,10 +14,10 @@ use tally_play::run::Interrupt;
 
 /// The longest that a platform for one expression may take to start.
 const START: Duration = Duration::from_secs(30);
-/// Longest wait of one question; the gateway allows no more.
+/// The longest wait of one poll for the answer; the gateway allows no more.
 const ASK: Duration = Duration::from_secs(20);
 
-/// Computes it on the running platform, or on one started for it.
+/// Computes the expression on the running platform, or on one started for it.
 pub(crate) fn run(args: &Calc, output: &Output) -> Exit {
     let expression = match tally_expression::parse(&args.expression) {
         Ok(expression) => expression,

@@ -88,7 +88,7 @@ fn one(run: &RunReader, args: &Check, output: &Output) -> Checked {
     for gap in gaps.iter().chain(&told_changed(&changed)) {
         output.line(&format!("{}: {gap}", run.id()));
     }
-    // A run that is still written will write its own.
+    // A run that is still in progress will write its own `check.json`.
     if status != RunStatus::Running {
         run.write_json(Document::Check, &trials).map_err(unreadable)?;
     }
@@ -98,7 +98,7 @@ fn one(run: &RunReader, args: &Check, output: &Output) -> Checked {
     ))
 }
 
-/// Whether the checker goes by that file of a run.
+/// Whether the checker reads this file of a run.
 fn is_evidence(file: &Path) -> bool {
     let read = ["plan.json", "run.json", "resolved.json"].map(Path::new);
     file.starts_with("trials") || read.contains(&file)

@@ -15,7 +15,7 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    /// One that was never played.
+    /// An entry for an experiment that was refused and never ran.
     pub(super) fn refused(name: &str) -> Self {
         Self {
             name: name.to_owned(),

@@ -10,14 +10,14 @@ use serde::Serialize;
 use crate::args::Global;
 use tally_output::{Exit, Output};
 
-/// How a check came out.
+/// The result of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 enum State {
     Ok,
-    /// Works without, but worse.
+    /// Tally works without it, with limitations.
     Limited,
-    /// The local world does not work without.
+    /// The local world does not work without it.
     Missing,
 }
 
@@ -39,7 +39,7 @@ struct Fault {
 
 const KUBERNETES: &str = "Kubernetes";
 
-/// Every kind of fault. Only those of clusters need something that is not there everywhere.
+/// Every kind of fault. Only cluster faults need something that may be missing.
 fn faults(has_cluster: bool) -> Vec<Fault> {
     let kinds = tally_plan::fault_kinds();
     let fault = |(kind, needs_a_cluster): (_, bool)| Fault {
@@ -49,7 +49,7 @@ fn faults(has_cluster: bool) -> Vec<Fault> {
     kinds.map(fault).collect()
 }
 
-/// Looks, and says what is missing.
+/// Checks this machine and reports what is missing.
 pub(crate) fn run(global: &Global, output: &Output) -> Exit {
     let findings = [
         processors(),
@@ -299,7 +299,7 @@ fn minor_version(json: &str) -> Option<u32> {
 mod tests {
     use super::*;
 
-    /// Claim: without a cluster its faults are told apart, and all others work.
+    /// Claim: without a cluster, cluster faults are marked unavailable and all others work.
     #[test]
     fn faults_of_clusters_need_one() {
         let without: Vec<&str> = faults(false)
@@ -323,7 +323,7 @@ mod tests {
         }
     }
 
-    /// Claim: a kubectl is as old as it says, also where its vendor adds a letter; one that says nothing is none.
+    /// Claim: kubectl's version is parsed even with a vendor's suffix; output without a version gives none.
     #[test]
     fn the_version_of_kubectl_is_read() {
         for (json, minor) in [

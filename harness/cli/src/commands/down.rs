@@ -63,7 +63,7 @@ pub(crate) fn run(args: &Down, output: &Output) -> Exit {
 fn forget(file: &StateFile, args: &Down, output: &Output) -> Exit {
     let data = file.data_dir();
     if data.exists() && !args.dry_run {
-        // As the kernel names it.
+        // The canonical path, which is how the kernel reports open files.
         let folder = data.canonicalize().unwrap_or_else(|_| data.clone());
         let mut members = super::status::members().into_iter();
         if members.any(|member| super::status::uses(member.id, &folder)) {

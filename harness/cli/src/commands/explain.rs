@@ -75,7 +75,7 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
 
 /// A word of reports, as the glossary of the manual explains it.
 fn of_glossary(what: &str) -> Option<Meaning> {
-    /// Without the targets of its links.
+    /// The glossary with its link targets removed.
     static TEXT: LazyLock<String> = LazyLock::new(|| {
         let mut parts = include_str!("../../../../docs/glossary.md").split("](");
         let first = parts.next();
@@ -97,7 +97,7 @@ fn of_glossary(what: &str) -> Option<Meaning> {
     })
 }
 
-/// What verdicts are called together.
+/// The topic heading for verdicts.
 const VERDICTS: &str = "Verdicts";
 
 /// A verdict, as `tally_output` defines it.
@@ -147,7 +147,7 @@ fn document(meaning: &Meaning) -> serde_json::Value {
     })
 }
 
-/// Every name there is, topic by topic, in a line each.
+/// Lists all names by topic, one per line.
 fn everything(output: &Output) -> Exit {
     let mut all = tally_plan::vocabulary();
     all.extend(Exit::ALL.map(verdict));
@@ -175,7 +175,7 @@ fn listed((name, help): (&str, &str)) -> String {
     format!("  {name:<COLUMN$}  {help}")
 }
 
-/// What could be meant by a name that nothing has.
+/// A suggestion for an unknown name.
 fn instead(what: &str) -> String {
     let all = tally_plan::vocabulary();
     let names = all.iter().map(|meaning| meaning.name);

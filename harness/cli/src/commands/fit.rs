@@ -47,7 +47,7 @@ fn idle(experiment: &Experiment, target: Target) -> Vec<Idle> {
         .as_ref()
         .and_then(|service| service.workload.as_ref())
     {
-        // The file says where it is.
+        // A workload's file names its cluster.
         idle.extend(elsewhere(&workload.object, target));
         return idle;
     }
@@ -138,7 +138,7 @@ fn cluster_faults(experiment: &Experiment) -> impl Iterator<Item = Idle> {
     })
 }
 
-/// The machine of virtual time; everywhere else there is a real one.
+/// Settings of the simulated machine, which have no effect on a real one.
 fn simulated_machine(scaling: &Scaling) -> Option<Idle> {
     scaling.processors.map(|count| {
         (
@@ -204,7 +204,8 @@ mod tests {
         tally_plan::parse(&text).unwrap_or_else(|problems| panic!("{problems:#?}"))
     }
 
-    /// Each has no effect on some targets and is named there, with a remedy that can be typed; on the others it is played.
+    /// Each setting is refused, with a remedy that can be typed, on the targets where it has no effect, and accepted on the
+    /// others.
     #[test]
     fn what_has_no_effect_is_named() {
         let everywhere = [Target::Local, Target::Sim, Target::Kind, Target::Kube];

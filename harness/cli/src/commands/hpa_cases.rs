@@ -8,7 +8,7 @@ use tally_autoscale::hpa::cases::{Evaluated, Problem, evaluate};
 use crate::args::HpaCases;
 use tally_output::{Exit, Output};
 
-/// Largest file in bytes; a row is a line of some hundred.
+/// The maximum file size in bytes; a row takes a few hundred.
 const MAX_FILE_BYTES: u64 = 16 << 20;
 
 /// Evaluates every row with the model of the HorizontalPodAutoscaler and prints where the results differ.

@@ -1,4 +1,4 @@
-//! `tally hpa-replay RUN...`: live autoscalers of stored runs, decided again by the model of today, or with other settings.
+//! `tally hpa-replay RUN...`: replays the live autoscalers of stored runs through the current model, or with other settings.
 
 use serde_json::{Value, json};
 use tally_capture::{RunReader, TrialReader, WorkloadLine};
@@ -9,8 +9,8 @@ use tally_reports::{Agreement, LiveAutoscaler, grid};
 
 use crate::args::{Global, HpaReplay};
 
-/// Prints every look of every live autoscaler. That the model differs is a finding about the model, not a failure of the run, so
-/// it does not change the exit code.
+/// Prints every reconcile of every live autoscaler. A difference from the model is a finding about the model, not a failure of
+/// the run, so it does not change the exit code.
 pub(crate) fn run(args: &HpaReplay, global: &Global, output: &Output) -> Exit {
     let others = match args
         .manifest
@@ -50,7 +50,7 @@ pub(crate) fn run(args: &HpaReplay, global: &Global, output: &Output) -> Exit {
     Exit::Pass
 }
 
-/// Reads a manifest; else says what is wrong, and what to write.
+/// Reads a manifest; the error has the problem and its remedy.
 fn settings(file: &std::path::Path) -> Result<Settings, (String, String)> {
     let name = file.display().to_string();
     let bytes = std::fs::read(file).map_err(|error| {

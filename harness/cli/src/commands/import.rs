@@ -15,7 +15,7 @@ use tally_workloads::{Recorded, TracePart, read_trace};
 use crate::args::Import;
 use tally_output::{Exit, Output};
 
-/// How long a minute may be played: the bounds of `bucket`.
+/// The bounds of `bucket`, the seconds in which one minute of the trace is played.
 const BUCKET: std::ops::RangeInclusive<f64> = 0.01..=86_400.0;
 
 /// Prints or writes the experiment.

@@ -21,7 +21,7 @@ tally run *.toml
 
 /// The schema beside the experiments.
 const SCHEMA: &str = "tally.schema.json";
-/// Tells editors of it; they look in the first line.
+/// Points editors to the schema; it must be the first line.
 const DIRECTIVE: &str = "#:schema ./tally.schema.json\n";
 
 /// Writes the templates, the schema and a CI snippet; existing files are left alone unless forced.
@@ -49,7 +49,7 @@ fn catalog() -> Vec<Named> {
     CATALOG.iter().map(|entry| (entry.name, entry.source)).collect()
 }
 
-/// What there is to begin with.
+/// Lists the templates and the catalog.
 fn list(output: &Output) -> Exit {
     let templates = tally_plan::templates();
     let catalog = catalog();

@@ -9,7 +9,7 @@ use tally_output::Output;
 /// What `compare` takes if nothing is named: the newest comparison, or the newest run and the one of the same experiment before it.
 ///
 /// # Errors
-/// If there is none, in words.
+/// A message, if there is nothing to compare.
 pub(super) fn to_compare(root: &Path) -> Result<Vec<String>, String> {
     if let Some(comparison) = comparison(root, "latest") {
         return Ok(vec![comparison.directory().display().to_string()]);
@@ -27,7 +27,7 @@ pub(super) fn to_compare(root: &Path) -> Result<Vec<String>, String> {
         let run = RunReader::open(root, &format!("{name}/{}", entry.file_name().to_string_lossy())).ok()?;
         Some((run.record().started, run.id()))
     });
-    // One that was not judged has nothing to compare.
+    // A run without results cannot be compared.
     let judged = |(_, id): &(u64, String)| root.join(id).join("results.json").exists();
     match runs
         .filter(|(earlier, _)| *earlier < started)

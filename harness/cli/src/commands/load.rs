@@ -14,7 +14,7 @@ use tally_play::run::Settings;
 /// How often `--location` follows redirects.
 pub(super) const MOST_REDIRECTS: i64 = 10;
 
-/// Plays it, or writes it to a file.
+/// Runs the experiment, or writes it to a file.
 pub(crate) fn run(args: &Load, global: &Global, output: &Output) -> Exit {
     let text = match experiment(args) {
         Ok(text) => text,
@@ -135,7 +135,7 @@ fn target(args: &Load, url: &Url) -> Result<Value, Wrong> {
     Ok(Value::Table(target))
 }
 
-/// Whether a gRPC method is called: the URL says so, or there is a description of it.
+/// Whether a gRPC method is called: the URL says so, or `--proto` is given.
 fn is_call(args: &Load) -> bool {
     let scheme = args.url.split("://").next().unwrap_or_default();
     args.proto.is_some()
@@ -195,7 +195,7 @@ fn load(args: &Load, path: &str) -> Result<Value, Wrong> {
         .keys()
         .any(|name| name.eq_ignore_ascii_case("content-type"));
     if let Some(body) = &body {
-        // A form, as with curl, unless it begins with a value in braces or can only be JSON.
+        // As with curl, a body is a form, unless it begins with a value in braces or can only be JSON.
         let kind = if body.trim_start().starts_with("{{") {
             "text/plain"
         } else if body.trim_start().starts_with(['{', '[']) {
@@ -320,7 +320,7 @@ mod tests {
         }
     }
 
-    /// A URL of gRPC, or a description of the service, makes a call of it: its body is a message, not a form.
+    /// A gRPC URL or a service description makes the request a gRPC call, whose body is a message, not a form.
     #[test]
     fn a_call_has_the_method_of_its_url() {
         for words in [
@@ -343,7 +343,7 @@ mod tests {
         assert!(told.contains("PUT"), "{told}");
     }
 
-    /// What cannot be meant is refused before anything is sent.
+    /// Flags that make no valid request are refused before anything is sent.
     #[test]
     fn what_is_no_request_is_refused() {
         assert!(written(&["ftp://x"]).is_err());

@@ -8,7 +8,7 @@ use tally_output::{Exit, Output};
 use tally_platform::deploy::{self, Arm, ClusterTarget, Deploy, Flags, install, start};
 use tally_play::run::Settings;
 
-/// The cluster that the flags mean, or how to leave.
+/// The cluster that the flags select, or the exit code after an error.
 pub(crate) fn target(name: &str, args: &ClusterArgs, output: &Output) -> Result<ClusterTarget, Exit> {
     let flags = Flags {
         context: args.context.clone(),
@@ -82,7 +82,7 @@ pub(super) fn prepare(args: &Run, settings: &mut Settings, output: &Output) -> R
     Ok(())
 }
 
-/// Removes everything of ours, and the cluster itself if asked to.
+/// Removes all of Tally's objects, and the cluster itself if asked to.
 pub(super) fn down(args: &Down, output: &Output) -> Exit {
     let target = match target(&args.target, &args.cluster, output) {
         Ok(target) => target,
@@ -116,7 +116,7 @@ pub(super) fn down(args: &Down, output: &Output) -> Exit {
     }
 }
 
-/// Shows the platform's pods, or with `--leaks` what of ours is on the cluster.
+/// Shows the platform's pods, or with `--leaks` all of Tally's objects on the cluster.
 pub(super) fn status(args: &Status, output: &Output) -> Exit {
     let target = match target(&args.target, &args.cluster, output) {
         Ok(target) => target,

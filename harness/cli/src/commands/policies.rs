@@ -44,11 +44,11 @@ impl Case {
 pub(super) struct Contest {
     pub(super) cases: Vec<Case>,
     pub(super) policies: Vec<Scaler>,
-    /// The line that plays it again.
+    /// The command line that reproduces the comparison.
     pub(super) repro: String,
 }
 
-/// On what it is played.
+/// The simulation's assumed costs and its number of threads.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stage {
     pub(super) costs: Costs,
@@ -100,7 +100,7 @@ pub(super) fn run(contest: &Contest, stage: Stage, runs_dir: &Path, output: &Out
         }
     };
     output.line(&format!("comparison: {}", page.display()));
-    // A policy may be slow; it may not lose anything.
+    // A policy may be slow, but must not lose requests.
     let [unanswered, wrong, ..] = comparison.troubles();
     let exit = if unanswered + wrong > 0 {
         Exit::Unsafe
@@ -111,13 +111,13 @@ pub(super) fn run(contest: &Contest, stage: Stage, runs_dir: &Path, output: &Out
     exit
 }
 
-/// What it took.
+/// The resources that a comparison used.
 #[derive(Default)]
 struct Effort {
     runs: usize,
     events: u64,
     simulated: f64,
-    /// Of the threads together.
+    /// Real time, summed over all threads.
     real: f64,
 }
 

@@ -25,7 +25,7 @@ struct Played {
     violation: Option<String>,
 }
 
-/// Plays again, tells every event, and compares the traces.
+/// Replays the simulation, prints every event, and compares the traces.
 pub(crate) fn run(args: &Replay, global: &Global, output: &Output) -> Exit {
     let played = match (&args.run, args.seed) {
         (Some(run), _) => trial(run, args.trial, global, output),
@@ -99,7 +99,7 @@ fn trial(run: &str, number: u32, global: &Global, output: &Output) -> Result<Pla
     })
 }
 
-/// The same trial, recorded where nobody looks.
+/// Runs the same trial again, recording into a temporary directory.
 fn again(
     run: &RunReader,
     experiment: &Experiment,

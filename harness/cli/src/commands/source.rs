@@ -61,7 +61,7 @@ pub(super) fn read(wanted: &Path, output: &Output) -> Result<Source, Exit> {
     }
 }
 
-/// What could be meant by a name that nothing has.
+/// A suggestion for an unknown name.
 fn instead(wanted: &Path) -> String {
     let file = wanted.with_extension("toml");
     if file != wanted && file.is_file() {

@@ -10,7 +10,7 @@ use tally_platform::gateway::Client;
 use crate::args::Status;
 use tally_output::{Exit, Output};
 
-/// How long a question may take.
+/// The timeout of a status query.
 const ASK: std::time::Duration = std::time::Duration::from_secs(2);
 
 /// Shows the platform that `up` started; with `--leaks`, every process of Tally whose owner is gone.
@@ -52,14 +52,14 @@ pub(crate) fn run(args: &Status, output: &Output) -> Exit {
 
 /// Why the state file cannot be read.
 pub(super) fn unreadable(file: &StateFile, error: &std::io::Error) -> String {
-    // What another user's platform says names its folder.
+    // The error for another user's platform already names its folder.
     if error.get_ref().is_some() && error.kind() == std::io::ErrorKind::PermissionDenied {
         return error.to_string();
     }
     format!("{}: {error}", file.path().display())
 }
 
-/// What to do about that.
+/// The remedy for an unreadable state file.
 pub(super) fn remedy(error: &std::io::Error) -> &'static str {
     if error.kind() == std::io::ErrorKind::PermissionDenied {
         "do it as that user (`sudo -u USER`), or name a folder of your own in TALLY_STATE_DIR"

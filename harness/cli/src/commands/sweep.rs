@@ -21,7 +21,7 @@ const MOST: usize = 1_000;
 #[derive(Debug)]
 pub(super) struct Asked {
     policies: Vec<Scaler>,
-    /// The user's own among them.
+    /// The user's own scaling program, if it is among the policies.
     program: Option<String>,
     grid: Vec<Changes>,
     sweeps: bool,
@@ -34,7 +34,7 @@ impl Asked {
     /// All problems, each with its remedy.
     pub(super) fn read(args: &Sim) -> Result<Self, Vec<(String, String)>> {
         let mut problems = Vec::new();
-        // No name of a policy has a slash.
+        // Policy names never contain a slash, so a slash marks a program.
         let (programs, names): (Vec<String>, Vec<String>) =
             args.policies.iter().cloned().partition(|name| name.contains('/'));
         let (mut policies, unknown) = named(&names);
@@ -154,7 +154,7 @@ impl Asked {
     }
 }
 
-/// Policies by name, each once, and the names that are none.
+/// Parses policy names; returns the distinct policies and the unknown names.
 fn named(list: &[String]) -> (Vec<Scaler>, Vec<String>) {
     let (mut policies, mut unknown) = (Vec::new(), Vec::new());
     for name in list.iter().map(|name| name.trim()) {
@@ -208,7 +208,7 @@ fn grid(sweep: &[String]) -> Result<Vec<Changes>, Vec<(String, String)>> {
     }
 }
 
-/// The line that plays it again.
+/// The command line that reproduces the comparison.
 fn repro(args: &Sim) -> String {
     let mut line = "tally sim".to_owned();
     let mut flag = |name: &str, value: &str| {

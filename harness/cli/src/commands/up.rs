@@ -72,7 +72,7 @@ pub(crate) fn run(args: &Up, output: &Output) -> Exit {
     }
 }
 
-/// Why there is no platform.
+/// Why the platform could not be started.
 struct Refusal {
     exit: Exit,
     problem: String,

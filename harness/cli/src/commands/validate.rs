@@ -10,7 +10,7 @@ use super::source::{self, Source};
 use crate::args::Validate;
 use tally_output::{Exit, Output};
 
-/// Checks every file and tells every problem of each.
+/// Checks every file and reports all of its problems.
 pub(crate) fn run(args: &Validate, output: &Output) -> Exit {
     let mut exit = Exit::Pass;
     let mut names = Vec::new();
@@ -82,7 +82,8 @@ pub(crate) fn load_live(file: &Path, overrides: &[(String, String)], output: &Ou
     load_by(tally_plan::parse_live, file, overrides, output)
 }
 
-/// Where files are that an experiment names. A link on the way, such as `runs/orders/latest`, may point elsewhere by the time they are read.
+/// The folder that an experiment's paths are relative to. Links are resolved now, because one such as `runs/orders/latest` may
+/// point elsewhere by the time the files are read.
 fn folder_of(file: &Path) -> PathBuf {
     let folder = file.parent().map(Path::to_path_buf).unwrap_or_default();
     let whole = std::path::absolute(&folder).ok();

@@ -56,7 +56,7 @@ pub(super) fn rights(file: &Path, in_cluster: bool, output: &Output) -> Exit {
     }
 }
 
-/// The same without an experiment, for any Deployment of a namespace.
+/// Like `rights`, but without an experiment, for any Deployment of a namespace.
 pub(super) fn rights_in_namespace(args: &Doctor, output: &Output) -> Exit {
     match tally_workload::rights_in_namespace(
         args.context.as_deref(),

@@ -8,7 +8,7 @@ use toml::{Table, Value};
 /// A problem, and what to do.
 pub(super) type Wrong = (String, String);
 
-/// What is expected if nothing is said.
+/// The default expectation.
 pub(super) const USUAL: &str = "success_rate >= 99%";
 
 pub(super) fn text(text: &str) -> Value {

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Comparator, Comparison, Condition, MetricRef, Term, Unit};
 
-/// What became of an expectation.
+/// The result of evaluating an expectation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Verdict {
     /// `None` where a metric had no data: inconclusive, never a pass.

@@ -5,7 +5,7 @@ use tally_capture::{Each, Form, Function, Metric};
 
 use crate::Unit;
 
-/// What a function is taken of.
+/// The argument of a function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Sample {
@@ -18,14 +18,14 @@ pub enum Sample {
 /// A function of a metric: what a run is asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct MetricRef {
-    /// How many values become one.
+    /// The aggregate function.
     pub function: Function,
-    /// Of what.
+    /// The function's argument.
     pub sample: Sample,
 }
 
 impl MetricRef {
-    /// What it is a number of.
+    /// The unit of its value.
     pub fn unit(&self) -> Unit {
         match (self.function, self.sample) {
             (Function::Rate, _) => Unit::Share,

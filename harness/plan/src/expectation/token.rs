@@ -23,7 +23,7 @@ pub(crate) enum TokenKind {
     Symbol(&'static str),
 }
 
-/// Longer ones first.
+/// Longer symbols come first, so that they match before their prefixes.
 const SYMBOLS: [&str; 13] = [
     "&&", "<=", ">=", "==", "!=", "<", ">", "+", "-", "*", "/", "(", ")",
 ];

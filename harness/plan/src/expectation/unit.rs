@@ -21,7 +21,7 @@ pub enum Unit {
 }
 
 impl Unit {
-    /// With an example, for messages.
+    /// Describes the unit with an example, for messages.
     pub const fn describe(self) -> &'static str {
         match self {
             Self::Number => "a bare number",
@@ -60,7 +60,7 @@ impl Unit {
         }
     }
 
-    /// A value of this unit for people.
+    /// Formats a value of this unit for display.
     pub fn say(self, value: f64) -> String {
         match self {
             Self::Number | Self::Count => say_number(value),

@@ -6,12 +6,13 @@ use std::time::Duration;
 use crate::units::say_duration;
 use crate::{Ask, RowOrder, Service};
 
-/// How long a HorizontalPodAutoscaler remembers load unless `behavior` says otherwise, and the looks that it takes after that.
+/// How long a HorizontalPodAutoscaler remembers load unless `behavior` says otherwise, plus the reconciles that it needs after
+/// that.
 const REST: Duration = Duration::from_mins(6);
-/// How long it takes until one that is made anew has looked twice.
+/// How long a recreated autoscaler takes to reconcile twice.
 const RECREATE: Duration = Duration::from_secs(80);
 
-/// Writes the section about it; `trials` are those of all arms, and their phases take `phases`.
+/// Writes the section about the service. `trials` counts the trials of all arms, and `phases` is their total length.
 pub(super) fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> std::fmt::Result {
     writeln!(out, "\nService")?;
     for program in &service.programs {
@@ -79,7 +80,7 @@ pub(super) fn write(service: &Service, trials: u32, phases: Duration, out: &mut 
     Ok(())
 }
 
-/// What a load asks.
+/// Describes the requests of a load.
 pub(super) fn ask(ask: &Ask) -> String {
     let what = match (&ask.requests[..], &ask.targets) {
         (_, Some(file)) => format!("the requests of {}", file.display()),

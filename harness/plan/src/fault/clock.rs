@@ -1,4 +1,4 @@
-//! A wrong clock of Tally's own platform: its keys, its words, and what it is.
+//! The fault that skews a clock of Tally's own platform: its keys, help texts and type.
 
 use serde::{Deserialize, Serialize};
 use tally_capture::Subject;
@@ -11,7 +11,7 @@ use crate::read::Reader;
 use crate::section::{Key, Kind, Word, optional};
 use crate::units;
 
-/// The kind.
+/// The kind's name and help text.
 const CLOCK: Word = (
     "clock",
     "The control plane is started again with a wall clock that is wrong by `offset`, and once more with the right one at the end.",

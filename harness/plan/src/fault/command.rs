@@ -1,4 +1,4 @@
-//! A fault of the user's own, made of commands: its keys, its words, and what it is. `harness/programs` runs them.
+//! A fault defined by the user's own commands: its keys, help texts and type. `harness/programs` runs the commands.
 
 use serde::{Deserialize, Serialize};
 use tally_capture::Subject;
@@ -11,7 +11,7 @@ use crate::diagnose::Problems;
 use crate::read::{Reader, target};
 use crate::section::{Key, Kind, Word, optional};
 
-/// The kind.
+/// The kind's name and help text.
 const COMMAND: Word = (
     "command",
     "A fault of your own: `do` begins it, `undo` ends it, `proof` shows that it is there.",
@@ -39,13 +39,13 @@ const KEYS: &[Key] = &[
 /// Commands of a fault, each a program and its arguments.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Command {
-    /// Begins it.
+    /// The command that injects the fault.
     #[serde(rename = "do")]
     pub begin: Vec<Template>,
-    /// Ends it; may be empty.
+    /// The command that ends the fault; may be empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub undo: Vec<Template>,
-    /// Shows that it is there; may be empty.
+    /// The command that confirms the fault's effect; may be empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub proof: Vec<Template>,
 }

@@ -1,5 +1,5 @@
-//! Faults of a disk: their keys, their words, and what they are. `platform/io/embedded` does them to the file of Tally's own platform,
-//! `harness/disk` to the folder of a user's program.
+//! Disk faults: their keys, help texts and types. `platform/io/embedded` injects them into the file of Tally's own platform,
+//! `harness/disk` into the folder of a user's program.
 
 use std::time::Duration;
 
@@ -45,11 +45,11 @@ const KEYS: &[Key] = &[optional(
 pub enum Disk {
     /// No write succeeds.
     Full,
-    /// Every sync takes so much longer.
+    /// Every sync is delayed by this long.
     Slow(Duration),
     /// No sync succeeds.
     Fail,
-    /// What was not synced is lost, and what was synced for so long before.
+    /// Unsynced data is lost, and so is data synced within this time before the power loss.
     PowerLoss(Duration),
 }
 

@@ -1,4 +1,4 @@
-//! What the file of a kind of fault provides, and how the list of all kinds is made of these.
+//! The trait that each kind of fault implements in its file, and the macro that builds the list of all kinds.
 
 use tally_capture::Subject;
 
@@ -15,15 +15,15 @@ pub(crate) trait Family {
     const KEYS: &[Key];
     /// Keys of another family that they use, too.
     const BORROWS: &[&str] = &[];
-    /// Whether Tally's own platform suffers them only on this machine: not on a cluster, and not in virtual time.
+    /// Whether, for Tally's own platform, these faults work only on this machine: not on a cluster, and not in virtual time.
     const NEEDS_THIS_MACHINE: bool = false;
 
-    /// Whether it reads the kind of that name.
+    /// Whether the kind `name` belongs to this family.
     fn has(name: &str) -> bool {
         Self::KINDS.iter().any(|(known, _)| *known == name)
     }
 
-    /// Whether `subject` can suffer that one of its kinds.
+    /// Whether the kind `name` can be injected into `subject`.
     fn hits(name: &str, subject: Subject) -> bool;
 
     /// Reads its keys.
@@ -32,13 +32,13 @@ pub(crate) trait Family {
     /// Which of its kinds this is.
     fn kind(&self) -> &'static str;
 
-    /// For people: what its name does not say; may be empty.
+    /// Details for display that the kind's name does not give; may be empty.
     fn says(&self) -> String;
 
-    /// Refuses what the programs `hit` of a service could not feel.
+    /// Refuses a fault that could have no effect on the programs `hit` of a service.
     fn check(&self, _reader: &Reader<'_>, _service: &Service, _hit: &[String], _problems: &mut Problems) {}
 
-    /// Whether it slows work down and interrupts none.
+    /// Whether the fault only slows work down, without interrupting any.
     fn only_delays(&self) -> bool {
         false
     }
@@ -62,7 +62,7 @@ macro_rules! kinds {
         pub(crate) const KEYS: [Key; 0 $(+ $family::KEYS.len())+] = join(&[$($family::KEYS),+]);
 
         impl FaultKind {
-            /// The one of that name without keys that `subject` can suffer.
+            /// The kind called `name`, if it has no keys and applies to `subject`.
             pub(crate) fn plain(name: &str, subject: Subject) -> Option<Self> {
                 match name {
                     $($name if $subjects.contains(&subject) => Some(Self::$variant),)+
@@ -86,7 +86,7 @@ macro_rules! kinds {
                 Self::plain(name, subject)
             }
 
-            /// Refuses what the programs `hit` of a service could not feel.
+            /// Refuses a fault that could have no effect on the programs `hit` of a service.
             pub(crate) fn check(&self, reader: &Reader<'_>, service: &Service, hit: &[String], problems: &mut Problems) {
                 match self {
                     $(Self::$family(own) => own.check(reader, service, hit, problems),)+
@@ -94,7 +94,7 @@ macro_rules! kinds {
                 }
             }
 
-            /// True for what only a cluster can suffer.
+            /// True if the fault needs a cluster.
             pub const fn needs_a_cluster(&self) -> bool {
                 match self {
                     $(Self::$variant => $needs_a_cluster,)+
@@ -102,7 +102,7 @@ macro_rules! kinds {
                 }
             }
 
-            /// True for what only a platform on this machine can suffer, neither one on a cluster nor one in virtual time.
+            /// True if the fault works only for a platform on this machine, not on a cluster or in virtual time.
             pub const fn needs_this_machine(&self) -> bool {
                 match self {
                     $(Self::$family(_) => $family::NEEDS_THIS_MACHINE,)+
@@ -110,7 +110,7 @@ macro_rules! kinds {
                 }
             }
 
-            /// True for what slows work down and interrupts none.
+            /// Whether the fault only slows work down, without interrupting any.
             pub(crate) fn only_delays(&self) -> bool {
                 match self {
                     $(Self::$family(own) => own.only_delays(),)+
@@ -126,7 +126,7 @@ macro_rules! kinds {
                 }
             }
 
-            /// For people: in parentheses what its name does not say, or nothing.
+            /// Details for display in parentheses, or an empty string.
             pub(crate) fn says(&self) -> String {
                 let more = match self {
                     $(Self::$family(own) => own.says(),)+

@@ -1,4 +1,5 @@
-//! Lies of a replica of Tally's own platform: their key, their words, and what they are. The replica tells them itself (`tally_roles::lies`).
+//! Lies of a replica of Tally's own platform: their key, help texts and type. The replica injects them itself
+//! (`tally_roles::lies`).
 
 use serde::{Deserialize, Serialize};
 use tally_capture::Subject;
@@ -25,7 +26,7 @@ macro_rules! lies {
         pub enum Lie { $(#[doc = $help] $variant),+ }
 
         impl Lie {
-            /// Every one.
+            /// All kinds of lie.
             pub const ALL: &'static [Self] = &[$(Self::$variant),+];
 
             /// The name used in files.

@@ -1,5 +1,5 @@
-//! Faults by which others on the same machine hurt: their keys, their words, and what they are. `harness/chaos/src/busy.rs` keeps
-//! processors busy, `harness/programs` limits memory.
+//! Noisy-neighbour faults: their keys, help texts and types. `harness/chaos/src/busy.rs` keeps processors busy,
+//! `harness/programs` limits memory.
 
 use serde::{Deserialize, Serialize};
 use tally_capture::Subject;
@@ -11,7 +11,7 @@ use crate::diagnose::Problems;
 use crate::read::{Reader, target};
 use crate::section::{Key, Kind, Word, optional};
 
-/// Whom a neighbour hurts.
+/// The name of the victim of a fault that hits the whole machine.
 pub const MACHINE: &str = "this machine";
 
 const BUSY: Word = (
@@ -43,17 +43,17 @@ const KEYS: &[Key] = &[
     ),
 ];
 
-/// How a neighbour hurts.
+/// The kind of noisy neighbour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Neighbour {
-    /// It uses so many processors.
+    /// Keeps this many processors busy.
     Busy(u32),
-    /// It leaves so many bytes of memory.
+    /// Limits memory to this many bytes.
     Memory(u64),
 }
 
-/// Whether that kind hits the whole machine, so that nobody on it is chosen.
+/// Whether the kind hits the whole machine, so that no victim is chosen.
 pub(crate) fn is_of_machine(name: Option<&str>) -> bool {
     name == Some(BUSY.0)
 }

@@ -1,5 +1,5 @@
-//! Faults of the way to a program, or to a member of Tally's own platform: their keys, their words, and what they are. To programs they
-//! are done by `harness/proxy`, to members by the members themselves (`tally_substrate::Harm`).
+//! Network faults of a program or of a member of Tally's own platform: their keys, help texts and types. `harness/proxy` injects
+//! them for programs; members inject them themselves (`tally_substrate::Harm`).
 
 use std::time::Duration;
 
@@ -107,19 +107,19 @@ const SHARE: Kind = Kind::Number {
     max: 1.0,
 };
 
-/// What belongs to `slow` alone.
+/// Keys that only `slow` takes.
 const OF_SLOW: &[&str] = &["delay", "jitter", "bandwidth", "loss", "duplicate", "reorder"];
-/// What only messages can suffer.
+/// Keys that apply only to messages.
 const OF_MESSAGES: &[&str] = &["duplicate", "reorder"];
-/// What only connections can.
+/// Keys that apply only to connections.
 const OF_CONNECTIONS: &[&str] = &["bandwidth", "from"];
 
-/// What is done to the way to a program or a member.
+/// A network fault of a program or a member.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Network {
-    /// How it is broken.
+    /// The kind of network failure.
     pub does: Breach,
-    /// Which bytes are hurt.
+    /// The direction of traffic that is affected.
     #[serde(default)]
     pub way: Way,
     /// Only connections that this program makes.
@@ -127,11 +127,11 @@ pub struct Network {
     pub from: Option<String>,
 }
 
-/// How the way to a program is broken.
+/// The kind of network failure.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Breach {
-    /// Bytes are late.
+    /// Traffic is delayed.
     Slow {
         /// How much longer a round trip takes.
         delay: Duration,
@@ -139,24 +139,24 @@ pub enum Breach {
         jitter: Duration,
         /// Bytes a second.
         bandwidth: Option<u64>,
-        /// Pieces that get lost, in a million.
+        /// Lost pieces of traffic per million.
         loss: u32,
-        /// Messages that arrive twice, in a million.
+        /// Duplicated messages per million.
         #[serde(default, skip_serializing_if = "is_none")]
         duplicate: u32,
-        /// Messages that later ones overtake, in a million.
+        /// Reordered messages per million.
         #[serde(default, skip_serializing_if = "is_none")]
         reorder: u32,
     },
-    /// Nothing arrives until the end.
+    /// Nothing arrives until the fault ends.
     Silence,
-    /// The same, and nothing from the program to others.
+    /// Like `Silence`, and the program's own connections to others are cut too.
     Partition,
-    /// As if nobody listened.
+    /// Connections are refused, as if nothing were listening.
     Refuse,
-    /// Connections are broken off.
+    /// Connections are reset.
     Reset,
-    /// Connections end for the program alone.
+    /// Connections are closed only on the program's side.
     HalfOpen,
 }
 
@@ -165,37 +165,38 @@ const fn is_none(share: &u32) -> bool {
     *share == 0
 }
 
-/// Which bytes are hurt.
+/// The direction of traffic that is affected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Way {
-    /// All of them.
+    /// Both directions.
     #[default]
     Both,
-    /// Those that the program is sent.
+    /// Traffic to the program.
     There,
-    /// Those that it sends back.
+    /// Traffic from the program.
     Back,
 }
 
 impl Network {
-    /// Whether it hurts connections that `from` makes to `to`, names of programs; [`LOAD`](super::LOAD) is the load. `hit` says who is a victim.
+    /// Whether the fault affects connections from program `from` to program `to`; [`LOAD`](super::LOAD) is the load. `hit` says
+    /// whether a program is a victim.
     pub fn hurts(&self, from: &str, to: &str, hit: impl Fn(&str) -> bool) -> bool {
         let is_chosen = |name: &str| self.from.as_ref().is_none_or(|from| from == name);
         match self.does {
-            // Whoever is cut off together can still talk.
+            // Programs on the same side of a partition can still reach each other.
             Breach::Partition => hit(from) != hit(to) && (is_chosen(from) || is_chosen(to)),
             _ => hit(to) && is_chosen(from),
         }
     }
 
-    /// Whether it can hurt them if some of `among` are victims.
+    /// Whether the fault can affect connections from `from` to `to` if some of `among` are victims.
     pub fn may_hurt(&self, from: &str, to: &str, among: &[String]) -> bool {
         among.iter().any(|one| self.hurts(from, to, |name| name == one))
     }
 }
 
-/// Reads a fault of the kind `name`, if it is one of these, with its keys; those of others are refused.
+/// Reads a network fault of the kind `name` with its keys, and refuses the keys of other kinds.
 fn read(reader: &Reader<'_>, name: &str, problems: &mut Problems) -> Option<Network> {
     let does = match name {
         "slow" => slow(reader, problems)?,

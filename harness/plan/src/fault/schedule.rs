@@ -1,4 +1,4 @@
-//! `schedule`: faults that share their times. Each time one of them comes, so there is never more than one at once.
+//! `schedule`: faults that share time slots. Each slot gets one of them, so no two are ever active at once.
 
 use std::time::Duration;
 
@@ -28,8 +28,8 @@ fn slots(members: &[&Fault], measure: Duration) -> impl Iterator<Item = Duration
         .flatten()
 }
 
-/// When a fault begins, from the start of the measure phase. A schedule draws without putting back until every member has come, so
-/// that an expectation about one of them is never about nothing.
+/// When a fault begins, from the start of the measure phase. A schedule draws without replacement until every member has had a
+/// turn, so that an expectation about any one of them has data.
 pub(crate) fn times(experiment: &Experiment, fault: &Fault) -> Vec<Duration> {
     let measure = experiment.phases.measure;
     let Some(schedule) = &fault.schedule else {

@@ -1,4 +1,4 @@
-//! The ways to the programs of a service that pass through Tally if they have to.
+//! The network routes to a service's programs that Tally can proxy when a fault needs it.
 
 use tally_request::Name;
 
@@ -7,13 +7,13 @@ use crate::diagnose::{Problems, one_of};
 use crate::read::Reader;
 use crate::{Program, Service};
 
-/// Who makes the connections of the load; no program can be called so.
+/// The name that stands for the load as the source of connections; no program can have it.
 pub const LOAD: &str = "";
-/// What a service is called that has no other name.
+/// The default name of a service.
 pub(crate) const SERVICE: &str = "service";
 
 impl Service {
-    /// What the one is called that the load is sent to.
+    /// The name of the program that receives the load.
     pub fn asked(&self) -> &str {
         match self.programs.last() {
             Some(last) if self.url.is_none() => &last.name,
@@ -21,8 +21,8 @@ impl Service {
         }
     }
 
-    /// Every way that passes through Tally if it has to, as who makes its connections and who takes them: that of the load, and those of
-    /// programs that find another by `{{ port.NAME }}`.
+    /// Every route that Tally can proxy, as (client, server): that of the load, and those of programs that reach another by `{{
+    /// port.NAME }}`.
     pub fn ways(&self) -> Vec<(&str, &str)> {
         let mut ways = vec![(LOAD, self.asked())];
         let known = |port: &str| self.programs.iter().any(|other| other.name == port);
@@ -37,7 +37,7 @@ impl Service {
     }
 }
 
-/// Names of the ports that a program is told.
+/// The names of the ports in a program's command and environment.
 fn ports(program: &Program) -> impl Iterator<Item = &str> {
     let names = program.words().flat_map(tally_request::Template::names);
     names.filter_map(|name| match name {
@@ -46,7 +46,7 @@ fn ports(program: &Program) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Refuses a fault of the programs `hit` that no connection could feel.
+/// Refuses a fault of the programs `hit` that would affect no connection.
 pub(crate) fn check(
     network: &Network,
     reader: &Reader<'_>,

@@ -4,7 +4,7 @@ use super::DAY;
 use crate::fault;
 use crate::section::{Key, Kind, OPERATIONS, Section, Word, join, optional, required};
 
-/// What people look for, and what there is.
+/// Kinds that users may try but that do not exist, with what to use instead.
 const OTHER_KINDS: &[(&str, &str)] = &[
     ("net", "`slow` has delay, bandwidth and loss"),
     (
@@ -23,7 +23,7 @@ const OTHER_KINDS: &[(&str, &str)] = &[
     ("delay", "`slow` has delay, jitter, bandwidth and loss"),
     ("cpu", "`busy` keeps processors busy"),
 ];
-/// To whom.
+/// The values of `role`.
 const ROLES: &[Word] = &[
     ("worker", "A process that computes tasks."),
     ("leader", "The replica that leads its set."),
@@ -33,7 +33,7 @@ const ROLES: &[Word] = &[
         "Gateway, scheduler, queues and the rest that every request passes.",
     ),
 ];
-/// To how many.
+/// The values of `pick`.
 const PICKS: &[Word] = &[
     ("one", "One, drawn by the seed."),
     (

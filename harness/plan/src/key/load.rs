@@ -5,7 +5,7 @@ use tally_workloads::{PATTERN_KEYS, PatternKind, Takes};
 use super::DAY;
 use crate::section::{Key, Kind, Section, Word, join, optional, required};
 
-/// What is asked; a part of a mix is none of its own.
+/// The shapes of expressions; a part of a mix cannot itself be a mix.
 const SHAPES: &[Word] = &[
     ("flat", "One operation."),
     ("tree", "Parentheses in parentheses: much can run at once."),
@@ -26,7 +26,7 @@ const ROWS: &[Word] = &[
     ("random", "Any, drawn by the seed."),
 ];
 
-/// For those who look for the parts of a request.
+/// A hint for users who try separate keys for the parts of a request.
 const ASK: &str = "`request` has method and path: `request = \"POST /orders\"`";
 
 pub(crate) static LOAD: Section = Section {
@@ -87,7 +87,7 @@ const OF_PATTERNS: [Key; PATTERN_KEYS.len()] = {
     keys
 };
 
-/// What is asked.
+/// The keys that describe a load's requests.
 const ASKED: &[Key] = &[
     optional(
         "expr",

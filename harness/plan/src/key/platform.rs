@@ -11,7 +11,7 @@ const fn wait(min: u64) -> Kind {
     Kind::Duration { min, max: HOUR }
 }
 
-/// For those who look for the bounds of an autoscaler.
+/// A hint for users who try other keys for an autoscaler's bounds.
 const FEWEST: &str = "`min` is the fewest worker sets of an operation";
 const MOST: &str = "`max` is the most worker sets of an operation";
 

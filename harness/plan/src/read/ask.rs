@@ -66,7 +66,7 @@ pub(crate) fn ask(load: &Reader<'_>, problems: &mut Problems) -> Option<Ask> {
     })
 }
 
-/// What the requests of a load do to keys.
+/// Reads whether a load's requests read or write keys.
 fn register(load: &Reader<'_>, problems: &mut Problems) -> Option<Register> {
     let text = |table: &Reader<'_>, key: &str, problems: &mut Problems| {
         parsed(table, key, problems, Template::parse)

@@ -6,7 +6,7 @@ use crate::read::reader::wrong_type;
 use crate::read::{Node, Reader, Value};
 use crate::{Compare, CompareOrder};
 
-/// Keys that all arms share, and that are told by a flag or by the file as a whole.
+/// Keys that all arms share; they are set by a flag or for the whole file.
 const SHARED: [&str; 5] = ["version", "name", "seed", "trials", "compare"];
 
 /// Keys of `[target]` in which arms usually differ. An arm may leave out `target.` before them.
@@ -24,7 +24,7 @@ pub(crate) fn read(table: &Reader<'_>, problems: &mut Problems) -> Compare {
         let names = table.texts("arms", problems);
         arms.extend(names.into_iter().map(|(arm, _)| arm.to_owned()));
     }
-    // One table is compared with what the file says without it.
+    // A single table is compared with the unchanged file.
     if table.has("arms") && arms.len() < 2 && changes.is_empty() {
         problems
             .at(
@@ -98,14 +98,14 @@ fn flatten(entries: &[Entry], path: &str, changes: &mut Vec<(String, String)>) {
     }
 }
 
-/// A value without its places.
+/// Converts a node to a TOML value without source positions.
 fn plain(node: &Node) -> toml::Value {
     match &node.value {
         Value::Text { text, .. } | Value::Beyond(text) => toml::Value::String(text.clone()),
         Value::Integer(number) => toml::Value::Integer(*number),
         Value::Float(number) => toml::Value::Float(*number),
         Value::Boolean(flag) => toml::Value::Boolean(*flag),
-        // No key takes one, which whoever reads the arm tells.
+        // No key takes a date; that error is reported when the arm is read.
         Value::Datetime => toml::Value::String("a date".to_owned()),
         Value::Array(items) => toml::Value::Array(items.iter().map(plain).collect()),
         Value::Table(entries) => {

@@ -9,7 +9,7 @@ use crate::diagnose::{Problems, one_of};
 use crate::read::{Reader, target};
 use crate::{Fault, FaultKind, MACHINE, Neighbour, Pick, Service};
 
-/// Reads a fault of a service, of its programs or of the ways to them.
+/// Reads a fault of a service: of its programs or of their network.
 pub(crate) fn of_service(reader: &Reader<'_>, service: &Service, problems: &mut Problems) -> Option<Fault> {
     let name = reader.name("name", problems);
     let kind = FaultKind::read(reader, Subject::Service, problems);
@@ -62,10 +62,10 @@ pub(crate) fn of_service(reader: &Reader<'_>, service: &Service, problems: &mut 
     })
 }
 
-/// The programs that can be hit, each once; none if one of them is not there, which is told.
+/// The distinct programs that can be hit; empty if one of them does not exist, which is reported.
 fn among(reader: &Reader<'_>, service: &Service, is_way: bool, problems: &mut Problems) -> Vec<String> {
     let programs = service.programs.iter().map(|program| program.name.as_str());
-    // The way to a `url` can be broken, although nobody here started what is there.
+    // Network faults also work for a `url`, although Tally did not start that service.
     let mut known: Vec<&str> = programs.collect();
     if is_way && !known.contains(&service.asked()) {
         known.push(service.asked());
@@ -94,7 +94,7 @@ fn among(reader: &Reader<'_>, service: &Service, is_way: bool, problems: &mut Pr
     among
 }
 
-/// How many of them are hit: never none.
+/// Reads how many of the programs are hit, which must be at least one.
 fn pick(reader: &Reader<'_>, among: &[String], problems: &mut Problems) -> Pick {
     let pick = match reader.choice("pick", problems) {
         Some("minority") => Pick::Minority,

@@ -36,7 +36,7 @@ pub(crate) fn read(reader: &Reader<'_>, problems: &mut Problems) -> Option<Load>
     })
 }
 
-/// Reads one load of a service, and what it asks.
+/// Reads one load of a service, and its requests.
 pub(crate) fn of_service(reader: &Reader<'_>, problems: &mut Problems) -> Option<(Load, Ask)> {
     let name = reader.name("name", problems);
     let pattern = pattern(reader, problems);

@@ -122,7 +122,7 @@ fn limits(limits: &mut Limits, reader: &Reader<'_>, problems: &mut Problems) {
     );
 }
 
-/// A service time of which only some parts were said.
+/// A partly specified service time.
 #[derive(Clone, Copy, Default)]
 struct Partial {
     kind: Option<WorkKind>,
@@ -178,7 +178,7 @@ impl Partial {
     }
 }
 
-/// `processor` is a share of a delay.
+/// Refuses `processor`, which is a share of a delay and has no effect on `spin`.
 fn refuse_processor(work: &Reader<'_>, problems: &mut Problems) {
     if work.has("processor") {
         problems
@@ -235,7 +235,7 @@ fn work(platform: &Reader<'_>, problems: &mut Problems) -> [Option<Work>; 4] {
     work
 }
 
-/// Values that contradict each other.
+/// Reports values that contradict each other.
 fn check(config: &PlatformConfig, reader: &Reader<'_>, problems: &mut Problems) {
     let bounds = config.bounds;
     if bounds.min > bounds.max {
@@ -337,7 +337,7 @@ fn check_ways(config: &PlatformConfig, reader: &Reader<'_>, problems: &mut Probl
     }
 }
 
-/// What the protocol cannot do with its leaders.
+/// Refuses leader settings that the protocol does not support.
 fn check_leader(config: &PlatformConfig, reader: &Reader<'_>, problems: &mut Problems) {
     let protocol = config.protocol;
     let ways = protocol.leader_changes();

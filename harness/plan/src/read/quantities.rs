@@ -157,7 +157,7 @@ impl<'a> Reader<'a> {
         None
     }
 
-    /// A list of counts; the first that is none is reported.
+    /// A list of counts; the first invalid one is reported.
     pub(crate) fn counts(&self, name: &str, problems: &mut Problems) -> Option<Vec<u32>> {
         let node = self.node(name)?;
         let Value::Array(items) = &node.value else {

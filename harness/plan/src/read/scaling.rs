@@ -9,7 +9,7 @@ use crate::read::{Node, Reader};
 /// `scaler`: `threshold`, `hpa`, `fixed-3`, or a program of the user's such as `./mine.py`.
 pub(super) fn driving(reader: &Reader<'_>, problems: &mut Problems) -> Option<(Scaler, Option<String>)> {
     let text = reader.text("scaler", problems)?;
-    // No name of a policy has a slash.
+    // Policy names never contain a slash, so a slash marks a program.
     if text.contains('/') {
         return Some((Scaler::Program, Some(text.to_owned())));
     }
@@ -36,7 +36,7 @@ fn fixed(text: &str, place: &Place, problems: &mut Problems) -> Option<Scaler> {
     scaler
 }
 
-/// Everything else.
+/// Reads the remaining scaling keys.
 pub(super) fn read(scaling: &mut Scaling, reader: &Reader<'_>, problems: &mut Problems) {
     scaling.shadows = reader
         .texts("shadows", problems)

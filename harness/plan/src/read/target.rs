@@ -10,7 +10,7 @@ use crate::grpc;
 use crate::read::{Node, Reader, Value, workload};
 use crate::service::{Connection, Program, ReadBack, Service, ServiceCheck, Url};
 
-/// Reads a target; what the loads ask is added by whoever reads them.
+/// Reads a target; the loads' requests are added later, when the loads are read.
 pub(crate) fn read(top: &Reader<'_>, problems: &mut Problems) -> Option<Service> {
     let target = top.table("target", problems)?;
     let mut programs: Vec<Program> = Vec::new();
@@ -35,7 +35,7 @@ pub(crate) fn read(top: &Reader<'_>, problems: &mut Problems) -> Option<Service>
             .label("in this table")
             .help("add `url = \"http://127.0.0.1:8080\"`, or `command` to have it started");
     }
-    // What somebody else started is there, or will not come.
+    // A service that Tally does not start is either up already or will not come up, so the wait is short.
     let patience = Duration::from_secs(if programs.is_empty() { 2 } else { 30 });
     let ready = request(&target, "ready", problems);
     let is_called = grpc::is_called(top, problems);
@@ -84,7 +84,7 @@ fn program(table: &Reader<'_>, name: String, problems: &mut Problems) -> Option<
     })
 }
 
-/// A program and its arguments; none if the key is not there, or wrong, which is told.
+/// A program and its arguments; none if the key is missing or invalid. An invalid one is reported.
 pub(crate) fn command(table: &Reader<'_>, key: &str, problems: &mut Problems) -> Option<Vec<Template>> {
     let words = table.texts(key, problems);
     let templates = words.iter().filter_map(|(_, node)| template(node, problems));
@@ -139,10 +139,10 @@ fn connection(target: &Reader<'_>, problems: &mut Problems) -> Connection {
     }
 }
 
-/// What the keys of a service need.
+/// The remedy for a service's key in a file without `[target]`.
 pub(crate) const NEEDS: &str = "it belongs to a service of your own: add `[target]`, or leave it out";
 
-/// Tells every key of `keys` that is there, and means nothing.
+/// Reports every key of `keys` that is present as having no effect.
 pub(crate) fn refuse(table: &Reader<'_>, keys: &[&str], help: &str, problems: &mut Problems) {
     for key in keys.iter().filter(|key| table.has(key)) {
         problems

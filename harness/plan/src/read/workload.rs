@@ -19,7 +19,7 @@ const OWN: &[&str] = &[
     "port_forward",
     "agent_image",
 ];
-/// What they need.
+/// The remedy for using those keys without a workload.
 const NEEDS: &str =
     "it belongs to a workload on Kubernetes: add `workload = \"shop/deployment/checkout\"`, or leave it out";
 

@@ -16,7 +16,7 @@ rate = "20/s"
 request = "GRPC shop.Orders/Create"
 "#;
 
-/// A key, and what is written in place of what.
+/// Each row has a key, and the text replacement in the file that changes it.
 pub(crate) const KEYS: &[(&str, &str, &str)] = &[
     ("target.proto", "orders.proto", "orders.binpb"),
     ("target.import_paths", "third_party", "vendor"),

@@ -1,4 +1,4 @@
-//! No key is read and forgotten: each makes another experiment, or is refused where it means nothing.
+//! No key is silently ignored: each changes the experiment, or is refused where it has no effect.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -20,7 +20,7 @@ fn file(top: &str, phases: &str, platform: &str, load: &str, tables: &str) -> St
     )
 }
 
-/// Every key of the vocabulary has a row here, and the two files of the row are two experiments.
+/// Every key of the vocabulary has a row here, and the row's two files give different experiments.
 #[test]
 fn every_key_makes_another_experiment() {
     let mut seen = BTreeSet::new();
@@ -99,7 +99,7 @@ fn every_key_makes_another_experiment() {
         differ(key, one, other);
     }
 
-    // There is one version; what is changed beside a live autoscaler is read for that; tables are seen by their keys.
+    // Not covered: `version` has one value, `live` is read only for a live autoscaler, and tables are tested through their keys.
     let apart = ["version", "live", "phases", "platform", "target", "load"];
     let keys = vocabulary()
         .into_iter()
@@ -138,7 +138,7 @@ fn at_the_top() -> Vec<(&'static str, String, String)> {
     ]
 }
 
-/// The same for keys of services and workloads.
+/// Pairs of files for the keys of services and workloads.
 fn of_services() -> impl Iterator<Item = (&'static str, String, String)> {
     let of_service = service::KEYS.iter().map(|row| (service::FILE, row));
     let of_workload = workload::KEYS.iter().map(|row| (workload::FILE, row));
@@ -190,7 +190,7 @@ fn keys_of_two_kinds_of_target_are_refused() {
     }
 }
 
-/// A key about one way to do something is refused beside another way, unless that other way is only tried.
+/// A key that belongs to one choice is refused with another choice, unless that choice comes from an override.
 #[test]
 fn a_key_of_another_way_is_refused() {
     for (key, way) in [

@@ -5,7 +5,7 @@ pub(crate) const FAULT: &str =
     "[[fault]]\nname = \"f\"\nkind = \"kill\"\nrole = \"worker\"\nat = \"1s\"\nfor = \"1s\"\n";
 pub(crate) const EXPECT: &str = "[[expect]]\nthat = \"lost == 0\"\n";
 
-/// Of `[platform]`: a key, what must stand beside it, and a value that is not its default.
+/// For `[platform]`: a key, the other settings that it needs, and a value that is not its default.
 #[rustfmt::skip]
 pub(crate) const PLATFORM: &[(&str, &str, &str)] = &[
     ("protocol", "", "\"vote\""),
@@ -138,7 +138,7 @@ pub(crate) const PLATFORM: &[(&str, &str, &str)] = &[
     ),
 ];
 
-/// Of a load: a key, the load without it (or with its default), and the load with it.
+/// For a load: a key, the load without it (or with its default), and the load with it.
 #[rustfmt::skip]
 pub(crate) const LOAD: &[(&str, &str, &str)] = &[
     (
@@ -163,7 +163,7 @@ pub(crate) const LOAD: &[(&str, &str, &str)] = &[
     ),
 ];
 
-/// Keys of a pattern, with the pattern that has them all; each value is made another.
+/// The keys of each pattern, with a pattern that has them all; each value is changed in turn.
 #[rustfmt::skip]
 pub(crate) const PATTERNS: &[(&str, &[(&str, &str, &str)])] = &[
     (
@@ -203,7 +203,7 @@ pub(crate) const PATTERNS: &[(&str, &[(&str, &str, &str)])] = &[
     ("closed", &[("users", "1", "2"), ("think", "\"1s\"", "\"2s\"")]),
 ];
 
-/// Of `expr`: a key, and two values of the whole.
+/// For `expr`: a key, and two values of `expr` that differ in it.
 #[rustfmt::skip]
 pub(crate) const SHAPES: &[(&str, &str, &str)] = &[
     ("kind", "{ kind = \"flat\" }", "{ kind = \"tree\", depth = 2 }"),
@@ -246,7 +246,7 @@ pub(crate) const SHAPES: &[(&str, &str, &str)] = &[
     ),
 ];
 
-/// Keys of the other tables: two whole texts of what stands behind the load.
+/// Keys of the other tables, each with two versions of the text that follows the load.
 pub(crate) fn tables() -> Vec<(&'static str, String, String)> {
     let changed = |from: &str, to: &str, text: &str| {
         assert!(text.contains(from), "{from}");

@@ -90,7 +90,7 @@ max_rate = "100/s"
 hosts = ["a.example"]
 "#;
 
-/// A key, and what is written in place of what.
+/// Each row has a key, and the text replacement in the file that changes it.
 #[rustfmt::skip]
 pub(crate) const KEYS: &[(&str, &str, &str)] = &[
     ("target.url", "command = [\"./orders\"]\nenvironment = { A = \"1\" }\nfolder = \"here\"", "url = \"http://127.0.0.1:8080\""),

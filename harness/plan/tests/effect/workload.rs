@@ -26,7 +26,7 @@ contexts = ["kind-shop"]
 min_ready = 2
 "#;
 
-/// A key, and what is written in place of what.
+/// Each row has a key, and the text replacement in the file that changes it.
 pub(crate) const KEYS: &[(&str, &str, &str)] = &[
     ("target.workload", "deployment", "statefulset"),
     ("target.service", "\"front\"", "\"back\""),
@@ -57,7 +57,7 @@ pub(crate) const KEYS: &[(&str, &str, &str)] = &[
     ("safety.min_ready", "min_ready = 2", "min_ready = 3"),
 ];
 
-/// It does not go together with faults.
+/// `port_forward` cannot be combined with faults, so it has its own file.
 pub(crate) fn port_forward() -> (&'static str, String, String) {
     let file = [
         &FILE[..FILE.find("[[fault]]").unwrap()],

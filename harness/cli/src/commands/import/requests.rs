@@ -17,10 +17,10 @@ use crate::args::Import;
 const MOST_BYTES: u64 = 1 << 30;
 /// The most requests of an experiment.
 const MOST_REQUESTS: usize = 2_000;
-/// What tells of which kind a file is.
+/// How many leading bytes are read to detect the kind of file.
 const START: u64 = 64 << 10;
 
-/// An experiment, and what is to be known of it.
+/// An imported experiment, with remarks for the user.
 struct Made {
     text: String,
     imported: Imported,
@@ -208,7 +208,7 @@ fn tell(args: &Import, made: &Made, output: &Output) -> Exit {
         output.note(&format!("to be set: {}, for {}", secret.variable, secret.place));
     }
     if let Some(file) = &args.secrets {
-        // A shell looks for a name without a folder on its path.
+        // A shell looks up a bare file name in `PATH`.
         let folder = if file.components().count() == 1 { "./" } else { "" };
         output.note(&format!("`. {folder}{}` sets every one", file.display()));
     }

@@ -16,7 +16,7 @@ type Pair = (String, Template);
 
 /// The experiment file that sends `requests`, all to one server, in turns.
 pub(super) fn experiment(args: &Import, wishes: &Wishes, requests: &[&Recorded]) -> Result<String, Wrong> {
-    // What all requests say is said once.
+    // Headers common to all requests are written once.
     let common: Vec<&Pair> = match requests {
         [first, _, ..] => {
             let is_common = |pair: &&Pair| requests.iter().all(|one| one.request.headers.contains(pair));
@@ -113,7 +113,7 @@ fn headers(pairs: &[&Pair]) -> Value {
     Value::Table(pairs.collect())
 }
 
-/// The name of a file as one of an experiment.
+/// Derives an experiment name from a file name.
 fn name(file: &Path) -> String {
     let stem = file.file_stem().unwrap_or_default().to_string_lossy();
     let fits = |c: char| {

@@ -8,7 +8,7 @@ use crate::fault::neighbour;
 use crate::read::{Reader, target};
 use crate::{Fault, FaultKind, MACHINE, Pick};
 
-/// What can be done to all members of a role at once.
+/// The kinds of fault that may hit all members of a role at once.
 const HITS_ALL: &[&str] = &["kill", "pause", "slow"];
 
 /// Reads a fault of Tally's own platform.
@@ -132,7 +132,7 @@ fn pick(
     match reader.choice("pick", problems) {
         Some("minority") => Pick::Minority,
         Some("majority") if role == Some(FaultType::Follower) => Pick::Majority,
-        // What was accepted outlives all of these.
+        // Accepted requests survive each of these faults.
         Some("all") if kind.is_some_and(|kind| HITS_ALL.contains(&kind.name())) => Pick::All,
         Some(many @ ("majority" | "all")) => {
             problems
