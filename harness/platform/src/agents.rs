@@ -1,4 +1,4 @@
-//! What agents that load the platform tell the harness.
+//! The messages that load agents send to the harness during a trial of the platform.
 
 mod agent;
 #[cfg(test)]
@@ -16,7 +16,7 @@ pub use agent::work;
 pub(crate) enum Frame {
     Sent(tally_load::Sent),
     Answer(Answer),
-    /// Answers may have been missed; so many are known to be.
+    /// Answers may have been missed; the value is how many are known to have been dropped.
     Missed(u64),
 }
 

@@ -11,7 +11,7 @@ use tally_trial::Problem;
 
 use super::gateway::Client;
 
-/// How long the platform may take to tell its settings.
+/// Timeout for reading the platform's settings.
 const ASK: Duration = Duration::from_secs(2);
 /// Groups of settings that an experiment file does not have.
 const UNNAMED: [&str; 3] = ["timing.", "bounds.", "scaling."];

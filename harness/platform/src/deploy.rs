@@ -20,7 +20,7 @@ pub const DEFAULT_OVERLAY: &str = "scaling-threshold";
 const IMAGE: &str = "tally:dev";
 /// etcd's image on kind.
 const ETCD_IMAGE: &str = "tally-etcd:3.4";
-/// Everything of ours.
+/// Label selector for all of Tally's objects.
 const OURS: &str = "app.kubernetes.io/part-of=tally";
 /// Kinds of the platform's objects that are in none of its namespaces.
 const CLUSTER_WIDE: &str = "namespaces,apiservices,clusterroles,clusterrolebindings,persistentvolumes";
@@ -62,7 +62,7 @@ impl Deploy {
     /// Makes or reuses the kind cluster of a target.
     ///
     /// # Errors
-    /// What the script said last.
+    /// The last lines of the script's output.
     pub fn cluster(&self, name: &str, progress: &mut Progress) -> Result<(), String> {
         let up = self.script("kind/cluster.sh").args(["up", "--name", name]);
         up.run(progress).map(|_| ())
@@ -71,7 +71,7 @@ impl Deploy {
     /// Builds the images and puts them onto a kind cluster.
     ///
     /// # Errors
-    /// What the script that failed said last.
+    /// The last output lines of the script that failed.
     pub fn images(&self, name: &str, build: bool, progress: &mut Progress) -> Result<(), String> {
         if build {
             self.script("image.sh").args([IMAGE]).run(progress)?;
@@ -98,7 +98,7 @@ impl Deploy {
     /// Removes a kind cluster.
     ///
     /// # Errors
-    /// What the script said last.
+    /// The last lines of the script's output.
     pub fn remove_cluster(&self, name: &str, progress: &mut Progress) -> Result<(), String> {
         let down = self.script("kind/cluster.sh").args(["down", "--name", name]);
         down.run(progress).map(|_| ())
@@ -112,7 +112,7 @@ fn is_deploy(folder: &Path) -> bool {
 /// The platform's objects outside its namespaces, as `kind/name`.
 ///
 /// # Errors
-/// If the cluster does not tell.
+/// If the cluster cannot be queried.
 pub fn leftovers(context: &str) -> Result<Vec<String>, String> {
     let list = [
         "get",
@@ -144,7 +144,7 @@ const REMOVAL: [&[&str]; 4] = [
         "--ignore-not-found",
         "--wait=false",
     ],
-    // A namespace that ends takes no new ones.
+    // A terminating namespace accepts no new pods.
     &[
         "delete",
         "pods",

@@ -16,13 +16,13 @@ use super::recorder::Lookup;
 #[cfg(test)]
 mod tests;
 
-/// Events of the answer stream that may wait.
+/// Capacity of the channel for events of the answer stream.
 const STREAM: usize = 4_096;
-/// Between two looks at what cannot be waited for.
+/// Interval for polling conditions that cannot be awaited.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// Between preparation and the first request.
+/// Delay between the end of preparation and the first request.
 const LEAD: Duration = Duration::from_millis(150);
-/// How long the answer stream is tried to be opened.
+/// How long to keep trying to open the answer stream.
 const OPEN: Duration = Duration::from_secs(30);
 
 /// Receives everything that is sent and answered, as it happens.
@@ -36,7 +36,7 @@ pub(crate) trait Listener: Sync {
     fn missed(&self, dropped: u64);
 }
 
-/// See the module.
+/// Sends a share of a plan and receives the answers.
 pub(crate) struct LoadDriver {
     address: Address,
     lanes: Lanes,
@@ -53,7 +53,7 @@ impl LoadDriver {
         })
     }
 
-    /// Tells what a number stands for.
+    /// Returns a function that maps a request number to its planned request.
     pub(crate) fn lookup(&self) -> Lookup {
         self.lanes.lookup()
     }
@@ -158,7 +158,7 @@ impl LoadDriver {
                 Err(RecvTimeoutError::Disconnected) => return,
             }
             if over.load(Ordering::Acquire) {
-                // A platform that answers on and on is not heard for ever.
+                // Bounded, so that this ends even if the platform keeps answering.
                 answers
                     .try_iter()
                     .take(STREAM)

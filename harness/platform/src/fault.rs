@@ -1,4 +1,4 @@
-//! Faults of the platform: whom they hit, what they do, and what proves them.
+//! Faults of the platform: their victims, their actions, and the evidence that they took effect.
 //!
 //! They last a given time and end even if the harness is gone, because the platform ends them itself. This side chooses the victims, orders
 //! the fault, and watches it.
@@ -25,10 +25,10 @@ pub use planned::order;
 
 /// An order for a fault of the platform.
 pub type Order = tally_chaos::Order<Aim>;
-/// The same with its time.
+/// An order with its start time.
 pub type Planned = tally_chaos::Planned<Aim>;
 
-/// Whom a fault is aimed at, and what happens to them.
+/// The victims of a fault, and what happens to them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Aim {
     /// Their role.
@@ -46,9 +46,9 @@ pub struct Aim {
 /// What a fault does to its victims.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Does {
-    /// Its kind says it: their process, pod or machine is killed, paused or replaced.
+    /// The fault's kind names the action: the victim's process, pod or machine is killed, paused or replaced.
     AsNamed,
-    /// Their messages are not as they should be.
+    /// The victims' messages are disturbed or falsified.
     Messages(Ill),
     /// The disk or the clock of the control plane fails.
     Ground(GroundFault),
@@ -56,7 +56,7 @@ pub enum Does {
     Neighbour {
         /// What the ledger calls the machine.
         machine: String,
-        /// How many.
+        /// Number of cores that it keeps busy.
         cores: u32,
     },
 }

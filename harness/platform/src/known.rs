@@ -6,13 +6,13 @@ use tally_model::RequestId;
 
 /// How many answers are read again at the end, to check that they have not changed.
 const REREADS: usize = 256;
-/// An empty place of the table.
+/// Marks an empty slot of the table.
 const NONE: u32 = u32::MAX;
 
-/// The number of every id that was given.
+/// Maps request ids to request numbers.
 #[derive(Debug, Default)]
 pub(super) struct Ids {
-    /// By number; none was given where it is 0.
+    /// Ids by request number; 0 where the request has no id.
     by_number: Vec<u128>,
     /// Request numbers in a hash table with linear probing; at most half full.
     table: Vec<u32>,
@@ -80,7 +80,7 @@ pub(super) struct Reservoir {
 }
 
 impl Reservoir {
-    /// Offers one more.
+    /// Offers an item to the sample.
     pub(super) fn offer(&mut self, one: (u64, RequestId)) {
         self.offered += 1;
         if self.kept.len() < REREADS {
@@ -96,7 +96,7 @@ impl Reservoir {
         }
     }
 
-    /// What was kept, by number.
+    /// The sampled items, sorted by request number.
     pub(super) fn sorted(&self) -> Vec<(u64, RequestId)> {
         let mut sorted = self.kept.clone();
         sorted.sort_unstable();

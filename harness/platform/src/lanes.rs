@@ -94,7 +94,7 @@ impl Address {
 #[derive(Clone, Debug)]
 struct Requests {
     address: Address,
-    /// The part of them that is sent from here.
+    /// The share of the requests that this process sends.
     share: Share,
     from: Origin,
 }
@@ -103,7 +103,7 @@ struct Requests {
 enum Origin {
     /// The shots of a plan.
     Plan(Arc<Plan>),
-    /// The users' requests in turns, numbered from `first`. Each user belongs to one agent.
+    /// The users' requests in round-robin order, numbered from `first`. Each user belongs to one agent.
     Closed {
         first: u64,
         users: u32,
@@ -166,7 +166,7 @@ impl Source for Requests {
 }
 
 impl Requests {
-    /// How many of `users` are this share's.
+    /// How many of `users` belong to this share.
     fn users(&self, users: u32) -> usize {
         self.share.len(u64::from(users)) as usize
     }
@@ -243,7 +243,7 @@ impl Lanes {
         Ok(Self { lanes, closed_from })
     }
 
-    /// Tells what a number stands for.
+    /// Returns a function that maps a request number to its planned request.
     pub(super) fn lookup(&self) -> Lookup {
         let all: Vec<Requests> = self.lanes.iter().map(|lane| lane.requests.clone()).collect();
         Box::new(move |n| all.iter().find_map(|requests| requests.wanted(n)))

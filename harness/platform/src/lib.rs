@@ -1,4 +1,5 @@
-//! Tally's own platform as a system under test: started for each trial on this machine or on a cluster, asked over HTTP, and hurt.
+//! Tally's own platform as a system under test: started for each trial on this machine or on a cluster, loaded over HTTP, and
+//! subjected to faults.
 //!
 //! [`Platform`] plays trials. The load comes from this process or from [`agents`]; both report to one recorder.
 

@@ -4,15 +4,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Mutex, PoisonError};
 
-/// What was missed, and who is to ask for it.
+/// Counts missed answers and wakes the thread that rereads them.
 #[derive(Debug)]
 pub(super) struct Missed {
-    /// None once nobody asks any more.
+    /// None after `close`.
     wake: Mutex<Option<SyncSender<()>>>,
     dropped: AtomicU64,
 }
 
-/// The other end: for the thread that asks.
+/// The receiving end, for the thread that rereads answers.
 #[derive(Debug)]
 pub(super) struct Wakeups(Receiver<()>);
 
@@ -30,12 +30,12 @@ impl Missed {
     pub(super) fn tell(&self, dropped: u64) {
         self.dropped.fetch_add(dropped, Ordering::Relaxed);
         if let Some(wake) = self.wake.lock().unwrap_or_else(PoisonError::into_inner).as_ref() {
-            // If a wake-up waits already, this is asked for with it.
+            // If a wake-up is already pending, its round covers this report too.
             let _ = wake.try_send(());
         }
     }
 
-    /// Nothing more will be missed.
+    /// Signals that no further reports will come.
     pub(super) fn close(&self) {
         *self.wake.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
@@ -79,7 +79,7 @@ mod tests {
             });
             missed.tell(3);
             has_begun.recv().unwrap();
-            // The first question is under way, and held.
+            // The first round has started and is blocked.
             for _ in 0..10 {
                 missed.tell(1);
             }

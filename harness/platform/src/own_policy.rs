@@ -15,7 +15,7 @@ pub fn program(platform: &PlatformConfig) -> Result<Option<Program>, String> {
     line.map(|line| Program::find(line, Path::new("."))).transpose()
 }
 
-/// The same settings with a path that holds in every folder, for processes that work elsewhere.
+/// The same settings with an absolute program path, for processes with another working directory.
 ///
 /// # Errors
 /// As for [`program`].

@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 
 use tally_model::Timing;
 
-/// Silences that a platform may take in all.
+/// The whole wait lasts at most this many silence periods.
 const SILENCES: u32 = 3;
 
-/// Why nobody waits any longer.
+/// Why the wait ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Over {
     /// No answer came for longer than the platform may itself wait before it tries again.
@@ -21,14 +21,14 @@ pub(super) enum Over {
     StillAnswering,
 }
 
-/// See the module.
+/// The state of the wait for missing answers.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Patience {
     silence: Duration,
     last: Instant,
     until: Instant,
     answered: u64,
-    /// Whether somebody asked for the end.
+    /// Whether the wait was shortened; further answers then do not extend it.
     hurried: bool,
 }
 

@@ -9,13 +9,13 @@ use super::gateway::Client;
 use super::world::World;
 use tally_output::Progress;
 
-/// Between two looks.
+/// Interval between two readiness checks.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Returns when every layer has its first sets ready.
 ///
 /// # Errors
-/// What was missing after `timeout`, or when `called_off` said that nobody waits any more.
+/// What was still missing after `timeout`, or when `called_off` returned true.
 pub fn wait_until_ready(
     world: &dyn World,
     platform: &PlatformConfig,

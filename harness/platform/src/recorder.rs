@@ -30,15 +30,15 @@ pub(crate) struct Wanted {
     pub(super) agent: u32,
 }
 
-/// Tells what a request of a number is.
+/// Maps a request number to its planned request.
 pub(crate) type Lookup = Box<dyn Fn(u64) -> Option<Wanted> + Send>;
 
 struct Table {
     writer: TrialWriter,
     lookup: Lookup,
-    /// Sent, not over.
+    /// Requests that were sent and are not finished.
     open: HashMap<u64, Operation>,
-    /// Every id that was given.
+    /// The ids that the gateway has assigned.
     ids: Ids,
     /// Answers that came before their 202, in the order of arrival.
     early: HashMap<RequestId, Vec<(u64, AnswerMessage)>>,
@@ -50,7 +50,7 @@ struct Table {
     trouble: Option<CaptureError>,
 }
 
-/// How a trial stands.
+/// The trial's request counts so far.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Counts {
     pub(super) sent: u64,
@@ -88,8 +88,7 @@ impl Recorder {
         act(&mut self.table.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Records that the generator has finished a request. Returns false if the request is not part of this trial, or was
-    /// finished before.
+    /// Records that the generator has finished a request.
     pub(crate) fn sent(&self, sent: &Sent) {
         self.with(|table| table.sent(sent));
     }
@@ -101,12 +100,12 @@ impl Recorder {
         }
     }
 
-    /// An answer was read.
+    /// Records an answer that was read by its id.
     pub(super) fn read(&self, at: u64, message: AnswerMessage) {
         self.with(|table| table.answer(at, message, Sight::Read));
     }
 
-    /// The platform did not know an answer that was seen before.
+    /// Records that the platform no longer knows an answer that it gave before.
     pub(super) fn vanished(&self, n: u64, at: u64) {
         self.with(|table| {
             let read = Read {
@@ -174,7 +173,7 @@ impl Recorder {
         });
     }
 
-    /// A spread of answered requests, to be read again.
+    /// A sample of the answered requests, to be read again.
     pub(super) fn sample(&self) -> Vec<(u64, RequestId)> {
         self.with(|table| table.reread.sorted())
     }
@@ -198,7 +197,7 @@ impl Recorder {
         self.with(|table| std::mem::take(&mut table.answered))
     }
 
-    /// Writes down what never ended, and gives the writer back.
+    /// Records the unfinished requests and returns the writer.
     pub(crate) fn finish(self) -> tally_capture::Result<TrialWriter> {
         let mut table = self.table.into_inner().unwrap_or_else(PoisonError::into_inner);
         let mut left: Vec<Operation> = std::mem::take(&mut table.open).into_values().collect();

@@ -29,7 +29,7 @@ pub struct Rehearsed {
     pub answered: u64,
     /// p99.9 of the lag, in nanoseconds.
     pub lag_p999: u64,
-    /// Records that the recorder got later than at once.
+    /// Finished requests that reached the recorder late because its channel was full.
     pub spilled: u64,
     /// How often a request was not prepared in time.
     pub stalled: u64,

@@ -13,20 +13,20 @@ use super::recorder::Recorder;
 #[cfg(test)]
 mod tests;
 
-/// How long one question may take.
+/// Timeout of one read.
 const ASK: Duration = Duration::from_secs(5);
-/// After this many questions in a row without an answer, the round ends.
+/// A round ends after this many failed reads in a row.
 const TROUBLES: u32 = 2;
 /// Requests that one round asks for.
 const ROUND: usize = 256;
 
-/// What the gateway says to a submission.
+/// The gateway's response to a submission.
 #[derive(Debug, Deserialize)]
 struct Given {
     id: RequestId,
 }
 
-/// What the gateway says of a request.
+/// The gateway's response to a read of a request.
 #[derive(Debug, Deserialize)]
 struct Page {
     status: String,
@@ -42,7 +42,7 @@ pub(super) struct Rereader<'a> {
     client: Client,
     recorder: &'a Recorder,
     start: Instant,
-    /// Whether somebody wants the end now.
+    /// Returns true if rereading should stop now.
     hurried: &'a dyn Fn() -> bool,
     /// Rounds so far.
     round: usize,
@@ -85,8 +85,8 @@ impl<'a> Rereader<'a> {
         self.ask_for(&ids);
     }
 
-    /// Asks once for every accepted request without an answer; returns those that may still come: all but
-    /// what the platform says it does not know, and what was not asked for any more.
+    /// Asks once for every accepted request without an answer. Returns those whose answer may still come, which excludes ids that
+    /// the platform does not know and ids that were not asked for because the round ended early.
     pub(super) fn outstanding(&mut self) -> Vec<RequestId> {
         let ids = self.recorder.outstanding();
         self.ask_for(&ids)
@@ -137,7 +137,7 @@ impl<'a> Rereader<'a> {
         }
     }
 
-    /// Asks again for some that were answered.
+    /// Rereads a sample of the answered requests.
     pub(super) fn sample(&mut self) {
         self.troubles = 0;
         for (n, id) in self.recorder.sample() {

@@ -13,9 +13,9 @@ use super::gateway::Client;
 use super::recorder::Recorder;
 use super::world::{Sizes, World};
 
-/// How often.
+/// Interval between two samples.
 const PERIOD: Duration = Duration::from_millis(200);
-/// How long one question may take.
+/// Timeout of one request to the gateway.
 const ASK: Duration = Duration::from_secs(1);
 
 /// Watches one platform during one trial.

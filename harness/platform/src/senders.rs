@@ -17,15 +17,15 @@ pub(crate) trait Senders: Sync {
     fn zero(&self) -> Zero;
     /// Sends every request when it is due; returns when the last one is finished.
     fn send(&self, told: &dyn Listener) -> Result<Vec<LaneReport>, Problem>;
-    /// Passes on what is heard until `over` is set.
+    /// Forwards answers to the listener until `over` is set.
     fn hear(&self, told: &dyn Listener, over: &AtomicBool);
     /// Ends the load early once `interrupted` returns true; returns when all lanes have ended.
     fn end(&self, interrupted: &dyn Fn() -> bool, over: &AtomicBool);
-    /// Who did not tell everything, and why.
+    /// The senders whose reports are incomplete, each with the reason.
     fn lost(&self) -> Vec<String>;
 }
 
-/// This process.
+/// Sends from this process, without agents.
 pub(super) struct Here {
     driver: LoadDriver,
     zero: Zero,

@@ -23,13 +23,13 @@ const START: Duration = Duration::from_mins(1);
 pub struct Platform {
     /// Use the one that `up` started.
     pub attach: bool,
-    /// Who sends, if this process does not.
+    /// The load agents; none if this process sends.
     pub agents: Option<Agents>,
     /// The cluster, and the objects that make the workers there; none for this machine.
     pub cluster: Option<(ClusterTarget, Arm)>,
 }
 
-/// One that runs; the second value is set if it must be stopped after the trial.
+/// A running platform; the second value is set if it must be stopped after the trial.
 type Running = (Box<dyn World>, Option<Box<dyn Hold>>);
 
 impl System for Platform {
@@ -66,7 +66,7 @@ impl System for Platform {
         drop(world);
         Ended {
             played,
-            // Whatever came of it, the platform is stopped.
+            // The platform is stopped whatever the trial's result.
             left: left.and(own.map_or(Ok(()), Hold::stop)),
         }
     }

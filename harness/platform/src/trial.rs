@@ -25,7 +25,7 @@ use super::sampler::Sampler;
 use super::senders::{Here, Senders};
 use super::world::World;
 
-/// Between two looks during the drain.
+/// Polling interval during the drain.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long answers are waited for after an interrupt.
 const INTERRUPTED: Duration = Duration::from_secs(2);
@@ -40,7 +40,7 @@ pub(super) struct Setup<'a> {
     pub(super) world: &'a dyn World,
     pub(super) tag: String,
     pub(super) stage: &'a dyn Stage,
-    /// Who sends; none if this process does.
+    /// The load agents; none if this process sends.
     pub(super) group: Option<AgentGroup>,
 }
 
@@ -140,17 +140,17 @@ impl Playing<'_> {
         self.zero.start.elapsed().as_nanos() as u64
     }
 
-    /// Brings the record so far to the disk.
+    /// Flushes the record to disk.
     fn flush(&self) {
         self.recorder.write(TrialWriter::flush);
     }
 
-    /// Nothing more is sent or broken.
+    /// Whether the trial was ended early, so that no more requests or faults start.
     fn is_ended(&self) -> bool {
         self.setup.stage.is_ended()
     }
 
-    /// Whether the end is so old that nothing more is asked for.
+    /// Whether the early end is long enough ago to stop asking for answers.
     fn is_hurried(&self) -> bool {
         self.is_ended() && self.hurried.get_or_init(Instant::now).elapsed() >= 2 * INTERRUPTED
     }

@@ -19,7 +19,7 @@ pub(crate) use cluster::Cluster;
 pub use local::Local;
 pub(crate) use local::{Owned, STORE};
 
-/// How long the gateway may take to tell its sets: a busy machine is no reason to skip a fault.
+/// Timeout for reading the sets; long, because a busy machine is no reason to skip a fault.
 const ASK: Duration = Duration::from_secs(5);
 
 /// Resident bytes of the platform's processes.
@@ -41,7 +41,7 @@ pub trait World: Sync {
     fn http(&self) -> SocketAddr;
     /// The platform's id, which is part of every signature: 32 hexadecimal digits.
     fn cluster(&self) -> String;
-    /// Where to look when something is wrong, for people.
+    /// Where the logs are, as a hint for error messages.
     fn logs(&self) -> String;
     /// The observations of its processes so far, with times of the wall clock, in no order.
     fn observations(&self) -> Vec<Observation>;
@@ -50,7 +50,7 @@ pub trait World: Sync {
     fn autoscalers(&self, _zero: u64) -> Vec<HpaLine> {
         Vec::new()
     }
-    /// Looks at memory; none where nobody can tell.
+    /// Returns a function that samples memory use; it returns none where that cannot be measured.
     fn memory(&self) -> Box<dyn FnMut() -> Option<Sizes> + Send>;
     /// Pods for agents on the platform's own machines, which may run for `longest`.
     ///
@@ -62,7 +62,7 @@ pub trait World: Sync {
     /// The fault for an order; `now` returns nanoseconds since the start of the trial.
     ///
     /// # Errors
-    /// If it cannot be had there.
+    /// If this world does not support the fault.
     fn fault<'a>(
         &'a self,
         order: Order,
@@ -70,7 +70,7 @@ pub trait World: Sync {
     ) -> Result<Box<dyn Fault + 'a>, Problem>;
 }
 
-/// A platform that was started for a trial and goes with it.
+/// A platform that was started for a trial and is stopped after it.
 pub(crate) trait Hold {
     /// Restarts parts that are not under test and were lost; returns a message about it.
     fn tend(&mut self) -> Option<String>;

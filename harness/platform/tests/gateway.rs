@@ -1,4 +1,5 @@
-//! The answer stream and the blocking client against servers that lose, refuse and stammer.
+//! Tests the answer stream and the blocking client against servers that drop connections, refuse requests and answer in
+//! fragments.
 
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 
@@ -25,7 +26,7 @@ fn answer(n: u128) -> String {
     format!("data: {{\"id\":\"{n:032x}\",\"outcome\":{{}}}}\n\n")
 }
 
-/// Answers come with their id and bytes; when the stream ends it is opened again and the gap is told.
+/// Answers come with their id and bytes; when the stream ends, it is reopened and the gap is reported.
 #[test]
 fn a_lost_stream_is_opened_again_and_the_gap_is_told() {
     let head =
@@ -134,7 +135,7 @@ fn errors_of_the_client_name_place_and_remedy() {
     assert!(matches!(error, ClientError::Malformed { .. }), "{error}");
 }
 
-/// An address of its own, so that no sink of another test can come to listen there.
+/// An unused address of its own, so that no other test's server can start listening on it.
 fn nobody() -> SocketAddr {
     TcpListener::bind("127.0.0.2:0").unwrap().local_addr().unwrap()
 }

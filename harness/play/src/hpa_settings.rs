@@ -1,9 +1,9 @@
-//! What other settings of an autoscaler would have done with the load that a workload had.
+//! Replays a workload's recorded load against other autoscaler settings.
 //!
-//! First the recorded decisions are decided again by the model of the HorizontalPodAutoscaler, to see how far it can be believed. Then the
-//! model scales pods of its own: it reads what all pods together used when the live autoscaler looked, divided by the pods that it would have
-//! had. So the load is taken to be the same however it is served. That is not so while pods had more to do than they could: they then used
-//! less than the load wanted.
+//! First the model of the HorizontalPodAutoscaler recomputes the recorded decisions, to show how far it can be trusted. Then the
+//! model scales simulated pods: its metric is the total use of all pods at each live reconcile, divided by its own number of
+//! pods. This assumes that the load does not depend on how it is served. That is false while pods were overloaded: they then used
+//! less than the load demanded.
 
 mod course;
 mod policies;
@@ -23,13 +23,13 @@ use tally_model::{Instant, Scaler};
 use course::Course;
 use record::{Look, Record, Size};
 
-/// Thousandths that every pod is taken to request, where a metric is a share of the request.
+/// The assumed resource request of each pod, in thousandths, for metrics that are a share of the request.
 const REQUEST: i64 = 1000;
 
 /// Settings to try.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Settings {
-    /// For people.
+    /// The name shown in the results.
     pub name: String,
     /// The `spec` of a HorizontalPodAutoscaler.
     pub spec: Value,
@@ -40,9 +40,9 @@ pub struct Settings {
 pub struct Others {
     /// Other autoscalers.
     pub settings: Vec<Settings>,
-    /// Seconds between the looks of another controller, at least 1.
+    /// An alternative reconcile period of the controller, in seconds; at least 1.
     pub sync_period: Option<u64>,
-    /// Policies that are no HorizontalPodAutoscaler.
+    /// Scaling policies other than the HorizontalPodAutoscaler.
     pub policies: Vec<Scaler>,
 }
 
@@ -53,26 +53,26 @@ pub struct Tried {
     pub autoscaler: String,
     /// The version of its cluster: `v1.20.2`.
     pub version: String,
-    /// How many recorded decisions were decided again.
+    /// How many recorded decisions the model recomputed.
     pub looks: usize,
-    /// How many of them alike.
+    /// How many of these matched the record.
     pub alike: usize,
     /// How long a new pod took until it was ready, in seconds.
     pub start: f64,
-    /// What happened; then what the same settings do in the model; then the others.
+    /// The recorded result, then the same settings in the model, then the other settings.
     pub rows: Vec<Row>,
 }
 
-/// What came of some settings.
+/// The result of one set of settings.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Row {
-    /// Whose.
+    /// The name of the settings.
     pub settings: String,
     /// When more pods were first asked for, in seconds since the trial began.
     pub grew: Option<f64>,
     /// Most pods that were asked for.
     pub most: u32,
-    /// Pods times the seconds that they were there.
+    /// The number of pods, integrated over time.
     pub pod_seconds: f64,
     /// Seconds in which ready pods had more to do than the recorded autoscaler's target.
     pub above_target: f64,
@@ -83,7 +83,7 @@ pub struct Row {
 /// Tries `others` on the record of a trial.
 ///
 /// # Errors
-/// What is missing in the record, or what of some settings cannot be modelled.
+/// If the record is incomplete, or some settings cannot be modelled.
 pub fn try_settings(lines: &[WorkloadLine], others: &Others) -> Result<Tried, String> {
     let record = Record::of(lines)?;
     let compat = Compat::parse(&record.version).ok_or_else(|| {
@@ -126,7 +126,7 @@ pub fn try_settings(lines: &[WorkloadLine], others: &Others) -> Result<Tried, St
     })
 }
 
-/// How many recorded decisions the model makes alike, each from what the live autoscaler saw.
+/// How many recorded decisions the model reproduces from the inputs that the live autoscaler saw.
 fn agreement(found: &AverageObject, record: &Record) -> usize {
     let decision = |look: &Look| Decision {
         at: Instant::from_nanos(look.at),
@@ -154,8 +154,8 @@ fn scale(asked: u32, ready: u32) -> Scale {
     }
 }
 
-/// The metrics as an autoscaler reads them that has these `pods`. As large a share of its pods is too busy to answer
-/// their probes as was in the record, and does not count.
+/// The metrics that an autoscaler with these `pods` would read. The same share of pods as in the record is too busy to answer
+/// probes, and is not counted.
 fn metrics(object: &AverageObject, look: &Look, pods: Size) -> Vec<Metric> {
     let Size {
         serving, starting, ..
@@ -186,7 +186,7 @@ fn metrics(object: &AverageObject, look: &Look, pods: Size) -> Vec<Metric> {
     each.collect()
 }
 
-/// How many times its target each of `ready` pods had to do; the largest of all metrics.
+/// The load per pod as a multiple of the target, with `ready` pods; the maximum over all metrics.
 fn pressure(object: &AverageObject, look: &Look, ready: u32) -> f64 {
     let each = object.metrics.iter().filter_map(|(name, target)| {
         let wanted = match target {

@@ -15,7 +15,7 @@ use tally_reports::{LiveAutoscaler, LiveLook};
 
 use recording::{Object, Recording, Seen, Status};
 
-/// Every autoscaler of a record beside the model of it.
+/// Compares every autoscaler of a record with the model.
 pub fn against_model(lines: &[HpaLine]) -> Vec<LiveAutoscaler> {
     let recording = Recording::of(lines);
     let one = |object: &Object<'_>| {

@@ -12,10 +12,10 @@ use crate::driver::{Listener, LoadDriver};
 use crate::gateway::Answer;
 use crate::lanes::Address;
 
-/// Before the answer stream is tried again.
+/// Delay before retrying to open the answer stream.
 const AGAIN: Duration = Duration::from_millis(50);
 
-/// Does what an agent is assigned.
+/// Runs an agent's assignment.
 ///
 /// # Errors
 /// The problem that stopped it.

@@ -152,7 +152,7 @@ fn missed_answers_are_told() {
 }
 
 proptest! {
-    // Users have a hundred thousand requests in store.
+    // Few cases, because a closed load plans a hundred thousand requests.
     #![proptest_config(ProptestConfig::with_cases(4))]
 
     /// Together, any number of agents send the same requests as a single sender: each once, at its time, byte for byte.

@@ -10,7 +10,7 @@ use tally_output::Progress;
 /// Mean CPU that a live autoscaler aims at, in percent of the request.
 const CPU_PERCENT: u32 = 50;
 
-/// Whose policy runs.
+/// Which scaling policy an arm uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Arm {
     /// One of the platform's own.
@@ -65,7 +65,7 @@ impl Deploy {
     /// Creates the objects of an arm unless they exist, and removes those of the previous arm.
     ///
     /// # Errors
-    /// What the script said last that failed.
+    /// The last output lines of the script that failed.
     pub fn arm(&self, target: &ClusterTarget, arm: Arm, progress: &mut Progress) -> Result<(), String> {
         let wanted = arm.overlay();
         if noted(target)? == wanted {

@@ -7,10 +7,10 @@ use std::process::{Command, Stdio};
 
 use tally_output::Progress;
 
-/// Lines of a failed program that are told.
+/// How many of a failed program's last output lines go into the error.
 const LAST_WORDS: usize = 12;
 
-/// See the module.
+/// An external program to run.
 #[derive(Debug)]
 pub(super) struct Script {
     program: PathBuf,

@@ -15,7 +15,7 @@ const START: Duration = Duration::from_mins(4);
 /// Creates the cluster, its images and objects. Existing objects are kept unless `anew`.
 ///
 /// # Errors
-/// The first step that failed, with its last words.
+/// The first step that failed, with its last output lines.
 pub fn install(
     target: &ClusterTarget,
     anew: bool,

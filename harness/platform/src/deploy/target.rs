@@ -13,18 +13,18 @@ pub struct ClusterTarget {
     pub context: String,
     /// The name of the kind cluster behind it, if it is one.
     pub kind: Option<String>,
-    /// Where the gateway answers, if somebody said so.
+    /// The gateway's address, if it was given.
     pub gateway: Option<SocketAddr>,
 }
 
-/// What a command line says of it.
+/// The command-line flags that select a cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Flags {
     /// The context of the kubeconfig.
     pub context: Option<String>,
     /// Where the gateway answers.
     pub gateway: Option<SocketAddr>,
-    /// Whether a cluster that is not one of kind's is meant.
+    /// Whether a context that kind did not create is allowed.
     pub any_context: bool,
 }
 
@@ -34,7 +34,7 @@ pub(crate) type Refusal = (String, &'static str);
 /// The cluster for `--target kind|kube` and its flags; none for other targets.
 ///
 /// # Errors
-/// A context that must not be used unasked, and how to ask.
+/// If the context needs an explicit flag; the error names the flag.
 pub fn resolve(target: &str, args: &Flags) -> Result<Option<ClusterTarget>, Refusal> {
     let name = std::env::var("TALLY_KIND_CLUSTER").unwrap_or_else(|_| "tally".to_owned());
     let context = match (target, &args.context) {

@@ -38,7 +38,7 @@ type Sets = Box<dyn FnMut() -> Result<Vec<SetRecord>, Problem> + Send>;
 struct Hit {
     pod: PodFact,
     victim: Option<Victim>,
-    /// What was paused.
+    /// The id of the paused process.
     process: Option<u32>,
 }
 
@@ -112,7 +112,7 @@ impl<'a> ClusterFault<'a> {
     fn members(&mut self) -> Result<Vec<Hit>, Problem> {
         let victims = choose(&self.order, &(self.sets)()?)?;
         let pods = self.operator.pods();
-        // A pod of a Deployment is not called after its place.
+        // A Deployment's pod is not named after its place in a set, so the address is matched too.
         let is_it = |pod: &PodFact, victim: &Victim| pod.name == victim.pod || is_at(pod, &victim.address);
         let find = |victim: Victim| {
             let mut workers = pods.iter().filter(|pod| pod.namespace == WORKERS);
@@ -149,7 +149,7 @@ impl<'a> ClusterFault<'a> {
         Ok(())
     }
 
-    /// Whether every paused process is stopped, or (`over`) none is any more.
+    /// Evidence that all victims are stopped or, with `over`, that none is stopped any more.
     fn pause_seen(&self, over: bool) -> Option<String> {
         let mut evidence = Vec::new();
         for (hit, process) in self.hit.iter().filter_map(|hit| Some((hit, hit.process?))) {
@@ -264,8 +264,7 @@ impl Fault for ClusterFault<'_> {
             };
             self.operator.wait(EFFECT, "the effect", all_lost).map_err(told)?
         };
-        // The effect happened between the injection and now. The earlier end makes times to detect and to recover upper
-        // bounds.
+        // The effect came between injection and now. Taking the earlier time makes detection and recovery times upper bounds.
         Ok(Effect {
             at: self.asked,
             evidence,

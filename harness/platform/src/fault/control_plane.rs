@@ -1,4 +1,4 @@
-//! Faults of what the control plane stands on: its disk and its clock. It does them to itself, and tells what they did.
+//! Faults of the control plane's disk and clock. The control plane injects them itself and reports their effect.
 
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,7 @@ use super::local::LocalField;
 const EFFECT: Duration = Duration::from_secs(10);
 /// How long after its end a fault may take to be healed.
 const HEALED: Duration = Duration::from_secs(30);
-/// How exactly a clock can be compared, in milliseconds.
+/// Tolerance when comparing clocks, in milliseconds.
 const EXACT: i64 = 500;
 
 /// A fault of the disk or the clock of the control plane.
@@ -24,7 +24,7 @@ pub(crate) struct ControlPlaneFault<'a> {
     order: Order,
     fault: GroundFault,
     now: &'a (dyn Fn() -> u64 + Sync),
-    /// What was known before.
+    /// The control plane's state before the fault.
     before: Vitals,
     process: u32,
     asked: u64,
@@ -40,7 +40,7 @@ impl std::fmt::Debug for ControlPlaneFault<'_> {
 }
 
 impl<'a> ControlPlaneFault<'a> {
-    /// As ordered; `now` tells nanoseconds since the trial began.
+    /// Creates the fault for `order`; `now` returns nanoseconds since the trial began.
     pub(crate) fn new(
         field: LocalField,
         order: Order,
@@ -141,7 +141,7 @@ impl Fault for ControlPlaneFault<'_> {
         };
         let now = self.now;
         let seen = wait_until(limit, &|| now(), || self.effect_seen())?;
-        // It lies between asking and now: the earlier end makes times to detect and to recover upper bounds.
+        // The effect came between injection and now. Taking the earlier time makes detection and recovery times upper bounds.
         Ok(Effect {
             at: self.asked,
             ..seen

@@ -13,22 +13,22 @@ use super::Order;
 pub struct Victim {
     /// Its place; `NodeId::Control` is the control plane.
     pub node: NodeId,
-    /// Which occupant.
+    /// The incarnation of the member in that place.
     pub incarnation: u32,
     /// Its pod, if the platform made it, or `control-plane`.
     pub pod: String,
     /// Its address in the set's record; empty for the control plane.
     pub address: String,
-    /// The highest number that a set of its operation had.
+    /// The highest set number of the victim's operation when it was chosen.
     pub newest: u32,
 }
 
-/// Where faults happen: tells who is there.
+/// The environment in which faults are injected; lists the sets that victims are chosen from.
 pub(crate) trait Field {
     /// The sets as they are now.
     ///
     /// # Errors
-    /// If nobody can tell.
+    /// If the sets cannot be read.
     fn sets(&mut self) -> Result<Vec<SetRecord>, Problem>;
 }
 
@@ -195,7 +195,7 @@ mod tests {
         }
     }
 
-    /// A named member is hit even if it leads, and nobody is hit in the place of one that is not there.
+    /// A named member is hit even if it leads; if it does not exist, no other member is hit instead.
     #[test]
     fn a_member_is_hit_by_its_name() {
         let sets = [set(0, SetState::Ready), set(1, SetState::Ready)];
@@ -205,7 +205,7 @@ mod tests {
         assert!(choose(&named, &sets[..1]).is_err());
     }
 
-    /// Followers are of one set as long as it has some: that is the minority which it can lose.
+    /// Followers are taken from one set while it has any left, so that they form a minority of that set.
     #[test]
     fn a_minority_is_of_one_set() {
         let sets = [set(0, SetState::Ready), set(1, SetState::Ready)];

@@ -121,13 +121,13 @@ fn explain_member(
         let done = meant.filter_map(|request| request.done);
         done.filter(|done| *done >= back).min()
     };
-    // Answers of a set that was given up are from before the fault, however late a client reads them.
+    // A drained set computed its answers before the fault, however late a client reads them.
     let drained = observations
         .iter()
         .filter(|one| one.step == Step::DrainStarted && at(one) <= back);
     let given_up: Vec<SetId> = drained.filter_map(|one| one.set).collect();
     let own = first(&|set| sets.contains(set) && !given_up.contains(set));
-    // A set that lost too many is ready again and answers nothing: its tasks go to another one.
+    // A set that lost too many members becomes ready again but answers nothing: its tasks go to another set of the layer.
     let of_layer =
         |set: &SetId| sets.iter().any(|own| own.operation == set.operation) && !given_up.contains(set);
     // A spare set may get no task for a long time, which says nothing about its repair.
@@ -191,7 +191,7 @@ fn explain_control_plane(
         .filter(|observation| at(observation) >= effective && observation.step == Step::RoleStarted)
         .find(|observation| observation.node == Some(NodeId::Control))
         .map(at);
-    // These end no process.
+    // These kinds of fault do not end a process.
     let goes_on = matches!(record.kind.as_str(), "pause" | "disk-slow" | "busy");
     let back = if goes_on {
         record.healed.as_ref().map(|effect| effect.at)

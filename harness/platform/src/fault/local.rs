@@ -93,7 +93,7 @@ impl std::fmt::Debug for LocalFault<'_> {
 }
 
 impl<'a> LocalFault<'a> {
-    /// As ordered; `now` tells nanoseconds since the trial began.
+    /// Creates the fault for `order`; `now` returns nanoseconds since the trial began.
     pub(crate) fn new(field: LocalField, order: Order, now: &'a (dyn Fn() -> u64 + Sync)) -> Self {
         Self {
             field,
@@ -105,7 +105,7 @@ impl<'a> LocalFault<'a> {
         }
     }
 
-    /// Looks until `seen` says yes.
+    /// Polls until `seen` returns evidence.
     fn wait_until(
         &mut self,
         limit: Duration,
@@ -224,7 +224,7 @@ impl Fault for LocalFault<'_> {
                 .inject(&self.order.kind, &victim.pod, self.order.duration)
             {
                 Ok(process) => hit.push((victim, process)),
-                // The platform may take away what is left of a set while its members are killed one after the other.
+                // While a set's members are killed one by one, the platform may already remove the remaining ones.
                 Err(error @ OperatorError::Refused(_)) => refused = Some(Problem(error.to_string())),
                 Err(error) => return Err(Problem(error.to_string())),
             }
@@ -307,10 +307,10 @@ fn is_corrupt(process: u32) -> bool {
         .is_ok_and(|name| name.trim_end() == "tally-corrupt")
 }
 
-/// The kernel's letter for a process; none if it does not exist.
+/// The state letter of a process in `/proc`; none if the process does not exist.
 pub(super) fn process_state(process: u32) -> Option<char> {
     let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
-    // The name in parentheses may hold anything, so the state is looked for behind the last one.
+    // The name in parentheses may contain any character, so the state is read after the last `)`.
     stat.rsplit_once(") ")?.1.chars().next()
 }
 
@@ -318,7 +318,7 @@ pub(super) fn process_state(process: u32) -> Option<char> {
 mod tests {
     use super::*;
 
-    /// A stopped process is told from a running one and from none, which is what confirms a pause.
+    /// Stopped, running and missing processes are distinguished; this is what confirms a pause.
     #[test]
     fn the_state_of_a_process_is_read_from_the_kernel() {
         let mut child = std::process::Command::new("sleep").arg("60").spawn().unwrap();

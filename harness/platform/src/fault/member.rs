@@ -1,5 +1,5 @@
-//! Faults of the messages of members: a broken network, and lies. The members do them to themselves, end them, and count the messages
-//! that they hurt.
+//! Faults of members' messages: network faults and lies. The members inject and end them themselves, and count the affected
+//! messages.
 
 use std::time::{Duration, Instant};
 
@@ -18,22 +18,22 @@ const HEALED: Duration = Duration::from_secs(30);
 /// What is wrong with the messages of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ill {
-    /// They are not delivered as they should be.
+    /// A network fault disturbs their delivery.
     Network(Harm),
-    /// They are not true.
+    /// The member lies.
     Lie(Lie),
 }
 
-/// Where members can be told to hurt their messages.
+/// An environment whose members can be ordered to disturb their own messages.
 pub(crate) trait Members: Field {
-    /// Hurts a member, and tells what each harm did to it so far; without any, only tells.
+    /// Applies `harms` to a member and returns each harm's counts so far. With no harms, only reads the counts.
     ///
     /// # Errors
     /// If it refuses, or is not there any more.
     fn harm(&mut self, victim: &Victim, harms: Vec<MemberHarm>) -> Result<Vec<HarmCount>, Problem>;
 }
 
-/// Some members whose messages are not as they should be.
+/// A fault that disturbs or falsifies the messages of some members.
 pub(crate) struct MemberFault<'a, M> {
     members: M,
     order: Order,
@@ -53,7 +53,7 @@ impl<M> std::fmt::Debug for MemberFault<'_, M> {
 }
 
 impl<'a, M: Members> MemberFault<'a, M> {
-    /// As ordered; `now` tells nanoseconds since the trial began.
+    /// Creates the fault for `order`; `now` returns nanoseconds since the trial began.
     pub(crate) fn new(members: M, order: Order, ill: Ill, now: &'a (dyn Fn() -> u64 + Sync)) -> Self {
         Self {
             members,
@@ -90,7 +90,7 @@ impl<'a, M: Members> MemberFault<'a, M> {
     }
 }
 
-/// What it did, in words.
+/// Describes the fault's effect for the ledger.
 pub fn evidence(ill: &Ill, count: Count) -> String {
     let what = match ill {
         Ill::Network(harm) => match harm.does {
@@ -104,7 +104,7 @@ pub fn evidence(ill: &Ill, count: Count) -> String {
     format!("{} of {} messages were {what}", count.hurt, count.seen)
 }
 
-/// The harm to one of some victims: those that are cut off together reach each other.
+/// The harm for one of `victims`. Victims that are cut off together can still reach each other.
 pub fn harm_to(order: &Order, harm: &Harm, victims: &[Victim]) -> Harm {
     let mut harm = harm.clone();
     if order.kind == "partition" {
@@ -145,7 +145,7 @@ impl<M: Members> Fault for MemberFault<'_, M> {
     fn confirm_effect(&mut self) -> Result<Effect, Problem> {
         let (now, limit) = (self.now, self.order.duration);
         let seen = wait_until(limit, &|| now(), || self.effect_seen())?;
-        // It lies between asking and now: the earlier end makes times to detect and to recover upper bounds.
+        // The effect came between injection and now. Taking the earlier time makes detection and recovery times upper bounds.
         Ok(Effect {
             at: self.asked,
             ..seen
@@ -161,7 +161,7 @@ impl<M: Members> Fault for MemberFault<'_, M> {
         let now = self.now;
         let (mut all, mut gone, mut at) = (Count::default(), Vec::new(), now());
         for victim in self.hit.clone() {
-            // What was seen when it was over.
+            // The counts at the end of the fault.
             let mut end: Option<HarmCount> = None;
             let healed = wait_until(HEALED, &|| now(), || {
                 if let Some(text) = replaced(&self.members.sets()?, &victim) {
@@ -169,7 +169,7 @@ impl<M: Members> Fault for MemberFault<'_, M> {
                     return Ok(Some(String::new()));
                 }
                 let count = self.count(&victim)?;
-                // Who lied ended it itself, and may have nothing to say now.
+                // A liar ends the fault itself and may send no further messages, so none are awaited.
                 let is_honest = count.is_over && matches!(self.ill, Ill::Lie(_));
                 match &end {
                     _ if is_honest => {

@@ -1,4 +1,4 @@
-//! Turns a fault, as an experiment has it, into an order for the platform.
+//! Converts a fault of the experiment into an order for the platform.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,12 +11,12 @@ use tally_substrate::{Breach as Harms, Flow, Harm, LinkConditions};
 
 use super::{Aim, Does, Ill, Order, Planned};
 
-/// How long a message is held up that others have to overtake: longer than members need to agree.
+/// Delay of a message that is to be reordered: longer than members need to agree.
 const HOLD: Duration = Duration::from_millis(20);
 
 /// How late a slow liar is, in milliseconds: its set decides several times meanwhile.
 const LATE: u32 = 250;
-/// Every second replica talks with the other self of one that equivocates. The worker does not.
+/// Bit mask of the members that talk to the twin of an equivocating replica: every second replica, but not the worker.
 const HALF: u16 = 0x2aaa;
 
 /// The order for a planned fault, with no more victims than the platform must tolerate unless the file asks for more.
@@ -58,7 +58,7 @@ fn does(fault: &PlannedFault) -> Does {
             Disk::Full => DiskFault::Full,
             Disk::Slow(delay) => DiskFault::Slow(delay),
             Disk::Fail => DiskFault::Fail,
-            // The seed draws what a loss of power spares.
+            // The seed decides which writes survive the power loss.
             Disk::PowerLoss(cache) => DiskFault::PowerLoss {
                 cache,
                 seed: fault.choice,
@@ -77,7 +77,7 @@ fn does(fault: &PlannedFault) -> Does {
 fn ill(fault: &PlannedFault) -> Option<Ill> {
     let lie = match &fault.kind {
         FaultKind::Network(network) => return Some(Ill::Network(harm(network))),
-        // A worker has nobody to convince: it is told by a signal to compute wrongly.
+        // A worker needs no lie: a signal makes it compute wrong results.
         FaultKind::Corrupt if fault.role != FaultType::Worker => Lie::Wrong,
         FaultKind::Lie(lie) => match lie {
             tally_plan::Lie::Equivocate => Lie::Twin(HALF),
@@ -114,7 +114,7 @@ fn harm(Network { does, way, .. }: &Network) -> Harm {
                 hold: HOLD,
             })
         }
-        // Whoever reads the experiment refuses the others for members.
+        // Validation of the experiment rejects all but `Silence` and `Partition` for members.
         Breach::Silence | Breach::Partition | Breach::Refuse | Breach::Reset | Breach::HalfOpen => {
             Harms::Held
         }

@@ -1,4 +1,4 @@
-//! Hears answers on the gateway's event stream and stamps them as they arrive.
+//! Receives answers from the gateway's event stream and timestamps them on arrival.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpStream};
@@ -23,7 +23,7 @@ const HEAD_LIMIT: usize = 16 * 1024;
 /// One answer as it came off the wire.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answer {
-    /// Whose.
+    /// The request that it answers.
     pub id: RequestId,
     /// When the bytes that completed it were read, nanoseconds since the start of the run.
     pub at_ns: u64,
@@ -31,7 +31,7 @@ pub struct Answer {
     pub json: Vec<u8>,
 }
 
-/// What the stream has to say.
+/// An event of the answer stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StreamEvent {
     /// An answer.
@@ -116,7 +116,7 @@ impl Drop for AnswerStream {
         self.shared.stop.store(true, Ordering::Release);
         let socket = self.shared.socket.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(socket) = socket.as_ref() {
-            // The reader wakes with the end of the stream. A socket that is closed already needs no telling.
+            // The shutdown wakes the reader. An error only means that the socket is closed already.
             let _ = socket.shutdown(Shutdown::Both);
         }
     }
@@ -180,7 +180,7 @@ impl Listener {
         }
     }
 
-    /// Forwards events until the stream breaks; when something was last read.
+    /// Forwards events until the stream breaks; returns the time of the last read.
     fn read_to_end(&self, mut opened: Opened) -> u64 {
         let mut parser = EventStream::new(opened.framing);
         let mut last = self.now();
@@ -238,7 +238,7 @@ fn event(data: &[u8], at_ns: u64) -> StreamEvent {
     }
 }
 
-/// N of `{"lost":N}`, which is what the gateway says of answers that found no room.
+/// Parses N from `{"lost":N}`, by which the gateway reports answers that it dropped.
 fn scan_lost(data: &[u8]) -> Option<u64> {
     let text = std::str::from_utf8(data).ok()?;
     text.strip_prefix("{\"lost\":")?
@@ -275,7 +275,7 @@ fn accept_head(bytes: &[u8]) -> io::Result<Option<(Framing, usize)>> {
     Ok(Some((framing, length)))
 }
 
-/// What the gateway calls a request that it accepted, as the generator wants to know it.
+/// The id in the gateway's response to an accepted request, as a number for the generator.
 pub(crate) fn name(body: &[u8]) -> Option<u128> {
     scan_id(body).map(|id| id.0)
 }
@@ -296,7 +296,7 @@ fn scan_id(body: &[u8]) -> Option<RequestId> {
 mod tests {
     use super::*;
 
-    /// The id is found wherever JSON may put blanks, and nothing but 32 digits is taken for one.
+    /// The id is found with any JSON whitespace around it, and must have exactly 32 digits.
     #[test]
     fn the_id_is_found_by_scanning() {
         let id = "0123456789abcdef0123456789abcdef";

@@ -1,4 +1,4 @@
-//! Asks the gateway for what is not timed: reads, status, single submissions.
+//! A client for gateway requests that are not measured: reads, status, single submissions.
 
 use std::io;
 use std::net::SocketAddr;
@@ -30,15 +30,15 @@ pub enum ClientError {
     /// The connection failed or stayed silent.
     #[error("{target}: {source}; is the platform up (`tally status`)?")]
     Io {
-        /// The gateway asked.
+        /// The gateway's address.
         target: SocketAddr,
-        /// What happened.
+        /// The underlying error.
         source: io::Error,
     },
     /// Something answered, but not with HTTP this client reads.
     #[error("{target}: {reason}; is this the address of a Tally gateway?")]
     Malformed {
-        /// The gateway asked.
+        /// The gateway's address.
         target: SocketAddr,
         /// What is wrong.
         reason: String,

@@ -3,7 +3,7 @@
 //! Two layers, both incremental: the body's framing (RFC 9112, section 7.1, or until the connection closes), and the
 //! event format (HTML Living Standard, "Server-sent events"), of which only `data` and comments are used.
 
-/// One event larger than this is not believed.
+/// Larger events are rejected.
 const EVENT_LIMIT: usize = 64 << 20;
 
 /// How the body is delimited.
@@ -38,7 +38,7 @@ pub(crate) enum Broken {
     Ended,
 }
 
-/// Bytes in, `data` of events out.
+/// An incremental parser: takes bytes and yields the `data` of each event.
 #[derive(Debug)]
 pub(crate) struct EventStream {
     framing: Framing,
@@ -206,7 +206,7 @@ mod tests {
         }
     }
 
-    /// The end of the body, and framing that is none, are told apart from silence.
+    /// The end of the body and invalid framing are reported as errors, not taken for silence.
     #[test]
     fn the_end_and_nonsense_are_told() {
         let (_, ended) = read(Framing::Chunked, &[b"0\r\n\r\n"]);

@@ -14,7 +14,7 @@ pub struct Submission<'a> {
     pub idempotency_key: &'a str,
     /// The event stream on which the answer is wanted. Visible ASCII.
     pub tag: Option<&'a str>,
-    /// Which draw of the service-time model it gets.
+    /// Selects the request's random draw from the service-time model.
     pub work_key: Option<u64>,
 }
 

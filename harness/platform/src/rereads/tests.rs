@@ -1,4 +1,4 @@
-//! Tests how many questions a platform gets, and when they end.
+//! Tests how many rereads are sent, and when they stop.
 
 use std::cell::Cell;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -57,7 +57,7 @@ fn a_silent_platform_is_left_alone() {
     );
 }
 
-/// Who is in a hurry gets the end of it at once.
+/// Rereading stops as soon as `hurried` returns true.
 #[test]
 fn a_hurry_ends_the_questions() {
     let desk = accepted(100);

@@ -68,7 +68,7 @@ impl World for Cluster {
         hpa::lines(version, heard, &self.operator.observations(), zero, wall())
     }
 
-    /// Processes of other machines are not looked into.
+    /// The memory of processes on other machines is not measured.
     fn memory(&self) -> Box<dyn FnMut() -> Option<Sizes> + Send> {
         Box::new(|| None)
     }

@@ -50,7 +50,7 @@ pub(super) fn lines(
     lines
 }
 
-/// Its status, and before it its spec if that is new.
+/// The facts about an autoscaler: its spec if that changed, then its status.
 fn autoscaler(fact: AutoscalerFact, specs: &mut BTreeMap<String, Value>) -> Vec<HpaFact> {
     let mut told = Vec::new();
     let operation = fact.operation.as_deref().and_then(Operation::from_name);

@@ -88,7 +88,7 @@ fn sizes(operator: &mut Operator) -> Option<Sizes> {
     Some(sizes)
 }
 
-/// A platform on this machine that goes with the trial.
+/// A platform on this machine that is stopped after the trial.
 #[derive(Debug)]
 pub(crate) struct Owned {
     pub platform: Platform,

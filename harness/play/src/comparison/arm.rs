@@ -7,7 +7,7 @@ use tally_model::Scaler;
 use tally_plan::Experiment;
 use tally_platform::Target;
 
-/// A baseline with a name of its own, which is no scaler.
+/// A named baseline that is not a scaler.
 struct Baseline {
     name: &'static str,
     /// Values of the experiment that it changes, as for `--set`. Baselines are plain pods.
@@ -119,8 +119,7 @@ impl Arm {
         })
     }
 
-    /// The same for a user's service: `old=./orders-1.4` is a program with a name, `target.attempts=2` changes a value of
-    /// the file.
+    /// Parses an arm of a user's service: `old=./orders-1.4` is a named program, `target.attempts=2` changes a value of the file.
     fn of_service(text: &str, own: &Experiment) -> Result<Self, Problem> {
         let help = "name each program: `--against old=./orders-1.4,new=./orders-1.5`";
         let wrong = |text: &str| {
@@ -250,8 +249,8 @@ impl Arm {
     }
 }
 
-/// Which word of the service's command another program takes the place of: the first, or the script that an interpreter runs, as in
-/// `python3 orders.py`.
+/// The index of the word in the service's command that another program replaces: the first, or the script that an interpreter
+/// runs, as in `python3 orders.py`.
 fn place(program: &str, own: &Experiment) -> usize {
     let kind = |word: &str| {
         let end = Path::new(word).extension()?.to_str()?.to_owned();
@@ -270,7 +269,7 @@ fn baseline(name: &str) -> Option<&'static Baseline> {
 }
 
 impl Baseline {
-    /// Refuses it where there is nothing to play it on.
+    /// Rejects an arm that cannot be played on `target`.
     fn must_fit(&self, target: &str) -> Result<(), Problem> {
         match self.cluster {
             Some((what, instead)) if !matches!(target, "kind" | "kube") => Err(Problem::new(

@@ -16,7 +16,7 @@ pub struct Missing {
     pub problem: String,
 }
 
-/// What stored runs come to.
+/// Stored runs, grouped into arms.
 #[derive(Debug)]
 pub struct Gathered {
     /// The arms, in the order in which they were named.
@@ -27,7 +27,7 @@ pub struct Gathered {
     pub left_out: Vec<Missing>,
 }
 
-/// One run with what it was named, if it was.
+/// One run, with its label if it was given one.
 struct Found {
     label: Option<String>,
     run: ComparedRun,
@@ -48,7 +48,7 @@ pub fn gather(root: &Path, wanted: &[String]) -> Result<Gathered, Vec<Missing>> 
         };
         match find(root, name, wanted.len() == 1) {
             Ok(Stored::Comparison(comparison)) => {
-                // Arm after arm (`order = "blocked"`) the pairs begin anew.
+                // With `order = "blocked"`, pair numbers restart for each arm.
                 interleaved &= comparison.record().trials.is_sorted_by_key(|trial| trial.pair);
                 found.extend(contained(&comparison, label, &mut left_out));
             }

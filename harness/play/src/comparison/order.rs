@@ -12,11 +12,11 @@ pub struct Turn {
     pub pair: u32,
 }
 
-/// Every arm once per pair, in a random order that owes nothing to the pairs before.
+/// Every arm once per pair, in a random order that is independent of earlier pairs.
 ///
-/// So it is chance alone which of two equal arms meets a burden of the machine, however long that lasts and however it grows, which is all
-/// that the intervals of a comparison assume. A fixed pattern such as ABBA gives two neighbouring trials to one arm, and the burden with
-/// them. `seed` decides the order.
+/// So only chance decides which of two equal arms is hit by background load on the machine, however long that lasts and however
+/// it grows. The confidence intervals assume nothing more. A fixed pattern such as ABBA gives two consecutive trials to one arm,
+/// and with them the same background load. `seed` decides the order.
 pub(crate) fn turns(arms: usize, pairs: u32, order: CompareOrder, seed: u64) -> Vec<Turn> {
     match order {
         CompareOrder::Blocked => (0..arms)

@@ -49,7 +49,7 @@ impl Contest {
 /// What was played.
 #[derive(Debug)]
 pub struct Contested {
-    /// The worst of all trials.
+    /// The worst exit code of all trials.
     pub exit: Exit,
     /// The comparison's directory; none if it could not be made.
     pub directory: Option<PathBuf>,
@@ -109,7 +109,7 @@ pub fn play_all(
         if interrupt.is_set() || (fail_fast && finished.exit != Exit::Pass) {
             break;
         }
-        // What cannot be started the first time is not there the next time either.
+        // An arm that cannot start in the first pair would not start in later ones either.
         let is_played = finished.report.is_some_and(|report| !report.trials.is_empty());
         if turn.pair == 1 && !is_played && matches!(finished.exit, Exit::BadInput | Exit::Setup) {
             output.note(&format!(
@@ -154,7 +154,7 @@ fn of_turn(contest: &Contest, turn: Turn, settings: &Settings, runs_dir: PathBuf
     }
 }
 
-/// What was changed for all arms, and then for this one.
+/// The changes for all arms, followed by those for this arm.
 fn changes(contest: &Contest, turn: Turn, settings: &Settings) -> Vec<String> {
     let own = sets(&contest.arms[turn.arm].changes);
     settings.changes.iter().cloned().chain(own).collect()

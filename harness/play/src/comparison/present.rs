@@ -78,7 +78,7 @@ fn write(comparison: &Comparison, arms: &[Contestant], directory: &Path) -> Resu
     Ok(directory.join(PAGE))
 }
 
-/// The way from a folder to a file, as a page links to it; none if the file is not there.
+/// The relative link from a folder to a file; none if the file does not exist.
 fn link(from: &Path, file: &Path) -> Option<String> {
     let (from, file) = (from.canonicalize().ok()?, file.canonicalize().ok()?);
     let shared = from.components().zip(file.components());

@@ -38,7 +38,7 @@ fn busy(trials: usize, stream: &mut Stream) -> Vec<Slowness> {
     (0..trials).map(|_| trial()).collect()
 }
 
-/// One trial of a service whose half of the requests takes 10 ms.
+/// One trial of a service whose median latency is 10 ms.
 fn played(pair: u32, slowness: Slowness, environment: &Environment) -> ComparedRun {
     let times = |p50: u64, p99: u64| {
         json!({
@@ -110,8 +110,8 @@ fn said(arms: usize, pairs: u32, seed: u64, environment: &Environment) -> [bool;
     [worse || words.contains(&Verdict::Better), worse]
 }
 
-/// Of equal arms on a busy machine one comparison in 20 or fewer says that an arm is better or worse, and one in 40 or fewer that it is
-/// worse; with only six trials twice as many. `docs/comparisons.md` promises it.
+/// With equal arms on a busy machine, at most 1 comparison in 20 calls an arm better or worse, and at most 1 in 40 calls it
+/// worse; twice as many with only six trials. `docs/comparisons.md` promises this.
 #[test]
 fn equal_arms_are_rarely_called_better_or_worse() {
     let environment = Environment::observe("test");

@@ -6,7 +6,7 @@ use tally_model::Instant;
 use super::record::{Look, Record, Size, UNMEASURED};
 use super::{Row, metrics, pressure, scale};
 
-/// How often the controller looks (`--horizontal-pod-autoscaler-sync-period`).
+/// The controller's reconcile period (`--horizontal-pod-autoscaler-sync-period`).
 const PERIOD: u64 = 15_000_000_000;
 
 /// One change.
@@ -19,12 +19,12 @@ struct Step {
     ready: u32,
 }
 
-/// See the module.
+/// The number of pods over time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Course(Vec<Step>);
 
 impl Course {
-    /// As it was.
+    /// The recorded course.
     pub(super) fn recorded(sizes: Vec<(u64, Size)>) -> Self {
         let step = |(at, size): (u64, Size)| Step {
             at,
@@ -34,7 +34,8 @@ impl Course {
         Self(sizes.into_iter().map(step).collect())
     }
 
-    /// As an autoscaler of these settings would have had it. It looks every `period` nanoseconds, or else when the live one did.
+    /// The course that an autoscaler with these settings would produce. It reconciles every `period` nanoseconds, or else when
+    /// the live one did.
     pub(super) fn play(object: &AverageObject, record: &Record, period: Option<u64>) -> Result<Self, String> {
         let mut state = State::default();
         Self::follow(object, record, period, |now, look, pods| {
@@ -59,7 +60,7 @@ impl Course {
         mut decide: impl FnMut(Instant, &Look, Size) -> Result<u32, String>,
     ) -> Result<Self, String> {
         let (moments, earlier) = match period {
-            // A value appeared at some time between the look that read it and the one before: on average halfway.
+            // A value appeared between the reconcile that read it and the one before: on average halfway.
             Some(period) => ((0..=record.end).step_by(period as usize).collect(), PERIOD / 2),
             None => (moments(record), 0),
         };
@@ -102,7 +103,7 @@ impl Course {
                 wanted = desired;
                 let all = ready + coming.len() as u32;
                 coming.extend((all..wanted).map(|_| at + record.start));
-                // Pods that are not ready go first, as a ReplicaSet has it.
+                // Pods that are not ready are removed first, as a ReplicaSet does.
                 let mut surplus = all.saturating_sub(wanted);
                 while surplus > 0 && coming.pop().is_some() {
                     surplus -= 1;
@@ -114,7 +115,7 @@ impl Course {
         Ok(course)
     }
 
-    /// What came of it; `found` has the target of the recorded autoscaler.
+    /// Summarises the course; `found` supplies the recorded autoscaler's target.
     pub(super) fn row(&self, settings: &str, record: &Record, found: &AverageObject) -> Row {
         let mut row = Row {
             settings: settings.to_owned(),
@@ -144,7 +145,7 @@ impl Course {
     }
 }
 
-/// When an autoscaler looks: when the live one did, and once a period where it had nothing new to say.
+/// Reconcile times: those of the live autoscaler, plus one per period where it reported no change.
 fn moments(record: &Record) -> Vec<u64> {
     let mut moments = Vec::new();
     for (index, look) in record.looks.iter().enumerate() {
@@ -160,7 +161,7 @@ fn seconds(from: u64, until: u64) -> f64 {
     until.saturating_sub(from) as f64 / 1e9
 }
 
-/// Seconds of a stretch in which `ready` pods had more than their target to do.
+/// Seconds between `from` and `until` in which the load on `ready` pods exceeded their target.
 fn above(record: &Record, found: &AverageObject, from: u64, until: u64, ready: u32) -> f64 {
     let starts = record.looks.iter().enumerate();
     let each = starts.map(|(index, look)| {

@@ -16,7 +16,7 @@ const STEP: Duration = Duration::from_secs(1);
 /// Tasks that a pod at its target does in a step.
 const TASKS: u32 = 100;
 
-/// As `scaler` would have had it, within the bounds of the recorded autoscaler.
+/// The course that `scaler` would produce, within the bounds of the recorded autoscaler.
 pub(super) fn play(scaler: Scaler, found: &AverageObject, record: &Record) -> Result<Course, String> {
     let bounds = Bounds {
         min: found.spec.min.max(1) as u32,

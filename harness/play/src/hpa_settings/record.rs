@@ -1,4 +1,4 @@
-//! What a trial recorded of an autoscaler, as far as other settings need it.
+//! The parts of an autoscaler's record that are needed to try other settings.
 
 use std::collections::BTreeMap;
 
@@ -18,12 +18,12 @@ const START: u64 = 5_000_000_000;
 /// since then, and is some seconds old when it is read.
 pub(super) const UNMEASURED: u64 = 20_000_000_000;
 
-/// One look of the live autoscaler.
+/// One reconcile of the live autoscaler.
 #[derive(Clone, Debug)]
 pub(super) struct Look {
-    /// When, in nanoseconds since the trial began; 0 for what was so before.
+    /// Nanoseconds since the trial began; 0 for the state before the trial.
     pub(super) at: u64,
-    /// The pods there were before.
+    /// The pods before this reconcile.
     pub(super) pods: Size,
     /// Pods it wanted then.
     pub(super) desired: u32,
@@ -49,7 +49,7 @@ struct Pods<'l>(BTreeMap<&'l str, Pod>);
 
 #[derive(Clone, Copy, Debug)]
 struct Pod {
-    /// None for one of before the trial.
+    /// None for a pod that existed before the trial.
     made: Option<u64>,
     was_ready: bool,
     ready: bool,
@@ -110,7 +110,7 @@ impl Size {
     }
 }
 
-/// See the module.
+/// The recorded reconciles and pods of one autoscaler.
 #[derive(Debug)]
 pub(super) struct Record {
     pub(super) name: String,
@@ -200,7 +200,7 @@ impl Record {
         })
     }
 
-    /// The newest look at a moment, or the first.
+    /// The latest reconcile at `moment`, or the first if there was none yet.
     pub(super) fn look_at(&self, moment: u64) -> &Look {
         let known = self.looks.partition_point(|look| look.at <= moment);
         &self.looks[known.saturating_sub(1)]

@@ -78,7 +78,7 @@ fn record() -> Vec<WorkloadLine> {
     ]
 }
 
-/// The model decides as the live autoscaler did, and so do its own pods; a lower target gets more of them.
+/// The model reproduces the live decisions, also with its simulated pods; a lower target yields more pods.
 #[test]
 fn other_settings_are_tried_on_the_same_load() {
     let lower = Settings {
@@ -114,7 +114,7 @@ fn busy_pods_are_not_taken_for_idle_ones() {
             spec["behavior"] = json!({ "scaleDown": { "stabilizationWindowSeconds": 0 } });
         }
     }
-    // With the one of 32 s, two of four do not answer.
+    // Together with the pod that became unready at 32 s, two of four do not answer.
     let busy = PodState {
         uid: "b".into(),
         ..PodState::default()
@@ -128,7 +128,7 @@ fn busy_pods_are_not_taken_for_idle_ones() {
     assert_eq!((tried.looks, tried.alike), (3, 3), "{tried:#?}");
 }
 
-/// What cannot be tried is named.
+/// The error names what cannot be modelled.
 #[test]
 fn what_cannot_be_modelled_is_named() {
     let other = |spec| {
@@ -156,7 +156,8 @@ fn only(settings: Settings) -> Others {
     }
 }
 
-/// Who looks more often sees the rise sooner, but never before it can have been there; all get the four pods that it needs.
+/// A shorter period sees the rise sooner, but never before it can have happened; all settings reach the four pods that are
+/// needed.
 #[test]
 fn shorter_periods_and_other_policies_are_tried() {
     let others = Others {

@@ -37,7 +37,7 @@ struct Answer<'a> {
     value: Option<f64>,
 }
 
-/// The status of an autoscaler after a look.
+/// The status of an autoscaler after a reconcile.
 #[derive(Debug)]
 pub(super) struct Status<'a> {
     at: i64,
@@ -54,7 +54,7 @@ struct Size<'a> {
     counts: [i32; 3],
 }
 
-/// One look with everything that is known of it.
+/// One reconcile with everything that is known of it.
 #[derive(Debug)]
 pub(super) struct Seen<'a> {
     pub(super) at: i64,
@@ -101,7 +101,7 @@ impl<'a> Recording<'a> {
                 metric,
                 value: *value,
             }),
-            // Before its first look an autoscaler says nothing.
+            // Before its first reconcile, an autoscaler's status is empty.
             HpaFact::Status { conditions, .. } if conditions.is_empty() => {}
             HpaFact::Status {
                 name,
@@ -170,7 +170,7 @@ impl<'a> Recording<'a> {
                 asked,
                 there,
                 ready,
-                // What does not change is not told again.
+                // An unchanged status is not recorded again, so the latest one applies.
                 status: mine()
                     .filter(|status| status.at < end)
                     .max_by_key(|status| status.at),

@@ -71,7 +71,7 @@ fn object() -> HpaLine {
     at(-40.0, fact)
 }
 
-/// Looks decided alike, differently, and nobody knows how.
+/// Counts the reconciles that match the model, that differ, and whose live decision is unknown.
 fn counts(autoscaler: &LiveAutoscaler) -> [usize; 3] {
     let counted = autoscaler.agreement();
     [counted.alike, counted.differently, counted.unknown]

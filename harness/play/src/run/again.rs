@@ -56,7 +56,7 @@ pub(super) fn script(id: &str, plan: &str, experiment: &Experiment, settings: &S
     )
 }
 
-/// Where programs start and certificates lie, which the file says from its own folder on.
+/// The programs' working directories and the certificate paths, which the file gives relative to its own folder.
 fn places(service: &Service) -> Vec<(String, String)> {
     let here = std::env::current_dir().unwrap_or_default().join(&service.folder);
     let programs = service.programs.iter().map(|program| {

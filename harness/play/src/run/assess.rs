@@ -65,7 +65,7 @@ pub(super) fn assess(
     let reader = TrialReader::at(directory);
     let mut options = check_options(plan);
     if stop.is_some() {
-        // Of a load that was stopped not every request was sent.
+        // A load that was stopped did not send every planned request.
         options.planned = None;
     }
     let check = tally_check::check_trial(&reader, &options)?;

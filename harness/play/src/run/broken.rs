@@ -12,10 +12,10 @@ use super::checking::{check_options, is_unsafe_in_part};
 use super::outcome::check_line;
 use tally_output::Exit;
 
-/// What went wrong, in words, and what it comes to.
+/// An exit code and its error message.
 pub(super) type Failure = (Exit, String);
 
-/// What a problem comes to by itself.
+/// The exit code for a problem, regardless of what was recorded.
 pub(super) const fn exit_of(problem: &Problem) -> Exit {
     match problem {
         Problem::Input { .. } | Problem::Refused(_) => Exit::BadInput,

@@ -24,15 +24,15 @@ pub(super) struct Judgement {
 
 /// All trials.
 pub(super) struct Played {
-    /// Those that came to their end.
+    /// The trials that finished.
     pub(super) judgements: Vec<Judgement>,
     /// The numbers of the others, and why they did not.
     pub(super) problems: Vec<(u32, String)>,
-    /// What they come to together.
+    /// The combined exit code.
     pub(super) exit: Exit,
 }
 
-/// Writes what was made of the trials and closes the run.
+/// Writes the results of the trials and closes the run.
 pub(super) fn conclude(
     experiment: &Experiment,
     plan: &Plan,
@@ -123,7 +123,7 @@ fn assemble(
         expectations = experiment.expectations.iter().map(not_played).collect();
     }
     if experiment.service.is_some() {
-        // Comes last, because it is no reason for a verdict.
+        // Added last, because this warning never explains the verdict.
         let found = |trial: &TrialReport| held_back(trial.summary.window("steady")?);
         warnings.extend(trials.iter().find_map(found));
     }
@@ -133,7 +133,7 @@ fn assemble(
         .and_then(|reader| reader.environment().ok())
         .map_or_else(Vec::new, |environment| environment_lines(&environment));
     let mut next = vec![format!("open {directory}/report.html")];
-    // Of a run without a record there is nothing to check.
+    // A run without trials has nothing to check.
     next.extend((!trials.is_empty()).then(|| format!("tally check {}", run.id())));
     RunReport {
         schema_version: SCHEMA_VERSION,

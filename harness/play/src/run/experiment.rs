@@ -26,13 +26,13 @@ pub struct Settings {
     pub runs_dir: PathBuf,
     /// The command line, for the record.
     pub command: Vec<String>,
-    /// What of it changes the experiment file, as flags.
+    /// The flags of the command line that change the experiment file.
     pub changes: Vec<String>,
     /// Use the platform that `up` started.
     pub attach: bool,
     /// Where it runs.
     pub target: Target,
-    /// Who sends, if this process does not.
+    /// The load agents; none if this process sends.
     pub agents: Option<Agents>,
     /// What things cost in virtual time.
     pub costs: Costs,
@@ -96,7 +96,7 @@ pub fn play(
     interrupt: Interrupt,
     output: &Output,
 ) -> Finished {
-    // What is refused is no run: its folder would be the latest one.
+    // Checked before the run folder is created, or a refused run would become the latest one.
     if settings.attach
         && let Err(Problem::Refused(problem)) = attached(&experiment.platform)
     {

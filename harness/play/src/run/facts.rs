@@ -33,7 +33,7 @@ impl Facts<'_> {
         expectations.map(|one| self.judge_one(one, plan)).collect()
     }
 
-    /// One of them.
+    /// Judges one expectation.
     pub(super) fn judge_one(&self, expectation: &Expectation, plan: &Plan) -> Judged {
         let window = self.window(&expectation.when, plan);
         let verdict = expectation.evaluate(&|metric| self.lookup(metric, &expectation.when, &window));
@@ -105,16 +105,16 @@ impl Facts<'_> {
                 return self.standing.counts().then(ratio).flatten();
             }
         };
-        // A service that was already asked after a fault has shown what it lost.
+        // Losses are already known for a service that was read back after a fault.
         let is_told = what == Metric::Lost && self.check.is_some_and(|check| !check.by_fault.is_empty());
         if self.so_far && what.needs_finished_trial() && !is_told {
             return None;
         }
         if what.is_safety() {
             let count = self.check?.count(what)?;
-            // Of no requests none is lost, which says nothing.
+            // A count of zero proves nothing if no requests were due.
             let vacuous = count == 0 && self.due(window) == 0;
-            // If part of the record is missing, so are some questions.
+            // An incomplete record lacks some requests, so their answers would look unexpected.
             let missed =
                 what == Metric::Unexpected && self.standing.flaws().contains(&Flaw::RecordIncomplete);
             let vacuous = vacuous || missed;

@@ -4,12 +4,12 @@
 use tally_capture::WindowSummary;
 use tally_reports::Warning;
 
-/// So long does Linux wait with an acknowledgement at least (`TCP_DELACK_MIN` in `include/net/tcp.h`), with room for the rest of the way.
+/// Linux's minimum delay of an ACK (`TCP_DELACK_MIN` in `include/net/tcp.h`), with a margin for the rest of the round trip.
 const DELAY: std::ops::Range<u64> = 38_000_000..50_000_000;
-/// Of fewer answers nothing is said.
+/// Fewer answers than this give no warning.
 const ENOUGH: u64 = 20;
 
-/// A warning if half of the answers begin at once and end when an acknowledgement comes.
+/// A warning if half of the answers start at once but end only after a delayed ACK.
 pub(super) fn held_back(window: &WindowSummary) -> Option<Warning> {
     let (begun, ended) = (window.first_byte.p50, window.service.p50);
     let rest = ended.saturating_sub(begun);
@@ -44,7 +44,7 @@ mod tests {
         held_back(&window.unwrap()).is_some()
     }
 
-    /// A slow service and a long answer are not mistaken for it.
+    /// A slow service or a long answer does not trigger the warning.
     #[test]
     fn only_the_delay_of_an_acknowledgement_is_meant() {
         assert!(told(100, 1, 42));

@@ -11,7 +11,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use tally_output::Exit;
 
-/// What signals did to this process, and what goes with it.
+/// State that is shared with the signal handler.
 #[derive(Debug)]
 struct Shared {
     /// The exit code that the last signal asked for; 0 for none.
@@ -19,7 +19,7 @@ struct Shared {
     stop: AtomicBool,
     /// The platform is being ended, and this process after it.
     leaving: AtomicBool,
-    /// What goes with this process if it leaves at once.
+    /// Paths to remove if this process exits at once.
     owned: Mutex<Vec<PathBuf>>,
 }
 
@@ -29,12 +29,12 @@ static SHARED: Shared = Shared {
     leaving: AtomicBool::new(false),
     owned: Mutex::new(Vec::new()),
 };
-/// How long processes and files may take to go.
+/// Time limit for ending processes and removing files.
 const REMOVE: Duration = Duration::from_secs(1);
-/// Between two looks at whether they are gone.
+/// Interval for polling whether they are gone.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Whether the user wants this to end.
+/// Tells whether the user has interrupted the run.
 #[derive(Clone, Copy, Debug)]
 pub struct Interrupt {
     shared: &'static Shared,
@@ -108,7 +108,7 @@ fn leave(code: u8) -> ! {
     if SHARED.code.load(Ordering::Acquire) != 0 {
         let word = "interrupted twice: stopped at once, without a verdict; `tally check latest` looks at what was recorded, \
                     and `tally down EXPERIMENT` puts a workload back";
-        // A closed standard error leaves nobody to tell.
+        // If standard error is closed, the failure cannot be reported.
         let _ = writeln!(std::io::stderr(), "{word}");
     }
     SHARED.leaving.store(true, Ordering::Release);

@@ -29,7 +29,7 @@ pub fn is_only_owed(check: &CheckReport) -> bool {
         && check.audit.flaws.is_empty()
 }
 
-/// What is judged of a trial beside its expectations.
+/// What the verdict depends on besides the expectations.
 pub(super) struct Evidence<'a> {
     pub(super) check: &'a CheckReport,
     pub(super) faults: &'a [FaultRecord],
@@ -55,7 +55,7 @@ pub(super) fn verdict(
         exit = exit.worse(Exit::Fail);
     }
     for one in judged.iter().filter(|one| one.held.is_none()) {
-        // Why nothing is known of a void trial is told once, below.
+        // For a void trial the reason is reported once, below.
         if evidence.standing.counts() {
             let is_of_recovery = ["time_to_recover", "answer_gap"]
                 .iter()
@@ -81,7 +81,7 @@ pub(super) fn verdict(
     exit
 }
 
-/// What the answers come to.
+/// The exit code that follows from checking the answers.
 fn safety(evidence: &Evidence<'_>, warnings: &mut Vec<(String, String)>) -> Exit {
     let check = evidence.check;
     match check.safety {
@@ -120,7 +120,7 @@ fn safety(evidence: &Evidence<'_>, warnings: &mut Vec<(String, String)>) -> Exit
     }
 }
 
-/// Says which faults prove nothing.
+/// Adds warnings for faults that prove nothing.
 fn broken_badly(evidence: &Evidence<'_>, warnings: &mut Vec<(String, String)>) {
     let missing = evidence.planned_faults.saturating_sub(evidence.faults.len());
     if missing > 0 {
@@ -138,7 +138,7 @@ fn broken_badly(evidence: &Evidence<'_>, warnings: &mut Vec<(String, String)>) {
     }
 }
 
-/// Says why a trial does not count.
+/// Adds warnings that say why a trial does not count.
 fn void(evidence: &Evidence<'_>, warnings: &mut Vec<(String, String)>) {
     for agent in evidence.lost {
         warnings.push((
@@ -167,14 +167,14 @@ fn void(evidence: &Evidence<'_>, warnings: &mut Vec<(String, String)>) {
                 "somebody changed the workload's autoscaler during the trial, so its times are of two settings".to_owned(),
                 "find out who did (`kubectl get hpa -o yaml --show-managed-fields`), and play it again",
             ),
-            // Lost agents, or gaps that were told above.
+            // Lost agents or gaps, both reported above.
             Flaw::RecordIncomplete => continue,
         };
         warnings.push((text, remedy.into()));
     }
 }
 
-/// What was heard late, or could not be understood: says so.
+/// Adds warnings for answers that were received late or could not be parsed.
 pub(super) fn heard_late(dropped: u64, sent: &[LaneReport], warnings: &mut Vec<(String, String)>) {
     let unanswered: u64 = sent.iter().map(|lane| lane.report.unanswered).sum();
     if dropped > 0 {
@@ -212,12 +212,12 @@ pub(super) fn ran_dry(reports: &[LaneReport]) -> bool {
         .any(|sent| !sent.open && sent.report.dropped == 0 && sent.report.sent > 0)
 }
 
-/// Took effect, was noticed or made up for, and is over.
+/// Whether a fault took effect, was detected or recovered from, and has ended.
 fn is_confirmed(fault: &FaultRecord) -> bool {
     fault.problem.is_none() && fault.effective.is_some() && fault.healed.is_some()
 }
 
-/// How the generator did.
+/// How well the generator kept its schedule.
 #[derive(Clone, Debug)]
 pub(super) struct Generator {
     /// p50, p99, p99.9 and maximum in nanoseconds.
@@ -230,7 +230,7 @@ pub(super) struct Generator {
     /// Requests that a second thread sent because the first was late.
     pub(super) relieved: u64,
     pub(super) cpu_seconds: f64,
-    /// Of each agent that told its lag.
+    /// One entry for each agent that reported its lag.
     pub(super) agents: Vec<AgentFacts>,
 }
 
@@ -283,7 +283,7 @@ fn agents(reports: &[LaneReport]) -> Vec<AgentFacts> {
 fn added<'a>(reports: impl IntoIterator<Item = &'a LaneReport>) -> Histogram<u64> {
     let mut all = tally_load::nanos_histogram();
     for LaneReport { report, .. } in reports {
-        // Of equal bounds, so that adding cannot fail.
+        // The histograms have equal bounds, so adding cannot fail.
         let _ = all.add(&report.lag);
     }
     all
@@ -303,7 +303,7 @@ mod tests {
         }
     }
 
-    /// A closed load that its time ended has requests left.
+    /// A closed load that was ended by its time limit still has requests left.
     #[test]
     fn a_closed_load_without_requests_is_told_from_one_whose_time_is_over() {
         assert!(!ran_dry(&[lane(true, 9, 0), lane(false, 7, 2)]));

@@ -55,7 +55,7 @@ pub fn check_examples(check: &CheckReport) -> Vec<String> {
         .iter()
         .map(|(name, finding)| (name.as_str(), finding));
     let kinds: Vec<_> = named.into_iter().chain(flaws).collect();
-    // In turns, so that the first few show every kind.
+    // Round-robin over the kinds, so that the first few examples show every kind.
     (0..20)
         .flat_map(|turn| {
             kinds
@@ -64,7 +64,7 @@ pub fn check_examples(check: &CheckReport) -> Vec<String> {
         })
         .take(20)
         .map(|(name, example)| match example.n {
-            // Of an answer to nobody no number is known.
+            // An answer to an unknown request has no request number.
             u64::MAX => format!("{name}: {}", example.detail),
             n => format!("{name}: request {n}: {}", example.detail),
         })
@@ -130,7 +130,8 @@ pub(super) fn report_correctness(check: &CheckReport) -> Correctness {
     }
 }
 
-/// Why requests to a service were not acknowledged, an example of each kind: a refusal is no finding, but nobody should have to guess why.
+/// Why requests to a service were not acknowledged, with one example of each kind. A refusal is not a finding, but the user
+/// should see its reason.
 pub(super) fn turned_away(check: &CheckReport) -> impl Iterator<Item = String> {
     let kinds = [("refused", &check.declined), ("failed", &check.failed)];
     kinds.into_iter().filter_map(|(name, finding)| {
@@ -209,7 +210,7 @@ pub(super) fn merge(line: &mut ExpectationLine, judged: &Judged) {
     }
 }
 
-/// Of a run in which nothing was played.
+/// The line for an expectation of a run in which no trial was played.
 pub(super) fn not_played(expectation: &Expectation) -> ExpectationLine {
     ExpectationLine {
         text: expectation.that.clone(),
@@ -241,7 +242,7 @@ pub(super) fn environment_lines(environment: &Environment) -> Vec<(String, Strin
         .collect()
 }
 
-/// A command line that a shell takes back.
+/// Joins arguments into a command line, quoted for a shell.
 pub(super) fn shell_line(command: &[String]) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./=:,@%+".contains(c);
     let quote = |word: &String| {

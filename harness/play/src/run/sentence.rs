@@ -22,7 +22,7 @@ pub(super) fn sentence(
     told.into_iter().flatten().collect::<Vec<_>>().join(" ")
 }
 
-/// Why it is no pass; nothing of one.
+/// Why the run did not pass; none if it did.
 fn cause(
     exit: Exit,
     expectations: &[ExpectationLine],
@@ -31,7 +31,7 @@ fn cause(
 ) -> Option<String> {
     let first = || {
         let text = &warnings.first()?.text;
-        // Which trial it was stands with the warning.
+        // Strips the prefix that names the trial; the warning itself shows it.
         Some(text.split_once(": ").map_or(text.as_str(), |(_, rest)| rest))
     };
     match exit {
@@ -106,7 +106,7 @@ fn answers(exit: Exit, trials: &[TrialReport]) -> Option<String> {
     }
     let found = match exit {
         Exit::Unsafe => String::new(),
-        // Of what nobody asked for again nothing is known.
+        // Nothing is known about losses if nothing was read back.
         _ if of_service && sum(trials, |found| found.reads) == 0 => String::new(),
         _ => format!(
             "; {} lost, {} wrong, {} in conflict",
@@ -129,7 +129,7 @@ fn answers(exit: Exit, trials: &[TrialReport]) -> Option<String> {
     ))
 }
 
-/// How many faults there were, and what became of the requests that were due while one was felt.
+/// How many faults there were, and what became of the requests that were due while one was in effect.
 fn faults(trials: &[TrialReport]) -> Option<String> {
     let count: usize = trials.iter().map(|trial| trial.faults.len()).sum();
     let unproven = trials
@@ -287,7 +287,7 @@ mod tests {
         );
     }
 
-    /// All requests of a trial are not those of its fault.
+    /// A fault's sentence counts only the requests during that fault, not all of the trial.
     #[test]
     fn a_fault_has_its_own_requests() {
         let mut faulty = trial(100, true);

@@ -29,7 +29,7 @@ pub(super) struct Turn<'a> {
 }
 
 impl Turn<'_> {
-    /// Plays it and says what it comes to.
+    /// Plays the trial and judges it.
     pub(super) fn trial(&self, progress: &mut Progress) -> Result<Judgement, Failure> {
         let trial = Trial {
             number: self.number,
@@ -97,7 +97,7 @@ impl Turn<'_> {
     ) -> Result<Judgement, Failure> {
         let played = match played {
             Ok(played) => played,
-            // It may have broken in the middle.
+            // The trial may have failed partway through.
             Err(problem @ (Problem::Load(_) | Problem::Record(_) | Problem::Panicked(_)))
                 if directory.exists() =>
             {

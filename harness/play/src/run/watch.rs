@@ -17,13 +17,13 @@ use tally_plan::{Expectation, Experiment, Plan, PlannedFault, When};
 use super::facts::{Facts, measure};
 use super::judge::Judged;
 
-/// Between two looks at whether a trial has to be stopped.
+/// Interval between two checks of whether the trial must be stopped.
 const PERIOD: Duration = Duration::from_secs(1);
 /// After each check there is a pause this many times as long, so that checks use at most a twentieth of one processor.
 const REST: u32 = 20;
 /// The state before the first fault is judged this long before the fault is due, so that the fault is not late.
 const AHEAD: Duration = Duration::from_millis(200);
-/// Between two looks at whether a wait is called off.
+/// Interval for polling whether a wait was cancelled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Why a trial was stopped.
@@ -35,7 +35,7 @@ pub struct Stop {
     pub(super) index: usize,
     that: String,
     when: String,
-    /// With the values of that moment.
+    /// The expectation's measured values at that moment.
     pub(super) shown: String,
     /// How long it had failed; none if it was about the platform's health before the first fault.
     failed_for: Option<Duration>,
@@ -47,7 +47,7 @@ impl Stop {
         self.failed_for.is_none()
     }
 
-    /// When, by which expectation, by how much.
+    /// Says when the trial was stopped, by which expectation, and by how much that was missed.
     pub(super) fn sentence(&self) -> String {
         let (that, when, shown) = (&self.that, &self.when, &self.shown);
         let at = self.at as f64 / 1e9;
@@ -72,7 +72,7 @@ impl Stop {
     }
 }
 
-/// Since when an expectation is seen not to hold.
+/// Tracks since when an expectation has been failing.
 #[derive(Clone, Copy, Debug, Default)]
 struct Failing {
     since: Option<u64>,
@@ -99,13 +99,13 @@ pub struct Watch<'a> {
     plan: &'a Plan,
     directory: PathBuf,
     failing: Mutex<Vec<Failing>>,
-    /// Of faults that are over.
+    /// The records of faults that have ended.
     ledgers: Mutex<Vec<FaultRecord>>,
     stop: OnceLock<Stop>,
 }
 
 impl<'a> Watch<'a> {
-    /// Of the trial that is recorded in `directory`.
+    /// Creates a watch for the trial that is recorded in `directory`.
     pub fn new(experiment: &'a Experiment, plan: &'a Plan, directory: &Path) -> Self {
         Self {
             experiment,
@@ -122,7 +122,7 @@ impl<'a> Watch<'a> {
         self.stop.get()
     }
 
-    /// A fault is over; told again it changes nothing.
+    /// Records that a fault has ended; repeated calls change nothing.
     pub fn over(&self, ledger: &FaultRecord) {
         let mut ledgers = self.ledgers.lock().unwrap_or_else(PoisonError::into_inner);
         if ledgers.iter().all(|known| known.name != ledger.name) {

@@ -21,20 +21,20 @@ use super::trial::{SETTLE, come_up, options};
 
 /// Windows in which the objective is judged.
 const WINDOW: Duration = Duration::from_secs(5);
-/// Between two looks at what ended.
+/// Virtual time between two collections of finished requests.
 const STRIDE: Duration = Duration::from_secs(1);
 /// The time of a task besides waiting and computing: a few messages and commits.
 const PATH: Duration = Duration::from_millis(10);
 
-/// A plan, and what has to come out of it.
+/// A plan with its expected outcomes.
 #[derive(Debug)]
 pub struct Task {
     plan: Arc<Plan>,
-    /// Of each request that the plan itself has.
+    /// One for each request of the plan itself.
     expected: Vec<Outcome>,
 }
 
-/// What became of a policy.
+/// The result of playing one policy.
 #[derive(Debug)]
 pub struct Played {
     /// Of all layers that had tasks.
@@ -51,9 +51,9 @@ pub struct Played {
     pub refused: u64,
     /// Requests that ended with an error that is not about arithmetic, such as their deadline.
     pub failed: u64,
-    /// Why its scores say nothing, if they do.
+    /// Why the scores are invalid, if they are.
     pub void: Option<String>,
-    /// Entries of the agenda.
+    /// Number of simulation events.
     pub events: u64,
     /// Wall-clock seconds.
     pub real: f64,
@@ -292,7 +292,7 @@ impl<'a> Seen<'a> {
     }
 }
 
-/// The steps in the life of a set that are looked at.
+/// The steps in a set's lifecycle that are evaluated.
 const LIVES: [Step; 4] = [
     Step::CallAccepted,
     Step::SetReady,

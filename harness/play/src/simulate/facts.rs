@@ -14,9 +14,9 @@ pub struct Facts {
     pub simulated: f64,
     /// Wall-clock seconds.
     pub real: f64,
-    /// Of this thread.
+    /// CPU time of this thread.
     pub cpu_seconds: f64,
-    /// Entries of the agenda that were delivered to a machine.
+    /// Simulation events that were delivered to a state machine.
     pub events: u64,
     /// Of these, to machines of the platform itself.
     pub turns: u64,
@@ -37,7 +37,7 @@ fn usual_start() -> Duration {
 }
 
 impl Facts {
-    /// In one line.
+    /// A one-line summary.
     pub fn line(&self) -> String {
         format!(
             "simulated {:.1} s in {:.2} s ({:.0} times real time); {} events, {:.2} million per CPU-second; trace {}",

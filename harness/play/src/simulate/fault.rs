@@ -9,13 +9,13 @@ use tally_substrate::{Count, PodIndex};
 
 use super::record::Zero;
 
-/// Where a fault is in its life.
+/// The state of a fault.
 #[derive(Debug)]
 enum State {
     Waiting,
-    /// It is on.
+    /// In effect.
     On,
-    /// Its time is over; the platform has to make up for it.
+    /// Its duration has passed; the platform has yet to recover.
     Over,
     Done,
 }
@@ -25,9 +25,9 @@ enum State {
 pub(super) struct Fault {
     planned: Planned,
     victims: Vec<Victim>,
-    /// Those of them that lie.
+    /// The victims that lie.
     liars: Vec<PodIndex>,
-    /// The life of the control plane that was hit.
+    /// Which incarnation of the control plane was hit.
     life: u32,
     state: State,
     pub(super) record: FaultRecord,
@@ -50,7 +50,7 @@ impl Fault {
 
     /// When it must be checked next, in nanoseconds of the trial; none once it is finished.
     pub(super) fn due(&self, now: u64) -> Option<u64> {
-        /// Between two looks at whether it is over.
+        /// Interval for polling whether the fault is over.
         const POLL_INTERVAL: u64 = 5_000_000;
         match self.state {
             State::Waiting => Some(self.planned.at),
@@ -60,7 +60,7 @@ impl Fault {
         }
     }
 
-    /// It was not begun.
+    /// Whether the fault has not started yet.
     pub(super) const fn is_waiting(&self) -> bool {
         matches!(self.state, State::Waiting)
     }
@@ -82,7 +82,7 @@ impl Fault {
         self.planned.order.kind != "kill"
     }
 
-    /// Does what is due of all `faults`.
+    /// Advances every fault that has a step due.
     pub(super) fn look_at_all(faults: &mut [Self], world: &mut World, zero: Zero) {
         for index in 0..faults.len() {
             let fault = &faults[index];
@@ -191,7 +191,7 @@ impl Fault {
         self.state = State::On;
     }
 
-    /// Looks whether a message of every victim was hurt.
+    /// Checks whether the fault has affected a message of every victim.
     fn feel(&mut self, world: &World, now: u64) {
         let order = &self.planned.order;
         let Some(ill) = order.aim.ill() else { return };
@@ -248,7 +248,7 @@ impl Fault {
         }
     }
 
-    /// Says how it is over, if it is.
+    /// Evidence that the fault is healed; none while it is not.
     fn healed(&self, world: &World) -> Option<String> {
         if self.planned.order.aim.role == FaultType::ControlPlane {
             let (up, life) = world.control();

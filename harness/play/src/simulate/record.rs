@@ -4,7 +4,7 @@ use tally_capture::{Fate, Operation, Read, Sight as How};
 use tally_model::{Instant, Outcome};
 use tally_simulated::{Missing, Request, Sight};
 
-/// Times of the world since a zero of its own.
+/// The simulated instant at which the trial began.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Zero(pub(super) Instant);
 
@@ -14,7 +14,7 @@ impl Zero {
     }
 }
 
-/// A request that is over, or that the trial ended before.
+/// Converts a request that finished, or that was still open when the trial ended.
 pub(super) fn operation(zero: Zero, load: u16, request: Request) -> Operation {
     let mut operation = Operation::planned(request.n, load, request.expression, zero.at(request.intended));
     operation.sent = Some(zero.at(request.sent));
@@ -47,7 +47,7 @@ pub(super) fn operation(zero: Zero, load: u16, request: Request) -> Operation {
     operation
 }
 
-/// A further sight of an outcome.
+/// Converts a repeated observation of an outcome.
 pub(super) fn read(zero: Zero, sight: Sight) -> Read {
     Read {
         n: sight.n,

@@ -26,17 +26,17 @@ pub struct Swarm {
     pub first: u64,
     /// How many, from there on.
     pub seeds: u64,
-    /// Ends it early.
+    /// Time limit for the swarm.
     pub limit: Option<Duration>,
     /// Threads.
     pub jobs: usize,
-    /// Drawn from by every seed.
+    /// Each seed picks one of these protocols.
     pub protocols: Vec<Protocol>,
-    /// Whether a seed that fails is made smaller.
+    /// Whether to shrink a failing seed.
     pub shrink: bool,
-    /// Whether it is told what happened how often.
+    /// Whether to print how often each kind of event happened.
     pub coverage: bool,
-    /// Whether every event is told.
+    /// Whether to print every event.
     pub trace: bool,
 }
 
@@ -52,7 +52,7 @@ struct Total {
     busiest: (u32, u64),
     coverage: Coverage,
     failed: Vec<Report>,
-    /// Over all traces, whatever the order in which seeds ended.
+    /// A combined hash of all traces, independent of the order in which seeds finished.
     trace: u128,
 }
 
@@ -83,7 +83,7 @@ pub fn plant(mutant: tally_consensus::mutant::Mutant) {
     PLANTED.get_or_init(|| mutant);
 }
 
-/// Bugs belong to threads.
+/// Activates the planted bug on this thread; the choice is thread-local.
 pub(super) fn infect() {
     #[cfg(feature = "mutants")]
     tally_consensus::mutant::choose(PLANTED.get().copied());

@@ -41,19 +41,19 @@ const LOOKS: u64 = 50;
 
 /// What a trial is made of.
 pub struct Setup<'a> {
-    /// Of the trial, from 1.
+    /// The trial's number, from 1.
     pub number: u32,
     /// What is sent, and when.
     pub plan: &'a Arc<Plan>,
-    /// What it is sent to.
+    /// The platform under test.
     pub platform: &'a PlatformConfig,
-    /// What happens to it.
+    /// The faults to inject.
     pub faults: Vec<Planned>,
-    /// Policies that decide beside the one that drives.
+    /// Policies whose decisions are recorded but not carried out.
     pub shadows: &'a [Scaler],
     /// Names the run on the platform.
     pub tag: String,
-    /// Whether somebody wants it to end.
+    /// Returns true once the user has interrupted the run.
     pub interrupted: &'a dyn Fn() -> bool,
     /// Tells whether the trial has to be stopped.
     pub watch: &'a Watch<'a>,
@@ -82,7 +82,7 @@ pub(super) fn options(plan: &Plan, platform: &PlatformConfig, shadows: &[Scaler]
     let scaling = &platform.scaling;
     let shadows = shadows.iter().chain(&scaling.shadows).copied().collect();
     let pod_start = scaling.start_delay.unwrap_or(costs.pod_start);
-    // Whoever reads the experiment has refused a program that is not there.
+    // Validation of the experiment has already rejected a missing program.
     let program = own_policy::program(&platform).ok().flatten();
     Options {
         costs: Costs {
@@ -287,7 +287,7 @@ impl Stage<'_> {
         }
     }
 
-    /// Writes down what ended since the last time.
+    /// Records what has finished since the last call.
     fn collect(&mut self) -> tally_capture::Result<()> {
         for request in self.world.take_finished() {
             let load = load_of(self.setup.plan, request.n);

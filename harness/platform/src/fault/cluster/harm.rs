@@ -38,7 +38,7 @@ pub(super) fn kill(operator: &Operator, pod: &PodFact) -> Result<(), Problem> {
 /// from here. Users of Docker can signal it from the cluster's machine, which is a container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Process {
-    /// Its number here.
+    /// The process id on this host.
     pub(super) number: u32,
     /// The cluster's machine, and the process id there.
     there: Option<(String, u32)>,
@@ -55,7 +55,7 @@ impl Process {
         })
     }
 
-    /// Sends a signal, one way or the other.
+    /// Sends a signal, directly or through the cluster's machine.
     pub(super) fn send(&self, signal: Signal) -> Result<(), Problem> {
         let process = Pid::from_raw(self.number as i32).ok_or("no process has number 0")?;
         let Err(error) = kill_process(process, signal) else {
@@ -75,7 +75,7 @@ impl Process {
         }
     }
 
-    /// A line of shell that does the same.
+    /// A shell command that sends the same signal.
     pub(super) fn line(&self, signal: Signal) -> String {
         let here = format!("kill -{} {}", signal.as_raw(), self.number);
         match self.there(signal) {
@@ -91,7 +91,7 @@ impl Process {
     }
 }
 
-/// The number that a process has on the cluster's machine, from its /proc/PID/status: the line names it here, there, and in its container.
+/// A process's id on the cluster's machine. /proc/PID/status lists its ids on this host, on that machine and in its container.
 fn number_there(status: &str) -> Option<u32> {
     let line = status.lines().find_map(|line| line.strip_prefix("NSpid:"))?;
     let numbers: Vec<u32> = line
@@ -171,7 +171,7 @@ mod tests {
         );
     }
 
-    /// No process is taken for that of a container that is not here.
+    /// An unknown container matches no process.
     #[test]
     fn a_stranger_is_not_killed() {
         assert_eq!(process_of("no-container-has-this-name"), None);

@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use tally_cluster::PodFact;
 use tally_model::{SetRecord, SetState};
 
-/// Whether that pod is where an address leads to.
+/// Whether `address` belongs to `pod`.
 pub(super) fn is_at(pod: &PodFact, address: &str) -> bool {
     let address = address.parse().map(|address: SocketAddr| address.ip());
     let ip = pod.ip.as_deref().map(str::parse::<IpAddr>);
@@ -45,7 +45,7 @@ pub(super) fn successor(
     Some(pods.swap_remove(next))
 }
 
-/// Of a successor, in the ledger.
+/// Describes a successor for the ledger.
 pub(super) fn told_of(next: &PodFact) -> String {
     format!(
         "{} serves as {} (restarts: {})",
@@ -93,7 +93,7 @@ mod tests {
         assert!(succeeds(&[pod("a", 1), pod("sibling", 0)]));
     }
 
-    /// Two that were lost need two in their places.
+    /// Two lost pods need two successors.
     #[test]
     fn one_pod_does_not_stand_for_two() {
         let there = BTreeSet::from(["a".to_owned()]);

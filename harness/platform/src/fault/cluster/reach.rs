@@ -17,12 +17,12 @@ use super::place::is_at;
 
 /// Where a member serves gRPC in its pod (deploy/base/config).
 const GRPC: u16 = 7_000;
-/// Forwards a port until its standard input closes, so that nothing is left if this process is killed. Only the first line is told:
-/// another one follows for each connection.
+/// Forwards a port until its standard input closes, so that nothing is left if this process is killed. Only the first output line
+/// is passed on: kubectl prints another one for each connection.
 const FORWARD: &str = "{ kubectl \"$@\" & forward=$!; cat >/dev/null; kill $forward; } | \
     { read -r line; echo \"$line\"; exec cat >/dev/null; }";
 
-/// A local port that leads to a pod, as long as this lives.
+/// A local port that is forwarded to a pod until this value is dropped.
 #[derive(Debug)]
 struct Tunnel {
     forward: Child,
@@ -65,7 +65,7 @@ impl Drop for Tunnel {
     }
 }
 
-/// The local address that `kubectl port-forward` tells: `Forwarding from 127.0.0.1:40001 -> 7000`.
+/// Parses the local address from the output of `kubectl port-forward`: `Forwarding from 127.0.0.1:40001 -> 7000`.
 fn forwarded(line: &str) -> Option<&str> {
     let (address, _) = line.strip_prefix("Forwarding from ")?.split_once(" -> ")?;
     Some(address)
@@ -119,7 +119,7 @@ impl Members for ClusterField {
         let address = self.tunnels.get(&pod.uid).map(|tunnel| tunnel.address.as_str());
         let told = harm_member(address.unwrap_or_default(), harms);
         if told.is_err() {
-            // It ends with its pod; another try needs another one.
+            // A tunnel dies with its pod, so a retry needs a new one.
             self.tunnels.remove(&pod.uid);
         }
         told.map_err(|why| Problem(format!("{}: {why}", pod.name)))
@@ -130,7 +130,7 @@ impl Members for ClusterField {
 mod tests {
     use super::*;
 
-    /// The port is read from what `kubectl` says, and nothing else is taken for one.
+    /// The port is parsed from kubectl's output; other lines yield none.
     #[test]
     fn the_forwarded_port_is_found() {
         let line = "Forwarding from 127.0.0.1:40001 -> 7000\n";

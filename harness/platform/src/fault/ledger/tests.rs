@@ -63,7 +63,7 @@ fn only_later_facts_about_the_victim_count() {
     assert_eq!(records[0].recovered.as_ref().map(|effect| effect.at), Some(800));
 }
 
-/// A set that is ready and answers nothing has not recovered: what counts is who answers in its place.
+/// A set that is ready but answers nothing has not recovered: the first answer of the set that takes over counts.
 #[test]
 fn a_set_that_answers_nothing_has_not_recovered() {
     let set = |number| SetId {
@@ -113,7 +113,7 @@ fn an_idle_set_has_recovered_when_nothing_waits_for_it() {
     }
 }
 
-/// A set that was made anew has another number: that its fault was noticed and healed is all there is to see.
+/// A rebuilt set has a new number, so only the detection and the end of its fault can be observed.
 #[test]
 fn a_set_made_anew_is_recovered_when_it_is_healed() {
     let observations = [seen(200, Step::FaultRaised, "add-0/worker")];

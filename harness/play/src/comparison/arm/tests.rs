@@ -42,7 +42,7 @@ fn an_arm_is_a_change_of_the_experiment() {
     );
 }
 
-/// Arms of a cluster are refused where there is none, with the reason, and all problems are told at once.
+/// Arms that need a cluster are rejected without one, with the reason, and all problems are reported at once.
 #[test]
 fn every_problem_is_told_at_once() {
     let problems = parse("hpa-cpu,,hpa,hpa,kubelet", "local").unwrap_err();

@@ -273,8 +273,8 @@ fn what_only_the_end_tells_has_no_data_before() {
     );
 }
 
-/// Of a workload on Kubernetes the numbers of scaling are those of its pods: one that becomes three and then two, 4 s after the load
-/// rose, which a new pod answers 2 s later.
+/// For a workload on Kubernetes, the scaling metrics come from its pods: one becomes three, then two. The scale-up comes 4 s
+/// after the load rose, and a new pod is ready 2 s later.
 #[test]
 fn the_pods_of_a_workload_are_judged() {
     let root = tempfile::tempdir().unwrap();

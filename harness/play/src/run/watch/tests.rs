@@ -66,7 +66,7 @@ fn write(trial: &mut TrialWriter, due: std::ops::Range<u64>, slow: u64) {
     write_late(trial, due, slow, 0);
 }
 
-/// The same, sent `lag` after they were due.
+/// Like `write`, but the requests are sent `lag` after they were due.
 fn write_late(trial: &mut TrialWriter, due: std::ops::Range<u64>, slow: u64, lag: u64) {
     for n in due {
         let intended = n * SECOND / 10;
