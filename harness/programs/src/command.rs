@@ -15,23 +15,23 @@ use crate::keeper;
 use crate::message::{Begin, Duty, Job, Line, Told};
 use crate::program::{Program, StartError};
 
-/// How often a wait looks whether the trial was called off.
+/// Interval for polling whether the trial was cancelled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// What a keeper tells that may wait; it tells less.
+/// Capacity of the channel for the keeper's messages; it never sends that many.
 const WAITING: usize = 16;
 
-/// What begins a fault, ends it and shows that it is there, each a program and its arguments with no shell in between.
+/// The commands that start, undo and verify a fault. Each is a program with its arguments, run without a shell.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Commands {
-    /// Begins it. What it leaves running is ended with the fault.
+    /// Starts the fault. Processes that it leaves running are ended with the fault.
     pub begin: Vec<String>,
-    /// Ends it; it may be run twice, and without `begin`. Empty if the end of `begin` is enough.
+    /// Undoes the fault; may run twice, and without `begin`. Empty if ending the processes of `begin` is enough.
     pub undo: Vec<String>,
     /// Ends with exit code 0 while the fault is there, and with another before and after; empty if nothing shows it.
     pub proof: Vec<String>,
     /// What `proof` looks for, as the ledger names it: "the status `paused` in Docker". None for commands of the user.
     pub proves: Option<String>,
-    /// Set beside what they inherit.
+    /// Variables added to the inherited environment.
     pub environment: Vec<(String, String)>,
     /// Where they run; none for the current folder.
     pub folder: Option<PathBuf>,
@@ -108,18 +108,18 @@ impl fmt::Debug for CommandFault<'_> {
     }
 }
 
-/// The process that has the fault in its hands; it ends it at the end of this value.
+/// The process that runs the fault; dropping this value makes it end the fault.
 #[derive(Debug)]
 struct Keeper {
-    /// Its end tells the keeper to end the fault.
+    /// The keeper's standard input; closing it ends the fault.
     line: Option<ChildStdin>,
     told: Receiver<Told>,
     listener: Option<JoinHandle<()>>,
 }
 
 impl<'a> CommandFault<'a> {
-    /// As ordered; what the commands write goes to `NAME.log` in `logs`. `now` tells nanoseconds since the trial began, and `called_off`
-    /// whether it has to end early.
+    /// Creates the fault for `order`; the commands' output goes to `NAME.log` in `logs`. `now` returns nanoseconds since the
+    /// trial began, and `called_off` whether the fault must end early.
     pub fn new(
         commands: &'a Commands,
         order: Order,
@@ -139,7 +139,7 @@ impl<'a> CommandFault<'a> {
         }
     }
 
-    /// What the keeper tells next.
+    /// Receives the keeper's next message.
     fn next(&mut self) -> Result<Told, Problem> {
         let keeper = self.keeper.as_mut().ok_or("it was not set up")?;
         loop {
@@ -174,7 +174,7 @@ impl Keeper {
         let (sender, told) = sync_channel(WAITING);
         let listener = std::thread::spawn(move || {
             hear(&mut child, |event| {
-                // Who does not listen any more only waits for the end.
+                // Once the receiver is gone, only the keeper's exit is awaited.
                 let _gone = sender.try_send(event);
             });
             let _ended = child.wait();
@@ -199,7 +199,7 @@ impl Drop for Keeper {
     fn drop(&mut self) {
         drop(self.line.take());
         if let Some(listener) = self.listener.take() {
-            // It does not panic; if it did, the keeper would still end the fault.
+            // The thread does not panic; if it did, the keeper would still end the fault.
             let _ended = listener.join();
         }
     }
@@ -233,7 +233,7 @@ impl Fault for CommandFault<'_> {
                 evidence: self.commands.proves.clone().unwrap_or(evidence),
             }),
             _ => {
-                // It lasts all the same: what it does to the service may be worth seeing.
+                // The fault still runs its full time: its effect on the service may be worth seeing.
                 self.over()?;
                 Err(Problem::from(
                     "it has no `proof`, so nobody can tell whether it took effect",

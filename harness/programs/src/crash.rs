@@ -15,7 +15,7 @@ pub struct Crash {
     pub ended: String,
     /// Its last lines, at most 20 of at most 300 characters, control characters escaped.
     pub lines: Vec<String>,
-    /// Where the rest of them is.
+    /// The log file with its full output.
     pub log: PathBuf,
 }
 
@@ -30,7 +30,7 @@ impl fmt::Display for Crash {
     }
 }
 
-/// Text in which nothing steers a terminal: control characters and invisible ones are written as escapes, long lines are cut.
+/// Makes text safe for a terminal: escapes control and invisible characters, and truncates long lines.
 pub(crate) fn plain(line: &str) -> String {
     let mut text = String::new();
     for (index, character) in line.chars().enumerate() {
@@ -40,7 +40,7 @@ pub(crate) fn plain(line: &str) -> String {
         }
         match character {
             '\t' => text.push(' '),
-            // Marks that turn the reading direction, or are not seen.
+            // Bidirectional controls and invisible characters.
             '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}' => {
                 text.extend(character.escape_unicode());
             }
@@ -55,7 +55,7 @@ pub(crate) fn plain(line: &str) -> String {
 mod tests {
     use super::*;
 
-    /// What a program writes cannot clear the screen or turn the reading direction, and is otherwise as written.
+    /// A program's output cannot clear the screen or change the text direction, and is otherwise unchanged.
     #[test]
     fn text_of_programs_steers_nothing() {
         assert_eq!(

@@ -20,7 +20,7 @@ use crate::tree::Process;
 const EFFECT: Duration = Duration::from_secs(5);
 /// How long a program may take to answer again after it was started again or resumed.
 const READY: Duration = Duration::from_mins(1);
-/// How often a wait looks whether the trial was called off.
+/// Interval for polling whether the trial was cancelled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// What is done to a program.
@@ -28,7 +28,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 enum Kind {
     Kill,
     Pause,
-    /// It may hold at most so many bytes in memory.
+    /// Limits its memory to this many bytes.
     Memory(u64),
     Disk(Harm),
     PowerLoss,
@@ -57,7 +57,7 @@ pub struct ProgramFault<'a> {
     hit: Vec<Victim>,
     asked: u64,
     over: Instant,
-    /// Something was done that was not seen to be over.
+    /// The fault was injected and is not yet confirmed to be over.
     on: bool,
 }
 
@@ -70,7 +70,8 @@ impl fmt::Debug for ProgramFault<'_> {
 }
 
 impl<'a> ProgramFault<'a> {
-    /// As ordered. `ready` says what an instance misses to be of use again; `now` tells nanoseconds since the trial began.
+    /// Creates the fault for `order`. `ready` checks whether an instance is usable again, and says why not; `now` returns
+    /// nanoseconds since the trial began.
     ///
     /// # Errors
     /// If the order is of another kind.
@@ -108,7 +109,7 @@ impl<'a> ProgramFault<'a> {
         })
     }
 
-    /// Of a fault of the kind `memory`: what all processes of a victim may hold together, in bytes.
+    /// Sets the limit of a `memory` fault: bytes for all processes of a victim together.
     pub fn with_at_most(self, bytes: u64) -> Self {
         Self {
             kind: Kind::Memory(bytes),
@@ -116,7 +117,7 @@ impl<'a> ProgramFault<'a> {
         }
     }
 
-    /// Of a fault of the kind `disk-slow`: how much longer each sync takes.
+    /// Sets the delay that a `disk-slow` fault adds to each sync.
     pub fn with_delay(self, delay: Duration) -> Self {
         Self {
             kind: Kind::Disk(Harm::Slow(delay)),
@@ -124,12 +125,13 @@ impl<'a> ProgramFault<'a> {
         }
     }
 
-    /// Ends it early once `called_off` says so: what is down or stopped is brought back at once, and nobody waits for it to be ready.
+    /// Ends the fault early once `called_off` returns true: killed or stopped instances are brought back at once, without waiting
+    /// until they are ready.
     pub fn called_off_by(self, called_off: &'a (dyn Fn() -> bool + Sync)) -> Self {
         Self { called_off, ..self }
     }
 
-    /// Waits until `seen`, given what was known before and what is now, holds of every victim.
+    /// Waits until `seen(before, now)` is true for every victim.
     fn all(&self, what: &str, limit: Duration, seen: fn(&View, &View) -> bool) -> Result<Vec<View>, Problem> {
         let begun = Instant::now();
         let mut is_off = false;
@@ -159,13 +161,13 @@ impl<'a> ProgramFault<'a> {
     /// How to tell that a victim runs as it did before.
     fn is_back(&self) -> fn(&View, &View) -> bool {
         match self.kind {
-            // It need not have ended at all.
+            // These faults do not necessarily end the program.
             Kind::Memory(_) | Kind::Disk(_) => |_, now| now.phase == Phase::Running,
             Kind::Kill | Kind::Pause | Kind::PowerLoss => runs_again,
         }
     }
 
-    /// Brings back at once what is down or stopped.
+    /// Restarts or resumes the victims at once.
     fn heal(&self) -> Result<(), Problem> {
         let mut told = self
             .hit
@@ -174,7 +176,7 @@ impl<'a> ProgramFault<'a> {
         told.try_for_each(|told| told.map_err(Problem))
     }
 
-    /// How much each victim held when it was killed for that.
+    /// How much memory each victim used when it was killed for exceeding the limit.
     fn exceeded(&self, most: u64) -> Result<Vec<String>, Problem> {
         let limit = self.order.duration + EFFECT;
         let seen = self.all("killed for its memory", limit, |before, now| {
@@ -199,7 +201,7 @@ impl<'a> ProgramFault<'a> {
         Ok(told.collect())
     }
 
-    /// How a killed victim was seen to be gone: by the kernel's word on all its processes, and by nobody listening any more.
+    /// Evidence that a killed victim is gone: the kernel shows none of its processes alive, and nothing listens on its port.
     fn gone(&self, victim: &Victim, now: &View) -> Result<String, Problem> {
         let label = &victim.label;
         if let Some(alive) = victim.tree.iter().find(|process| process.still_lives()) {
@@ -288,7 +290,7 @@ impl Fault for ProgramFault<'_> {
     fn confirm_effect(&mut self) -> Result<Effect, Problem> {
         let evidence: Vec<String> = match self.kind {
             Kind::Disk(harm) => {
-                // The disk tells what it counted when it is healed.
+                // The disk reports its counts only when it is healed.
                 let limit = self.order.duration + EFFECT;
                 let views = self.all("healed", limit, |before, now| now.disk_heals > before.disk_heals)?;
                 let hit = self.hit.iter().zip(&views);
@@ -318,7 +320,7 @@ impl Fault for ProgramFault<'_> {
                 held
             }
         };
-        // It lies between asking and now: the earlier end makes times to detect and to recover upper bounds.
+        // The effect came between injection and now. Taking the earlier time makes detection and recovery times upper bounds.
         Ok(Effect {
             at: self.asked,
             evidence: evidence.join("; "),
@@ -327,7 +329,7 @@ impl Fault for ProgramFault<'_> {
 
     fn recover(&mut self) -> Result<(), Problem> {
         if matches!(self.kind, Kind::Memory(_)) {
-            // It may be killed again until then.
+            // The limit lasts until the end of the fault, so the program may be killed again.
             tally_chaos::sleep_until(self.over, self.called_off);
             self.heal()?;
         }
@@ -336,7 +338,7 @@ impl Fault for ProgramFault<'_> {
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, Problem> {
-        // From here on there is nothing to be taken back: it runs, ready or not.
+        // From here on there is nothing to undo: the program runs, ready or not.
         self.on = false;
         let until = Instant::now() + READY;
         for victim in &self.hit {

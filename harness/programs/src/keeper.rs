@@ -27,11 +27,11 @@ pub use log::LOG_BYTES;
 
 /// How long a program may take to end after SIGTERM; then all of it is killed.
 pub const GRACE: Duration = Duration::from_secs(5);
-/// The keeper's process, in the environment of every program, so that what is left of one can be found.
+/// An environment variable with the keeper's process id, set for every program so that leftover processes can be found.
 pub(crate) const MARK: &str = "TALLY_KEEPER";
 /// What a keeper calls itself, so that `killall tally` and `pkill tally` leave it alone and it can clean up after them.
 pub(crate) const NAME: &CStr = c"program-keeper";
-/// Orders that may wait.
+/// Capacity of the channel for orders.
 const ORDERS: usize = 16;
 
 /// Starts a keeper: this very binary, also if its file was replaced or removed meanwhile.
@@ -67,7 +67,7 @@ pub(crate) fn send(mut to: impl Write, message: &impl Serialize) -> io::Result<(
     to.flush()
 }
 
-/// Keeps what the first line of standard input names, until the lines end and nothing of it is left.
+/// Runs the keeper for the duty in the first line of standard input, until the input ends and none of its processes is left.
 ///
 /// # Errors
 /// If there is no such line, or the operating system refuses what a keeper needs.
@@ -92,7 +92,7 @@ pub fn serve() -> io::Result<()> {
     }
 }
 
-/// The lines that follow, until they end.
+/// Reads the remaining lines of standard input as orders.
 fn orders<T: DeserializeOwned + Send + 'static>() -> io::Result<mpsc::Receiver<T>> {
     let (sender, orders) = mpsc::channel(ORDERS);
     std::thread::Builder::new()
@@ -101,7 +101,7 @@ fn orders<T: DeserializeOwned + Send + 'static>() -> io::Result<mpsc::Receiver<T
     Ok(orders)
 }
 
-/// Passes on each order; what cannot be understood ends everything, like the end of the lines.
+/// Forwards each order. An unreadable line ends everything, like the end of the input.
 fn hear<T: DeserializeOwned>(orders: &mpsc::Sender<T>) {
     for line in io::stdin().lock().lines() {
         let order = line.ok().and_then(|line| serde_json::from_str(&line).ok());
@@ -112,7 +112,7 @@ fn hear<T: DeserializeOwned>(orders: &mpsc::Sender<T>) {
     }
 }
 
-/// Tells whoever started this process; if that is gone, nobody.
+/// Sends an event to the parent process; does nothing if that is gone.
 fn tell(event: &impl Serialize) {
     let _gone = send(io::stdout().lock(), event);
 }
@@ -127,7 +127,7 @@ fn describe(status: ExitStatus) -> String {
     }
 }
 
-/// What the system's refusal to execute a file means.
+/// Explains an error from executing a file.
 fn refusal(error: &io::Error) -> String {
     match error.raw_os_error().map(rustix::io::Errno::from_raw_os_error) {
         Some(rustix::io::Errno::NOEXEC) => {

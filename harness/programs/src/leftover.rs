@@ -9,13 +9,13 @@ use crate::tree::{self, Process};
 
 /// What is left of programs whose keeper is gone: process and command line.
 ///
-/// Found by the mark in their environment and by the session they share with who has it. A program that writes over its
-/// environment to show a title, and is alone, cannot be told from those of the user.
+/// They are found by the marker in their environment, or by sharing a session with a marked process. A lone process that
+/// overwrites its environment to set its title cannot be distinguished from the user's own processes.
 pub fn leftovers() -> Vec<(u32, String)> {
     let all = tree::all();
     let keepers: BTreeSet<u32> = all.iter().filter_map(|process| keeper_of(process.id)).collect();
     let name = |id: u32| std::fs::read(format!("/proc/{id}/comm")).unwrap_or_default();
-    // Its number may be somebody else's by now.
+    // The keeper's process id may have been reused.
     let is_gone = |keeper: &u32| name(*keeper).trim_ascii_end() != NAME.to_bytes();
     let gone: Vec<u32> = keepers.into_iter().filter(is_gone).collect();
     let left = all
@@ -30,12 +30,12 @@ pub(crate) fn end(keeper: u32) {
     let all = tree::all();
     let left = all.iter().filter(|process| is_of(process, keeper));
     for process in left.filter_map(|process| Pid::from_raw(process.id as i32)) {
-        // One that is gone meanwhile needs no signal.
+        // A process that has exited meanwhile needs no signal.
         let _gone = kill_process(process, Signal::KILL);
     }
 }
 
-/// Whether that keeper started it, or something that did.
+/// Whether `keeper` started the process, directly or indirectly.
 fn is_of(process: &Process, keeper: u32) -> bool {
     let is_it = process.session == keeper || keeper_of(process.id) == Some(keeper);
     is_it && process.id != keeper && process.is_alive()

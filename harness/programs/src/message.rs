@@ -13,7 +13,7 @@ pub(crate) enum Duty {
     Fault(Job),
 }
 
-/// A program that runs until the end of the lines.
+/// A program that runs until the keeper's input ends.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Config {
     /// The file to be executed.
@@ -26,12 +26,12 @@ pub(crate) struct Config {
     pub(crate) data: Option<OsString>,
     /// Whether `data` is to be on a disk that faults can hit.
     pub(crate) breakable_disk: bool,
-    /// Where nobody else may answer once all of it is gone.
+    /// The port that must be closed once all its processes are gone.
     pub(crate) port: Option<u16>,
     pub(crate) log: OsString,
 }
 
-/// A fault made of commands, which is over after its time, or at the end of the lines.
+/// A fault made of commands; it ends after its duration, or when the keeper's input ends.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Job {
     pub(crate) begin: Line,
@@ -56,61 +56,61 @@ pub(crate) struct Line {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Begin;
 
-/// What the keeper of a fault tells.
+/// A message from the keeper of a fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Told {
     /// Whether its `proof` holds although nothing was done yet; none if it has no proof.
     Before(Option<bool>),
-    /// It took effect: how that was seen; none if it has no proof.
+    /// The fault took effect, with the evidence; none if it has no proof.
     Began(Option<String>),
-    /// It is over: how that was seen.
+    /// The fault is over, with the evidence.
     Over(String),
-    /// What did not go as it should.
+    /// An error message.
     Failed(String),
 }
 
-/// Every other line that the keeper of a program reads. The end of the lines tells it to end the program and itself.
+/// An order to the keeper of a program: every line after the first. When the input ends, the keeper ends the program and exits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Order {
-    /// Kill all of it; start it again after so many milliseconds.
+    /// Kill all its processes, and restart it after this many milliseconds.
     Kill(u64),
-    /// Stop all of it for so many milliseconds.
+    /// Stop all its processes for this many milliseconds.
     Pause(u64),
-    /// For so many milliseconds (the second) let all of it hold at most so many bytes in memory: kill it above that, and start it again.
+    /// Limit its memory to `.0` bytes for `.1` milliseconds; above the limit, kill and restart it.
     Cap(u64, u64),
-    /// Make its disk fail for so many milliseconds.
+    /// Make its disk fail for this many milliseconds.
     Disk(Harm, u64),
-    /// As `Kill`, and take from its disk what was not synced.
+    /// Like `Kill`, and discard what was not synced to its disk.
     PowerLoss(u64),
-    /// End at once what is on of these.
+    /// End all active faults at once.
     Heal,
 }
 
-/// What the keeper of a program tells.
+/// A message from the keeper of a program.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Event {
-    /// The program was started, as this process.
+    /// The program was started, with this process id.
     Started(u32),
     /// It could not be started.
     Refused(String),
-    /// It ended by itself, and nothing of it is left: how, and its last lines.
+    /// It ended by itself and no process is left: how it ended, and its last lines.
     Ended(String, Vec<String>),
     /// It was killed, and nothing of it is left: how the first process ended, and whether somebody still listens on its port.
     Killed(String, bool),
-    /// It held so many bytes in memory, more than it may, and is killed for that.
+    /// It used this many bytes of memory, more than its limit, and is killed.
     Exceeded(u64),
-    /// Its disk works again, after it refused or delayed so many calls.
+    /// Its disk works again, after refusing or delaying this many calls.
     DiskHealed(u64),
     /// It ended by itself on a disk that failed, and will be started again: how it ended.
     GaveUp(String),
-    /// What its disk lost with the power, or why that could not be taken; told before `Killed`.
+    /// What its disk lost in the power loss, or why the loss failed; sent before `Killed`.
     PowerLost(Result<Loss, String>),
-    /// All of it is stopped: so many processes.
+    /// All its processes are stopped; the value is their number.
     Paused(usize),
-    /// It goes on.
+    /// It was resumed.
     Resumed,
     /// What could not be ended; the keeper leaves it behind.
     Left(Vec<(u32, String)>),

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 /// How long the loopback may take to refuse a connection.
 const REFUSE: Duration = Duration::from_secs(1);
-/// Draws at most; half of them are odd.
+/// Maximum attempts to get a port; half of the ports offered are odd.
 const DRAWS: usize = 64;
 
-/// Reserves a port of the loopback for a server that is about to start, for a minute, and again for a minute after each of its lives.
+/// Reserves a loopback port for a server that is about to start. The reservation lasts a minute, and another minute after each
+/// exit of the server.
 ///
 /// One connection over it is opened and closed on the server's side first. What remains of it (TIME_WAIT) keeps the kernel from
 /// handing the port out, but not a server from binding it that sets `SO_REUSEADDR`, as nearly all do. Only odd ports are taken: the
@@ -30,7 +31,7 @@ pub fn reserve_port() -> io::Result<u16> {
         let mut client = TcpStream::connect(address)?;
         let (server, _) = listener.accept()?;
         drop(server);
-        // The end of the stream is here: the server's side was the first to close.
+        // End of stream, so the server's side closed first.
         client.read_to_end(&mut Vec::new())?;
         return Ok(address.port());
     }
@@ -40,7 +41,7 @@ pub fn reserve_port() -> io::Result<u16> {
     ))
 }
 
-/// Whether somebody listens there. A client that was given the very port it connects to has only met itself.
+/// Whether something listens on `port`. A client that was assigned that same port has only connected to itself.
 pub(crate) fn is_open(port: u16) -> bool {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     match TcpStream::connect_timeout(&address, REFUSE) {

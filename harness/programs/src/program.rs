@@ -14,11 +14,11 @@ pub struct Program {
     pub name: String,
     /// The program and its arguments, with no shell in between. One without a slash is looked for in `PATH`, any other from `folder`.
     pub command: Vec<String>,
-    /// Set beside what it inherits.
+    /// Variables added to the inherited environment.
     pub environment: Vec<(String, String)>,
     /// Where it starts and is started again; none for the current folder.
     pub folder: Option<PathBuf>,
-    /// What it stores, which is removed once it is gone for good, also if whoever started it was killed.
+    /// Its data folder, removed after its final exit, even if the process that started it was killed.
     pub data: Option<PathBuf>,
     /// Whether faults of the disk can hit `data`, which must be an empty folder then.
     pub breakable_disk: bool,
@@ -41,7 +41,7 @@ impl fmt::Debug for Program {
 /// Why a program was not started.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// Its name would not do for a file.
+    /// Its name is not valid as a file name.
     #[error("`{0}` cannot be the name of a program: it has letters, digits, `-`, `_` and `.`")]
     Name(String),
     /// Two instances would be called the same.
@@ -50,20 +50,20 @@ pub enum StartError {
     /// Nothing to start.
     #[error("program `{0}` has no command")]
     NoCommand(String),
-    /// It is not where it is said to be.
+    /// The executable was not found.
     #[error("program `{program}`: there is no `{command}` in {place}")]
     Missing {
-        /// Which program.
+        /// The program's name.
         program: String,
         /// What was looked for.
         command: String,
-        /// Where.
+        /// Where it was looked for.
         place: String,
     },
     /// It is there, and cannot be executed.
     #[error("program `{program}`: {file} {reason}")]
     NotExecutable {
-        /// Which program.
+        /// The program's name.
         program: String,
         /// What was found.
         file: PathBuf,
@@ -73,25 +73,25 @@ pub enum StartError {
     /// The operating system would not start it.
     #[error("program `{program}` was not started: {reason}")]
     Refused {
-        /// Which program.
+        /// The program's name.
         program: String,
-        /// What the system says.
+        /// The operating system's error.
         reason: String,
     },
     /// There is no place for its logs.
     #[error("cannot write logs to {folder}: {source}")]
     Logs {
-        /// Where they should go.
+        /// The log folder.
         folder: PathBuf,
-        /// What happened.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The process that watches over it could not be started.
+    /// Its keeper could not be started.
     #[error("no keeper for program `{program}`: {source}")]
     Keeper {
-        /// Which program.
+        /// The program's name.
         program: String,
-        /// What happened.
+        /// The underlying error.
         source: io::Error,
     },
 }

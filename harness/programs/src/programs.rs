@@ -21,10 +21,10 @@ use crate::program::{Program, StartError};
 use crate::tree::{self, Process};
 pub(crate) use state::View;
 
-/// Between two questions whether a program is ready, for which there is no event.
+/// Interval for polling whether a program is ready.
 const ASK: Duration = Duration::from_millis(20);
 
-/// Programs that were started, until [`stop`](Self::stop) or the end of this value, which waits until they are gone.
+/// Running programs. [`stop`](Self::stop), or dropping this value, ends them and waits until they are gone.
 #[derive(Debug)]
 pub struct Programs {
     instances: Vec<Instance>,
@@ -37,17 +37,17 @@ struct Instance {
     program: Program,
     keeper: u32,
     log: PathBuf,
-    /// Where the keeper is told; its end ends everything.
+    /// The keeper's standard input; closing it ends the program and the keeper.
     line: Mutex<Option<ChildStdin>>,
     listener: Option<JoinHandle<()>>,
 }
 
-/// What the keepers told, in the order of the instances.
+/// What the keepers reported, in the order of the instances.
 #[derive(Debug)]
 struct Shared {
     views: Mutex<Vec<View>>,
     changed: Condvar,
-    /// Everything was told to end, so that keepers which do are as they should be.
+    /// Set during shutdown, when the exit of a keeper is expected.
     ending: AtomicBool,
 }
 
@@ -56,7 +56,7 @@ impl Shared {
         self.views.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits until `seen` finds something in what the keeper told; none if it did not within `limit`.
+    /// Waits until `seen` finds something in the instance's reported state; none after `limit`.
     fn wait<T>(&self, index: usize, limit: Duration, mut seen: impl FnMut(&View) -> Option<T>) -> Option<T> {
         let begun = Instant::now();
         let mut views = self.views();
@@ -75,8 +75,8 @@ impl Shared {
 }
 
 impl Programs {
-    /// Starts all of them, in their order, and returns once each runs; that it answers is for [`until_ready`](Self::until_ready) to see.
-    /// What they write goes to `NAME.log` in `logs`, of several instances to `NAME-0.log` and so on, each at most twice
+    /// Starts the programs in order and returns once each runs; [`until_ready`](Self::until_ready) checks that they answer.
+    /// Output goes to `NAME.log` in `logs`, or to `NAME-0.log` and so on for several instances, each at most twice
     /// [`LOG_BYTES`](crate::LOG_BYTES).
     ///
     /// # Errors
@@ -135,7 +135,7 @@ impl Programs {
 
     fn has_started(&self, index: usize) -> Result<(), StartError> {
         let program = self.instances[index].label.clone();
-        // A keeper that says nothing ends, and that is an event too.
+        // A keeper that exits without a message also changes the phase.
         let begun = |view: &View| (view.phase != Phase::Starting).then(|| view.refused.clone());
         match self.shared.wait(index, Duration::MAX, begun).flatten() {
             None => Ok(()),
@@ -143,7 +143,7 @@ impl Programs {
         }
     }
 
-    /// How each instance is now.
+    /// The current state of each instance.
     pub fn states(&self) -> Vec<State> {
         let all = tree::all();
         (0..self.instances.len())
@@ -167,7 +167,7 @@ impl Programs {
         }
     }
 
-    /// Who ended without being told to, or did not come back.
+    /// The instances that ended by themselves or failed to restart.
     pub fn crashed(&self) -> Vec<Crash> {
         let views = self.shared.views();
         let crashed = self.instances.iter().zip(views.iter());
@@ -176,10 +176,10 @@ impl Programs {
             .collect()
     }
 
-    /// Asks every instance again and again until it is ready. `ready` says what it misses; it may wait, but not for ever.
+    /// Polls every instance until it is ready. `ready` says why an instance is not; it may block, but not for ever.
     ///
     /// # Errors
-    /// If one is not ready within `limit` or until `called_off` says so, or ends meanwhile, which is told at once.
+    /// If an instance is not ready within `limit` or before `called_off` returns true, or if it exits, which is reported at once.
     pub fn until_ready(
         &self,
         limit: Duration,
@@ -190,7 +190,7 @@ impl Programs {
         (0..self.instances.len()).try_for_each(|index| self.one_ready(index, until, called_off, ready))
     }
 
-    /// Tells the keeper of an instance.
+    /// Sends an order to the keeper of an instance.
     pub(crate) fn tell(&self, index: usize, order: Order) -> Result<(), String> {
         let instance = &self.instances[index];
         let told = instance.line().as_mut().map(|line| keeper::send(line, &order));
@@ -222,7 +222,7 @@ impl Programs {
         })
     }
 
-    /// All that an instance started and that lives.
+    /// All live processes of an instance.
     pub(crate) fn tree(&self, index: usize) -> Vec<Process> {
         tree::below(self.instances[index].keeper, &tree::all())
     }
@@ -238,7 +238,7 @@ impl Programs {
         let crashed = |view: &View| instance.crash(view);
         let mut tries = 0;
         loop {
-            // Whoever answers in the place of a program that is gone is somebody else.
+            // Checked first: if the program is gone, any answer comes from another process.
             if let Some(crash) = self.shared.wait(index, Duration::ZERO, crashed) {
                 return Err(NotReady::Ended(crash));
             }
@@ -284,7 +284,7 @@ impl Programs {
             .iter_mut()
             .filter_map(|instance| instance.listener.take())
         {
-            // It does not panic; if it did, its keeper would still end everything.
+            // The thread does not panic; if it did, the keeper would still end everything.
             let _ended = listener.join();
         }
     }
@@ -312,7 +312,7 @@ impl Instance {
     }
 }
 
-/// Whether only one of them listens there; several may share a port.
+/// Whether only one program listens on `port`; several may share a port.
 fn is_alone(programs: &[Program], port: u16) -> bool {
     programs
         .iter()
@@ -342,7 +342,7 @@ fn labels(programs: &[Program]) -> Result<Vec<String>, StartError> {
     Ok(labels)
 }
 
-/// Hears the keeper until it ends.
+/// Receives a keeper's events until it exits.
 fn listen(mut child: Child, program: &Program, index: usize, shared: &Arc<Shared>) -> JoinHandle<()> {
     let shared = Arc::clone(shared);
     let mount = program.data.clone().filter(|_| program.breakable_disk);

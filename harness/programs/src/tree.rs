@@ -1,6 +1,6 @@
 //! Reads from `/proc` who started which process, and in what state each is.
 
-/// One process, as its line in `/proc` tells.
+/// One process, as `/proc` describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Process {
     pub(crate) id: u32,
@@ -8,7 +8,7 @@ pub(crate) struct Process {
     pub(crate) session: u32,
     /// The kernel's letter: `T` is stopped, `Z` has ended and waits for its parent.
     pub(crate) state: char,
-    /// When it started; a number that is used again comes with another time.
+    /// Its start time, which distinguishes processes with a reused id.
     pub(crate) started: u64,
 }
 
@@ -25,7 +25,7 @@ impl Process {
     }
 
     fn parse(id: u32, stat: &str) -> Option<Self> {
-        // The name in parentheses may hold anything, so the rest is looked for behind the last one.
+        // The name in parentheses may contain any character, so the other fields are read after the last `)`.
         let fields: Vec<&str> = stat.rsplit_once(") ")?.1.split(' ').collect();
         let number = |index: usize| fields.get(index)?.parse().ok();
         Some(Self {
@@ -42,7 +42,7 @@ impl Process {
         Self::read(self.id).is_some_and(|now| now.started == self.started && now.is_alive())
     }
 
-    /// Bytes it holds in memory; what it shares with others counts in each.
+    /// Its resident bytes, including memory shared with other processes.
     pub(crate) fn resident(&self) -> u64 {
         let status = std::fs::read(format!("/proc/{}/status", self.id)).unwrap_or_default();
         let status = String::from_utf8_lossy(&status);
@@ -59,7 +59,7 @@ pub(crate) fn all() -> Vec<Process> {
     ids.filter_map(Process::read).collect()
 }
 
-/// Whoever descends from `root` and has not ended; not `root` itself.
+/// All live descendants of `root`, without `root` itself.
 pub(crate) fn below(root: u32, all: &[Process]) -> Vec<Process> {
     let mut found: Vec<Process> = Vec::new();
     let mut parents = vec![root];
@@ -74,7 +74,7 @@ pub(crate) fn below(root: u32, all: &[Process]) -> Vec<Process> {
     found
 }
 
-/// The command line of a process, for people; empty if it is gone or tells none.
+/// The command line of a process, for messages; empty if the process is gone or has none.
 pub(crate) fn command(id: u32) -> String {
     let line = std::fs::read(format!("/proc/{id}/cmdline")).unwrap_or_default();
     let words = line.split(|byte| *byte == 0).map(String::from_utf8_lossy);

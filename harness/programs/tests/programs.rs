@@ -29,7 +29,7 @@ fn plain(name: &str, test: fn()) -> Trial {
     })
 }
 
-/// A test that needs software of others; without it the test says so.
+/// A test that needs third-party software; without it the test says so.
 fn with(program: &'static str, version: &'static str, name: &str, test: fn()) -> Trial {
     Trial::ignorable_test(name, move || -> Result<Completion, Failed> {
         if !desk::is_there(program, version) {

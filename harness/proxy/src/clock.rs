@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 
-/// Counts nanoseconds and wakes tasks; its thread ends with the last value.
+/// A nanosecond clock that wakes tasks; its thread ends when the last clone is dropped.
 #[derive(Debug)]
 pub(crate) struct Clock(Arc<Shared>);
 
@@ -20,7 +20,7 @@ struct Shared {
 
 #[derive(Debug, Default)]
 struct Table {
-    /// By the moment, then by the order in which they came.
+    /// Keyed by due time, then by order of arrival.
     waiting: BTreeMap<(u64, u64), oneshot::Sender<()>>,
     came: u64,
     /// Until when the thread sleeps, if nobody wakes it.
@@ -28,7 +28,7 @@ struct Table {
     is_over: bool,
 }
 
-/// A place among those that wait, given up when it is dropped.
+/// An entry in the wait queue, removed on drop.
 struct Place<'a> {
     shared: &'a Shared,
     key: (u64, u64),
@@ -52,7 +52,7 @@ impl Clock {
         self.0.now()
     }
 
-    /// Waits until then; can be called off at any time.
+    /// Waits until `due`; cancel-safe.
     pub(crate) async fn until(&self, due: u64) {
         if due <= self.now() {
             return;
@@ -95,7 +95,7 @@ impl Shared {
         while !table.is_over {
             let now = self.now();
             while let Some(first) = table.waiting.first_entry().filter(|first| first.key().0 <= now) {
-                // Whoever does not wait any more has given up its place, or is about to.
+                // A cancelled waiter has removed its entry, or is about to.
                 let _gone = first.remove().send(());
             }
             let next = table

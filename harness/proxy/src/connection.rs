@@ -1,4 +1,4 @@
-//! A connection of a client, the one from the proxy to the program that belongs to it, and what a fault does to both.
+//! A client's connection, the matching connection from the proxy to the program, and what a fault does to both.
 
 use std::io;
 use std::net::SocketAddr;
@@ -15,16 +15,16 @@ use crate::way::{State, Way};
 
 /// How long one address of the program may take to be reached.
 const REACH: Duration = Duration::from_secs(10);
-/// How soon a program on this machine answers unless its kernel has no room for the connection.
+/// A local program accepts a connection within this time unless its listen queue is full.
 const SOON: Duration = Duration::from_millis(10);
 
 /// How a connection ends.
 enum End {
-    /// Both directions, one after the other.
+    /// Both directions were closed normally.
     Closed,
-    /// Whoever is left is told so by a reset.
+    /// The remaining sides get a reset.
     Reset,
-    /// The program is told, the client is not.
+    /// The program's side is ended; the client is not notified.
     HalfOpen,
 }
 
@@ -42,7 +42,7 @@ pub(crate) async fn serve(way: &Way, mut client: TcpStream, number: u64) {
             if is_broken(&way.state().borrow()) {
                 way.broke(number);
             }
-            // A socket that cannot be told to reset closes, which says the same less clearly.
+            // If the reset cannot be set up, the socket is closed normally, which ends the connection too.
             let _closes = client.set_zero_linger();
             return;
         }
@@ -95,7 +95,7 @@ async fn broken(state: &mut Receiver<State>, begun: u64) -> End {
     }
 }
 
-/// Connects to the program, as late as the way has it.
+/// Connects to the program, after any delay that the current fault adds.
 async fn reach(way: &Way, number: u64) -> io::Result<TcpStream> {
     let mut state = way.state();
     let silent = |now: &State| now.harm.is_some_and(|harm| harm.silences(true));
@@ -105,7 +105,7 @@ async fn reach(way: &Way, number: u64) -> io::Result<TcpStream> {
     }
     let now = *state.borrow_and_update();
     if let Some(Harm::Slow(slow, direction)) = now.harm {
-        // The first segment and its answer.
+        // The delays of SYN and SYN-ACK.
         let takes = [true, false].map(|there| {
             let mut rng = Lane {
                 there,
@@ -140,9 +140,9 @@ async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
     Ok(program)
 }
 
-/// Connects, on this machine by a further try whenever the one before is not answered soon. A program that takes connections slower than
-/// they come has the kernel drop some, which then come a second late; a client without the proxy would wait before it sends, but here it
-/// has been let in already.
+/// Connects; to a local address, starts another attempt whenever the previous one is not answered soon. If a program accepts too
+/// slowly, the kernel drops some connections and retries them a second later. Without the proxy the client would wait before it
+/// sends, but here it is connected already.
 async fn first(address: SocketAddr) -> io::Result<TcpStream> {
     let mut tries = JoinSet::new();
     let mut pause = SOON;

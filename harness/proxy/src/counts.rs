@@ -3,14 +3,14 @@
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// What was counted; all but the first since the last harm began.
+/// Counters of a route. All but `reached` count from the start of the last harm.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Connections that were made to the program since the proxy runs.
     pub reached: u64,
     /// Connections that were hurt: some of their bytes were held, or they were broken off.
     pub connections: u64,
-    /// Bytes that were held, shorter or longer.
+    /// Bytes that were delayed, for any length of time.
     pub bytes: u64,
     /// The longest that any of them was held, in nanoseconds; only of those that have passed since.
     pub longest: u64,

@@ -4,20 +4,20 @@
 use std::num::NonZeroU64;
 use std::time::Duration;
 
-/// Which bytes are hurt.
+/// Which direction is affected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Direction {
-    /// All of them.
+    /// Both directions.
     #[default]
     Both,
-    /// Those that go to the program.
+    /// From the client to the program.
     There,
-    /// Those that the program sends back.
+    /// From the program to the client.
     Back,
 }
 
 impl Direction {
-    /// Whether bytes to the program (`there`), or those it sends, are among them.
+    /// Whether this includes the direction to the program (`there` is true) or from it (false).
     pub(crate) const fn hurts(self, there: bool) -> bool {
         match self {
             Self::Both => true,
@@ -27,20 +27,20 @@ impl Direction {
     }
 }
 
-/// A way on which bytes take time. All of it can be combined.
+/// The properties of a slow link; they can be combined.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Slow {
     /// How much longer a round trip takes: half of it in each direction, or all of it in the only one that is hurt.
     pub delay: Duration,
-    /// How much more or less than `delay` it can be, every time drawn evenly; never less than nothing.
+    /// Maximum deviation from `delay`, drawn uniformly each time; the total is never negative.
     pub jitter: Duration,
     /// Bytes a second in each direction, all connections together.
     pub bandwidth: Option<NonZeroU64>,
-    /// Share of the pieces that get lost, 0 to 0.9. TCP sends them again, so that they are late, and all that follows them.
+    /// Share of chunks that are lost, 0 to 0.9. TCP retransmits them, which delays them and everything after them.
     pub loss: f64,
 }
 
-/// What is done until it is healed.
+/// A network fault, which lasts until it is healed.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Harm {
     /// Bytes arrive later.
@@ -51,8 +51,8 @@ pub enum Harm {
     Refuse,
     /// Open connections are reset, and new ones as soon as they are made.
     Reset,
-    /// The program sees the end of every connection that is open, and its clients see nothing of it until it is over; then they are reset.
-    /// New connections are well.
+    /// The program sees every open connection end; its clients notice nothing until the fault is over, and are then reset. New
+    /// connections work.
     HalfOpen,
 }
 

@@ -14,19 +14,19 @@ use crate::way::{State, Way};
 
 /// Bytes read at once.
 const PIECE: usize = 16 << 10;
-/// Bytes that are held of one direction at most; the rest waits with whoever sends it, as behind a window of TCP.
+/// Maximum bytes buffered per direction; beyond that the sender blocks, as with a full TCP window.
 const ROOM: usize = 256 << 10;
 
-/// Which bytes.
+/// One direction of one connection.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Lane {
-    /// Those that go to the program.
+    /// True for the direction to the program.
     pub(crate) there: bool,
     /// The number of their connection.
     pub(crate) connection: u64,
 }
 
-/// Some bytes and when they arrive; without any it is the end of the stream.
+/// A chunk of bytes with its delivery time; an empty one marks the end of the stream.
 struct Piece {
     read: u64,
     /// `u64::MAX` while the way is silent.
@@ -55,7 +55,7 @@ impl Mood {
 }
 
 impl Lane {
-    /// Draws for this direction of this connection alone, so that others change nothing.
+    /// A random generator for this direction of this connection alone, so that other connections do not affect its draws.
     pub(crate) fn chance(self, seed: u64) -> ChaCha8Rng {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         rng.set_stream(self.connection * 2 + u64::from(self.there));
@@ -92,7 +92,7 @@ pub(crate) async fn pass(
                 }
                 mood = Mood::of(&state.borrow_and_update(), lane);
                 last = 0;
-                // What is on its way arrives now, or not before the silence is over.
+                // Buffered bytes are delivered now, or held until the silence is over.
                 let due = if matches!(mood, Mood::Silent) { u64::MAX } else { way.now() };
                 for piece in &mut held {
                     piece.due = due;

@@ -13,16 +13,16 @@ use crate::counts::Counts;
 use crate::harm::Harm;
 use crate::way::{BACKLOG, Way, serve};
 
-/// Where a way begins and ends.
+/// The listening port and the destination of a route.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Route {
-    /// The port of the loopback (127.0.0.1) on which it listens; 0 for any, which then cannot be refused and opened again.
+    /// The loopback port (127.0.0.1) to listen on; 0 for any port, which then cannot be closed and reopened by a fault.
     pub port: u16,
     /// Addresses of the program, tried in this order for each connection.
     pub to: Vec<SocketAddr>,
 }
 
-/// Ways that pass everything on until they are told otherwise; closed, with all their connections, at the end of this value.
+/// Routes that forward everything until a fault is ordered. Dropping this closes them and all their connections.
 #[derive(Debug)]
 pub struct Proxy {
     ways: Vec<Arc<Way>>,
@@ -55,7 +55,7 @@ impl Proxy {
         let thread = std::thread::Builder::new().name("proxy".into()).spawn(move || {
             runtime.block_on(async {
                 for (way, listener) in served.into_iter().zip(listeners) {
-                    // A port that cannot be listened on any more refuses everybody, which whoever hurts it notices.
+                    // If listening fails, the port refuses all clients, which the fault on this route notices.
                     tokio::spawn(serve(way, listener));
                 }
                 let _gone = stopped.await;
@@ -74,7 +74,7 @@ impl Proxy {
         self.ports[way]
     }
 
-    /// Hurts a way until it is healed, in place of what was done to it before. `seed` decides what is drawn.
+    /// Applies `harm` to a route until it is healed, replacing any earlier harm. `seed` determines the random draws.
     pub fn hurt(&self, way: usize, harm: Harm, seed: u64) {
         self.ways[way].change(Some(harm), seed);
     }

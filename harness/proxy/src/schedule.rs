@@ -6,14 +6,14 @@ use rand::{Rng, RngExt as _};
 
 use crate::harm::{Direction, Slow};
 
-/// After which a lost segment is sent again, doubled each time: `TCP_RTO_MIN` of Linux.
+/// Retransmission timeout of a lost segment, doubled each time: `TCP_RTO_MIN` of Linux.
 const AGAIN: u64 = 200_000_000;
-/// The same of the first segment of a connection (RFC 6298, section 2.1).
+/// Retransmission timeout of a connection's first segment (RFC 6298, section 2.1).
 const CONNECT_AGAIN: u64 = 1_000_000_000;
-/// How often one is lost in a row at most.
+/// Maximum consecutive losses of one segment.
 const ATTEMPTS: u32 = 8;
 
-/// What is slow about one direction.
+/// The slowdown of one direction.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Course {
     delay: u64,
@@ -24,7 +24,7 @@ pub(crate) struct Course {
 }
 
 impl Course {
-    /// Of the bytes to the program (`there`), or of those it sends; none if they are not hurt.
+    /// The slowdown towards the program (`there`) or from it; none if that direction is not affected.
     pub(crate) fn of(slow: &Slow, direction: Direction, there: bool) -> Option<Self> {
         let parts = if direction == Direction::Both { 2 } else { 1 };
         let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX) / parts;
@@ -75,7 +75,7 @@ impl Course {
         lost.fold(late, |late, attempt| late.saturating_add(again << attempt))
     }
 
-    /// The most bytes of one piece, so that a narrow way passes them bit by bit: what it can send in 20 ms.
+    /// Maximum chunk size: what the link can send in 20 ms, so that a low bandwidth delivers bytes gradually.
     pub(crate) fn piece(&self, most: usize) -> usize {
         match self.bandwidth {
             0 => most,
@@ -148,7 +148,7 @@ mod tests {
         assert!(at_once.is_sorted());
     }
 
-    /// A narrow way sends one byte after the other, of all connections together.
+    /// A bandwidth limit is shared by all connections.
     #[test]
     fn bandwidth_is_shared() {
         let slow = Slow {

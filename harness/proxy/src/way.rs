@@ -17,12 +17,12 @@ use crate::harm::Harm;
 use crate::pass::Lane;
 use crate::schedule::Course;
 
-/// Connections that the kernel may hold until they are taken.
+/// Length of the listen queue.
 pub(crate) const BACKLOG: i32 = 4_096;
-/// Before the next connection is taken when one could not be: descriptors come back when others end.
+/// Delay after a failed accept; file descriptors become free as other connections end.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// What is done now.
+/// The current fault of a route.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct State {
     pub(crate) harm: Option<Harm>,
@@ -56,7 +56,7 @@ impl Way {
         }
     }
 
-    /// Does something else from now on; counts begin anew with every harm.
+    /// Replaces the current harm; each new harm resets the counts.
     pub(crate) fn change(&self, harm: Option<Harm>, seed: u64) {
         if harm.is_some() {
             self.hurt.lock().unwrap_or_else(PoisonError::into_inner).clear();
@@ -99,7 +99,7 @@ impl Way {
         self.ledger.note(|counts| counts.reached += 1);
     }
 
-    /// Bytes of a connection are late, or it is not made yet.
+    /// Counts delayed bytes of a connection, or a delayed connection setup.
     pub(crate) fn held(&self, connection: u64, bytes: usize) {
         let mut hurt = self.hurt.lock().unwrap_or_else(PoisonError::into_inner);
         let place = hurt.binary_search(&connection);
@@ -112,19 +112,19 @@ impl Way {
         });
     }
 
-    /// A connection was broken off.
+    /// Counts a connection that was broken off.
     pub(crate) fn broke(&self, connection: u64) {
         self.held(connection, 0);
     }
 
-    /// Bytes arrive that were so long on their way.
+    /// Records that bytes were delivered after a delay of `nanos`.
     pub(crate) fn passed(&self, nanos: u64) {
         self.ledger
             .note(|counts| counts.longest = counts.longest.max(nanos));
     }
 }
 
-/// Takes connections for as long as the way is there, and refuses them while it has to.
+/// Accepts connections as long as the route exists, and refuses them while a fault demands it.
 ///
 /// # Errors
 /// If the port cannot be listened on any more.
@@ -134,7 +134,7 @@ pub(crate) async fn serve(way: Arc<Way>, port: TcpListener) -> io::Result<()> {
     let mut number = 0;
     let refuses = |harm: Option<Harm>| harm == Some(Harm::Refuse);
     loop {
-        // A listener of tokio's own for each time that somebody listens: one that was shut counts as ready for ever.
+        // A new tokio listener for each period of listening: after a shutdown, the old one reports readiness for ever.
         let listener = tokio::net::TcpListener::from_std(port.try_clone()?)?;
         while !refuses(state.borrow_and_update().harm) {
             tokio::select! {

@@ -14,7 +14,7 @@ use tally_proxy::{Direction, Harm, Proxy, Route, Slow};
 /// Long enough for the slowest machine; only a test that fails waits for it.
 const LONG: Duration = Duration::from_mins(1);
 
-/// A program that sends back what it gets, and tells of it.
+/// An echo server that reports what it receives.
 struct Echo {
     address: SocketAddr,
     heard: Receiver<Heard>,
@@ -59,7 +59,7 @@ fn echo(mut stream: TcpStream, told: &Sender<Heard>) {
     }
 }
 
-/// A port that the proxy can be told by number, so that it can refuse and listen again.
+/// A fixed port number for the proxy, so that it can stop listening and start again.
 fn free_port() -> u16 {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     listener.local_addr().unwrap().port()
@@ -141,7 +141,7 @@ fn a_silence_holds_what_is_sent() {
     assert!(proxy.until(0, LONG, |counts| counts.longest > 0).is_some());
 }
 
-/// With the way back silent the program does what it is asked, and nobody hears of it.
+/// With the return direction silenced, the program handles requests but its answers do not arrive.
 #[test]
 fn answers_alone_can_be_silenced() {
     let echo = Echo::start();
@@ -161,7 +161,7 @@ fn answers_alone_can_be_silenced() {
     assert_eq!(answer(&mut stream, 4), b"done");
 }
 
-/// Whoever is connected is reset, whoever comes is refused, and the same port serves again afterwards, time after time.
+/// Open connections are reset, new ones are refused, and the same port serves again afterwards, repeatedly.
 #[test]
 fn a_way_that_refuses_opens_again() {
     let echo = Echo::start();
@@ -194,7 +194,7 @@ fn a_way_that_resets_breaks_old_and_new() {
     assert_eq!(ask(&mut old, b"x"), b"x");
     proxy.hurt(0, Harm::Reset, 1);
     assert!(is_reset(&mut old));
-    // The reset may be quicker than whoever connects.
+    // The reset may arrive before `connect` returns.
     let is_broken = match proxy.knock(0, LONG) {
         Ok(mut new) => is_reset(&mut new),
         Err(error) => error.kind() == ErrorKind::ConnectionReset,
@@ -255,7 +255,7 @@ fn a_slow_way_is_late_and_loses_nothing() {
     assert!(answer(&mut stream, sent.len()) == sent);
 }
 
-/// A way that happens to lose nothing has hurt nobody, and does not say so.
+/// If a lossy route happens to lose nothing, it counts no affected connection.
 #[test]
 fn what_was_not_late_does_not_count() {
     let echo = Echo::start();
@@ -318,7 +318,7 @@ fn answers_stay_with_who_asked() {
     });
 }
 
-/// With its process, or with the value, the proxy is gone: clients are told, and the port refuses.
+/// When the proxy is dropped or its process ends, clients are disconnected and the port refuses connections.
 #[test]
 fn nothing_outlives_the_proxy() {
     let echo = Echo::start();

@@ -20,7 +20,7 @@ pub(super) fn hits(harm: Harm, label: &str, now: &View) -> Result<String, Proble
     }
 }
 
-/// What a disk lost with its power. Nothing is a proof too, of a program that syncs all that it writes.
+/// What a disk lost in a power loss. Losing nothing is valid evidence too: the program synced all its writes.
 pub(super) fn power_lost(label: &str, now: &View) -> Result<String, Problem> {
     match now.loss.clone().ok_or("it has no disk that can lose its power")? {
         Err(error) => Err(Problem(format!(

@@ -23,11 +23,11 @@ use crate::tree;
 
 /// How long `undo` and `proof` may take.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// How long the fault may take to be seen, and to be seen no more.
+/// Time limit for `proof` to confirm the fault, and later its end.
 const EFFECT: Duration = Duration::from_secs(5);
 /// How long what `do` left behind may take to end after SIGTERM.
 const GRACE: Duration = Duration::from_secs(2);
-/// Between two questions to `proof`, for which there is no event, and between two looks at what has to end.
+/// Interval for polling `proof`, and for polling whether processes have ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 struct Keep<'a> {
@@ -37,7 +37,7 @@ struct Keep<'a> {
     log: Arc<Mutex<Log>>,
 }
 
-/// Waits for the word to begin, and then until the fault is over.
+/// Waits for the order to begin, and then until the fault is over.
 pub(super) async fn keep(job: &Job, mut orders: Receiver<Begin>) -> io::Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
     let (reader, writer) = io::pipe()?;
@@ -65,7 +65,7 @@ pub(super) async fn keep(job: &Job, mut orders: Receiver<Begin>) -> io::Result<(
     Ok(())
 }
 
-/// Copies what the commands write, so that none of them waits for a reader.
+/// Copies the commands' output to the log, so that none of them blocks on a full pipe.
 fn copy(from: &PipeReader, log: &Mutex<Log>) {
     let mut pipe = [PollFd::new(from, PollFlags::IN)];
     while retry_on_intr(|| poll(&mut pipe, None)).is_ok() && pipe[0].revents().contains(PollFlags::IN) {
@@ -120,7 +120,7 @@ impl Keep<'_> {
         Some(self.run(proof).await.is_ok_and(|status| status.success()))
     }
 
-    /// Asks `proof` until it says what is wanted; false if it does not in time, none without one.
+    /// Runs `proof` until its result is `wanted`; false on timeout, none if there is no proof.
     async fn until_holds(&self, wanted: bool) -> Option<bool> {
         let limit = Instant::now() + EFFECT;
         while self.holds().await? != wanted {
@@ -139,7 +139,7 @@ impl Keep<'_> {
         last.map_or_else(String::new, |line| format!(": {line}"))
     }
 
-    /// Begins the fault and lets it last.
+    /// Starts the fault and waits for its duration.
     async fn last(&self, until: Instant) {
         let begun = match self.spawn(&self.job.begin) {
             Ok(mut begun) => {
@@ -149,7 +149,7 @@ impl Keep<'_> {
                         Ok(status) => Err(describe(status)),
                         Err(error) => Err(error.to_string()),
                     },
-                    // It may go on for as long as the fault does.
+                    // The command may keep running for the whole fault.
                     seen = self.until_holds(true) => Ok(seen),
                 }
             }
@@ -170,7 +170,7 @@ impl Keep<'_> {
         }
     }
 
-    /// Ends what `do` left running, undoes the rest and sees that it is over.
+    /// Ends what `do` left running, runs `undo`, and verifies that the fault is over.
     async fn end(&self) -> Result<String, String> {
         let left = || tree::below(std::process::id(), &tree::all());
         let limit = Instant::now() + GRACE;
@@ -181,7 +181,7 @@ impl Keep<'_> {
             }
             sleep(POLL_INTERVAL).await;
         }
-        // A process that lost its parent is here until somebody hears of its end, and `proof` may look for it.
+        // Reaps orphans: they stay as zombies until then, and `proof` may look for them.
         while let Ok(Some(_)) = wait(WaitOptions::NOHANG) {}
         if let Some(undo) = &self.job.undo {
             let mut ended = self.run(undo).await;

@@ -1,4 +1,5 @@
-//! The disk of a program that a fault will hit. The keeper serves it, so that it outlives each life of the program and ends with the last.
+//! The disk of a program that a fault will hit. The keeper serves it, so that it survives restarts of the program and ends with
+//! the keeper.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -8,23 +9,23 @@ use tally_disk::{Disk, Harm};
 use super::tell;
 use crate::message::{Config, Event};
 
-/// How long after the last error of its disk a program may take to give up.
+/// A program that exits this soon after a disk fault is taken to have exited because of it.
 const GIVING_UP: Duration = Duration::from_secs(1);
 
 /// Does nothing for a program whose disk is never hit.
 #[derive(Debug, Default)]
 pub(super) struct KeptDisk {
     disk: Option<Disk>,
-    /// When the present harm ends.
+    /// When the current disk fault ends.
     harmed: Option<Instant>,
-    /// Until when the end of the program is put down to a harm that is over.
+    /// Until when an exit of the program is attributed to a disk fault that has ended.
     excused: Option<Instant>,
-    /// The power goes as soon as the program is gone.
+    /// The disk loses power as soon as the program is gone.
     loses_power: bool,
 }
 
 impl KeptDisk {
-    /// Mounts one if the program needs it; else says why it cannot be started.
+    /// Mounts a disk if the program needs one; the error says why the program cannot be started.
     pub(super) fn mount(config: &Config) -> Result<Self, String> {
         let folder = config.data.as_ref().filter(|_| config.breakable_disk);
         let disk = folder.map(|folder| Disk::mount(Path::new(folder))).transpose();
@@ -41,7 +42,7 @@ impl KeptDisk {
         }
     }
 
-    /// When it has to be healed.
+    /// When the disk must be healed.
     pub(super) const fn due(&self) -> Option<Instant> {
         self.harmed
     }

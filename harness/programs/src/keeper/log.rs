@@ -7,11 +7,12 @@ use std::path::{Path, PathBuf};
 
 use crate::crash::plain;
 
-/// A log that reaches this size is put aside as `NAME.old.log`, in the place of the one before: an instance has twice as much at most.
+/// A log that reaches this size is rotated to `NAME.old.log`, replacing the previous one, so an instance uses at most twice this
+/// size.
 pub const LOG_BYTES: u64 = 16 << 20;
-/// Bytes kept at hand.
+/// Bytes of recent output kept in memory.
 const RECENT: usize = 16 << 10;
-/// Lines told of a program that ended.
+/// How many last lines are reported when a program ends.
 const LINES: usize = 20;
 
 #[derive(Debug)]
@@ -33,7 +34,7 @@ impl Log {
         })
     }
 
-    /// What the program wrote.
+    /// Appends output of the program.
     pub(super) fn write(&mut self, bytes: &[u8]) {
         self.store(bytes);
         let kept = &bytes[bytes.len().saturating_sub(RECENT)..];
@@ -42,17 +43,17 @@ impl Log {
         self.recent.extend(kept);
     }
 
-    /// A remark of the keeper's.
+    /// Appends a note from the keeper.
     pub(super) fn remark(&mut self, text: &str) {
         self.store(format!("[tally] {text}\n").as_bytes());
     }
 
-    /// Another life begins: its last lines are its own.
+    /// Clears the recent output on a restart, so that the last lines all come from the new process.
     pub(super) fn forget(&mut self) {
         self.recent.clear();
     }
 
-    /// The last lines, fit to be shown.
+    /// The last lines, escaped for display.
     pub(super) fn last_lines(&self) -> Vec<String> {
         let bytes: Vec<u8> = self.recent.iter().copied().collect();
         let text = String::from_utf8_lossy(&bytes);

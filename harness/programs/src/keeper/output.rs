@@ -4,7 +4,7 @@ use std::io;
 
 use super::log::Log;
 
-/// Bytes read at once, and in one round, so that a program that writes without end holds up nothing.
+/// Limits on the bytes per read and per round, so that endless output cannot stall the keeper.
 const READ: usize = 64 << 10;
 const ROUND: usize = 16 * READ;
 

@@ -19,27 +19,27 @@ use crate::message::{Config, Event, Order};
 use crate::port;
 use crate::tree::{self, Process};
 
-/// Between two looks at whether all of a tree has obeyed a signal: not every process that does tells this one.
+/// Interval for polling whether a process tree has reacted to a signal; not every process notifies the keeper.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// How long what was killed may take to be gone.
+/// How long killed processes may take to disappear.
 const GONE: Duration = Duration::from_secs(5);
-/// Between two looks at how much memory a program holds that may not hold more than a limit.
+/// Interval between memory checks while a limit applies.
 const WEIGH: Duration = Duration::from_millis(20);
-/// How long a program is gone that held too much; as with systemd, somebody starts it again.
+/// Delay before restarting a program that exceeded its memory limit, as systemd would restart it.
 const RESTART: Duration = Duration::from_secs(1);
 
-/// What is wished of the program.
+/// The desired state of the program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Wish {
     /// It runs.
     Run,
-    /// All of it is stopped until then; `told` once it was seen to be.
+    /// All its processes are stopped until `until`; `told` is set once that was confirmed.
     Pause { until: Instant, told: bool },
-    /// It is gone until then.
+    /// Killed, and restarted at `until`.
     Down { until: Instant, told: bool },
-    /// It ended by itself, or could not be started: nothing is wished any more.
+    /// The program exited by itself or could not be started, so there is no desired state.
     Nothing,
-    /// It ends, by itself until then.
+    /// Shutting down; the program has until `until` to exit by itself.
     End { until: Instant },
 }
 
@@ -47,21 +47,21 @@ struct Watch {
     config: Config,
     wish: Wish,
     disk: KeptDisk,
-    /// The most bytes that all of it may hold in memory, and until when.
+    /// The memory limit for all its processes in bytes, and when the limit ends.
     cap: Option<(u64, Instant)>,
     /// The process that was started, until it is reaped.
     first: Option<Pid>,
-    /// How that one ended.
+    /// The exit status of `first`.
     ended: Option<ExitStatus>,
     log: Log,
-    /// Tells when there is something to read.
+    /// Signals when there is output to read.
     output: PipeReceiver,
-    /// The same pipe, to be read without being told.
+    /// The same pipe, for reading without waiting for that signal.
     pipe: PipeReader,
     writer: PipeWriter,
 }
 
-/// Starts the program and keeps it until there are no more orders and nothing of it is left.
+/// Starts the program and supervises it until the orders end and none of its processes is left.
 pub(super) async fn keep(config: Config, mut orders: Receiver<Order>) -> io::Result<()> {
     let mut children = signal(SignalKind::child())?;
     let mut terminate = signal(SignalKind::terminate())?;
@@ -110,7 +110,7 @@ pub(super) async fn keep(config: Config, mut orders: Receiver<Order>) -> io::Res
     Ok(())
 }
 
-/// Removes what a program stored, and the folder around it with the last. Whoever is still there sees what was not removed.
+/// Removes a program's data, and the parent folder once that is empty. The harness, if it still runs, notices what is left.
 fn forget(data: &Path) {
     let _seen_by_who_started_it = std::fs::remove_dir_all(data);
     let Some(around) = data.parent() else { return };
@@ -163,7 +163,7 @@ impl Watch {
             .stdout(self.writer.try_clone()?)
             .stderr(self.writer.try_clone()?)
             .process_group(0);
-        // It is waited for in `reap`, with whatever else of the program is lost.
+        // `reap` waits for the child, and for the program's orphans.
         Ok(command.spawn()?.id())
     }
 
@@ -200,7 +200,7 @@ impl Watch {
                     told: false,
                 };
             }
-            // Two pauses overlap into the longer one; a kill lasts as it was ordered first.
+            // Overlapping pauses merge into the one that ends later; a kill keeps the duration of its first order.
             (Some(Order::Pause(millis)), Wish::Pause { until: before, .. }) => {
                 self.wish = Wish::Pause {
                     until: before.max(until(millis)),
@@ -220,7 +220,7 @@ impl Watch {
         }
     }
 
-    /// When it has to be looked again if nothing happens.
+    /// When to check the program again if no event comes first.
     fn due(&self) -> Option<Instant> {
         let fails = self.ended.is_some_and(|ended| !ended.success());
         match self.wish {
@@ -235,7 +235,7 @@ impl Watch {
         }
     }
 
-    /// Does what has to be done; true once nothing is left to be kept.
+    /// Moves the program towards its desired state; returns true once nothing is left to supervise.
     fn look(&mut self) -> bool {
         let is_empty = self.reap();
         let now = Instant::now();
@@ -245,7 +245,7 @@ impl Watch {
         let wish = self.wish;
         match wish {
             Wish::Run | Wish::Pause { .. } if self.is_over(is_empty) => {}
-            // However short it is, it lasts until it was seen, unless somebody cannot be stopped.
+            // Even a short pause lasts until it is confirmed, unless a process cannot be stopped.
             Wish::Pause { until, told } if now >= until && (told || now >= until + GONE) => {
                 Self::signal(Signal::CONT);
                 self.wish = Wish::Run;
@@ -287,7 +287,7 @@ impl Watch {
         false
     }
 
-    /// Kills all of it if it holds more memory than it may, as the kernel does with a full control group.
+    /// Kills all processes of the program if they exceed the memory limit, as the kernel does with a full control group.
     fn weigh(&mut self, now: Instant) {
         self.cap = self.cap.filter(|(_, until)| now < *until);
         let Some((most, _)) = self.cap else { return };
@@ -303,8 +303,8 @@ impl Watch {
         }
     }
 
-    /// Whether the program ended by itself. A first process that ends well while others go on has made itself a daemon; one that
-    /// fails takes the rest with it, as with systemd.
+    /// Whether the program ended by itself. If the first process exits successfully while others run, it has daemonised; if it
+    /// fails, the others are ended too, as with systemd.
     fn is_over(&mut self, is_empty: bool) -> bool {
         let Some(ended) = self.ended else { return false };
         if !is_empty {
@@ -316,7 +316,7 @@ impl Watch {
         copy(|buffer| self.pipe.read(buffer), &mut self.log);
         let text = describe(ended);
         self.log.remark(&format!("ended by itself: {text}"));
-        // Stopping is a right answer to a disk that fails: a later sync may succeed without the data.
+        // Exiting is a correct reaction to a failing disk: a later sync may succeed without the data.
         if let Some(until) = self.disk.restart_at(Instant::now()) {
             self.wish = Wish::Down { until, told: true };
             tell(&Event::GaveUp(text));
@@ -327,7 +327,7 @@ impl Watch {
         true
     }
 
-    /// Takes note of all that ended; true if nothing is left. Whatever loses its parent is given to this process, so none can hide.
+    /// Reaps exited processes; returns true if none is left. Orphans are reparented to this process, so none is missed.
     fn reap(&mut self) -> bool {
         loop {
             match wait(WaitOptions::NOHANG) {
@@ -355,7 +355,7 @@ fn kept() -> Vec<Process> {
 
 pub(super) fn send(to: &[Process], signal: Signal) {
     for process in to.iter().filter_map(|process| Pid::from_raw(process.id as i32)) {
-        // One that is gone meanwhile needs no signal.
+        // A process that has exited meanwhile needs no signal.
         let _gone = kill_process(process, signal);
     }
 }

@@ -8,7 +8,7 @@ use tally_disk::Loss;
 use crate::Crash;
 use crate::message::Event;
 
-/// Where an instance is in its life.
+/// The lifecycle phase of an instance.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Phase {
     /// Nothing is known yet.
@@ -16,7 +16,7 @@ pub enum Phase {
     Starting,
     /// It runs.
     Running,
-    /// A fault has stopped all of it.
+    /// A fault has stopped all its processes.
     Paused,
     /// A fault has killed it; it will be started again.
     Killed,
@@ -37,7 +37,7 @@ impl Phase {
     }
 }
 
-/// How an instance is now.
+/// The current state of an instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct State {
     /// What it is called: `store`, or `store-0` if there are several.
@@ -46,15 +46,15 @@ pub struct State {
     pub program: String,
     /// Its port, if it has one.
     pub port: Option<u16>,
-    /// Where it is in its life.
+    /// Its lifecycle phase.
     pub phase: Phase,
     /// The process that was started, while it runs.
     pub process: Option<u32>,
-    /// How the last life ended.
+    /// How it last exited.
     pub ended: Option<String>,
     /// How often it was started again.
     pub restarts: u32,
-    /// Bytes in memory, of all that it started; what these share counts in each.
+    /// Resident bytes of all its processes; shared memory counts once per process.
     pub resident: u64,
 }
 
@@ -71,9 +71,9 @@ pub enum NotReady {
         program: String,
         /// How often it was asked.
         tries: u32,
-        /// What was missing in the end.
+        /// Why the last attempt failed.
         reason: String,
-        /// What it wrote.
+        /// Its log file.
         log: PathBuf,
     },
 }
@@ -93,7 +93,7 @@ impl fmt::Display for Left {
     }
 }
 
-/// What is known of an instance. What happened is counted, so that it is not missed by who looks late.
+/// The known state of an instance. Events are counted, so that a late reader does not miss them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct View {
     pub(crate) phase: Phase,

@@ -62,7 +62,7 @@ pub(crate) fn a_command_is_proven_and_undone() {
     }
 }
 
-/// What goes on is ended with the fault, and all that it started.
+/// A command that keeps running is ended with the fault, together with its children.
 pub(crate) fn a_command_may_go_on_as_long_as_its_fault() {
     let folder = tempdir().unwrap();
     let here = folder.path();
@@ -74,7 +74,7 @@ pub(crate) fn a_command_may_go_on_as_long_as_its_fault() {
     assert!(family.len() == 2 && !family.into_iter().any(is_alive));
 }
 
-/// Each of these is done and undone all the same, and is no proof of anything.
+/// Each of these faults is still run and undone, but is reported as unproven.
 pub(crate) fn what_is_not_proven_is_told() {
     for (begin, undo, proof, told) in [
         ("echo x > full", "rm full", "", "it has no `proof`"),
@@ -124,7 +124,7 @@ pub(crate) fn begin_one(folder: &Path) {
     std::thread::park();
 }
 
-/// `kill -9` of whoever asked for a fault ends the fault.
+/// `kill -9` of the process that ordered a fault ends the fault.
 pub(crate) fn a_killed_starter_leaves_no_fault() {
     let folder = tempdir().unwrap();
     let pipe = folder.path().join("told");

@@ -94,7 +94,7 @@ pub(crate) fn fetch(port: u16, name: &str) -> Result<String, String> {
     }
 }
 
-/// Ready is who answers with the file `page`.
+/// An instance is ready when it serves the file `page`.
 pub(crate) fn serves(state: &State) -> Result<(), String> {
     fetch(state.port.unwrap(), "page").map(|_| ())
 }

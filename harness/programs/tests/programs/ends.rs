@@ -11,10 +11,10 @@ use tempfile::tempdir;
 
 use super::desk::{LONG, is_alive, myself, numbers, started, until_gone};
 
-/// A server behind a shell, and another that left the session: what a killed group would miss.
+/// A server behind a shell, and another that left the session, which killing the process group would miss.
 const FAMILY: &str = "sleep 1000 & a=$!; setsid sleep 1000 & echo $$ $a $! > ready; wait";
 
-/// What the tests below start and then lose.
+/// The process that the tests below start and then end abruptly.
 pub(crate) fn starter(folder: &Path, how: &str) {
     if how == "breaks" {
         return super::commands::begin_one(folder);
@@ -71,7 +71,7 @@ pub(crate) fn nothing_outlives_a_panic() {
     assert!(family.len() == 3 && !family.into_iter().any(is_alive));
 }
 
-/// A program that will not hear of SIGTERM is given its grace and then killed.
+/// A program that ignores SIGTERM is killed after the grace period.
 pub(crate) fn who_ignores_the_end_is_killed() {
     let folder = tempdir().unwrap();
     let programs = started(
@@ -83,7 +83,7 @@ pub(crate) fn who_ignores_the_end_is_killed() {
     assert!(!is_alive(process));
 }
 
-/// Nobody ends a keeper but by mistake; then its program is ended too and that is told.
+/// If a keeper is killed by mistake, its program is ended too and this is reported.
 pub(crate) fn a_lost_keeper_leaves_nothing() {
     lose_keeper(Signal::KILL);
     lose_keeper(Signal::TERM);

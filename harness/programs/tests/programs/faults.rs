@@ -66,7 +66,7 @@ pub(crate) fn a_wrapper_does_not_save_its_server() {
     assert!(fetch(port, "page").is_err());
 }
 
-/// Stopped by the kernel's word, silent to a client, and itself again as soon as it is healed.
+/// A paused server is stopped according to the kernel, does not answer, and works again as soon as it is healed.
 pub(crate) fn a_paused_server_is_silent_until_it_is_resumed() {
     let folder = tempdir().unwrap();
     let program = wrapped(folder.path());
@@ -114,7 +114,7 @@ pub(crate) fn a_server_that_outlives_its_program_is_told() {
     );
 }
 
-/// Neither a session of one's own nor a parent that is gone hides a process.
+/// A process cannot escape the kill by starting its own session or by being orphaned.
 pub(crate) fn whoever_leaves_the_session_dies_too() {
     let folder = tempdir().unwrap();
     let script = "setsid sh -c 'sleep 1000 & echo $$ $! > half; wait' &
@@ -164,7 +164,7 @@ pub(crate) fn one_or_all_instances_are_hit() {
     programs.stop().unwrap();
 }
 
-/// Whoever presses Ctrl-C does not wait for the end of an hour, and what was hit is there again all the same.
+/// After Ctrl-C an hour-long fault ends at once, and its victim is brought back.
 pub(crate) fn a_fault_that_is_called_off_ends_at_once() {
     let folder = tempdir().unwrap();
     let programs = start(&[shell("store", "exec sleep 1000", folder.path())], folder.path());
@@ -179,7 +179,7 @@ pub(crate) fn a_fault_that_is_called_off_ends_at_once() {
     programs.stop().unwrap();
 }
 
-/// A program that bears no crash is told with what it said about it.
+/// A program that fails to restart after a crash is reported with its output.
 pub(crate) fn who_does_not_come_back_is_told() {
     let folder = tempdir().unwrap();
     let script =
@@ -196,8 +196,8 @@ pub(crate) fn who_does_not_come_back_is_told() {
     programs.stop().unwrap();
 }
 
-/// Whoever holds more than it may is killed for that, with the size as proof, and started again; whoever holds less is let alone, and
-/// nothing is claimed.
+/// A program above the memory limit is killed, with its size as evidence, and restarted. One below it is left alone, and no
+/// effect is claimed.
 pub(crate) fn a_greedy_program_is_killed_for_its_memory() {
     let folder = tempdir().unwrap();
     let script = "exec python3 -c \"held = b'x' * (64 << 20); open('ready', 'w').write('1\\n'); import time; time.sleep(3600)\"";

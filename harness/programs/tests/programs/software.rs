@@ -7,7 +7,7 @@ use tempfile::tempdir;
 
 use super::desk::{LONG, fetch, order, serves, shell, start};
 
-/// Workers of nginx serve on when only their master is killed, and they write over what their environment was.
+/// nginx workers keep serving when only their master is killed, and they overwrite their environment.
 pub(crate) fn workers_of_nginx_do_not_outlive_their_master() {
     let folder = tempdir().unwrap();
     let place = folder.path().display();

@@ -8,7 +8,8 @@ use tempfile::tempdir;
 
 use super::desk::{LONG, is_alive, numbers, shell, start, started};
 
-/// How it ended and what it said last are there as soon as it is gone, whoever waits for it, and steer no terminal.
+/// A crash's exit status and last lines are available as soon as the program is gone, to every waiter, and are safe for a
+/// terminal.
 pub(crate) fn a_crash_is_told_with_its_last_lines() {
     let folder = tempdir().unwrap();
     let script = "echo first; printf '\\033[2Jcannot open the store\\n' >&2; exit 3";
@@ -30,7 +31,7 @@ pub(crate) fn a_crash_is_told_with_its_last_lines() {
     programs.stop().unwrap();
 }
 
-/// Each mistake is told at once, by its cause, and leaves nothing that was started before it.
+/// Each mistake is reported at once with its cause, and programs that were started before it are ended.
 pub(crate) fn what_cannot_be_started_is_refused() {
     let folder = tempdir().unwrap();
     let write = |name: &str, text: &str, mode: u32| {
@@ -66,7 +67,7 @@ pub(crate) fn what_cannot_be_started_is_refused() {
     ] {
         let told = refusal(name, command, place);
         assert!(told.contains(expected), "{command:?}: {told}");
-        // Those that are found out when the kernel refuses them come after the first was started.
+        // Mistakes that only the kernel detects show up after the first program was started.
         assert!(numbers(here).map_or(true, |first| !is_alive(first[0])), "{told}");
     }
 }
@@ -95,7 +96,7 @@ pub(crate) fn output_that_nobody_reads_blocks_nothing() {
     programs.stop().unwrap();
 }
 
-/// A first process that ends well while others go on has made itself a daemon, and that is what is kept.
+/// If the first process exits successfully while others run, the program is a daemon and is still supervised.
 pub(crate) fn a_daemon_is_kept_too() {
     let folder = tempdir().unwrap();
     let programs = started(
