@@ -18,7 +18,7 @@ pub struct Answer<'a> {
     status: Status,
     headers: &'a Headers<'a>,
     body: &'a [u8],
-    /// If the body is a message: whose answer.
+    /// The gRPC call that this answers, if the body is a protobuf message.
     call: Option<&'a Call>,
     took: Duration,
     json: OnceCell<Result<Value, String>>,
@@ -33,8 +33,7 @@ impl fmt::Debug for Answer<'_> {
 }
 
 impl<'a> Answer<'a> {
-    /// Of a status, headers, a body as the service meant it (neither chunked nor compressed), and how long it took from when the
-    /// request was due.
+    /// Creates an HTTP answer. `body` is already dechunked and decompressed; `took` counts from when the request was due.
     pub fn new(status: u16, headers: &'a Headers<'a>, body: &'a [u8], took: Duration) -> Self {
         Self {
             status: Status::Http(status),
@@ -46,7 +45,7 @@ impl<'a> Answer<'a> {
         }
     }
 
-    /// Of a gRPC call, with its message if there is one. It is decoded when a check asks for it.
+    /// Creates the answer to a gRPC call, with its message if there is one. The message is decoded when a check needs it.
     pub fn of_call(
         code: Code,
         headers: &'a Headers<'a>,
@@ -63,7 +62,7 @@ impl<'a> Answer<'a> {
         }
     }
 
-    /// Of HTTP or of gRPC.
+    /// The HTTP or gRPC status.
     pub const fn status(&self) -> Status {
         self.status
     }

@@ -17,7 +17,7 @@ use crate::path::Path;
 use crate::schema::Call;
 use crate::scope::{Bound, Name, Scope, Values};
 
-/// A condition, read.
+/// A parsed condition.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Check {
@@ -25,7 +25,7 @@ pub struct Check {
     root: Node<Name>,
 }
 
-/// A condition of which only the answer and the request's own values are open.
+/// A condition with all names resolved except the answer and the per-request values.
 #[derive(Clone, Debug)]
 pub struct BoundCheck {
     text: String,
@@ -35,11 +35,11 @@ pub struct BoundCheck {
 /// Whether an answer passes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It does.
+    /// The answer passes.
     Passed,
     /// What was asked for is not there at all: `$.user` leads to nothing, or the status says so (404, 410).
     Gone(String),
-    /// It does not, and why: `status is 500, not 201`.
+    /// The answer fails, with the reason: `status is 500, not 201`.
     Failed(String),
 }
 
@@ -54,7 +54,8 @@ impl Eq for Check {}
 impl TryFrom<String> for Check {
     type Error = Flaw;
 
-    /// Of a record, which does not say what the service spoke; its sense was looked at before.
+    /// Parses a condition from a record, syntax only: the record does not name the protocol, and the condition was validated
+    /// earlier.
     fn try_from(text: String) -> Result<Self, Flaw> {
         let root = parse::parse(&text)?;
         Ok(Self { text, root })
@@ -71,7 +72,7 @@ impl Check {
     /// Reads a condition.
     ///
     /// # Errors
-    /// The first mistake in it, also of sense: a condition that no answer can change.
+    /// The first mistake in it; a condition that is always true or always false is a mistake too.
     pub fn parse(text: &str) -> Result<Self, Flaw> {
         Self::read(text, false)
     }
@@ -98,10 +99,10 @@ impl Check {
         &self.text
     }
 
-    /// Looks up what is the same for all requests.
+    /// Resolves the names that are the same for all requests.
     ///
     /// # Errors
-    /// If a name in it stands for nothing.
+    /// If it contains an unknown name.
     pub fn bind(&self, scope: &Scope) -> Result<BoundCheck, Flaw> {
         Ok(BoundCheck {
             text: self.text.clone(),
@@ -121,7 +122,7 @@ impl BoundCheck {
         self.root.any(&mut |node| matches!(node, Node::Status))
     }
 
-    /// Why no answer to `call` has what it asks for, if that is so.
+    /// If no answer to `call` can have what the condition refers to, the reason.
     pub fn never(&self, call: &Call) -> Option<String> {
         let mut why = None;
         self.root.any(&mut |node| {
@@ -138,12 +139,12 @@ impl BoundCheck {
         evaluate::judge(&self.root, answer, values)
     }
 
-    /// The value that a condition without a comparison comes to, as text; none if the answer has no such thing.
+    /// Evaluates an expression without a comparison, as text; none if the answer lacks the value.
     pub fn value(&self, answer: &Answer<'_>, values: &Values<'_>) -> Option<String> {
         evaluate::text(&self.root, answer, values)
     }
 
-    /// The number that a condition without a comparison comes to, for counts: `json('$.total')`.
+    /// Evaluates an expression without a comparison as a number, for counts: `json('$.total')`.
     pub fn number(&self, answer: &Answer<'_>, values: &Values<'_>) -> Option<f64> {
         evaluate::number(&self.root, answer, values)
     }
@@ -161,7 +162,7 @@ enum Operator {
     Contains,
 }
 
-/// What a condition is made of; `N` is how names are known.
+/// A node of a condition's syntax tree; `N` is the representation of names.
 #[derive(Clone, Debug)]
 enum Node<N> {
     And(Box<Self>, Box<Self>),
@@ -198,7 +199,7 @@ enum Node<N> {
 }
 
 impl<N> Node<N> {
-    /// Shows `see` this and everything in it, until it is true of one.
+    /// Whether `see` is true for this node or any node below it.
     fn any(&self, see: &mut dyn FnMut(&Self) -> bool) -> bool {
         see(self)
             || match self {

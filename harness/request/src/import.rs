@@ -26,16 +26,16 @@ pub use curl::curl;
 pub use har::har;
 pub use secrets::Secret;
 
-/// What a file has.
+/// The result of importing a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Imported {
     /// In the order of the file.
     pub requests: Vec<Recorded>,
     /// Values that have to be set before the requests can be sent.
     pub secrets: Vec<Secret>,
-    /// What is not among the requests: the reason, and how often.
+    /// Skipped entries, counted by reason.
     pub left_out: BTreeMap<&'static str, u32>,
-    /// What curl was told of connections.
+    /// curl's connection options.
     pub connection: Wishes,
 }
 
@@ -44,20 +44,20 @@ pub struct Imported {
 pub struct Recorded {
     /// Scheme, host and port: `https://shop.example:8443`.
     pub origin: String,
-    /// What is asked there.
+    /// The request itself.
     pub request: Request,
 }
 
-/// How curl was to connect; none where it was not told.
+/// curl's connection options; unset where no flag was given.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Wishes {
-    /// Believe any certificate.
+    /// Accept any certificate.
     pub insecure: bool,
     /// Speak HTTP/2.
     pub http2: bool,
     /// Follow redirects.
     pub location: bool,
-    /// File of authorities.
+    /// File of CA certificates.
     pub authorities: Option<String>,
     /// File of the client's certificate.
     pub certificate: Option<String>,
@@ -65,7 +65,7 @@ pub struct Wishes {
     pub key: Option<String>,
     /// How long an answer may take.
     pub patience: Option<Duration>,
-    /// `HOST:PORT:HOST:PORT`, in place of which address to use which.
+    /// `HOST:PORT:HOST:PORT`: connect to the second address instead of the first.
     pub connect_to: Option<String>,
 }
 
@@ -116,7 +116,7 @@ fn recorded(
     })
 }
 
-/// Whether a header speaks of the connection, which is another one later, or is written anew for each request.
+/// Whether a header belongs to the recorded connection or is generated for each request.
 fn is_of_the_connection(name: &str) -> bool {
     const THEM: [&str; 10] = [
         "host",

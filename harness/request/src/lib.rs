@@ -1,8 +1,8 @@
-//! What a service is asked, and how its answers are judged.
+//! Requests to a service, and checks of its answers.
 //!
-//! A [`Template`] is a text with values in it, `{{ row.user }}`; a [`Request`] is made of templates; a [`Check`] is a condition on an
-//! answer, `status == 201 && json('$.key') == id`. Each is read once, with the place of every mistake in it ([`Flaw`]), then bound to
-//! what a trial knows ([`Scope`]), and then asked for each request ([`Values`]). All of it is pure.
+//! A [`Template`] is a text with values in it, `{{ row.user }}`; a [`Request`] is made of templates; a [`Check`] is a condition
+//! on an answer, `status == 201 && json('$.key') == id`. Each is parsed once, with the position of every mistake ([`Flaw`]), then
+//! bound to what a trial knows ([`Scope`]), and then evaluated for each request ([`Values`]). All of it is pure.
 
 mod answer;
 mod check;

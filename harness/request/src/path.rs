@@ -3,7 +3,7 @@
 use serde_json::Value;
 use serde_json_path::JsonPath;
 
-/// A path, read once.
+/// A parsed path.
 #[derive(Clone, Debug)]
 pub struct Path {
     text: String,
@@ -48,7 +48,7 @@ impl Path {
         self.plain.as_deref()
     }
 
-    /// The only thing it leads to: none if there is nothing; of several, `Err` with their number.
+    /// The single match: none if there is no match, `Err` with their number if there are several.
     pub(crate) fn find<'v>(&self, value: &'v Value) -> Result<Option<&'v Value>, usize> {
         if let Some(steps) = &self.plain {
             let mut at = value;
@@ -72,7 +72,7 @@ impl Path {
         }
     }
 
-    /// How many things it leads to; the length, if that is one list.
+    /// The number of matches; if the only match is a list, its length.
     pub(crate) fn count(&self, value: &Value) -> usize {
         match self.find(value) {
             Ok(Some(Value::Array(items))) => items.len(),
@@ -83,7 +83,7 @@ impl Path {
     }
 }
 
-/// The steps of a path of names and places alone.
+/// The steps of a path that has only keys and indices.
 fn plain(text: &str) -> Option<Vec<Step>> {
     let mut rest = text.strip_prefix('$')?;
     let mut steps = Vec::new();
@@ -110,7 +110,7 @@ fn plain(text: &str) -> Option<Vec<Step>> {
 mod tests {
     use super::*;
 
-    /// A plain path leads where the library's reading of it leads.
+    /// Walking a plain path gives the same result as the library.
     #[test]
     fn a_plain_path_is_walked_as_the_library_would() {
         let value: Value = serde_json::from_str(r#"{"a":[{"b":1},{"b":null}],"c":{"d":"x"}}"#).unwrap();

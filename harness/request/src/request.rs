@@ -1,4 +1,4 @@
-//! A request to a service, and its bytes in HTTP/1.1. A gRPC call is one of them: whoever sends it speaks HTTP/2.
+//! A request to a service, and its bytes in HTTP/1.1. gRPC calls use the same form; the sender converts it to HTTP/2.
 
 mod bound;
 
@@ -51,11 +51,11 @@ impl Method {
 pub struct Request {
     /// `GET`, `POST`; `GRPC` for a call.
     pub method: Method,
-    /// Path and query, from `/` on; of a call, service and method.
+    /// Path and query, starting with `/`; for a gRPC call, service and method.
     pub path: Template,
     /// Names and values, in their order.
     pub headers: Vec<(String, Template)>,
-    /// None sends none.
+    /// None if the request has no body.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub body: Option<Template>,
 }
@@ -112,7 +112,7 @@ impl Request {
         })
     }
 
-    /// The name of a method stands at `start` of the line.
+    /// Parses a gRPC call whose method name is at `start` in the line.
     fn parse_call(method: Method, path: &str, start: usize) -> Result<Self, Flaw> {
         let name = path.trim_start_matches('/');
         let fits = |c: char| c.is_alphanumeric() || "_./".contains(c);
@@ -153,7 +153,7 @@ impl Request {
         found.map(|(_, value)| value.text())
     }
 
-    /// What its body is: what `Content-Type` says, or what it looks like.
+    /// The body's format, from `Content-Type` or guessed from the text.
     pub fn body_is(&self) -> Within {
         let Some(body) = &self.body else {
             return Within::Text;
@@ -172,11 +172,11 @@ impl Request {
         }
     }
 
-    /// Looks up what is the same for all requests to `authority`, which is the `Host`; `common` headers come first unless the request
-    /// has its own.
+    /// Resolves what is the same for all requests to `authority`, which is the `Host`; `common` headers come first unless the
+    /// request has its own.
     ///
     /// # Errors
-    /// If a name in it stands for nothing; of a call, also if its message is never what the method takes.
+    /// If it contains an unknown name; for a gRPC call, also if its message can never match the method's input type.
     pub fn bind(
         &self,
         scope: &Scope,
@@ -195,7 +195,7 @@ impl Request {
         let is_call = call.is_some();
         let defaults = [
             ("Host", authority.to_owned(), true),
-            // Those of a call come first (`doc/PROTOCOL-HTTP2.md` of grpc/grpc).
+            // gRPC's own headers come first (`doc/PROTOCOL-HTTP2.md` of grpc/grpc).
             (
                 "grpc-timeout",
                 format!("{}m", scope.timeout.as_millis().max(1)),
@@ -327,7 +327,7 @@ mod tests {
         );
     }
 
-    /// What is no request is refused at its place.
+    /// An invalid request line is rejected with the position of the mistake.
     #[test]
     fn a_line_that_is_no_request_is_refused() {
         for (line, place) in [

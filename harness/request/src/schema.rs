@@ -24,7 +24,7 @@ pub struct Schema {
     pool: DescriptorPool,
 }
 
-/// A unary method: what it takes and what it gives.
+/// A unary method with its input and output types.
 #[derive(Clone, Debug)]
 pub struct Call {
     method: MethodDescriptor,
@@ -32,7 +32,7 @@ pub struct Call {
     output: MessageDescriptor,
 }
 
-/// Files of descriptors that come one by one, as a server tells them.
+/// Collects file descriptors one by one, as server reflection returns them.
 #[derive(Clone, Debug, Default)]
 pub struct Files {
     all: Vec<FileDescriptorProto>,
@@ -42,7 +42,7 @@ impl Files {
     /// Adds a `FileDescriptorProto` in base64, unless it is there, and what it imports of protobuf's own files: not every server has those.
     ///
     /// # Errors
-    /// If it is none.
+    /// If it is not a valid descriptor.
     pub fn add(&mut self, file: &str) -> Result<(), String> {
         let wrong = |why: String| format!("a file of descriptors cannot be read: {why}");
         let bytes = STANDARD.decode(file).map_err(|error| wrong(error.to_string()))?;
@@ -62,7 +62,7 @@ impl Files {
         Ok(())
     }
 
-    /// What the files import and nobody added.
+    /// Imported files that have not been added yet.
     pub fn missing(&self) -> impl Iterator<Item = &str> {
         let imported = self.all.iter().flat_map(|file| &file.dependency);
         imported.map(String::as_str).filter(|name| !self.has(name))
@@ -72,7 +72,7 @@ impl Files {
         self.all.iter().any(|file| file.name() == name)
     }
 
-    /// What they describe together.
+    /// Builds the schema from all files.
     ///
     /// # Errors
     /// If something is missing, or there twice.
@@ -87,7 +87,7 @@ impl Schema {
     /// Reads a `FileDescriptorSet`, as `protoc --include_imports --descriptor_set_out` and `buf build -o` write it.
     ///
     /// # Errors
-    /// Why it is none, or what it misses.
+    /// If the set is invalid or incomplete.
     pub fn decode(set: &[u8]) -> Result<Self, String> {
         let all = editions::files(set)?;
         Files { all }.schema()
@@ -101,7 +101,7 @@ impl Schema {
     /// Finds `shop.Orders/Create`, or `shop.Orders.Create`.
     ///
     /// # Errors
-    /// If there is no such method, or one request and one answer are not all it is about.
+    /// If there is no such method, or it is not unary.
     pub fn call(&self, name: &str) -> Result<Call, Flaw> {
         let wrong = |message: String, help: String| Err(Flaw::new(0, name.len(), message, help));
         let name = name.trim_start_matches('/');
@@ -166,7 +166,7 @@ impl Call {
             .map_err(|_| "it does not fit into memory".to_owned())
     }
 
-    /// The message of an answer as JSON: every field without presence is there, as the other clients that check answers have it.
+    /// Decodes an answer's message to JSON. Fields without presence are always included, as in other clients that check answers.
     ///
     /// # Errors
     /// If it is no message of that type.
@@ -180,7 +180,7 @@ impl Call {
             .map_err(|error| wrong(error.to_string()))
     }
 
-    /// What is wrong with a message, with its field: reads it again, and keeps track of where.
+    /// Explains an error and names its field, by parsing the message again with path tracking.
     fn explain(&self, json: &str, error: &serde_json::Error) -> String {
         let why = error.to_string();
         if !error.is_data() {

@@ -13,7 +13,7 @@ pub enum Name {
     Id,
     /// The request's number in the trial, from 0.
     Number,
-    /// What the answer to the request called it, for whoever asks again.
+    /// The value captured from the request's answer, for reading back.
     Captured,
     /// A column of the load's data file.
     Row(String),
@@ -36,17 +36,17 @@ pub struct Scope {
     pub any_environment: bool,
     /// Ports of programs by name.
     pub ports: Vec<(String, u16)>,
-    /// Whether there is an answer already, and something of it was kept.
+    /// Whether a value captured from the answer is available.
     pub captures: bool,
     /// See [`Name::Folder`]; none if no program is started.
     pub folder: Option<String>,
     /// The methods of a gRPC service.
     pub schema: Option<Schema>,
-    /// How long a call may take; the server is told. Zero tells it nothing.
+    /// The deadline of a gRPC call, which is sent to the server. Zero sends none.
     pub timeout: Duration,
 }
 
-/// What one request knows.
+/// The values of one request.
 #[derive(Clone, Copy, Debug)]
 pub struct Values<'a> {
     /// See [`Name::Id`].
@@ -59,7 +59,7 @@ pub struct Values<'a> {
     pub captured: &'a str,
 }
 
-/// A name that was looked up.
+/// A resolved name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Bound {
     Id,
@@ -130,7 +130,7 @@ impl Name {
         }
     }
 
-    /// Looks it up.
+    /// Resolves the name in `scope`.
     pub(crate) fn bind(&self, scope: &Scope, start: usize, end: usize) -> Result<Bound, Flaw> {
         let flaw = |message: String, help: String| Err(Flaw::new(start, end, message, help));
         match self {

@@ -78,7 +78,7 @@ impl Code {
         Some(Self(place as u8))
     }
 
-    /// The code of an answer that does not tell one, by its HTTP status (`doc/http-grpc-status-mapping.md` of grpc/grpc).
+    /// The code for an answer without a gRPC status, from its HTTP status (`doc/http-grpc-status-mapping.md` of grpc/grpc).
     pub fn of_http(status: u16) -> Self {
         let name = match status {
             400 => "INTERNAL",
@@ -141,7 +141,7 @@ impl Status {
         }
     }
 
-    /// Whether it leaves open what is there: who may not ask, or not now, has not been told that something is gone.
+    /// Whether the status says nothing about whether the resource exists, as when access is denied or the server is busy.
     pub fn leaves_open(self) -> bool {
         match self {
             Self::Http(status) => matches!(status, 401 | 403 | 407 | 408 | 421 | 425 | 429 | 500..),
@@ -191,7 +191,7 @@ mod tests {
         assert_eq!(Code::numbered(17), Code::UNKNOWN);
     }
 
-    /// Only a code that no library makes up after the work was done is a refusal.
+    /// A code counts as a refusal only if no library can produce it after the work was done.
     #[test]
     fn a_refusal_is_told_from_doubt() {
         let grpc = |name| Status::Grpc(Code::named(name).unwrap());

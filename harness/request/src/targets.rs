@@ -14,14 +14,14 @@ pub struct Target {
     pub line: usize,
     /// Scheme and host; empty if the file has only the path.
     pub host: String,
-    /// What is asked. Nothing in it is a value, whatever braces it has.
+    /// The request. Braces in it are literal, not template values.
     pub request: Request,
 }
 
 /// Reads all of them; `read` gives the text of a body's file.
 ///
 /// # Errors
-/// The first line that is none, with what is wrong.
+/// The first invalid line, with what is wrong.
 pub fn targets(text: &str, read: &dyn Fn(&str) -> Result<String, String>) -> Result<Vec<Target>, String> {
     let is_json = text.trim_start().starts_with('{');
     let all = if is_json {
@@ -67,7 +67,7 @@ fn blocks(text: &str, read: &dyn Fn(&str) -> Result<String, String>) -> Result<V
     Ok(all)
 }
 
-/// `Name: value`; `GET http://...` is none.
+/// Parses `Name: value`; `GET http://...` is not a header.
 fn header(line: &str) -> Option<(&str, &str)> {
     let (name, value) = line.split_once(':')?;
     let is_name = !name.is_empty() && !name.contains(char::is_whitespace);
@@ -182,7 +182,7 @@ mod tests {
         assert_eq!(all[1].request.line(), "GET /");
     }
 
-    /// What is no request is named by its line.
+    /// An invalid request is reported with its line.
     #[test]
     fn a_line_that_is_none_is_named() {
         let read = |_: &str| Err("`x` is not there".to_owned());

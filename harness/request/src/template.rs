@@ -1,7 +1,7 @@
 //! A text with values in it: `/orders/{{ id }}`, `{"user": "{{ row.user }}"}`, `{{ id | base64 }}`.
 //!
-//! A value is written so that it stays a value: quotes in a row cannot end a JSON text, a blank cannot end a URL. `raw` writes it
-//! as it is.
+//! Values are escaped for their context: a quote in a row cannot end a JSON string, and a blank cannot end a URL. `raw` turns
+//! escaping off.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::flaw::{Flaw, suggest};
 use crate::scope::{Bound, Name, Scope, Values};
 
-/// What the text is, so that values stay values in it.
+/// The context of a template, which decides how values are escaped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Within {
     /// A path with its query, or a form: values are percent-encoded.
@@ -50,7 +50,7 @@ enum Part {
     },
 }
 
-/// A text with values in it, read.
+/// A parsed template.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Template {
@@ -117,10 +117,10 @@ impl Template {
         })
     }
 
-    /// Looks up what is the same for all requests.
+    /// Resolves the names that are the same for all requests.
     ///
     /// # Errors
-    /// If a name in it stands for nothing.
+    /// If it contains an unknown name.
     pub fn bind(&self, scope: &Scope, within: Within) -> Result<BoundTemplate, Flaw> {
         let mut pieces: Vec<Piece> = Vec::new();
         let mut quoted = false;
@@ -189,7 +189,7 @@ impl From<Template> for String {
     }
 }
 
-/// The text of `{{ "{{" }}`, which is how braces are written that mean themselves.
+/// The text of `{{ "{{" }}`, the syntax for literal braces.
 fn quoted(inside: &str) -> Option<&str> {
     let text = inside.strip_prefix(['"', '\''])?;
     let text = text.strip_suffix(inside.chars().next()?)?;
@@ -253,7 +253,7 @@ struct Slot {
     quoted: bool,
 }
 
-/// A template of which only each request's own values are open.
+/// A template with everything resolved except the per-request values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BoundTemplate {
     pieces: Vec<Piece>,
@@ -283,7 +283,7 @@ impl BoundTemplate {
 impl Slot {
     fn write(&self, values: &Values<'_>, out: &mut String) {
         let plain = matches!(self.value, Bound::Id | Bound::Number) && self.filters.is_empty();
-        // Ids and numbers need no care but quotes outside of a JSON string.
+        // Ids and numbers need no escaping, except that an id needs quotes in JSON outside a string.
         if plain && (self.within != Within::Json || self.quoted || self.value == Bound::Number) {
             return self.value.write(values, out);
         }

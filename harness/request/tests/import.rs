@@ -42,7 +42,7 @@ fn read(text: &str) -> Result<Imported, String> {
 #[test]
 fn a_copied_command_is_the_request_that_was_copied() {
     for text in COPIED {
-        // Pages add blanks where lines go on, and Windows its own ends of lines.
+        // Web pages add blanks after line continuations, and Windows adds its own line endings.
         let blanks = text.replace(" \\\n", " \\  \n").replace(" ^\n", " ^  \n");
         for text in [text.to_owned(), blanks, text.replace('\n', "\r\n")] {
             assert!(is_curl(&text) && !is_har(&text));
@@ -116,7 +116,7 @@ fn flags_mean_what_they_mean_to_curl() {
     );
 }
 
-/// What cannot be had is refused at its place, with what to write; nothing is left out in silence.
+/// Unsupported features are rejected with their position and a suggested fix; nothing is silently dropped.
 #[test]
 fn what_cannot_be_taken_over_is_refused_at_its_place() {
     for (command, place, help) in [
@@ -196,7 +196,7 @@ fn a_recording_becomes_what_the_server_was_asked() {
     );
 }
 
-/// What is no recording, or has nothing to ask, is told with its place.
+/// A file that is not a recording, or has no usable request, is rejected with the position.
 #[test]
 fn what_is_no_recording_is_refused() {
     assert!(is_har(RECORDED) && !is_curl(RECORDED) && !is_har("minute,count\n1,2\n"));

@@ -8,12 +8,12 @@ use tally_plan::{Program, Service, Url};
 
 use tally_trial::Problem;
 
-/// Every address of the service, the likeliest first. None that may not be sent load.
+/// The service's addresses, the likeliest first. Only addresses that may receive load are returned.
 pub(crate) fn addresses(service: &Service, url: &Url) -> Result<Vec<SocketAddr>, Problem> {
     let url = service.connection.connect_to.as_ref().unwrap_or(url);
     let found = match url.host.parse::<IpAddr>() {
         Ok(address) => vec![SocketAddr::new(address, url.port)],
-        // Known without asking anybody, also where no name service runs.
+        // `localhost` is known without a lookup, even where no name service runs.
         Err(_) if url.host.eq_ignore_ascii_case("localhost") => own(url.port),
         Err(_) => {
             if !is_named(service, &url.host) {
@@ -34,8 +34,8 @@ pub(crate) fn addresses(service: &Service, url: &Url) -> Result<Vec<SocketAddr>,
     }
 }
 
-/// Refuses to start a program on a port where another one listens, which would get the load. A port that no program is told may
-/// be that of a proxy in front of it.
+/// Refuses to start a program on a port where another one listens, which would get the load. A port that is not in the program's
+/// command is not checked: it may belong to a proxy in front of the program.
 pub(crate) fn must_be_free(service: &Service, addresses: &[SocketAddr]) -> Result<(), Problem> {
     for address in addresses.iter().filter(|address| address.ip().is_loopback()) {
         let port = address.port().to_string();
@@ -58,7 +58,7 @@ pub(crate) fn must_be_free(service: &Service, addresses: &[SocketAddr]) -> Resul
     Ok(())
 }
 
-/// This machine by both versions of IP.
+/// The IPv4 and IPv6 loopback addresses.
 pub(crate) fn own(port: u16) -> Vec<SocketAddr> {
     vec![
         SocketAddr::from((Ipv4Addr::LOCALHOST, port)),
@@ -131,7 +131,8 @@ mod tests {
         tally_plan::parse(&text).unwrap().service.unwrap()
     }
 
-    /// Load goes to this machine, whatever it is called, and anywhere else only by name. Nobody is asked or connected to.
+    /// Load may go to this machine under any name, and to other hosts only if they are listed. The test makes no lookup or
+    /// connection.
     #[test]
     fn load_leaves_this_machine_only_by_name() {
         let allowed = |hosts: &str, host: &str| {

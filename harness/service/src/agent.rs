@@ -1,4 +1,4 @@
-//! An agent that sends its share of the load to a service. It may run on another machine, so it is told all that files say.
+//! An agent that sends its share of the load to a service. It may run on another machine, so it is sent the content of all files.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -75,7 +75,7 @@ pub(crate) fn details(
     serde_json::to_value(details).map_err(unwritten)
 }
 
-/// Certificates are read from files, which exist only for that moment.
+/// Certificates can only be loaded from files, so they are written to temporary ones.
 fn endpoint(service: &Service, details: &Details, address: std::net::SocketAddr) -> Result<Endpoint, String> {
     let (mut service, mut files) = (service.clone(), Vec::new());
     for (path, content) in tls_files(&mut service.connection).zip(&details.tls) {
@@ -88,7 +88,7 @@ fn endpoint(service: &Service, details: &Details, address: std::net::SocketAddr)
     address::endpoint(&service, &details.url, address).map_err(|problem| problem.to_string())
 }
 
-/// Does what an agent is assigned.
+/// Runs an agent's assignment.
 ///
 /// # Errors
 /// The problem that stopped it.
@@ -130,7 +130,7 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
         endpoint: &endpoint,
         share,
         start: zero.start,
-        // An empty body cannot be read, so the harness would notice it.
+        // If serialising failed, the harness would notice the empty body.
         tell: &|judged| {
             harness.tell(Data {
                 kind: 1,

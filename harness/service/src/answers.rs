@@ -9,9 +9,9 @@ use tally_request::{Answer, BoundCheck, Call, Headers, Meaning, Status, Values, 
 use crate::called;
 use crate::questions::{Questions, Which};
 
-/// Of what a server says beside its status, this many characters are kept.
+/// Maximum characters kept of a server's message beside the status.
 const LONGEST: usize = 200;
-/// The longest name that a server may give to what was made.
+/// Maximum length of an id that is captured from an answer.
 const LONGEST_NAME: usize = 1_024;
 
 /// The status of an answer, to a `call` if there is one.
@@ -22,7 +22,7 @@ pub(crate) fn status(response: &Response, call: Option<&Call>) -> Status {
     }
 }
 
-/// What a server calls the thing that a request made.
+/// Captures the id that the server gave to what a request created.
 fn captured(
     questions: &Questions,
     which: Which,
@@ -42,7 +42,7 @@ fn captured(
     }
 }
 
-/// The record of a request that is over, and what of its answer is kept for whoever asks again.
+/// The record of a finished request, and the value captured from its answer for reading back.
 pub(crate) fn judged(questions: &Questions, which: Which, exchange: &Exchange) -> (Asked, String) {
     let sent = &exchange.sent;
     let mut asked = Asked {
@@ -147,7 +147,8 @@ fn first_failed(
     judged.unwrap_or_else(|why| Some((checks[0].0.clone(), why)))
 }
 
-/// What became of something acknowledged, by the condition on the answer and by how many there are, if a check counts them; and why.
+/// Classifies the read-back of an acknowledged request by the check's verdict and its count, if it has one; also returns the
+/// reason.
 pub(crate) fn found(verdict: Verdict, count: Option<f64>) -> (Found, String) {
     match (verdict, count) {
         (_, Some(count)) if count > 1.0 => (Found::Doubled, format!("there are {count}")),
@@ -171,10 +172,10 @@ fn lost_way(response: &Response) -> Option<(String, String)> {
     Some(("redirects".to_owned(), why))
 }
 
-/// Calls `with` the answer as the service meant it, to a `call` if there is one.
+/// Calls `with` on the decoded answer; `call` is set for gRPC.
 ///
 /// # Errors
-/// If its body is not what its headers say, or no answer to a call.
+/// If the body does not match its headers, or is not a valid gRPC answer.
 pub(crate) fn with_answer<T>(
     response: &Response,
     call: Option<&Call>,

@@ -13,7 +13,7 @@ fn field<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
     response.trailer(name).or_else(|| response.header(name))
 }
 
-/// The code of an answer; if nobody tells one, what its HTTP status stands for.
+/// The gRPC code of an answer; derived from the HTTP status if it has none.
 pub(crate) fn code(response: &Response) -> Code {
     match field(response, "grpc-status").map(str::parse) {
         Some(Ok(number)) => Code::numbered(number),
@@ -22,7 +22,7 @@ pub(crate) fn code(response: &Response) -> Code {
     }
 }
 
-/// Whether whoever answered speaks gRPC at all.
+/// Whether the response is a gRPC response at all.
 pub(crate) fn speaks(response: &Response) -> bool {
     field(response, "grpc-status").is_some()
 }
@@ -36,7 +36,7 @@ pub(crate) fn text(response: &Response) -> String {
 /// Calls `with` the answer to `call`.
 ///
 /// # Errors
-/// If it says that all is well and has not exactly one message.
+/// If the status is OK but the body does not have exactly one message.
 pub(crate) fn with_answer<T>(
     response: &Response,
     call: &Call,

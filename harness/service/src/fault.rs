@@ -114,7 +114,7 @@ pub(crate) fn explain(faults: &mut [FaultRecord], answered: &mut [(u64, u64)], l
 mod tests {
     use super::*;
 
-    /// An answer that a killed program had just given makes up for nothing; where answers went on, the first counts.
+    /// An answer that a killed program had just sent is no recovery; if answers never paused, the first one counts.
     #[test]
     fn a_last_answer_is_no_recovery() {
         let effect = |at| {

@@ -35,7 +35,7 @@ pub(crate) fn read(service: &Service, plan: &Plan, authority: &str) -> Result<Ve
     inputs.collect()
 }
 
-/// The environment of this process. If several variables are missing, all are named at once; a single one is told where it is used.
+/// The environment of this process. Several missing variables are reported together; a single one is reported where it is used.
 pub(crate) fn environment(service: &Service) -> Result<BTreeMap<String, String>, Problem> {
     let environment: BTreeMap<String, String> = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))

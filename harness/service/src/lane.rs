@@ -12,7 +12,7 @@ const MOST_CLOSED: u32 = 1_000_000;
 #[derive(Debug)]
 pub(crate) struct Numbers<'a> {
     plan: &'a Plan,
-    /// Of every open request its place in its load.
+    /// For each open-loop request, its index within its load.
     ordinals: Vec<u32>,
 }
 

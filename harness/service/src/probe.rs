@@ -15,20 +15,20 @@ use tally_trial::Problem;
 
 /// How long one question whether the service is ready may take, if its requests have a shorter timeout.
 const MIN_TIMEOUT: Duration = Duration::from_secs(1);
-/// What a server is asked that may have it or not: every answer of gRPC says that it is there.
+/// The standard health check. A server need not implement it: any gRPC answer shows that the server is up.
 const HEALTH: &str = "GRPC grpc.health.v1.Health/Check";
 
 /// The addresses of a service, and the request that asks whether it is ready.
 #[derive(Debug)]
 pub(crate) struct Probe {
-    /// By every address that the service may have.
+    /// One for each address that the service may have.
     endpoints: Vec<Endpoint>,
     /// The one that answered.
     chosen: OnceLock<usize>,
     ready: Vec<u8>,
-    /// At least that of other requests, or a slow service would never be ready.
+    /// At least the timeout of other requests, or a slow service would never be ready.
     timeout: Duration,
-    /// What that calls, if it is a gRPC call.
+    /// The method that the probe calls, if it is a gRPC call.
     call: Option<Call>,
     /// See `tally_plan::Connection`.
     pub(crate) redirects: u8,
@@ -98,7 +98,7 @@ impl Probe {
         &self.endpoints[self.chosen.get().copied().unwrap_or_default()]
     }
 
-    /// What an instance of a program misses to be of use.
+    /// Checks whether an instance of a program is usable; the error says why not.
     pub(crate) fn is_ready(&self, state: &State) -> Result<(), String> {
         if state.program == self.program {
             return self.ask();
@@ -153,7 +153,7 @@ impl Probe {
         let code = called::code(answer);
         if code != Code::OK {
             let text = called::text(answer);
-            // Who has no health service, or lets nobody ask it, is there all the same.
+            // A server that has no health service, or denies access to it, is still up.
             let is_there = self.undemanding && Status::Grpc(code).meaning() != Meaning::Unknown;
             return is_there
                 .then_some(())

@@ -1,4 +1,4 @@
-//! What each request of a trial asks. That follows from its load and its number there.
+//! Builds each request of a trial from its load and its index in that load.
 
 use serde::{Deserialize, Serialize};
 use tally_capture::Access;
@@ -11,7 +11,7 @@ use crate::inputs::Input;
 use crate::rows::Rows;
 use tally_trial::Problem;
 
-/// A check on what is asked again.
+/// A check that reads back acknowledged requests.
 #[derive(Debug)]
 pub(crate) struct Again {
     pub(crate) name: String,
@@ -22,17 +22,17 @@ pub(crate) struct Again {
     pub(crate) count: Option<BoundCheck>,
 }
 
-/// What one load asks, with everything looked up that is the same for all its requests.
+/// The requests of one load, with everything resolved that is the same for all of them.
 #[derive(Debug)]
 pub(crate) struct Asking {
     requests: Vec<BoundRequest>,
     /// As the experiment has them, for the record.
     lines: Vec<String>,
     rows: Rows,
-    /// On its answers, each with its name.
+    /// The checks on its answers, each with its name.
     pub(crate) checks: Vec<(String, BoundCheck)>,
     pub(crate) again: Vec<Again>,
-    /// What of an answer is kept for them.
+    /// The value to capture from an answer for reading back.
     pub(crate) capture: Option<BoundCheck>,
     register: Option<Bound>,
 }
@@ -44,11 +44,11 @@ enum Bound {
     Reads(BoundTemplate, BoundCheck),
 }
 
-/// What all loads ask.
+/// The requests of all loads.
 #[derive(Debug, Default)]
 pub(crate) struct Questions {
     pub(crate) loads: Vec<Asking>,
-    /// Whether redirects are followed: then one that comes back is none that could be.
+    /// Whether redirects are followed; if so, a redirect as the final answer is one that could not be followed.
     pub(crate) follows: bool,
     tag: String,
 }
@@ -70,7 +70,7 @@ fn bind(register: &Register, scope: &Scope) -> Result<Bound, Flaw> {
     })
 }
 
-/// Looks whether a call has a message for every row that it can get.
+/// Checks that a gRPC call's message can be encoded for every row that it may get.
 fn messages(request: &BoundRequest, rows: &Rows, requests: u64) -> Result<(), Flaw> {
     if !request.is_made() {
         return Ok(());
@@ -83,7 +83,7 @@ fn messages(request: &BoundRequest, rows: &Rows, requests: u64) -> Result<(), Fl
             captured: "0",
         })
     };
-    // Nobody knows how many a closed load sends.
+    // The number of requests of a closed load is not known in advance.
     let requests = if requests == 0 { u64::MAX } else { requests };
     for (place, row) in rows.used(requests) {
         check(row).map_err(|flaw| Flaw {
@@ -121,7 +121,7 @@ fn demand_ok(checks: &mut Vec<(String, BoundCheck)>) -> Result<(), Problem> {
 }
 
 impl Questions {
-    /// Looks up everything that is the same for all requests of a load.
+    /// Resolves everything that is the same for all requests of a load.
     pub(crate) fn bind(
         experiment: &Experiment,
         service: &Service,
@@ -243,7 +243,8 @@ impl Questions {
         self.values_after(which, "", with)
     }
 
-    /// Calls `with` the values of a request, of whose answer this was kept: its id is the same whenever it is asked for.
+    /// Calls `with` on a request's values, including the value captured from its answer. The request's id is the same on every
+    /// call.
     pub(crate) fn values_after<T>(
         &self,
         which: Which,

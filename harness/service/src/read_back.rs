@@ -17,31 +17,31 @@ use tally_trial::Problem;
 
 /// How long one answer may take, if the load has a shorter timeout.
 const MIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// Between two rounds: what nobody answered is asked again.
+/// Pause between two rounds; unanswered reads are retried in the next round.
 const PAUSE: Duration = Duration::from_millis(200);
-/// Between the first questions of two readers: a server may let few connections wait to be taken, and one that it forgets costs a second.
+/// Staggers the readers' first requests: a server may have a short listen queue, and a dropped connection costs a second.
 const APART: Duration = Duration::from_millis(8);
-/// Answers that may wait to be judged.
+/// Capacity of the channel for answers to be judged.
 const WAITING: usize = 4_096;
 
-/// How fast one asks.
+/// The pace of reading back.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pace {
-    /// Who ask beside each other.
+    /// Number of concurrent readers.
     pub(crate) readers: u32,
     /// Between an answer and the next question of the same reader.
     pub(crate) think: Duration,
 }
 
 impl Pace {
-    /// Nobody else asks the service anything.
+    /// The pace when no other load is running.
     const ALONE: Self = Self {
         readers: 32,
         think: Duration::ZERO,
     };
 }
 
-/// Asks a service that was hurt by `faults`.
+/// Reads back from a service that was hit by `faults`.
 pub(crate) struct ReadBack<'a> {
     pub(crate) running: &'a RunningService,
     pub(crate) recorder: &'a Recorder,
@@ -77,7 +77,7 @@ impl ReadBack<'_> {
         Ok(())
     }
 
-    /// Asks for `owed` until all of it is answered, or nobody has answered for as long as `silence`; `tell` hears how many of how many are.
+    /// Reads back `owed` until all is answered, or no answer came for `silence`; `tell` receives the answered and total counts.
     pub(crate) fn read_all(
         &self,
         owed: Vec<Owed>,
@@ -118,7 +118,7 @@ impl ReadBack<'_> {
         .map(drop)
     }
 
-    /// Has every check that asks again ask for the requests of its load that passed the one before; returns those that passed all.
+    /// Runs each read-back check on the requests of its load that passed the previous check; returns those that passed all.
     fn each(
         &self,
         mut owed: Vec<Owed>,
@@ -142,8 +142,8 @@ impl ReadBack<'_> {
         self.start.elapsed().as_nanos() as u64
     }
 
-    /// Asks for each of `open` once; `hear` is told what the answer says, none if there was none that says anything. `going_on` is called now
-    /// and then.
+    /// Asks for each of `open` once; `hear` receives each result, or none if there was no conclusive answer. `going_on` is called
+    /// periodically.
     fn round(
         &self,
         again: &Again,
@@ -187,7 +187,7 @@ impl ReadBack<'_> {
         std::thread::scope(|scope| {
             let sending = scope.spawn(|| {
                 let report = tally_load::run(&options, &source, &control);
-                // Closes the channel, so that whoever listens ends.
+                // Closes the channel, so that the receiver ends.
                 drop(options);
                 report
             });
@@ -272,7 +272,7 @@ impl ReadBack<'_> {
     }
 }
 
-/// The fault that a request fell into: the first that was not over when it was last known to be there.
+/// The fault blamed for a lost request: the first that had not ended when the request was last known to exist.
 fn culprit(faults: &[FaultRecord], one: Owed) -> Option<&FaultRecord> {
     let known = one.at.max(one.seen);
     let later = faults
@@ -305,7 +305,7 @@ fn begin(fault: &FaultRecord) -> u64 {
     fault.effective.as_ref().map_or(fault.planned, |effect| effect.at)
 }
 
-/// When it was over.
+/// When a fault ended.
 fn end(fault: &FaultRecord) -> u64 {
     let planned = fault.planned + fault.duration;
     fault.healed.as_ref().map_or(planned, |healed| healed.at)
@@ -368,7 +368,7 @@ mod tests {
         }
     }
 
-    /// A request fell into the first fault after it was last known to be there, whatever the order in which faults are listed.
+    /// A loss is blamed on the first fault after the request was last known to exist, in whatever order faults are listed.
     #[test]
     fn a_lost_request_names_its_fault() {
         let faults = [

@@ -6,7 +6,7 @@ use tally_capture::{Asked, CaptureError, Fate, Kept, TrialWriter};
 
 use crate::questions::Which;
 
-/// How a trial stands.
+/// The trial's request counts so far.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Counts {
     /// Handed to the kernel.
@@ -23,7 +23,7 @@ pub(crate) struct Counts {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Owed {
     pub(crate) which: Which,
-    /// Its place among them, in the order in which they were acknowledged.
+    /// Its index in the order of acknowledgement.
     pub(crate) place: u32,
     /// When it was acknowledged.
     pub(crate) at: u64,
@@ -33,7 +33,7 @@ pub(crate) struct Owed {
     pub(crate) missed: bool,
 }
 
-/// The recorder of one trial; shared by the threads that hear things.
+/// The recorder of one trial, shared by the threads that receive answers.
 #[derive(Debug)]
 pub(crate) struct Recorder {
     table: Mutex<Table>,
@@ -43,7 +43,7 @@ pub(crate) struct Recorder {
 struct Table {
     writer: TrialWriter,
     owed: Vec<Owed>,
-    /// What the answers called them, by place; none if nobody wants to know.
+    /// The values captured from the answers, by index; empty if nothing is captured.
     captured: Vec<Box<str>>,
     counts: Counts,
     trouble: Option<CaptureError>,
@@ -66,12 +66,12 @@ impl Recorder {
         act(&mut self.table.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Gives access to the writer; the first trouble is told at the end.
+    /// Gives access to the writer; the first error is reported at the end.
     pub(crate) fn write(&self, act: impl FnOnce(&mut TrialWriter) -> tally_capture::Result<()>) {
         self.with(|table| table.write(act));
     }
 
-    /// A request is over, and its answer called what it made so.
+    /// Records a finished request and the value captured from its answer.
     pub(crate) fn asked(&self, which: Which, asked: Asked, captured: String) {
         self.with(|table| {
             let counts = &mut table.counts;
@@ -105,12 +105,12 @@ impl Recorder {
         })
     }
 
-    /// Everything that was acknowledged; nothing is remembered of it any more.
+    /// Takes all acknowledged requests out of the recorder.
     pub(crate) fn all_owed(&self) -> Vec<Owed> {
         self.with(|table| std::mem::take(&mut table.owed))
     }
 
-    /// What the answer called one of those.
+    /// The value captured from an acknowledged request's answer.
     pub(crate) fn captured(&self, one: Owed) -> Box<str> {
         self.with(|table| {
             table
@@ -121,12 +121,12 @@ impl Recorder {
         })
     }
 
-    /// Changes what is remembered of one of those.
+    /// Updates the stored state of an acknowledged request.
     pub(crate) fn remember(&self, one: Owed, change: impl FnOnce(&mut Owed)) {
         self.with(|table| table.owed.get_mut(one.place as usize).map(change));
     }
 
-    /// One of those was asked for again.
+    /// Records the result of a read-back.
     pub(crate) fn kept(&self, kept: Kept) {
         self.write(|writer| writer.kept(kept));
     }

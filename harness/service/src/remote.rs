@@ -9,7 +9,7 @@ use tally_chaos::{Fault, Order};
 
 use tally_trial::Problem;
 
-/// A place where somebody else runs the service, and where it can be watched and hurt.
+/// A remote environment that runs the service, where it can be observed and faults can be injected.
 pub trait RemoteTarget: Debug + Send + Sync {
     /// A trial begins at `start`, some moments from now; its files are in the folder `trial`.
     ///
@@ -17,7 +17,7 @@ pub trait RemoteTarget: Debug + Send + Sync {
     /// If it cannot be recorded.
     fn begin(&self, start: Instant, trial: &Path) -> Result<(), Problem>;
 
-    /// Places for so many agents beside the service, which may run for `longest`.
+    /// Starts hosts for `agents` agents next to the service; they may run for `longest`.
     ///
     /// # Errors
     /// If they do not start.
@@ -28,7 +28,8 @@ pub trait RemoteTarget: Debug + Send + Sync {
         called_off: &dyn Fn() -> bool,
     ) -> Result<Box<dyn AgentHosts>, String>;
 
-    /// A fault as ordered; `now` tells nanoseconds since the trial began. It ends early once `called_off` says so.
+    /// Creates the fault for `order`; `now` returns nanoseconds since the trial began. It ends early once `called_off` returns
+    /// true.
     ///
     /// # Errors
     /// If there is no such fault.

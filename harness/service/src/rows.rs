@@ -71,7 +71,7 @@ impl Rows {
         })
     }
 
-    /// The rows that so many requests can get, each with its place.
+    /// The rows that `requests` requests can use, each with its index.
     pub(crate) fn used(&self, requests: u64) -> impl Iterator<Item = (usize, &[String])> {
         let used = match self.order {
             RowOrder::Circular | RowOrder::Queue => usize::try_from(requests).unwrap_or(usize::MAX),

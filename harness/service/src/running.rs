@@ -22,7 +22,7 @@ use crate::schema;
 use crate::ways::Ways;
 use tally_trial::Problem;
 
-/// Between two questions whether the service is ready, of a service that somebody else started.
+/// Interval for polling the readiness of a service that Tally did not start.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// A service that is ready.
@@ -30,16 +30,16 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub(crate) struct RunningService {
     pub(crate) programs: Option<Programs>,
     pub(crate) questions: Questions,
-    /// Those that faults will hurt; all others lead nowhere but to their program.
+    /// The proxied connections that faults will hit; all others go directly to their program.
     pub(crate) ways: Ways,
-    /// Of the faults that are made of them, by name.
+    /// The commands of command-based faults, by fault name.
     pub(crate) commands: Vec<(String, Commands)>,
     pub(crate) logs: PathBuf,
-    /// Who runs it, if that is not this machine.
+    /// The remote environment, if the service does not run on this machine.
     pub(crate) remote: Option<Arc<dyn RemoteTarget>>,
-    /// Where it is asked.
+    /// The URL that requests go to.
     pub(crate) url: Url,
-    /// What its requests were made with.
+    /// The scope that its requests were bound with.
     pub(crate) scope: Scope,
     probe: Probe,
     scratch: PathBuf,
@@ -84,7 +84,7 @@ impl RunningService {
             Some(url) => url.clone(),
             None => own_url(service, &scope)?,
         };
-        // The service's own port is `{{ port }}` in what it is asked.
+        // In requests, `{{ port }}` is the service's own port.
         if let Some(last) = service.programs.last() {
             own_first(&mut scope, &last.name);
         }
@@ -93,12 +93,12 @@ impl RunningService {
         } else {
             address::own(url.port)
         };
-        // Everything that can be wrong with the file is told before anything is started.
+        // All mistakes in the file are reported before anything is started.
         let bind = |scope: &Scope| {
             let inputs = inputs::read(service, plan, &url.authority())?;
             Questions::bind(experiment, service, plan, inputs, scope, &url.authority(), tag)
         };
-        // Only a running server can tell its methods if no file does.
+        // Without a schema file, the methods must come from the running server by reflection.
         let needs_reflection = service.is_called() && scope.schema.is_none();
         let questions = if needs_reflection {
             Questions::default()
@@ -181,13 +181,13 @@ impl RunningService {
         }
     }
 
-    /// The same, run by somebody else who watches it and hurts it there.
+    /// Attaches the remote environment that observes the service and injects its faults.
     pub(crate) fn on(mut self, remote: Arc<dyn RemoteTarget>) -> Self {
         self.remote = Some(remote);
         self
     }
 
-    /// How the generator asks the service, as far as that is the same for all that it is asked.
+    /// The generator options that are common to all requests to the service.
     pub(crate) fn options(&self) -> Options {
         Options {
             redirects: self.probe.redirects,
@@ -217,7 +217,7 @@ impl RunningService {
     }
 }
 
-/// A port for every program that is told one, and for every other name that a command has for one.
+/// Reserves a port for every program that is given one, and for every other port name in a command.
 fn ports(service: &Service) -> Result<Vec<(String, u16)>, Problem> {
     let reserve = |name: &str| match reserve_port() {
         Ok(port) => Ok((name.to_owned(), port)),
@@ -226,7 +226,7 @@ fn ports(service: &Service) -> Result<Vec<(String, u16)>, Problem> {
     names_of_ports(service).into_iter().map(reserve).collect()
 }
 
-/// What commands call the ports that they are told.
+/// The port names that commands use.
 fn names_of_ports(service: &Service) -> Vec<&str> {
     let mut names: Vec<&str> = Vec::new();
     for program in &service.programs {
@@ -244,8 +244,8 @@ fn names_of_ports(service: &Service) -> Vec<&str> {
     names
 }
 
-/// Looks whether an experiment can be asked for with the files that it names, and starts nothing. Variables of the environment may be
-/// missing: they are for those who run it.
+/// Validates an experiment against the files that it names, without starting anything. Environment variables may be missing: only
+/// a run needs them.
 ///
 /// # Errors
 /// What is wrong with which file, or with what refers to it.
@@ -305,14 +305,14 @@ fn own_url(service: &Service, scope: &Scope) -> Result<Url, Problem> {
     })
 }
 
-/// `{{ port }}` is the first.
+/// Moves the port of `program` to the front, where `{{ port }}` finds it.
 fn own_first(scope: &mut Scope, program: &str) {
     if let Some(place) = scope.ports.iter().position(|(name, _)| name == program) {
         scope.ports[..=place].rotate_right(1);
     }
 }
 
-/// What the commands of a program, and those about it, know: its own port first, and the folder of its data, which is made.
+/// The scope for a program's commands and for faults on it: its own port comes first, and its data folder is created.
 pub(crate) fn scope_of(program: &str, scope: &Scope, scratch: &Path) -> Result<Scope, Problem> {
     let trouble = |error: std::io::Error| Problem::Setup(format!("{}: {error}", scratch.display()));
     let data = scratch.join(program);
@@ -326,7 +326,7 @@ pub(crate) fn scope_of(program: &str, scope: &Scope, scratch: &Path) -> Result<S
     Ok(scope)
 }
 
-/// A word of a command; `place` says of which.
+/// Renders one word of a command; `place` names the command in errors.
 pub(crate) fn word(template: &Template, scope: &Scope, place: &str) -> Result<String, Problem> {
     let bound = template
         .bind(scope, Within::Text)

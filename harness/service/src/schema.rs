@@ -26,7 +26,7 @@ fn is_source(file: &Path) -> bool {
     file.extension().is_some_and(|ending| ending == "proto")
 }
 
-/// What a source file means together with all that it imports, beside its copy in a stored run.
+/// The path of the compiled descriptors, imports included, beside a source file's copy in a stored run.
 fn beside(copy: &Path) -> PathBuf {
     copy.with_added_extension("binpb")
 }
@@ -34,7 +34,7 @@ fn beside(copy: &Path) -> PathBuf {
 /// Writes into `copies`, where a run keeps the files that its experiment names, what is needed to play it without the imports of its source.
 ///
 /// # Errors
-/// If the disk refuses. What is wrong with the source is told by whoever plays the trial.
+/// If writing fails. Mistakes in the source are reported later, when the trial is played.
 pub fn keep_imports(service: &Service, copies: &Path) -> std::io::Result<()> {
     let Some(proto) = service.proto.as_ref().filter(|proto| is_source(&proto.file)) else {
         return Ok(());
@@ -99,13 +99,13 @@ fn compile(service: &Service, proto: &Proto) -> Result<Schema, Problem> {
         } else {
             "mend it there"
         };
-        // Only this form has the line.
+        // Only the `Debug` form of the error has the line number.
         Problem::input(format!("{shown}: {error:?}"), help)
     })
 }
 
-/// Whoever has read a source file. What that imports is looked for beside it and above it, where it is if folders are named as packages,
-/// and in the folders that are named.
+/// A compiler that has read the source file. Imports are searched in the file's folder, in its parents (for folders named after
+/// packages), and in the configured folders.
 fn compiler(service: &Service, proto: &Proto) -> Result<Compiler, Error> {
     let file = std::path::absolute(service.file(&proto.file))?;
     let mut known = ChainFileResolver::new();
@@ -123,12 +123,12 @@ fn built(known: impl FileResolver + 'static, file: &Path) -> Result<Compiler, Er
     Ok(compiler)
 }
 
-/// The service by which a server says whether it serves.
+/// The schema of the gRPC health service.
 pub(crate) fn health() -> Result<Schema, Problem> {
     own(HEALTH, include_str!("schema/health.proto").to_owned())
 }
 
-/// The service by which a server tells its methods, in a version: `v1`.
+/// The schema of the gRPC reflection service in a version such as `v1`.
 fn reflection(version: &str) -> Result<Schema, Problem> {
     let text =
         include_str!("schema/reflection.proto").replace("reflection.v1;", &format!("reflection.{version};"));
@@ -144,7 +144,7 @@ fn own(name: &str, text: String) -> Result<Schema, Problem> {
     Schema::decode(&built.encode_file_descriptor_set()).map_err(Problem::Setup)
 }
 
-/// A file that is part of the program.
+/// A `.proto` file that is embedded in Tally.
 #[derive(Debug)]
 struct Own {
     name: String,

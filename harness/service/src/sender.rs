@@ -13,12 +13,12 @@ use crate::answers::judged;
 use crate::lane::{Numbers, Requests};
 use crate::questions::{Questions, Which};
 
-/// Between two looks at whether the load is to end.
+/// Interval for polling whether the load should end.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// How long a connection lives where others stand behind the same address: a Service chooses a pod for each connection, and kept ones never
+/// Maximum age of a connection if several pods share the address: a Service picks a pod per connection, so kept connections never
 /// reach new pods.
 const LIFE: Duration = Duration::from_secs(10);
-/// Answers that may wait to be judged.
+/// Capacity of the channel for answers to be judged.
 const WAITING: usize = 16_384;
 
 /// A request that is over.
@@ -30,7 +30,7 @@ pub(crate) struct Judged {
     pub(crate) captured: String,
 }
 
-/// See the module.
+/// Sends a share of the load and checks the answers.
 pub(crate) struct Sender<'a> {
     pub(crate) service: &'a Service,
     pub(crate) plan: &'a Plan,
@@ -83,7 +83,7 @@ impl Sender<'_> {
             start: self.start,
             mode,
             seed: self.plan.seed,
-            // Who has connections ready never waits for one, and would not feel that a Service leads to a machine that is gone.
+            // No spare connections to a remote service: they would hide that a Service routes new connections to a dead machine.
             connections_min: if is_remote { 0 } else { most.min(16) },
             connections_max: most,
             life: is_remote.then_some(LIFE),
@@ -108,7 +108,7 @@ impl Sender<'_> {
                 }
             });
             let report = tally_load::run(&options, requests, control);
-            // Closes the channel, so that whoever listens ends when all is told.
+            // Closes the channel, so that the receiver ends after the last message.
             drop(options);
             judging
                 .join()

@@ -1,4 +1,4 @@
-//! A service as a system under test: started if the experiment says how, asked, and ended.
+//! A service as a system under test: started if the experiment says how, loaded, and stopped.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::remote::RemoteTarget;
 use crate::running::RunningService;
 use crate::{agent, trial};
 
-/// A service that Tally starts, or that runs somewhere already, and who loads it if this process does not.
+/// A service that Tally starts or that already runs, and the load agents, if any.
 #[derive(Clone, Copy, Debug)]
 pub struct Local<'a>(pub &'a Service, pub Option<Agents>);
 

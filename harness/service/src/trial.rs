@@ -1,4 +1,4 @@
-//! Plays one trial: load, faults and checks at the same time, then a question for everything that was acknowledged.
+//! Plays one trial: load, faults and checks at the same time, then a read-back of everything that was acknowledged.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -17,15 +17,15 @@ use crate::recorder::{Counts, Recorder};
 use crate::running::RunningService;
 use crate::sender::{Judged, Sender};
 
-/// Between preparation and the first request.
+/// Delay between the end of preparation and the first request.
 const LEAD: Duration = Duration::from_millis(100);
-/// Between two looks at memory.
+/// Interval between two memory samples.
 const SAMPLES: Duration = Duration::from_millis(200);
-/// How long is still asked for what was acknowledged when the trial was ended early.
+/// Time limit for the read-back if the trial was ended early.
 const HURRIED: Duration = Duration::from_secs(4);
 /// The most acknowledged requests that are asked for after one fault.
 const LATEST: usize = 10_000;
-/// While the load lasts, one in so many requests asks for what was acknowledged.
+/// During the load, read-backs run at about the load's rate divided by this.
 const SPARING: u32 = 4;
 
 /// Plays a trial on a running service and writes its files.
@@ -75,7 +75,7 @@ struct Trial<'a> {
     plan: &'a Plan,
     stage: &'a dyn Stage,
     recorder: Recorder,
-    /// Who sends, if this process does not.
+    /// The load agents; none if this process sends.
     agents: Option<Playing<'a>>,
     /// Due time and end of what was acknowledged, if there are faults.
     answered: Mutex<Vec<(u64, u64)>>,
@@ -148,7 +148,7 @@ impl Trial<'_> {
         })
     }
 
-    /// Sends the load, or hears the agents that do, until the last request is over.
+    /// Sends the load, or receives the reports of the agents that do, until the last request is finished.
     fn send(&self, numbers: &Numbers<'_>) -> Result<Vec<LaneReport>, Problem> {
         let is_ended = || {
             self.tell("load");
@@ -197,7 +197,7 @@ impl Trial<'_> {
         self.recorder.asked(which, asked, captured);
     }
 
-    /// Plays the faults; `healed` is told of each that is over.
+    /// Plays the faults, and sends each to `healed` when it is over.
     fn inject(&self, healed: &SyncSender<FaultRecord>) -> Vec<FaultRecord> {
         self.stage.before_faults(&|| self.flush(), &|| self.now());
         let called_off = || self.stage.is_ended();
@@ -206,14 +206,14 @@ impl Trial<'_> {
                 tracing::warn!(fault = fault.name, problem, "a fault was not confirmed");
             }
             self.stage.over(fault);
-            // Whoever asks again after faults may have failed, which is told at the end.
+            // The read-back thread may have failed; that is reported at the end.
             let _ = healed.send(fault.clone());
         };
         fault::play(self.running, self.plan, self.start, &called_off, &tell)
     }
 
-    /// After each of `faults` asks for what was acknowledged last, until the next one begins or the load is `sent`: sparingly, for the load
-    /// is being measured. After the load everything is asked for.
+    /// After each of `faults`, reads back the latest acknowledged requests until the next fault begins or the load is `sent`. The
+    /// rate is low because the load is being measured; everything is read back after the load.
     fn read_recent(&self, faults: &Receiver<FaultRecord>, sent: &AtomicBool) -> Result<(), Problem> {
         let mut healed = Vec::new();
         while let Ok(fault) = faults.recv() {
@@ -227,7 +227,7 @@ impl Trial<'_> {
                 .partition(|start| *start <= now);
             let next = later.into_iter().min().unwrap_or(u64::MAX);
             let is_over = || sent.load(Ordering::Acquire) || self.stage.is_ended() || self.now() >= next;
-            // While another fault is on nobody can tell missing from out of reach.
+            // While another fault is active, missing data cannot be distinguished from unreachable data.
             if begun.len() > healed.len() || is_over() {
                 continue;
             }
@@ -284,7 +284,7 @@ impl Trial<'_> {
         ));
     }
 
-    /// Looks at memory until told to stop, and once more then; the most that was seen.
+    /// Samples memory until `over` is set, and once more then; returns the peaks.
     fn sample(&self, over: &AtomicBool) -> [u64; 2] {
         let mut most = [0; 2];
         loop {

@@ -10,7 +10,7 @@ use tally_request::Scope;
 use crate::address;
 use tally_trial::Problem;
 
-/// The ways of a trial that can be hurt.
+/// The proxied routes of a trial.
 #[derive(Debug, Default)]
 pub(crate) struct Ways {
     /// In the order of the proxy's routes.
@@ -18,18 +18,18 @@ pub(crate) struct Ways {
     pub(crate) proxy: Option<Proxy>,
 }
 
-/// The connections that one makes to another.
+/// The connections from the load or a program to another program.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Way {
     /// A program, or [`LOAD`].
     pub(crate) from: String,
     pub(crate) to: String,
-    /// Where `from` finds it.
+    /// The proxy port that `from` connects to.
     port: u16,
 }
 
 impl Ways {
-    /// Opens one for each pair that a fault of the plan can come between. `addresses` are those of the service that is asked.
+    /// Opens a route for each pair that a fault of the plan can separate. `addresses` are those of the service under load.
     pub(crate) fn open(
         service: &Service,
         plan: &Plan,
@@ -69,13 +69,13 @@ impl Ways {
         Ok(Self { all, proxy })
     }
 
-    /// Where the load has to go if its way can be hurt.
+    /// The proxy addresses for the load, if its route is proxied.
     pub(crate) fn entry(&self) -> Option<Vec<SocketAddr>> {
         let way = self.all.iter().find(|way| way.from == LOAD)?;
         Some(vec![SocketAddr::from((Ipv4Addr::LOCALHOST, way.port))])
     }
 
-    /// Has a program find the others by the ways that lead there.
+    /// Replaces the ports by which `program` reaches other programs with those of its proxied routes.
     pub(crate) fn lead(&self, program: &str, ports: &mut [(String, u16)]) {
         for way in self.all.iter().filter(|way| way.from == program) {
             for (_, port) in ports.iter_mut().filter(|(name, _)| *name == way.to) {

@@ -10,10 +10,10 @@ use crate::problem::Problem;
 /// A stream of text.
 pub(crate) type Source = Box<dyn BufRead + Send>;
 
-/// How much of a file its encoding is told by, and how much is read at a time.
+/// Bytes used to detect the encoding, and the size of each read.
 const CHUNK: usize = 64 << 10;
 
-/// The bytes of a file as UTF-8, and the code page that what is not UTF-8 is declared to be in.
+/// The bytes of a file as UTF-8, and the declared code page for any bytes that are not UTF-8.
 pub(crate) fn decoded(
     mut file: impl Read + Send + 'static,
 ) -> Result<(Source, Option<&'static Encoding>), Problem> {
@@ -42,7 +42,7 @@ pub(crate) fn decoded(
     })
 }
 
-/// What the system says of a file that cannot be read, or what was found in the stream.
+/// Converts an I/O error, or an error found while decoding, into a problem.
 pub(crate) fn unreadable(error: io::Error) -> Problem {
     match error.downcast::<Problem>() {
         Ok(problem) => problem,

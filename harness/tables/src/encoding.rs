@@ -1,4 +1,4 @@
-//! Which encoding a file is in: by its mark, by what it declares, or because only one is possible.
+//! Detects a file's encoding: by its byte order mark, by a declaration, or because only one is possible.
 
 use std::borrow::Cow;
 
@@ -9,7 +9,7 @@ use crate::problem::{Problem, quoted};
 /// How the bytes of a file become text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Coding {
-    /// UTF-8 after a mark of `mark` bytes. What is not UTF-8 is in `declared`, if the file names a code page.
+    /// UTF-8 after a byte order mark of `mark` bytes. Invalid bytes are read in the code page `declared`, if the file names one.
     Bytes {
         mark: usize,
         declared: Option<&'static Encoding>,
@@ -25,7 +25,7 @@ pub(crate) enum Coding {
 const SAVE_AS_UTF_8: &str =
     "save the file as UTF-8 (in Excel `CSV UTF-8`, in an editor `Save with encoding`)";
 
-/// Beginnings of files that hold no text but are often taken for it.
+/// Magic numbers of binary formats that are often mistaken for text.
 const NOT_TEXT: [(&[u8], &str, &str); 8] = [
     (
         b"PK\x03\x04",
@@ -64,7 +64,7 @@ const NOT_TEXT: [(&[u8], &str, &str); 8] = [
 /// The first place that cannot be read, with its line.
 pub fn text(bytes: &[u8]) -> Result<String, Problem> {
     let text = decode(bytes)?;
-    // Lines of an old Mac, which no format of text knows any more.
+    // Classic Mac line endings (CR alone), which current text formats do not support.
     let is_old = text.contains('\r') && !text.contains('\n');
     Ok(if is_old { text.replace('\r', "\n") } else { text })
 }
@@ -145,7 +145,7 @@ fn declared(start: &[u8]) -> Result<Option<&'static Encoding>, Problem> {
         };
         let is_label = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
         let label: String = after.trim_start().chars().take_while(|c| is_label(*c)).collect();
-        // Python and editors write `latin-1` and `utf_8`, which the standard has with other marks between.
+        // Python and editors write `latin-1` and `utf_8`; the standard's labels use other punctuation.
         let plain = label.replace('_', "-").replace("latin-", "latin");
         return match Encoding::for_label(plain.as_bytes()) {
             Some(encoding) => Ok(Some(encoding)),
@@ -176,7 +176,7 @@ const CODE_PAGES: [&Encoding; 14] = [
     encoding_rs::EUC_KR,
 ];
 
-/// The text of bytes that are UTF-8, in the declared code page, or alike in every code page.
+/// Decodes bytes that are UTF-8, in the declared code page, or the same in every code page.
 pub(crate) fn narrow<'b>(
     bytes: &'b [u8],
     declared: Option<&'static Encoding>,
@@ -207,7 +207,7 @@ pub(crate) fn narrow<'b>(
     }
 }
 
-/// What a word could be.
+/// A problem that shows the possible readings of a word.
 fn ambiguous(word: &[u8]) -> Problem {
     let mut readings: Vec<(&str, Cow<'_, str>)> = Vec::new();
     for encoding in CODE_PAGES {
@@ -229,7 +229,7 @@ fn ambiguous(word: &[u8]) -> Problem {
     Problem::new(message, SAVE_AS_UTF_8)
 }
 
-/// Where the first byte stands that is not UTF-8.
+/// The offset of the first byte that is not UTF-8.
 fn strange(bytes: &[u8]) -> usize {
     str::from_utf8(bytes).map_or_else(|error| error.valid_up_to(), str::len)
 }

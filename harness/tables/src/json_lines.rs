@@ -105,7 +105,7 @@ impl<R: BufRead> Objects<R> {
     }
 }
 
-/// The columns of the objects of the beginning, in the order in which they are met.
+/// The keys of the objects in `start`, in order of first appearance.
 pub(crate) fn columns(start: &[u8], more: bool) -> Result<Vec<String>, Problem> {
     let mut objects = Objects::new(start);
     let mut columns: Vec<String> = Vec::new();

@@ -6,7 +6,7 @@ use crate::number::{Decimals, reading};
 use crate::problem::Problem;
 use crate::records::Records;
 
-/// What stands between fields; the first come first where two would do, since commas stand in texts, too.
+/// Field separators in order of preference; the comma is last because it also occurs in text.
 const SEPARATORS: [u8; 4] = [b'\t', b'|', b';', b','];
 
 /// Separates nothing: for files of one column.
@@ -16,12 +16,12 @@ const NONE: u8 = 0x1f;
 #[derive(Debug)]
 pub(crate) struct Layout {
     pub(crate) separator: u8,
-    /// The line of the names.
+    /// The line of the column names.
     pub(crate) line: u64,
     pub(crate) decimals: Decimals,
 }
 
-/// A row of the beginning.
+/// A row of the sample from the start of the file.
 struct Seen {
     line: u64,
     cells: Vec<String>,
@@ -76,7 +76,7 @@ fn told(start: &[u8]) -> Option<u8> {
     let line = line.strip_prefix(b"\"").unwrap_or(line);
     let (name, value) = line.split_at_checked(4)?;
     let (separator, rest) = value.split_first()?;
-    // Programs that save it as a row of their own add quotes and separators.
+    // Programs that save this line as a row add quotes and separators.
     let ends = rest.iter().all(|byte| b"\" ,;\t|".contains(byte));
     let is_mark = separator.is_ascii_punctuation() || *separator == b'\t';
     (name.eq_ignore_ascii_case(b"sep=") && ends && is_mark && *separator != b'"').then_some(*separator)
@@ -101,7 +101,8 @@ fn separated(start: &[u8], more: bool) -> Result<(u8, Vec<Seen>), Problem> {
     }
 }
 
-/// Grows with how many rows have the commonest number of fields, if that is more than one and most have it once it was met.
+/// Scores a separator by how many rows have the most common field count. 0 unless that count is above 1 and most rows have it
+/// from its first occurrence on.
 fn alike(rows: &[Seen]) -> usize {
     let with = |width: usize| rows.iter().filter(|row| row.cells.len() == width).count();
     let widths = rows.iter().map(|row| row.cells.len()).filter(|width| *width > 1);
@@ -109,7 +110,7 @@ fn alike(rows: &[Seen]) -> usize {
         return 0;
     };
     let since = rows.iter().skip_while(|row| row.cells.len() != width).count();
-    // Of two that are as common, the one that is there from the first row on: others stand in texts.
+    // On a tie, prefer the separator that fits from the first row on; the other probably occurs inside text.
     let first = usize::from(since == rows.len());
     if alike * 2 > since { alike * 2 + first } else { 0 }
 }

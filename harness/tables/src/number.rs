@@ -3,26 +3,26 @@
 /// What a number can mean.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Reading {
-    /// Only this.
+    /// Unambiguous.
     One(f64),
     /// `1.234` and `1,234`: the first if the mark is a point of decimals, the second if it divides thousands.
     Either { decimal: f64, thousands: f64 },
 }
 
-/// Which sign stands before decimals in a table.
+/// The decimal separator of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Decimals {
     Point,
     Comma,
-    /// No number of the table says it. Beside semicolons it is a comma, since that is why they stand there; a point may still
-    /// divide thousands or come from a program that writes English.
+    /// No number shows it, and fields are separated by semicolons. A comma is then decimal, since that is why semicolons are
+    /// used; a point may separate thousands or come from a program with an English locale.
     Semicolons,
-    /// Nothing says it.
+    /// Nothing in the table indicates it.
     Unknown,
 }
 
 impl Decimals {
-    /// As the numbers of a table show it that can be read in one way only; without any, as is usual beside `separator`.
+    /// Infers the decimal separator from the unambiguous numbers of a table, or else from the field `separator`.
     pub(crate) fn of<'c>(cells: impl Iterator<Item = &'c str>, separator: u8) -> Self {
         let (mut points, mut commas) = (false, false);
         for cell in cells.filter(|cell| matches!(reading(cell), Some(Reading::One(_)))) {
@@ -89,7 +89,7 @@ fn parse(text: &str, decimal: char) -> Option<f64> {
         None => ("", mantissa.strip_prefix('+').unwrap_or(mantissa)),
     };
     let (whole, fraction) = digits.split_once(decimal).unwrap_or((digits, ""));
-    // Nobody divides thousands before an exponent: `1.234E+03` is 1234 everywhere.
+    // A number with an exponent has no thousands separators: `1.234E+03` is 1234 in every locale.
     let whole = match exponent {
         Some(_) => whole.to_owned(),
         None => ungrouped(whole, decimal)?,
@@ -107,7 +107,7 @@ fn parse(text: &str, decimal: char) -> Option<f64> {
     value.is_finite().then_some(value)
 }
 
-/// The digits without what divides thousands, which is one sign throughout and stands before every three of them.
+/// Removes thousands separators, which must all be the same character and precede groups of three digits.
 fn ungrouped(whole: &str, decimal: char) -> Option<String> {
     let is_mark = |c: char| match c {
         '.' | ',' => c != decimal,
@@ -126,7 +126,7 @@ fn ungrouped(whole: &str, decimal: char) -> Option<String> {
         };
         length && group.bytes().all(|byte| byte.is_ascii_digit())
     };
-    // `0.234` is no number of thousands.
+    // The point in `0.234` cannot be a thousands separator.
     let fits = is_mark(mark) && !whole.starts_with('0') && groups.iter().enumerate().all(fits);
     fits.then(|| groups.concat())
 }
@@ -166,7 +166,7 @@ mod tests {
         }
     }
 
-    /// `1.234` is 1234 to some and less than 2 to others.
+    /// `1.234` is 1234 in some locales and less than 2 in others.
     #[test]
     fn what_can_be_two_numbers_is_decided_by_the_rest_of_the_table() {
         let either = reading("1.234").unwrap();

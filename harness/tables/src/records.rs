@@ -10,7 +10,7 @@ use crate::problem::Problem;
 /// The longest record, in bytes: a day of minutes is 10 KB, and a quote that nobody closed has no end.
 const MAX_RECORD: usize = 16 << 20;
 
-/// Follows the last row as a record of its own, unless a quote is still open.
+/// A sentinel appended to the input. It becomes a record of its own unless a quote is still open.
 const END: &[u8] = b"\x04";
 
 /// The records of a text, empty lines left out.
@@ -37,7 +37,7 @@ impl<R: BufRead> Records<R> {
         }
     }
 
-    /// Reads the next record and tells its line; none after the last.
+    /// Reads the next record and returns its line; none after the last.
     pub(crate) fn next(&mut self, record: &mut ByteRecord) -> Result<Option<u64>, Problem> {
         let lines = self.reader.get_mut();
         lines.begun = None;
@@ -74,7 +74,7 @@ fn open_quote(line: u64) -> Problem {
     .at(line)
 }
 
-/// Hands a text on one line at a time, so that it is known in which line a record begins.
+/// Passes the text on one line at a time, to track the line in which each record begins.
 struct Lines<R> {
     source: R,
     /// The line that was handed on last.

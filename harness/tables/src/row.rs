@@ -9,7 +9,7 @@ use crate::encoding::narrow;
 use crate::number::{Decimals, Reading, reading};
 use crate::problem::{Problem, quoted};
 
-/// A row that stands for itself.
+/// A row that owns its fields.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
     /// The line it begins in, from 1.
@@ -68,7 +68,7 @@ impl<'t> Record<'t> {
     /// The number in a field.
     ///
     /// # Errors
-    /// If it is none, or could be two.
+    /// If the field is not a number, or is ambiguous.
     pub fn number(&self, column: usize) -> Result<f64, Problem> {
         let text = self.text(column)?;
         let Some(reading) = reading(&text) else {
@@ -87,7 +87,7 @@ impl<'t> Record<'t> {
     /// The whole number from 0 in a field, which may be written `363.0` or `3.63E+02`.
     ///
     /// # Errors
-    /// If it is none.
+    /// If the field is not such a number.
     pub fn count(&self, column: usize) -> Result<u64, Problem> {
         let bytes = self.bytes(column);
         if (1..=18).contains(&bytes.len()) && bytes.iter().all(u8::is_ascii_digit) {
@@ -97,7 +97,7 @@ impl<'t> Record<'t> {
         }
         let text = self.text(column)?;
         let is_count = |value: &f64| *value >= 0.0 && value.fract() == 0.0 && *value < 2_f64.powi(53);
-        // Where nothing says which mark it is, it divides thousands: a count has no decimals.
+        // An ambiguous separator is taken to separate thousands, because a count has no decimals.
         let value = reading(&text).and_then(|reading| match (self.decimals.value(&text, reading), reading) {
             (None, Reading::Either { thousands, .. }) => Some(thousands),
             (value, _) => value,

@@ -17,7 +17,7 @@ use crate::problem::{Problem, quoted};
 use crate::records::Records;
 use crate::row::{Record, Row};
 
-/// How much of a file its layout is told by, in bytes.
+/// Bytes of a file that are used to detect its layout.
 const SAMPLE: u64 = 256 << 10;
 
 /// The most columns that a message lists.
@@ -25,8 +25,8 @@ const MAX_LISTED: usize = 20;
 
 /// A table: fields separated by `,`, `;`, tab or `|` below a row of names, or JSON Lines.
 ///
-/// It is an iterator of [`Row`]s; who needs numbers, or few columns of many, takes [`Table::advance`]. After a problem
-/// there are no more rows.
+/// It is an iterator of [`Row`]s; use [`Table::advance`] to read numbers, or a few columns of many. After a problem there are no
+/// more rows.
 pub struct Table {
     file: Option<String>,
     headers: Vec<String>,
@@ -121,7 +121,7 @@ impl Table {
     /// The number of a column by its name, if it is there: as written, in another letter case, or with other marks between its words.
     ///
     /// # Errors
-    /// If several columns are called so.
+    /// If several columns match the name.
     pub fn optional(&self, name: &str) -> Result<Option<usize>, Problem> {
         let named = |is_meant: &dyn Fn(&str) -> bool| {
             let headers = self.headers.iter().enumerate();
@@ -151,7 +151,7 @@ impl Table {
     /// The number of a column that must be there.
     ///
     /// # Errors
-    /// If it is not, with those that are; or if several are called so.
+    /// If the column is missing (the error lists the existing ones), or several match the name.
     pub fn column(&self, name: &str) -> Result<usize, Problem> {
         self.optional(name)?.ok_or_else(|| {
             let there = self.headers.iter().filter(|header| !header.is_empty());

@@ -1,4 +1,4 @@
-//! The same table gives the same rows, however it was saved; what cannot be known is told with its place.
+//! The same table gives the same rows, however it was saved; ambiguities are reported with their position.
 #![allow(clippy::unwrap_used, reason = "tests fail by panicking")]
 
 use std::io::Cursor;
@@ -237,7 +237,7 @@ fn a_file_is_named_by_its_path() {
     assert_eq!(Table::open(&file).unwrap().count(), 2);
 }
 
-/// A row is found and told long before the memory of the machine is full.
+/// A row with an unclosed quote is reported long before it fills the memory.
 #[test]
 fn a_quote_without_end_is_refused_early() {
     let mut long = b"a,b\n1,2\n3,\"".to_vec();

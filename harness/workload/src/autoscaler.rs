@@ -13,7 +13,7 @@ use tally_kubernetes::Error;
 
 use crate::server::Server;
 
-/// Who changes it, for `managedFields`.
+/// The field manager name, for `managedFields`.
 const MANAGER: &str = "tally";
 /// How long finalizers and the garbage collector may take to remove one.
 const GONE: Duration = Duration::from_mins(1);
@@ -48,7 +48,7 @@ pub(crate) fn least(object: &DynamicObject) -> u64 {
         .max(1)
 }
 
-/// What can be written again of an object: no status, uid, version or time stamp.
+/// A copy of an object that can be applied again: without status, uid, version and timestamp.
 pub(crate) fn bare(object: &DynamicObject) -> DynamicObject {
     let mut bare = object.clone();
     bare.metadata.resource_version = None;
@@ -109,13 +109,13 @@ impl<'a> Autoscalers<'a> {
         }
     }
 
-    /// The same, but the server only says what it would do.
+    /// Makes all writes server-side dry runs.
     pub(crate) const fn dry_run(mut self) -> Self {
         self.parameters.dry_run = true;
         self
     }
 
-    /// In the version that the server offers, whose fields are the same.
+    /// Sets the API version that the server offers; the fields are the same.
     fn typed(&self, mut object: DynamicObject) -> DynamicObject {
         if self.kind == Kind::HorizontalPodAutoscaler {
             object.types = Some(TypeMeta {

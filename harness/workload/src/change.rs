@@ -13,7 +13,7 @@ use crate::restore::RestoreRecord;
 use crate::server::Server;
 use crate::{manifest, scaler};
 
-/// A change that the server would take.
+/// A change that passed the server's dry run.
 #[derive(Debug)]
 pub(crate) struct Change {
     namespace: String,
@@ -87,7 +87,7 @@ impl Change {
         }))
     }
 
-    /// Deletes the autoscaler that was found; the note is written by then.
+    /// Deletes the autoscaler that was found; the restore note must be written first.
     pub(crate) fn remove_found(&self, server: &Server) -> Result<(), Error> {
         let Some(found) = &self.found else { return Ok(()) };
         let api = Autoscalers::new(server, &self.namespace, Kind::of(found));
@@ -95,7 +95,7 @@ impl Change {
             .map_or(Ok(()), |live| api.delete(&live))
     }
 
-    /// Makes the change; the note is written by then.
+    /// Applies the change; the restore note must be written first.
     pub(crate) fn apply(&self, server: &Server) -> Result<(), Error> {
         if self.note.displaced.is_some() {
             self.remove_found(server)?;
@@ -141,7 +141,7 @@ fn dry_run(
     api(found).update(&found.name_any(), |_| ())?;
     if workload.recreate_autoscaler || Kind::of(found) != Kind::of(wanted) {
         api(found).delete(found)?;
-        // Admission comes before storage, so this answer says that it could be created again.
+        // Admission runs before storage, so "already exists" shows that the object could be created again.
         match api(found).create(found) {
             Ok(_) | Err(Error::Exists { .. }) => {}
             Err(error) => return Err(error),

@@ -35,41 +35,41 @@ const SAMPLES: [&str; 4] = ["metrics.k8s.io", "v1beta1", "PodMetrics", "pods"];
 /// How long the first lists may take.
 const LISTED: Duration = Duration::from_secs(20);
 
-/// A workload that is held and watched until this is finished or dropped.
+/// A workload that is locked and watched until this is finished or dropped.
 #[derive(Debug)]
 pub struct Deployed {
     pub(crate) server: Server,
     pub(crate) workload: Workload,
     pub(crate) view: Arc<View>,
     pub(crate) route: Route,
-    /// Which pods are its own.
+    /// The label selector of its pods.
     pub(crate) selector: Value,
-    /// Those that a fault may kill.
+    /// The machines that a fault may kill.
     pub(crate) machines: Vec<String>,
-    /// As it was found.
+    /// Its autoscaler before the trial.
     autoscaler: Option<DynamicObject>,
-    /// What the trial does to it.
+    /// The trial's change to the autoscaler.
     pub(crate) change: Option<Change>,
-    /// The user's program that decides instead.
+    /// The user's scaling program, which replaces the autoscaler.
     program: Option<Program>,
     held: Mutex<Held>,
 }
 
-/// What is ours until the end.
+/// What the trial holds and must release at its end.
 #[derive(Debug, Default)]
 struct Held {
     lock: Option<LeaseLock>,
     /// What has to be put back, once something may have been changed.
     note: Option<RestoreRecord>,
-    /// Asks the user's program.
+    /// The task that queries the user's scaling program.
     scaler: Option<AbortHandle>,
     /// Machines that are down for a fault.
     down: BTreeSet<String>,
 }
 
 impl Deployed {
-    /// Holds the workload of `service`, undoes what a run left changed that was killed, and finds what belongs to it. `faults` are the
-    /// kinds of the faults to come. Also returns messages for the user.
+    /// Locks the workload of `service`, undoes changes left by a killed run, and finds the workload's related objects. `faults`
+    /// are the kinds of the planned faults. Also returns messages for the user.
     ///
     /// # Errors
     /// What is not there, not allowed or cannot be reached, with its remedy; nothing of the trial was changed by then.
@@ -196,7 +196,7 @@ impl Deployed {
         )
     }
 
-    /// Whoever carries out what the user's program decides, if there is one.
+    /// The scaler that carries out the decisions of the user's program, if there is one.
     fn scaler(&self) -> Option<Scaler> {
         let (server, name) = (&self.server, &self.workload.object);
         self.program.as_ref()?;
@@ -237,7 +237,7 @@ impl Deployed {
         }
     }
 
-    /// Writes down that a fault has a machine down, or no longer, so that `tally down` starts it if nobody else is left to.
+    /// Records that a fault has stopped or restarted a machine, so that `tally down` can start it if this process dies.
     pub(crate) fn note_outage(&self, machine: &str, is_down: bool) -> Result<(), tally_chaos::Problem> {
         let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
         if is_down {
@@ -252,10 +252,10 @@ impl Deployed {
         noted.unwrap_or(Ok(())).map_err(tally_chaos::Problem)
     }
 
-    /// Ends the record of the trial, puts back what was changed, and lets others have the workload.
+    /// Closes the trial's record, undoes all changes, and releases the lock.
     ///
     /// # Errors
-    /// What is not as it was, or not written.
+    /// What could not be restored or written.
     pub fn finish(&self) -> Result<(), String> {
         let written = self.view.close().map_err(|error| error.to_string());
         let held = std::mem::take(&mut *self.held.lock().unwrap_or_else(PoisonError::into_inner));
@@ -270,7 +270,7 @@ impl Deployed {
         let left = match put.transpose() {
             Ok(put) => put.filter(|put| put.is_left).map(|put| put.text),
             Err(problem) => {
-                // The note stays for whoever comes next.
+                // The restore note stays for the next run.
                 lock.leave();
                 return Err(format!("{problem}; {again}"));
             }
@@ -292,7 +292,7 @@ impl Drop for Deployed {
     }
 }
 
-/// Puts back what a run of `service` left changed that was killed; says what that was, if anything.
+/// Undoes the changes left by a killed run of `service`; returns a description of them, if there were any.
 ///
 /// # Errors
 /// If that run is not gone, or something cannot be put back.

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use tally_chaos::Problem;
 
-/// Kills the container `$1` and says so when it does not run any more. Starts it again when standard input closes, which happens at once if
-/// Tally is killed, and after `$2` seconds at the latest. What nobody hears must not end the script: hence no SIGPIPE.
+/// Kills the container `$1` and reports when it has stopped. Restarts it when standard input closes, which happens at once if
+/// Tally is killed, or after `$2` seconds at the latest. SIGPIPE is ignored, so that a closed output cannot end the script.
 const KEEP: &str = r#"
 trap '' PIPE
 timeout 60 docker kill "$1" >/dev/null && timeout 60 docker wait "$1" >/dev/null && echo gone && timeout "$2" cat >/dev/null
@@ -58,7 +58,7 @@ impl Outage {
     /// Waits until Docker says that the machine does not run.
     ///
     /// # Errors
-    /// What Docker has against it.
+    /// Docker's error message.
     pub(crate) fn gone(&mut self) -> Result<(), Problem> {
         let mut line = String::new();
         let read = self.told.as_mut().map(|told| told.read_line(&mut line));
@@ -86,7 +86,7 @@ impl Outage {
         }
     }
 
-    /// The first line that the script complained with.
+    /// The first line of the script's error output.
     fn complaint(&mut self) -> String {
         let mut line = String::new();
         let told = self.keeper.stderr.take().map(BufReader::new);
@@ -98,7 +98,7 @@ impl Outage {
     }
 }
 
-/// What a container of this machine's Docker says, or why there is no answer.
+/// Runs `docker` and returns its output, or why it failed.
 fn ask(arguments: &[&str]) -> Result<String, String> {
     let answer = Command::new("docker").args(arguments).output();
     let answer = answer.map_err(|error| format!("docker: {error}"))?;
@@ -169,7 +169,7 @@ mod tests {
         std::fs::remove_dir_all(&folder).unwrap();
     }
 
-    /// All that the script has of Tally are its pipes. They close when Tally is killed.
+    /// The script is connected to Tally only by its pipes, which close when Tally is killed.
     #[test]
     fn a_machine_is_started_again_if_nobody_is_left_to_say_so() {
         let folder = folder("left");
@@ -185,11 +185,11 @@ mod tests {
         std::fs::remove_dir_all(&folder).unwrap();
     }
 
-    /// What Docker refuses is told in its words, and the machine is started all the same: the refusal may have come too late.
+    /// Docker's error is reported verbatim, and the machine is still started: it may have been killed before the error.
     #[test]
     fn a_refusal_is_told() {
         let folder = folder("refused");
-        // Nothing can be written through it.
+        // A dangling link, so that `touch` fails.
         symlink("nowhere/kill", folder.join("kill")).unwrap();
         let mut outage = outage(&folder);
         let Problem(why) = outage.gone().unwrap_err();

@@ -13,7 +13,7 @@ use crate::rights::Need;
 
 pub(crate) use pod_loss::api;
 
-/// The fault of an order.
+/// Creates the fault for an order.
 pub(crate) fn make<'a>(
     deployed: &'a Deployed,
     kind: &FaultKind,

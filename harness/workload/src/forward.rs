@@ -1,4 +1,4 @@
-//! A port of this machine that leads through the API server to the ready pods of a workload, each connection to the next.
+//! A local port that forwards connections through the API server to a workload's ready pods, round-robin.
 
 use std::error::Error;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -11,9 +11,9 @@ use tokio::sync::Semaphore;
 
 use crate::view::View;
 
-/// Each is a connection to the API server, which has other work to do. Further ones wait.
+/// Maximum concurrent connections; each one loads the API server. Further ones wait.
 const MOST: usize = 256;
-/// After a connection could not be taken, as when this process has too many open files.
+/// Delay after a failed accept, as when this process has too many open files.
 const PAUSE: std::time::Duration = std::time::Duration::from_millis(100);
 
 /// Listens as long as the runtime lives; returns where.

@@ -16,9 +16,9 @@ use crate::{lock, machine, rights, route, watch};
 pub(crate) struct Found {
     pub(crate) route: Route,
     pub(crate) autoscaler: Option<DynamicObject>,
-    /// What the trial does to it.
+    /// The trial's change to the autoscaler.
     pub(crate) change: Option<Change>,
-    /// Machines that a fault may kill; empty if none is to.
+    /// Machines that a fault may kill; empty if no fault kills one.
     pub(crate) machines: Vec<String>,
 }
 
@@ -53,7 +53,7 @@ impl Found {
             machine::can_cut_off(server, object)?;
         }
         let maker = match &autoscaler {
-            // A program cannot take the place of KEDA, which is told as for any other owner.
+            // A scaling program cannot replace KEDA; that case is rejected like any other owner.
             Some(made) if workload.changes_autoscaler() && workload.scaler.is_none() => {
                 scaled_object(server, workload, made)?
             }
@@ -72,8 +72,8 @@ impl Found {
     }
 }
 
-/// Looks whether a trial of `service` could begin, so that no arm of a comparison is refused after others were played. Only what a killed
-/// run left changed is put back, and told.
+/// Checks that a trial of `service` could begin, so that no arm of a comparison is refused after others were played. Changes
+/// nothing, except that it undoes and reports changes left by a killed run.
 ///
 /// # Errors
 /// What is not there, not allowed or not taken, with its remedy.
@@ -109,7 +109,7 @@ fn scaled_object(
         .map_err(|error| Problem::Setup(error.to_string()))
 }
 
-/// Whether KEDA scales the workload, or will in the trial. What cannot be read is told elsewhere.
+/// Whether KEDA scales the workload, or will in the trial. Read errors are reported elsewhere.
 pub(crate) fn involves_keda(server: &Server, service: &Service, workload: &Workload) -> bool {
     let there = autoscaler(server, workload).ok().flatten();
     there
@@ -203,7 +203,7 @@ mod tests {
 
     use super::*;
 
-    /// An autoscaler is that of the workload if kind, name and group are; the version may be an older one.
+    /// An autoscaler belongs to the workload if its target's kind, name and group match; the version may be older.
     #[test]
     fn an_autoscaler_is_known_by_its_target() {
         let scales = |target: Value| {

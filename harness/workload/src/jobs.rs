@@ -17,9 +17,9 @@ use tokio::runtime::Handle;
 use crate::deployed::Deployed;
 use crate::{fault, pods};
 
-/// As deploy/image.sh calls it.
+/// The image name that deploy/image.sh uses.
 const IMAGE: &str = "tally:dev";
-/// Between two looks at whether the run was interrupted.
+/// Interval for polling whether the run was interrupted.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long the pods may take to run.
 const START: Duration = Duration::from_mins(2);
@@ -63,7 +63,7 @@ fn job(image: &str, agents: u32, longest: Duration, selector: &Value) -> Value {
     })
 }
 
-/// Returns when so many agents run.
+/// Starts the Job and returns when all agents run.
 pub(crate) fn start(
     deployed: &Deployed,
     agents: u32,

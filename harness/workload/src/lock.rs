@@ -24,9 +24,9 @@ use crate::docker;
 use crate::restore::{RestoreRecord, put_back};
 use crate::server::Server;
 
-/// Who has not renewed a Lease for so long is taken for dead.
+/// A holder that has not renewed its Lease for this long is considered dead.
 const LENGTH: Duration = Duration::from_secs(30);
-/// Between two renewals.
+/// Interval between two renewals.
 const RENEW: Duration = Duration::from_secs(10);
 /// The annotation with what has to be put back; the API server takes 256 KiB of annotations.
 const NOTE: &str = "tally.dev/put-back";
@@ -65,13 +65,13 @@ fn host() -> String {
     name.trim().to_owned()
 }
 
-/// Whether a holder still runs, if it is a process of this machine. Of others only time tells.
+/// Whether a holder on this machine still runs; none for other machines, where only the Lease's expiry shows it.
 fn runs(holder: &str, host: &str, is_there: impl Fn(&str) -> bool) -> Option<bool> {
     let (other, process) = holder.rsplit_once('/')?;
     (other == host).then(|| is_there(process))
 }
 
-/// Whether it runs. One that was killed may stay in the list until its parent has heard of it (state Z, man 5 proc).
+/// Whether a process runs. A killed one stays listed until its parent reaps it (state Z, man 5 proc).
 fn is_there(process: &str) -> bool {
     let stat = std::fs::read_to_string(Path::new("/proc").join(process).join("stat"));
     let state = stat.ok().and_then(|stat| {
@@ -82,7 +82,7 @@ fn is_there(process: &str) -> bool {
 }
 
 impl LeaseLock {
-    /// Takes the workload, and puts back what a run left changed that is gone; the second is what was put back, for people.
+    /// Locks the workload and undoes changes left by a dead run; the second value describes what was undone.
     ///
     /// # Errors
     /// If another run has it, or what was left cannot be put back.
@@ -149,16 +149,16 @@ impl LeaseLock {
         written.map(|_| ())
     }
 
-    /// Lets others have the workload; everything is put back by then.
+    /// Releases the lock; everything must be restored first.
     ///
     /// # Errors
-    /// If the Lease is left.
+    /// If the Lease cannot be deleted.
     pub(crate) fn release(self, server: &Server) -> Result<(), String> {
         self.renewal.abort();
         delete(server, &self.namespace, &self.name)
     }
 
-    /// Stops renewing it and leaves it, with its note, to whoever comes next.
+    /// Stops renewing the Lease and leaves it, with its note, for the next run.
     pub(crate) fn leave(self) {
         self.renewal.abort();
     }
@@ -173,7 +173,7 @@ fn delete(server: &Server, namespace: &str, name: &str) -> Result<(), String> {
     }
 }
 
-/// Undoes what a run left that is gone, and removes its Lease; tells what was put back, if there was anything.
+/// Undoes the changes of a dead run and removes its Lease; returns a description of what was undone, if anything.
 ///
 /// # Errors
 /// If the run is not gone, or something cannot be put back.
@@ -192,7 +192,7 @@ pub(crate) fn clear(server: &Server, workload: &WorkloadName) -> Result<Option<S
         .unwrap_or_default();
     let lives = match runs(&holder, &host(), is_there) {
         Some(lives) => lives,
-        // Clocks of two machines differ, so what counts is whether it is renewed while we look.
+        // Clocks of two machines differ, so what counts is whether the Lease is renewed while we watch.
         None => server.runtime.block_on(renewed(&api, &name, &lease)),
     };
     if lives {
@@ -219,7 +219,7 @@ pub(crate) fn clear(server: &Server, workload: &WorkloadName) -> Result<Option<S
     Ok((!told.is_empty()).then(|| told.join("; ")))
 }
 
-/// Starts the machines that a run left down, by `act`; says which.
+/// Calls `act` to start each machine that a run left down; returns a message that names them.
 fn start(down: &str, act: impl Fn(&str) -> Result<(), String>) -> Result<Option<String>, Problem> {
     let machines: Vec<&str> = down.split(',').filter(|name| !name.is_empty()).collect();
     for name in &machines {
@@ -282,7 +282,7 @@ mod tests {
 
     use super::*;
 
-    /// Every machine that a killed run left down is started; one that is not keeps the note of it.
+    /// Every machine that a killed run left down is started; if one fails to start, its note stays.
     #[test]
     fn machines_that_are_down_are_started() {
         let started = RefCell::new(Vec::new());
@@ -306,7 +306,7 @@ mod tests {
         assert_eq!(told("there/17", false), None);
         assert_eq!(told("", false), None);
         assert!(is_there(&std::process::id().to_string()));
-        // Ended, and nobody has asked how: the kernel keeps it in the list.
+        // A zombie: it has exited but was not reaped, so the kernel still lists it.
         let mut child = std::process::Command::new("true").spawn().unwrap();
         let ended = (0..1_000).any(|_| {
             std::thread::sleep(Duration::from_millis(10));

@@ -101,7 +101,7 @@ fn must_be_of_kind(fault: &str, all: &[Machine]) -> Result<(), Problem> {
     }
 }
 
-/// The machines that may be killed, among `all` of the cluster; the load goes to the host `door`.
+/// The machines that may be killed, among `all` of the cluster; the load goes to the host `route`.
 fn spare<'a>(all: &'a [Machine], workload: &Workload, route: &str) -> Result<Vec<&'a Machine>, Problem> {
     must_be_of_kind("node-kill", all)?;
     let more = "give the cluster one more worker: a line `- role: worker` in `nodes` of kind's configuration";
@@ -137,7 +137,7 @@ fn spare<'a>(all: &'a [Machine], workload: &Workload, route: &str) -> Result<Vec
     Ok(spare)
 }
 
-/// The names of the machines that `node-kill` may kill. `object` is the workload, and the load goes to the host `door`.
+/// The names of the machines that `node-kill` may kill. `object` is the workload, and the load goes to the host `route`.
 ///
 /// # Errors
 /// If there is none, with the remedy.
@@ -207,7 +207,7 @@ mod tests {
         })
     }
 
-    /// The machines to spare, with spaces, or what is wrong and the remedy.
+    /// The machines that may be killed, separated by spaces, or what is wrong and the remedy.
     fn judge(names: &[&str], pod: &Value, least: u32) -> Result<String, String> {
         let read = |name: &&str| {
             let node = node(name, "kind://docker/shop/");
@@ -244,7 +244,7 @@ mod tests {
         );
         assert_eq!(judge(&two, &any, 0), Ok("worker".to_owned()));
         assert_eq!(judge(&two, &everywhere, 1), Ok("worker".to_owned()));
-        // Of three members of etcd one can be lost, but not that by which the load comes.
+        // One of three etcd members may be lost, but not the machine through which the load enters.
         let three = ["control", "control2", "control3"];
         assert_eq!(judge(&three, &everywhere, 1), Ok("control2 control3".to_owned()));
         let fast = json!({ "nodeSelector": { "disk": "two" } });
@@ -278,7 +278,7 @@ mod tests {
         }
     }
 
-    /// A taint is tolerated by key, value and effect; what a toleration leaves out is any.
+    /// A toleration matches by key, value and effect; an omitted field matches anything.
     #[test]
     fn taints_keep_pods_away() {
         let taint = Taint {

@@ -136,7 +136,7 @@ pub(crate) fn read(
     Ok(wanted)
 }
 
-/// Who would undo a change of an object, and what to do about it; none if nobody would.
+/// The controller that would undo a change to an object, and a remedy; none if there is no such controller.
 pub(crate) fn owner(found: &DynamicObject) -> Option<(String, String)> {
     let name = found.name_any();
     let kind = match Kind::of(found) {
@@ -253,7 +253,7 @@ spec:
         assert_eq!(of(&text(file.path()).unwrap()), of(FAST));
     }
 
-    /// Whoever would undo the change is named by the sign that he leaves.
+    /// A controller that would undo the change is recognised by the marks that it leaves on the object.
     #[test]
     fn who_puts_an_object_back_is_known_by_its_signs() {
         let of = |metadata: Value| owner(&serde_json::from_value(json!({ "metadata": metadata })).unwrap());

@@ -57,7 +57,7 @@ pub(crate) fn state(pod: &Pod) -> PodState {
     }
 }
 
-/// A `labelSelector` of an object as lists take it (Kubernetes, "Labels and Selectors").
+/// Converts a `labelSelector` to the string form that list requests take (Kubernetes, "Labels and Selectors").
 pub(crate) fn selector(selector: &Value) -> String {
     let mut parts: Vec<String> = Vec::new();
     for (key, value) in selector["matchLabels"].as_object().into_iter().flatten() {
@@ -116,7 +116,7 @@ mod tests {
         assert!(read(&ready).started && read(&ready).ready);
     }
 
-    /// Why a pod does not go on is told as Kubernetes tells it.
+    /// A stuck pod is reported with the reason that Kubernetes gives.
     #[test]
     fn a_stuck_pod_says_why() {
         let waits =
@@ -129,7 +129,7 @@ mod tests {
         assert_eq!(read(&full).stuck, "Unschedulable: no cpu");
     }
 
-    /// Selectors say in a list what they say in an object.
+    /// The string form of a selector means the same as the object form.
     #[test]
     fn selectors_are_written_for_lists() {
         let all = json!({ "matchLabels": { "app": "a" }, "matchExpressions": [

@@ -9,20 +9,20 @@ use crate::change::Change;
 use crate::deployed::Deployed;
 use crate::view::WorkloadState;
 
-/// An autoscaler looks every 15 s; after two looks it has seen what there is.
+/// An autoscaler reconciles every 15 s; after two reconciles it has seen the current state.
 const CALM: Duration = Duration::from_secs(35);
 /// How long a workload may take to rest: an autoscaler remembers load for five minutes unless told otherwise, and then scales down in steps.
 const REST: Duration = Duration::from_mins(15);
-/// Between two looks at the clock.
+/// Interval for rechecking conditions that depend on time.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The controller forgets an autoscaler at the first look that misses it, and samples of the last load are gone two periods later.
+/// The controller forgets a deleted autoscaler at its next reconcile, and samples of the last load are gone two periods later.
 const FORGET: Duration = Duration::from_secs(45);
 /// How long KEDA may take to make the autoscaler of a ScaledObject.
 const MADE: Duration = Duration::from_mins(1);
 
 impl Deployed {
-    /// Changes the autoscaler, if the experiment does, and waits until the workload rests, so that every trial begins alike. `tell` hears what is
-    /// waited for.
+    /// Changes the autoscaler if the experiment asks for it, and waits until the workload is stable, so that every trial begins
+    /// alike. `tell` receives what is being waited for.
     ///
     /// # Errors
     /// If the change is not taken, or the workload does not rest.
@@ -35,7 +35,7 @@ impl Deployed {
         let began = Instant::now();
         let mut told = String::new();
         loop {
-            // Nobody tells that time has passed, so it is looked at once a second, too.
+            // No event marks the passing of time, so the condition is also polled once a second.
             let unrest = |now: &WorkloadState| now.unrest(Instant::now(), CALM);
             let rests = self
                 .view
@@ -82,7 +82,7 @@ impl Deployed {
         }
         change.apply(server)?;
         if workload.scaler.is_some() {
-            // As an autoscaler at rest has it.
+            // Starts from the minimum, as an idle autoscaler would.
             shrink()?;
         }
         let is_new = workload.recreate_autoscaler || change.note.found.is_none();

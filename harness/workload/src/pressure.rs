@@ -4,7 +4,7 @@ use serde_json::Value;
 
 /// Kinds of metrics, as the keys of a spec name them.
 const KINDS: [&str; 5] = ["resource", "containerResource", "pods", "object", "external"];
-/// What is compared with what.
+/// The keys under which a metric's current and target values can stand.
 const VALUES: [&str; 3] = ["averageUtilization", "averageValue", "value"];
 
 /// The largest current value over its target; none before the first is read. `spec` and `status` are those of the object.

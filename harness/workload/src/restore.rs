@@ -59,7 +59,7 @@ fn way(note: &RestoreRecord, live: Option<&Value>) -> RestoreAction {
 pub(crate) struct Restored {
     /// In words.
     pub(crate) text: String,
-    /// Whether somebody else has changed it meanwhile, so that it is left as he wants it.
+    /// Whether somebody else changed it meanwhile, in which case it is left as it is.
     pub(crate) is_left: bool,
 }
 
@@ -72,7 +72,7 @@ impl Restored {
 /// Puts the autoscaler back as it was found, unless somebody else has changed it since; says what was done.
 ///
 /// # Errors
-/// If that is still to be done.
+/// If it could not be restored.
 pub(crate) fn put_back(
     server: &Server,
     workload: &WorkloadName,
@@ -135,7 +135,7 @@ fn one(
         server.scale(workload, pods)?;
     }
     if let Some(found) = &note.found {
-        // Once more without a change, so that the fields belong to whom they belonged to.
+        // A second, empty update returns the fields to their previous field managers.
         api.update(name, |live| {
             live.metadata.managed_fields = found.metadata.managed_fields.clone();
         })?;

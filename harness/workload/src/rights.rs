@@ -13,7 +13,7 @@ use tally_service::Problem;
 
 use crate::server::Server;
 
-/// One thing to be allowed, or not.
+/// One permission, and whether it is granted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Right {
     /// `get`, `list`, `watch`, `create`, `patch`, `update`, `delete`.
@@ -44,7 +44,7 @@ struct Uses {
     first_autoscaler: bool,
 }
 
-/// Everything that a trial does, nothing of it known to be allowed. `faults` are the kinds of its faults.
+/// All rights that a trial needs, not yet checked. `faults` are the kinds of its faults.
 fn needed(workload: &Workload, faults: &[FaultKind], uses: Uses) -> Vec<Right> {
     let kind = workload.object.kind.plural();
     let autoscalers = "horizontalpodautoscalers";
@@ -116,7 +116,7 @@ fn needed(workload: &Workload, faults: &[FaultKind], uses: Uses) -> Vec<Right> {
 /// Verbs, API group, resource and reason.
 pub(crate) type Need = (&'static [&'static str], &'static str, &'static str, &'static str);
 
-/// What changes of the autoscaler and other ways of the load need.
+/// The rights needed to change the autoscaler and for other routes of the load.
 fn of_options(workload: &Workload, uses: Uses) -> impl Iterator<Item = Need> {
     const HPA: &str = "horizontalpodautoscalers";
     const WRITE: &[&str] = &["get", "create", "update", "delete"];
@@ -146,7 +146,7 @@ fn of_options(workload: &Workload, uses: Uses) -> impl Iterator<Item = Need> {
         .filter_map(|(is_used, need)| is_used.then_some(need))
 }
 
-/// What is done with the machines of the cluster, and why: one gives its address, and one may be killed.
+/// The rights needed on nodes, with reasons: to read a node's address, and to kill one.
 fn nodes(finds: bool, faults: &[FaultKind]) -> Vec<(&'static str, &'static str)> {
     let why = "for the fault node-kill";
     match (finds, faults.contains(&FaultKind::NodeKill)) {
@@ -323,7 +323,7 @@ impl std::fmt::Display for Right {
 mod tests {
     use super::*;
 
-    /// Each fault asks for what it does, and nothing else does: a Role with the least rights is enough without it.
+    /// Each fault requires its own rights and nothing else requires them, so a minimal Role is enough without the fault.
     #[test]
     fn a_fault_needs_its_own_rights() {
         let file = r#"

@@ -13,10 +13,10 @@ use tally_service::Problem;
 
 use crate::server::Server;
 
-/// The way to a workload.
+/// How a workload is reached.
 #[derive(Clone, Debug)]
 pub(crate) struct Route {
-    /// What is asked for.
+    /// The URL that requests go to.
     pub(crate) url: Url,
     /// The port of its pods, if this machine reaches them only through the API server.
     pub(crate) forwarded: Option<u16>,

@@ -14,12 +14,12 @@ use tally_runtime::Adviser;
 use crate::pressure::quantity;
 use crate::view::View;
 
-/// Between two questions.
+/// Interval between two queries to the program.
 const PERIOD: Duration = Duration::from_secs(5);
-/// How long a question waits for its answer; a later one counts at the next question.
+/// How long a query waits for its answer; a later answer is used at the next query.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
 
-/// The autoscaler with a target that does not exist, so that it scales nothing and keeps what it was told.
+/// The autoscaler with a target that does not exist, so that it scales nothing but keeps its settings.
 pub(crate) fn parked(found: &DynamicObject) -> DynamicObject {
     let mut parked = found.clone();
     let target = &mut parked.data["spec"]["scaleTargetRef"]["name"];
@@ -51,7 +51,7 @@ struct Question {
     wanted: u32,
     min: u32,
     max: u32,
-    /// Processors that all pods use; none where nobody may ask.
+    /// Cores used by all pods together; none without permission to read metrics.
     cpu: Option<f64>,
 }
 
@@ -62,14 +62,14 @@ pub(crate) struct Scaler {
     pub(crate) name: String,
     /// Samples of the pods' use.
     pub(crate) samples: Api<DynamicObject>,
-    /// Of the pods.
+    /// The label selector of the pods.
     pub(crate) labels: String,
     pub(crate) bounds: [u32; 2],
     pub(crate) view: Arc<View>,
 }
 
 impl Scaler {
-    /// Asks for so many pods.
+    /// Scales the workload to `pods`.
     pub(crate) async fn set(&self, pods: u32) -> Result<(), kube::Error> {
         let change = json!({ "spec": { "replicas": pods } });
         let parameters = PatchParams::default();
@@ -141,7 +141,7 @@ impl Scaler {
     }
 }
 
-/// A part of a pod is a pod.
+/// Parses the program's answer; fractions are rounded up to whole pods.
 fn number(answer: &str) -> Result<u32, String> {
     let number: Option<f64> = answer.trim().parse().ok();
     let number = number.filter(|number| number.is_finite());

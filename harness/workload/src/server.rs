@@ -12,7 +12,7 @@ use tally_plan::{Workload, WorkloadName};
 use tally_service::Problem;
 use tokio::runtime::Runtime;
 
-/// A connection to it.
+/// A connection to the API server.
 pub(crate) struct Server {
     pub(crate) context: String,
     pub(crate) client: Client,
@@ -94,7 +94,7 @@ impl Server {
         self.objects(namespace, kind)
     }
 
-    /// Asks for so many pods.
+    /// Scales the workload to `pods`.
     pub(crate) fn scale(&self, name: &WorkloadName, pods: u64) -> Result<(), tally_kubernetes::Error> {
         let patch = Patch::Merge(serde_json::json!({ "spec": { "replicas": pods } }));
         let (api, parameters) = (self.workloads(name), PatchParams::default());
@@ -105,7 +105,7 @@ impl Server {
         .map(drop)
     }
 
-    /// Objects of the workload's kind beside it.
+    /// The API for the workload's kind in its namespace.
     pub(crate) fn workloads(&self, name: &WorkloadName) -> Api<DynamicObject> {
         self.objects(
             &name.namespace,

@@ -1,4 +1,4 @@
-//! A workload on a cluster as a system under test: found and prepared, asked like any service, and put back.
+//! A workload on a cluster as a system under test: found and prepared, loaded like any service, and restored.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use tally_trial::{Ended, Stage, System, Trial};
 
 use crate::Deployed;
 
-/// A workload that runs on a cluster, and who loads it if this process does not.
+/// A workload that runs on a cluster, and the load agents, if any.
 #[derive(Clone, Copy, Debug)]
 pub struct Workload<'a>(pub &'a Service, pub Option<Agents>);
 

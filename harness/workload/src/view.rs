@@ -8,18 +8,18 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use tally_capture::{CaptureError, LineWriter, PodState, WorkloadFact, WorkloadLine, write_workload};
 
-/// What the watches told last.
+/// The latest state reported by the watches.
 #[derive(Debug, Default)]
 pub(crate) struct WorkloadState {
     /// By uid.
     pub(crate) pods: BTreeMap<String, PodState>,
-    /// Pods asked for, there, and ready; none before the workload was seen.
+    /// Desired, existing and ready pods; none before the workload was seen.
     pub(crate) size: Option<[u32; 3]>,
-    /// Since when it is of that size, and nobody of us touched its autoscaler.
+    /// When its size last changed, or Tally last changed its autoscaler.
     pub(crate) since: Option<Instant>,
-    /// Whether an autoscaler scales it, which then has to be heard before anything is known of it.
+    /// Whether an autoscaler scales it; if so, the autoscaler's status must be seen before the state is known.
     pub(crate) is_scaled: bool,
-    /// The pods with which an autoscaler began that was just made. It holds on to that number, but knows of no load.
+    /// The initial pod count of a newly created autoscaler. It holds that count although it has seen no load.
     pub(crate) fresh_with: Option<u32>,
     /// Whether pods were listed yet.
     pub(crate) listed: bool,
@@ -70,7 +70,7 @@ impl WorkloadState {
         self.is_scaled && self.look.is_none()
     }
 
-    /// Why the workload does not rest at `moment`; none if it has been as it should be for `calm`.
+    /// Why the workload is not stable at `moment`; none if it has been stable for `calm`.
     pub(crate) fn unrest(&self, moment: Instant, calm: Duration) -> Option<String> {
         if !self.is_settled() {
             let wanted = self.size.map_or(0, |[wanted, ..]| wanted);
@@ -146,7 +146,7 @@ impl View {
         act(&mut self.now.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Takes what was heard at a moment, and wakes whoever waits.
+    /// Applies facts that were received at `heard`, and wakes all waiters.
     pub(crate) fn hear(&self, heard: Instant, facts: impl IntoIterator<Item = WorkloadFact>) {
         self.with(|now| {
             for fact in facts {
@@ -162,7 +162,7 @@ impl View {
         self.changed.notify_all();
     }
 
-    /// Pods are listed, if there are any.
+    /// Marks the initial list of pods as complete.
     pub(crate) fn list(&self) {
         self.with(|now| now.listed = true);
         self.changed.notify_all();
@@ -189,7 +189,7 @@ impl View {
         }
     }
 
-    /// Writes into the folder of a trial from now on, first how things stand; `start` is when the trial begins.
+    /// Starts recording into a trial's folder, beginning with the current state; `start` is when the trial begins.
     pub(crate) fn record(
         &self,
         start: Instant,
@@ -267,7 +267,7 @@ mod tests {
         assert!(settled());
     }
 
-    /// An autoscaler must have looked and forgotten before a trial begins; without one there is nothing to wait for.
+    /// Before a trial, an autoscaler must have reconciled and forgotten earlier load; without one there is nothing to wait for.
     #[test]
     fn a_workload_rests_when_its_autoscaler_does() {
         let (view, heard) = (View::default(), Instant::now());
@@ -305,7 +305,7 @@ mod tests {
         assert_eq!(unrest(35), None);
     }
 
-    /// The record begins with how things stood, and then has news alone.
+    /// The record begins with the current state, and then has only changes.
     #[test]
     fn the_record_has_what_was_so_and_what_is_new() {
         let folder = std::env::temp_dir().join(format!("tally-workload-{}", std::process::id()));

@@ -22,7 +22,7 @@ use crate::pods::state;
 use crate::pressure::pressure;
 use crate::view::View;
 
-/// Tells the sizes of a workload, until it is dropped.
+/// Reports the workload's sizes to `view` until dropped.
 pub(crate) async fn sizes(api: Api<DynamicObject>, name: String, view: Arc<View>) {
     follow(&api, &name, |object| {
         let (spec, status) = (&object.data["spec"], &object.data["status"]);
@@ -49,8 +49,8 @@ async fn follow(api: &Api<DynamicObject>, name: &str, mut each: impl FnMut(Dynam
     }
 }
 
-/// Tells what the workload's autoscaler is to do and what it says, whichever that is at the time. `samples` are the pods' of
-/// `metrics.k8s.io`, chosen by `labels`.
+/// Reports the spec and status of whichever autoscaler currently scales the workload. `samples` are the pod metrics of
+/// `metrics.k8s.io`, selected by `labels`.
 pub(crate) async fn looks(
     api: Api<DynamicObject>,
     workload: WorkloadName,
@@ -72,7 +72,7 @@ pub(crate) async fn looks(
                 Change::Applied(object) if is_its(&object) => {
                     let (spec, status) = (&object.data["spec"], &object.data["status"]);
                     let pressure = pressure(spec, status);
-                    // Asked for once a rise: it is what the autoscaler has just read.
+                    // Fetched once per rise: these are the samples that the autoscaler has just read.
                     let age = if has_risen(pressure, &was_high) {
                         age(&samples, &labels).await
                     } else {
@@ -94,12 +94,12 @@ pub(crate) async fn looks(
     }
 }
 
-/// Tells when the kubelet has an image for a pod. It says `Pulled` also of one that was there before.
+/// Reports when the kubelet has a pod's image. The kubelet also reports `Pulled` for a cached image.
 pub(crate) async fn images(events: Api<DynamicObject>, view: Arc<View>) {
     let config = watcher::Config::default().fields("reason=Pulled");
     let mut events = pin!(watcher(events, config).default_backoff());
     while let Some(event) = events.next().await {
-        // Those of a list are of the past.
+        // Events of the initial list are old, so they are skipped.
         if let Ok(watcher::Event::Apply(event)) = event
             && let Some(uid) = event.data["involvedObject"]["uid"].as_str()
         {
@@ -108,7 +108,7 @@ pub(crate) async fn images(events: Api<DynamicObject>, view: Arc<View>) {
     }
 }
 
-/// Whether a metric is above its target and was not at the look before.
+/// Whether a metric is above its target and was not in the previous status.
 fn has_risen(pressure: Option<f64>, was_high: &AtomicBool) -> bool {
     let is_high = pressure.is_some_and(|pressure| pressure > 1.0);
     let was_high = was_high.swap(is_high, Ordering::AcqRel);
@@ -127,7 +127,7 @@ fn conditions(status: &Value) -> Vec<HpaCondition> {
     read.collect()
 }
 
-/// How old the oldest of the pods' newest samples is, in nanoseconds; none if nobody may ask or nobody knows.
+/// The age of the oldest of the pods' latest samples, in nanoseconds; none without permission or data.
 async fn age(samples: &Api<DynamicObject>, labels: &str) -> Option<u64> {
     let list = samples.list(&ListParams::default().labels(labels)).await.ok()?;
     let taken = list
@@ -138,7 +138,7 @@ async fn age(samples: &Api<DynamicObject>, labels: &str) -> Option<u64> {
     u64::try_from(jiff::Timestamp::now().duration_since(oldest).as_nanos()).ok()
 }
 
-/// Who made pods of a workload: the workload itself, or a ReplicaSet of it.
+/// The owners of a workload's pods: the workload itself, or one of its ReplicaSets.
 #[derive(Debug)]
 pub(crate) struct Makers {
     pub(crate) sets: Api<DynamicObject>,
@@ -149,7 +149,7 @@ pub(crate) struct Makers {
 }
 
 impl Makers {
-    /// Whether a pod belongs to the workload: labels alone catch strangers.
+    /// Whether a pod belongs to the workload; labels alone could match other pods.
     pub(crate) async fn made(&mut self, pod: &Pod) -> bool {
         let owners = pod.metadata.owner_references.iter().flatten();
         let Some(owner) = owners.into_iter().find(|owner| owner.controller == Some(true)) else {
@@ -171,7 +171,7 @@ impl Makers {
     }
 }
 
-/// Tells how far the workload's pods have come.
+/// Reports the start-up progress of the workload's pods.
 pub(crate) async fn pods(api: Api<Pod>, labels: String, mut makers: Makers, view: Arc<View>) {
     let mut pods = watch_objects(api, &labels);
     while let Some(changes) = pods.next().await {

@@ -1,4 +1,4 @@
-//! An answer against a condition, and the reason if it does not hold.
+//! Evaluates a condition on an answer, and gives the reason if it does not hold.
 
 use std::cmp::Ordering;
 
@@ -89,7 +89,7 @@ impl<'a> Context<'a, '_, '_> {
         }
     }
 
-    /// What a value is looked for in must be JSON, or there is no use in saying that it is not there.
+    /// Requires a JSON body where the condition reads JSON; otherwise "value is missing" would be a misleading reason.
     fn is_readable(&self, node: &Node<Bound>) -> Result<(), Why> {
         let looks = matches!(node, Node::Json(_) | Node::Count(_));
         if !looks || self.answer.size() == 0 || self.answer.json().is_some() {
@@ -110,7 +110,7 @@ impl<'a> Context<'a, '_, '_> {
         let order = a.order(&b);
         let holds = match operator {
             Operator::Equal => order == Some(Ordering::Equal),
-            // What is not there is not equal to anything, and proves nothing.
+            // A missing value equals nothing, but does not satisfy `!=` either.
             Operator::Unequal => order != Some(Ordering::Equal) && !matches!(a, Value::Missing),
             Operator::Less => order == Some(Ordering::Less),
             Operator::AtMost => matches!(order, Some(Ordering::Less | Ordering::Equal)),
@@ -139,7 +139,7 @@ impl<'a> Context<'a, '_, '_> {
             Operator::Contains if absent(&value) => "and should contain",
             Operator::Contains => "without",
         };
-        // None of them is there, and the condition wants some.
+        // The count is 0 although the condition expects some.
         let is_none = matches!(seen, Node::Count(_)) && value.number() == Some(0.0);
         Err(Why {
             text: format!("{} is {}, {word} {}", said(seen), value.shown(), wanted.shown()),
@@ -162,7 +162,7 @@ impl<'a> Context<'a, '_, '_> {
             },
             Node::Json(path) => match self.answer.json().map(|json| path.find(json)) {
                 Some(Ok(Some(json))) => Value::of(json),
-                // Several are none that could be compared.
+                // Several matches cannot be compared, so they count as missing.
                 Some(Ok(None) | Err(_)) | None => Value::Missing,
             },
             Node::Count(path) => Value::Number(self.answer.json().map_or(0, |json| path.count(json)) as f64),
@@ -187,7 +187,7 @@ impl<'a> Context<'a, '_, '_> {
     }
 }
 
-/// Known before the answer.
+/// Whether a node's value is known before the answer arrives.
 fn is_given(node: &Node<Bound>) -> bool {
     match node {
         Node::Text(_)
@@ -201,7 +201,7 @@ fn is_given(node: &Node<Bound>) -> bool {
     }
 }
 
-/// What a value is called, for reasons.
+/// The name of a value in failure messages.
 fn said(node: &Node<Bound>) -> String {
     match node {
         Node::Status => "the status".into(),

@@ -1,4 +1,4 @@
-//! Words to a tree; `||` binds weakest, then `&&`, then `!`, then comparisons.
+//! Parses tokens into a tree; `||` binds weakest, then `&&`, then `!`, then comparisons.
 
 use regex::RegexBuilder;
 
@@ -8,9 +8,9 @@ use crate::flaw::{Flaw, suggest};
 use crate::path::Path;
 use crate::scope::Name;
 
-/// Deeper parentheses are nobody's condition.
+/// Maximum nesting depth; no real condition is deeper.
 const DEEPEST: usize = 64;
-/// Memory of a pattern.
+/// Size limit of a compiled regular expression, in bytes.
 const PATTERN: usize = 1 << 20;
 
 const OPERATORS: [(&str, Operator); 6] = [
@@ -84,7 +84,7 @@ impl Parser<'_> {
         ))
     }
 
-    /// Where the next word stands, or the end.
+    /// The span of the next token, or the end of the text.
     fn here(&self) -> (usize, usize) {
         let end = self.text.len();
         self.tokens
@@ -259,7 +259,7 @@ impl Parser<'_> {
         })
     }
 
-    /// `(` what is inside `)`.
+    /// Parses `(`, then `inside`, then `)`.
     fn call<T>(&mut self, inside: impl FnOnce(&mut Self) -> Result<T, Flaw>) -> Result<T, Flaw> {
         self.expect("(")?;
         self.deeper()?;

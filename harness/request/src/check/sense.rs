@@ -1,4 +1,4 @@
-//! Conditions that no answer can change are mistakes, and are told before a run.
+//! Rejects conditions that are always true or always false, before a run.
 
 use super::{Node, Operator};
 use crate::flaw::{Flaw, suggest};
@@ -91,7 +91,7 @@ fn status(node: &Node<Name>) -> Option<f64> {
     }
 }
 
-/// The same with its sides changed.
+/// The operator for swapped operands.
 const fn flipped(operator: Operator) -> Operator {
     match operator {
         Operator::Less => Operator::More,
@@ -102,7 +102,7 @@ const fn flipped(operator: Operator) -> Operator {
     }
 }
 
-/// Whether no number from `least` to `most` compares so with `wanted`, which stands on the right.
+/// Whether `x OPERATOR wanted` is false for every x from `least` to `most`.
 fn is_beyond(operator: Operator, wanted: f64, least: f64, most: f64) -> bool {
     match operator {
         Operator::Equal => !(least..=most).contains(&wanted),
@@ -114,7 +114,7 @@ fn is_beyond(operator: Operator, wanted: f64, least: f64, most: f64) -> bool {
     }
 }
 
-/// What the status of a call is never compared with.
+/// Rejects a value that a gRPC status cannot be compared with.
 fn coded(wanted: &Node<Name>) -> Option<(String, String)> {
     let help = "write `status == 'OK'`, or a number from 0 to 16";
     match wanted {

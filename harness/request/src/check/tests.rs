@@ -63,7 +63,7 @@ fn conditions_hold_for_what_they_describe() {
     }
 }
 
-/// What is not there any more is told from what has changed, also where a service says 200 to both.
+/// A missing value is distinguished from a changed one, even if the service answers 200 in both cases.
 #[test]
 fn gone_is_told_from_changed() {
     let gone = |check, status, body| matches!(judge(check, status, body), Verdict::Gone(_));
@@ -98,7 +98,7 @@ fn gone_is_told_from_changed() {
     );
 }
 
-/// A mistake is told with its place and with what to write.
+/// A mistake is reported with its position and a suggested fix.
 #[test]
 fn mistakes_have_a_place() {
     for (text, place, help) in [

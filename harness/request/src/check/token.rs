@@ -1,4 +1,4 @@
-//! The words of a condition.
+//! Splits a condition into tokens.
 
 use std::time::Duration;
 
@@ -81,7 +81,7 @@ fn quoted(rest: &str, quote: char, at: usize) -> Result<(Token, usize), Flaw> {
             '\\' => match chars.next() {
                 Some((_, 'n')) => text.push('\n'),
                 Some((_, 't')) => text.push('\t'),
-                // `'\d+'` is a pattern: what is no escape stays as it is.
+                // Other backslashes are kept, so that `'\d+'` works as a pattern.
                 Some((_, c)) if c == quote || c == '\\' => text.push(c),
                 Some((_, c)) => text.extend(['\\', c]),
                 None => break,

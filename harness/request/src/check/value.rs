@@ -1,4 +1,4 @@
-//! Values and how they compare: texts and numbers by what they say, so that a cell `7` is the number 7.
+//! Values and their comparison. Text is compared with a number by its numeric value, so the cell `7` equals the number 7.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -85,7 +85,7 @@ impl<'a> Value<'a> {
             {
                 (Code::named(name) == Some(*code)).then_some(Ordering::Equal)
             }
-            // Two texts are two texts: `007` is not `7`.
+            // Two texts are compared as text: `007` is not `7`.
             (Self::Text(a), Self::Text(b)) => Some(a.cmp(b)),
             (Self::Json(a), Self::Json(b)) => (a == b).then_some(Ordering::Equal),
             (Self::Flag(a), b) | (b, Self::Flag(a)) => (b.text() == a.to_string()).then_some(Ordering::Equal),

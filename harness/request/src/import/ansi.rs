@@ -3,13 +3,13 @@
 use std::iter::Peekable;
 use std::str::CharIndices;
 
-/// Text that is put together from characters, bytes and halves of characters.
+/// Text that is assembled from characters, raw bytes and UTF-16 surrogates.
 #[derive(Debug, Default)]
 struct Mixed {
     text: String,
     /// Bytes above 127, which may be UTF-8.
     bytes: Vec<u8>,
-    /// The first half of a character beyond `\uFFFF`.
+    /// A pending high surrogate.
     half: Option<u16>,
 }
 
@@ -19,7 +19,8 @@ impl Mixed {
         self.text.push(character);
     }
 
-    /// `\xe9` is a byte to a shell. Firefox means the character of that number, which is no UTF-8 then.
+    /// Decodes the pending bytes. `\xe9` is a byte to a shell, but Firefox means that code point; the bytes are then not valid
+    /// UTF-8.
     fn settle(&mut self) {
         if !self.bytes.is_empty() {
             match std::str::from_utf8(&self.bytes) {
@@ -41,7 +42,7 @@ impl Mixed {
         }
     }
 
-    /// A number after `\u`: a character, or a half of one.
+    /// Adds the number after `\u`: a character or a surrogate.
     fn unit(&mut self, number: u32) {
         match (number, self.half) {
             (0xdc00..=0xdfff, Some(high)) => {

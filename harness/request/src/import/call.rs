@@ -1,4 +1,4 @@
-//! What curl is told of one request, and the requests that it makes of that.
+//! The options of one curl call, and the requests that result from them.
 
 use super::secrets::Secrets;
 use super::shell::Word;
@@ -8,7 +8,7 @@ use super::{Recorded, is_of_the_connection, put, recorded};
 use crate::flaw::Flaw;
 use crate::request::Method;
 
-/// What one request is told.
+/// The options of one call.
 #[derive(Default)]
 pub(super) struct Call {
     pub(super) urls: Vec<Word>,
@@ -16,7 +16,7 @@ pub(super) struct Call {
     pub(super) head: bool,
     /// The body goes into the query.
     pub(super) get: bool,
-    /// Braces and brackets of URLs mean themselves.
+    /// Braces and brackets in URLs are literal.
     pub(super) literal: bool,
     pub(super) data: Option<Text>,
     pub(super) query: Vec<Text>,
@@ -37,7 +37,7 @@ impl Call {
         }
     }
 
-    /// `-b 'a=b'`, which may be said several times.
+    /// Adds the cookies of `-b 'a=b'`, which may be repeated.
     pub(super) fn add_cookies(&mut self, cookies: Text) {
         put(&mut self.headers, "Cookie", cookies);
     }
@@ -137,7 +137,7 @@ impl Call {
     }
 }
 
-/// A URL without what curl reads in brackets and braces unless it is told not to; browsers put a backslash before each.
+/// A URL with glob escapes removed. curl expands brackets and braces by default, so browsers put a backslash before each.
 fn unglobbed(word: &Word) -> Result<Text, Flaw> {
     let start = word.text.start();
     let host = start.find("://").map_or(0, |at| at + 3);

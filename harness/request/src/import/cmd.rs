@@ -23,7 +23,7 @@ pub(super) fn commands(source: &str) -> Vec<Vec<Word>> {
     words.filter(|words| !words.is_empty()).collect()
 }
 
-/// What `cmd.exe` makes of it, command by command.
+/// Applies the escaping rules of `cmd.exe` and splits the text into commands.
 fn passed(source: &str) -> Vec<Vec<Passed>> {
     let mut characters = source.char_indices().filter(|(_, c)| *c != '\r').peekable();
     let (mut lines, mut line) = (Vec::new(), Vec::new());
@@ -33,18 +33,19 @@ fn passed(source: &str) -> Vec<Vec<Passed>> {
         let next = characters.peek().map_or('\n', |(_, next)| *next);
         match character {
             '^' => {
-                // Blanks behind it come with text from pages; at the end of a line they mean nothing.
+                // Text copied from web pages may have blanks after the `^`; at the end of a line they are ignored.
                 let blank =
                     source[at + 1..].len() - source[at + 1..].trim_start_matches([' ', '\t', '\r']).len();
                 if source[at + 1 + blank..].starts_with('\n') {
                     while characters.next_if(|(place, _)| *place < at + 1 + blank).is_some() {}
                 }
                 let next = characters.peek().map_or('\n', |(_, next)| *next);
-                // In quotes it means itself to cmd.exe, but older browsers escape there too, all that is no letter or digit.
+                // In quotes `^` is literal to cmd.exe, but older browsers use it there too, to escape everything but letters and
+                // digits.
                 if quoted && next.is_ascii_alphanumeric() && before != '%' {
                     line.push((at, '^'));
                 } else if before == '%' && next.is_ascii_alphanumeric() {
-                    // Only keeps `%20` from being a variable.
+                    // This `^` only keeps `%20` from being read as a variable.
                 } else if let Some((place, next)) = characters.next() {
                     // The end of a line joins the next one, whose first character is escaped in its turn.
                     match next {
@@ -53,7 +54,7 @@ fn passed(source: &str) -> Vec<Vec<Passed>> {
                     }
                 }
             }
-            // In the middle of a word it belongs to a URL that nobody put in quotes.
+            // In the middle of a word, `&` or `|` is part of an unquoted URL.
             '&' | '|' if !quoted && (before.is_whitespace() || next.is_whitespace()) => {
                 lines.push(std::mem::take(&mut line));
             }

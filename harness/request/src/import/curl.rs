@@ -45,16 +45,17 @@ fn without_fences(source: &str) -> Cow<'_, str> {
     source.split_inclusive('\n').map(plain).collect()
 }
 
-/// Reads every command of curl in a text; `read` gives the text of a file that one sends. Other programs mean nothing.
+/// Parses every curl command in a text; `read` returns the content of a file that a command sends. Other commands are ignored.
 ///
 /// # Errors
-/// The first place that cannot be read, or says what cannot be had here.
+/// The first place that cannot be parsed or uses an unsupported feature.
 pub fn curl(source: &str, read: &dyn Fn(&str) -> Result<String, String>) -> Result<Imported, Flaw> {
     let source = &without_fences(source);
     let commands = if cmd::is_cmd(source) {
         cmd::commands(source)
     } else if source.contains("Firefox/") {
-        // It puts `^` before `&` and `|` for every system (`devtools/client/shared/curl.js`), also where that is a letter as others.
+        // Firefox puts `^` before `&` and `|` on every system (`devtools/client/shared/curl.js`), even where `^` is no escape
+        // character.
         let plain = |text: &str| text.replace("^&", "&").replace("^|", "|");
         let mut commands = shell::commands(source)?;
         for word in commands.iter_mut().flatten() {
@@ -123,7 +124,7 @@ impl Calls<'_> {
         Ok(())
     }
 
-    /// `-sSL`, `-XPOST`, `-X POST`.
+    /// Parses short flags: `-sSL`, `-XPOST`, `-X POST`.
     fn letters(
         &mut self,
         word: &Word,
@@ -151,7 +152,7 @@ impl Calls<'_> {
         Ok(())
     }
 
-    /// Notes what a flag says.
+    /// Applies a flag to `call`.
     fn take(&mut self, flag: Flag, word: &Word, value: Option<Word>, call: &mut Call) -> Result<(), Flaw> {
         let (name, _, needs, meaning) = flag;
         let value = match value {
@@ -222,7 +223,7 @@ impl Calls<'_> {
         };
         let help = "after `@` stands a file of text that is there";
         let text = (self.read)(file).map_err(|why| value.flaw(why, help))?;
-        // Only what is sent as it is keeps the ends of its lines.
+        // Only data that is sent verbatim keeps its line breaks.
         Ok(match meaning {
             Meaning::Data => text.replace(['\r', '\n'], "").as_str().into(),
             _ => text.as_str().into(),
@@ -255,7 +256,7 @@ impl Calls<'_> {
 }
 
 impl Wishes {
-    /// Notes one, which `--name value` says.
+    /// Records the connection option `--name value`.
     fn note(&mut self, wish: Wish, name: &str, value: &Word) -> Result<(), Flaw> {
         let text = || match value.text.plain() {
             Some(text) => Ok(text.to_owned()),

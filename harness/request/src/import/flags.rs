@@ -1,6 +1,6 @@
 //! Flags of curl: what each means for a request (curl 8, `src/tool_getparam.c`).
 
-/// What a flag says.
+/// The effect of a flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Meaning {
     Url,
@@ -24,9 +24,9 @@ pub(super) enum Meaning {
     Connect(Wish),
     Next,
     Literal,
-    /// It is about output, or about how curl works.
+    /// Ignored: it affects only curl's output or internals.
     Nothing,
-    /// It cannot be had here; what to do instead.
+    /// Unsupported; the text says what to do instead.
     Not(&'static str),
 }
 

@@ -24,7 +24,7 @@ struct Log {
 struct Entry {
     request: Asked,
     response: Option<Answered>,
-    /// Chromium: the answer was at hand.
+    /// Set by Chromium if the answer came from the cache.
     #[serde(rename = "_fromCache")]
     from_cache: Option<IgnoredAny>,
 }
@@ -69,14 +69,14 @@ struct Body {
     text: Option<String>,
     #[serde(default)]
     params: Vec<Pair>,
-    /// Some proxies write bytes so.
+    /// Some proxies set this for binary bodies.
     encoding: Option<String>,
 }
 
 /// Reads the requests of a HAR file that a server was asked and that it answered.
 ///
 /// # Errors
-/// If it is no HAR, with the place; or if nothing in it can be asked again.
+/// If the text is not HAR, with the position; or if it has no request that can be replayed.
 pub fn har(source: &str) -> Result<Imported, Flaw> {
     let file: File = serde_json::from_str(source).map_err(|error| {
         let place = offset(source, error.line(), error.column());
@@ -147,11 +147,11 @@ fn taken(entry: Entry, secrets: &mut Secrets) -> Result<Recorded, &'static str> 
     }
     let body = asked.post_data.map(content).transpose()?.flatten();
     let body = body.map(|body| body.as_str().into());
-    // What was made of plain text is a template.
+    // Plain text always makes a valid template.
     recorded(method, url, headers, body, secrets).map_err(|_| "not readable")
 }
 
-/// The codings that answers may have here, of those a browser takes.
+/// Reduces a browser's accepted encodings to those that Tally can decode.
 fn codings(value: &str) -> String {
     let known = |coding: &&str| {
         let name = coding.split(';').next().unwrap_or_default().trim();
@@ -168,7 +168,7 @@ fn content(body: Body) -> Result<Option<String>, &'static str> {
     }
     match body.text {
         Some(text) if !text.is_empty() => {
-            // A browser writes so what was none.
+            // Browsers write U+FFFD for bytes that were not text.
             let is_damaged = text.contains(char::REPLACEMENT_CHARACTER);
             if is_damaged {
                 Err("a body that is no text")

@@ -1,4 +1,4 @@
-//! Finds what looks like a secret and puts a value of the environment in its place.
+//! Replaces values that look like secrets with environment variables.
 
 use std::fmt;
 
@@ -14,7 +14,7 @@ pub struct Secret {
     pub variable: String,
     /// Where it was: "the header `cookie`".
     pub place: String,
-    /// What it was, the last time it was met. Not for records and messages.
+    /// The last value seen. Must not appear in records or messages.
     pub value: String,
 }
 
@@ -26,7 +26,7 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// Parts of the names of headers that carry one, without marks between letters.
+/// Substrings of the names of headers that carry a secret, without punctuation.
 const HEADERS: [&str; 8] = [
     "authorization",
     "cookie",
@@ -38,7 +38,7 @@ const HEADERS: [&str; 8] = [
     "signature",
 ];
 
-/// Names of fields that carry one, without marks between letters.
+/// Names of fields that carry a secret, without punctuation.
 const FIELDS: [&str; 16] = [
     "password",
     "passwd",
@@ -68,7 +68,7 @@ fn is_field(name: &str) -> bool {
     FIELDS.contains(&letters(name).as_str())
 }
 
-/// Those of a file.
+/// The secrets found in a file.
 #[derive(Debug, Default)]
 pub(super) struct Secrets {
     pub(super) known: Vec<Secret>,
@@ -89,7 +89,7 @@ impl Secrets {
             .chars()
             .map(fits)
             .collect();
-        // A browser is given new cookies all the time; one session is enough for a load.
+        // Cookies change all the time in a recording; one session is enough for a load, so they share one variable.
         let changes = name == "COOKIE";
         let mut variable = name.clone();
         let mut number = 1;
@@ -109,7 +109,7 @@ impl Secrets {
         named(&variable)
     }
 
-    /// The value of a header, or what stands for it.
+    /// The value of a header, or the variable that replaces it.
     pub(super) fn header(&mut self, name: &str, value: Text) -> Text {
         let plain = letters(name);
         match value.plain() {
@@ -142,7 +142,7 @@ impl Secrets {
         text
     }
 
-    /// `a=1&password=x`.
+    /// Replaces secrets in form fields such as `a=1&password=x`.
     fn fields(&mut self, fields: &str, place: &str) -> Text {
         let mut text = Text::default();
         for (number, field) in fields.split('&').enumerate() {
@@ -177,7 +177,7 @@ impl Secrets {
         self.json(text)
     }
 
-    /// `{"password": "x"}`, at any depth, with all else as it was written.
+    /// Replaces secrets in JSON such as `{"password": "x"}`, at any depth, and leaves the rest unchanged.
     fn json(&mut self, text: &str) -> Text {
         let Ok(pattern) = Regex::new(r#""([A-Za-z0-9_.-]{2,40})"\s*:\s*("(?:[^"\\]|\\.)+")"#) else {
             return text.into();

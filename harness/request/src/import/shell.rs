@@ -17,7 +17,7 @@ pub(super) struct Word {
 }
 
 impl Word {
-    /// What is wrong with it.
+    /// Creates a mistake at this word's position.
     pub(super) fn flaw(&self, message: impl Into<String>, help: impl Into<String>) -> Flaw {
         Flaw::new(self.start, self.end, message, help)
     }
@@ -124,7 +124,7 @@ impl Shell<'_> {
         Ok(())
     }
 
-    /// `> file`, `2>&1`: where output goes means nothing here.
+    /// Skips a redirection such as `> file` or `2>&1`.
     fn redirect(&mut self, at: usize, sign: char) -> Result<(), Flaw> {
         if sign == '<' {
             return Err(Flaw::new(
@@ -148,7 +148,7 @@ impl Shell<'_> {
         Ok(())
     }
 
-    /// Before the end of a line it joins the next one, also with blanks between, which come with text from pages.
+    /// A backslash at the end of a line continues the line, even with trailing blanks, as in text copied from web pages.
     fn backslash(&mut self, at: usize) {
         let rest = &self.source[at + 1..];
         let blank = rest.len() - rest.trim_start_matches([' ', '\t', '\r']).len();

@@ -1,6 +1,6 @@
 //! A text of which parts may be values of the environment, as `"Bearer $TOKEN"` is in a shell.
 
-/// See the module.
+/// A sequence of literal parts and environment variables.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Text {
     pieces: Vec<Piece>,
@@ -98,7 +98,7 @@ impl Text {
         rest
     }
 
-    /// Changes what is no variable.
+    /// Applies `change` to the literal parts.
     pub(super) fn map(&self, change: impl Fn(&str) -> String) -> Self {
         let pieces = self.pieces.iter().map(|piece| match piece {
             Piece::Plain(text) => Piece::Plain(change(text)),
@@ -132,7 +132,7 @@ impl Text {
         self
     }
 
-    /// As a template says it: variables are `{{ env.NAME }}`, and braces that mean nothing are quoted.
+    /// Converts to template syntax: variables become `{{ env.NAME }}`, and literal braces are quoted.
     pub(super) fn template(&self) -> String {
         let mut out = String::new();
         for (place, piece) in self.pieces.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! Where a URL leads, and what is asked there.
+//! Splits a URL into origin, path and login.
 
 use super::text::Text;
 
@@ -13,7 +13,7 @@ pub(super) struct Parts {
     pub(super) login: Option<String>,
 }
 
-/// Why a URL has no use here.
+/// Why a URL cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Unfit {
     /// Its scheme is neither http nor https.
@@ -87,7 +87,7 @@ pub(super) fn encoded_value(text: &str) -> String {
     out
 }
 
-/// The other way; what is no code stays as it is.
+/// Decodes percent-encoding; invalid escapes stay as they are.
 pub(super) fn decoded(text: &str) -> String {
     let mut out = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();

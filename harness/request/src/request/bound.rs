@@ -6,17 +6,17 @@ use crate::schema::Call;
 use crate::scope::Values;
 use crate::template::BoundTemplate;
 
-/// A request of which only each one's own values are open.
+/// A request with everything resolved except the per-request values.
 #[derive(Clone, Debug)]
 pub struct BoundRequest {
     pub(super) method: Method,
     pub(super) path: BoundTemplate,
-    /// Headers that nobody gave.
+    /// Default headers that the user did not set.
     pub(super) head: String,
     pub(super) headers: Vec<(String, BoundTemplate)>,
     pub(super) body: Option<BoundTemplate>,
     pub(super) call: Option<Call>,
-    /// In place of a body that is the same for all requests: the message that it describes.
+    /// For a gRPC call: the protobuf message that the body describes.
     pub(super) message: Option<Message>,
     pub(super) has_length: bool,
 }
@@ -26,7 +26,7 @@ pub struct BoundRequest {
 pub(super) enum Message {
     /// The same for all requests, as it is sent.
     Fixed(Vec<u8>),
-    /// Made of the body for each.
+    /// Encoded from the body for each request.
     Made,
 }
 
@@ -35,7 +35,7 @@ impl Message {
         let Some(json) = body.map_or(Some(""), BoundTemplate::fixed) else {
             return Ok(Self::Made);
         };
-        // Nothing is a message without fields.
+        // An empty body is an empty message.
         let json = if json.trim().is_empty() { "{}" } else { json };
         let mut message = Vec::new();
         match call.write(json, &mut message) {
@@ -50,7 +50,7 @@ impl Message {
     }
 }
 
-/// What to do about a body that is no message.
+/// Help text for a body that does not match the message type.
 const FITTING: &str = "write the message as JSON, with the fields of its type";
 
 impl BoundRequest {
@@ -59,7 +59,7 @@ impl BoundRequest {
         self.call.as_ref()
     }
 
-    /// Whether every request has a message of its own, which may not be what the method takes.
+    /// Whether the message is encoded per request, so that encoding may fail for some values.
     pub const fn is_made(&self) -> bool {
         matches!(self.message, Some(Message::Made))
     }

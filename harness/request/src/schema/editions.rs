@@ -16,7 +16,7 @@ struct Set {
     file: Vec<Vec<u8>>,
 }
 
-/// What `google/protobuf/descriptor.proto` has for editions, and the library does not.
+/// The fields for editions in `google/protobuf/descriptor.proto`, which the library lacks.
 #[derive(Clone, PartialEq, Message)]
 #[prost(prost_path = "prost")]
 struct File {
@@ -75,7 +75,7 @@ struct Features {
 /// The files of a `FileDescriptorSet`.
 ///
 /// # Errors
-/// If it is none.
+/// If the bytes are not a valid set.
 pub(super) fn files(set: &[u8]) -> Result<Vec<FileDescriptorProto>, String> {
     let set = Set::decode(set).map_err(|error| error.to_string())?;
     set.file.iter().map(|bytes| file(bytes)).collect()
@@ -84,7 +84,7 @@ pub(super) fn files(set: &[u8]) -> Result<Vec<FileDescriptorProto>, String> {
 /// A `FileDescriptorProto`.
 ///
 /// # Errors
-/// If it is none, or of a syntax that nobody knows.
+/// If the bytes are not a valid descriptor, or its syntax is unknown.
 pub(super) fn file(bytes: &[u8]) -> Result<FileDescriptorProto, String> {
     let mut file = FileDescriptorProto::decode(bytes).map_err(|error| error.to_string())?;
     match file.syntax() {

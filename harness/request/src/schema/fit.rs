@@ -1,4 +1,4 @@
-//! Tells which paths no answer to a call can ever have.
+//! Detects JSON paths that no answer to a call can contain.
 
 use prost_reflect::{Kind, MessageDescriptor};
 
@@ -11,17 +11,17 @@ impl Call {
     pub(crate) fn lacks(&self, path: &Path) -> Option<String> {
         let mut inside = self.output.clone();
         for step in path.steps()? {
-            // A place in a list leads to a message of the same type.
+            // A list index leaves the message type unchanged.
             let Step::Key(key) = step else { continue };
             if inside.full_name().starts_with("google.protobuf.") {
-                // Most of these are written in a way of their own.
+                // Most well-known types have a special JSON form.
                 return None;
             }
             let Some(field) = inside.get_field_by_json_name(key) else {
                 return Some(without(&inside, key));
             };
             match field.kind() {
-                // The keys of a map are anybody's.
+                // A map can have any key.
                 Kind::Message(next) if !field.is_map() => inside = next,
                 _ => return None,
             }

@@ -70,7 +70,7 @@ fn a_message_is_written_as_it_is_sent() {
     assert_eq!(bytes[5..], message);
 }
 
-/// An answer has every plain field, also where its value is the default: nothing is sent of a zero.
+/// An answer includes every plain field, even with the default value, which is not sent on the wire.
 #[test]
 fn an_answer_has_its_defaults() {
     let json = create().read(&[0x0a, 1, b'a', 0x1a, 2, 0x10, 1]).unwrap();
@@ -81,7 +81,7 @@ fn an_answer_has_its_defaults() {
     assert!(create().read(&[0xff]).unwrap_err().contains("`shop.Order`"));
 }
 
-/// What does not fit is told with its field and what there is instead.
+/// A body that does not fit is reported with the field and the alternatives.
 #[test]
 fn a_body_that_does_not_fit_names_its_field() {
     for (body, told) in [

@@ -71,7 +71,7 @@ fn values_stay_values() {
     }
 }
 
-/// A mistake is told with its place and what to write instead.
+/// A mistake is reported with its position and a suggested fix.
 #[test]
 fn mistakes_have_a_place() {
     for (text, place, help) in [

@@ -10,7 +10,7 @@ use crate::running::{scope_of, word};
 use crate::runtime::Instance;
 use tally_trial::Problem;
 
-/// The commands of every fault that is made of them, by its name. Nothing is run, and what cannot be is told.
+/// The commands of every command-based fault, by fault name. Runs nothing, and reports commands that cannot be built.
 pub(crate) fn commands(
     service: &Service,
     instance: Option<&dyn Instance>,

@@ -15,14 +15,14 @@ use tally_proxy::{Direction, Harm, Proxy, Slow};
 use crate::running::RunningService;
 use crate::ways::Way;
 
-/// How often a wait looks whether the trial was called off.
+/// Interval for polling whether the trial was cancelled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long the kernel may take to refuse, and a connection to be made.
 const KNOCK: Duration = Duration::from_secs(5);
 /// How long the service may take to answer again.
 const READY: Duration = Duration::from_mins(1);
 
-/// One that lasts until it is healed here, or this process ends and the proxy with it.
+/// A network fault. It lasts until it is healed here, or until this process and its proxy end.
 pub(super) struct NetworkFault<'a> {
     running: &'a RunningService,
     proxy: &'a Proxy,
@@ -31,7 +31,7 @@ pub(super) struct NetworkFault<'a> {
     order: Order,
     now: &'a (dyn Fn() -> u64 + Sync),
     called_off: &'a (dyn Fn() -> bool + Sync),
-    /// Places of the ways that are hurt.
+    /// Indices of the affected routes.
     hit: Vec<usize>,
     asked: u64,
     until: Instant,
@@ -84,7 +84,7 @@ impl<'a> NetworkFault<'a> {
                 jitter,
                 bandwidth,
                 loss,
-                // Bytes on a connection are neither doubled nor out of order.
+                // A TCP stream has no duplicated or reordered bytes.
                 duplicate: _,
                 reorder: _,
             } => {
@@ -121,7 +121,7 @@ impl<'a> NetworkFault<'a> {
         (connections > 0).then_some(what)
     }
 
-    /// Sees for itself that the kernel refuses whoever comes.
+    /// Verifies by connecting that the kernel refuses connections.
     fn is_refused(&self) -> Result<String, Problem> {
         for (place, way) in self.ways() {
             let shut = self.proxy.until(place, KNOCK, |counts| counts.is_shut);
@@ -169,7 +169,7 @@ fn caller(way: &Way) -> &str {
     if way.from == LOAD { "the load" } else { &way.from }
 }
 
-/// `the load to front`.
+/// Describes a route: `the load to front`.
 fn shown(way: &Way) -> String {
     format!("{} to {}", caller(way), way.to)
 }
@@ -228,7 +228,7 @@ impl Fault for NetworkFault<'_> {
                 }
             }
         };
-        // It lies between asking and now: the earlier end makes times to recover upper bounds.
+        // The effect came between injection and now. Taking the earlier time makes recovery times upper bounds.
         Ok(Effect {
             at: self.asked,
             evidence: seen,

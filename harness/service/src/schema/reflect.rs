@@ -13,7 +13,7 @@ use tally_trial::Problem;
 
 /// How long one answer may take, if other calls have a shorter timeout.
 const MIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// A server with more files than this is asked by the ones that it was built from.
+/// Maximum files to fetch by reflection; a server with more needs its `.proto` files.
 const MOST: usize = 2_000;
 /// Older servers have the same service under the second name.
 const VERSIONS: [&str; 2] = ["v1", "v1alpha"];

@@ -32,7 +32,7 @@ pub(crate) struct NodeKill<'a> {
     over: Instant,
 }
 
-/// What a fault takes.
+/// What the workload loses with the machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Loss {
     machine: String,
@@ -61,7 +61,7 @@ impl<'a> NodeKill<'a> {
         }
     }
 
-    /// Has the machine started again, if it is down. The note of it stays if that fails.
+    /// Restarts the machine if it is down. The outage note stays if that fails.
     fn end(&mut self) -> Result<(), Problem> {
         let Some(outage) = self.outage.take() else {
             return Ok(());
@@ -71,7 +71,7 @@ impl<'a> NodeKill<'a> {
         Ok(())
     }
 
-    /// Removes the note of it. One that is left does no harm: whoever reads it starts a machine that runs.
+    /// Removes the outage note. A stale note is harmless: it only causes a running machine to be started.
     fn forget(&self) {
         if let Err(problem) = self.deployed.note_outage(&self.loss.machine, false) {
             tracing::warn!(%problem, "the note of an outage is left");
@@ -96,7 +96,8 @@ fn is_ready(node: &Node) -> bool {
     conditions.any(|one| one.type_ == "Ready" && one.status == "True")
 }
 
-/// Draws a pod and takes its machine, one of `machines`, if enough pods are ready on others. They count as lost from then on.
+/// Picks a random pod and its machine, one of `machines`, if enough pods are ready on other machines. The machine's pods count as
+/// lost from then on.
 fn take(
     now: &mut WorkloadState,
     chosen: Option<&BTreeSet<String>>,
@@ -134,8 +135,8 @@ fn take(
     Ok(loss)
 }
 
-/// What shows that the pods are made up for: each was started again on its machine or is gone, and as many are ready as before, or as are
-/// asked for. Until the kubelet is back the API calls them ready although nothing runs, so that is not enough.
+/// Evidence of recovery: each lost pod was restarted or is gone, and as many are ready as before, or as are desired. Readiness
+/// alone is not enough: until the kubelet is back, the API reports dead pods as ready.
 fn replaced(now: &WorkloadState, loss: &Loss) -> Option<String> {
     let is_back = |(uid, restarts): (&String, &u32)| {
         let pod = now.pods.get(uid);
@@ -178,7 +179,7 @@ impl Fault for NodeKill<'_> {
         let outage = self.outage.as_mut().ok_or("it was not begun")?;
         outage.gone()?;
         let Loss { machine, pods, .. } = &self.loss;
-        // It lies between asking and now: the earlier end makes times to recover upper bounds.
+        // The effect came between injection and now. Taking the earlier time makes recovery times upper bounds.
         Ok(Effect {
             at: self.asked,
             evidence: format!(
@@ -239,7 +240,7 @@ mod tests {
 
     const THREE: &[(&str, &str, u32)] = &[("a", "one", 0), ("b", "two", 0), ("c", "two", 3)];
 
-    /// All pods on a machine are counted, not the victim alone, and machines that must stay do.
+    /// All pods on a machine count as lost, not only the victim, and protected machines are never chosen.
     #[test]
     fn a_machine_goes_only_with_the_pods_that_can_be_spared() {
         let machine = |machines: &[&str], least, seed| {
@@ -265,7 +266,7 @@ mod tests {
         assert!(take(&mut now, None, &machines, 1, 0).is_err());
     }
 
-    /// What the API says while nobody reports from the machine is no recovery. Pods that run anew are, there or elsewhere.
+    /// Stale readiness from a dead machine is no recovery; restarted pods are, on that machine or another.
     #[test]
     fn a_machine_is_back_with_its_pods() {
         let loss = take(&mut now(THREE), None, &["two".to_owned()], 1, 0).unwrap();

@@ -10,7 +10,7 @@ use crate::deployed::Deployed;
 use crate::firewall::Cut;
 use crate::view::WorkloadState;
 
-/// How often the wait for its end looks whether the trial was called off.
+/// Interval for polling whether the trial was cancelled.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// One pod that is cut off.

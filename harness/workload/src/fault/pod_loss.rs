@@ -1,4 +1,4 @@
-//! `pod-delete` and `evict`: a pod goes as with `kubectl delete pod` or `kubectl drain`, and the watch tells what became of it.
+//! `pod-delete` and `evict`: removes a pod as `kubectl delete pod` or `kubectl drain` does; the watch confirms the effect.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -24,7 +24,7 @@ pub(crate) struct PodLoss<'a> {
     order: Order,
     now: &'a (dyn Fn() -> u64 + Sync),
     victim: PodState,
-    /// Uids of the pods before it: none of them was made in the place of another.
+    /// Uids of the pods before the fault; none of them can be a replacement.
     there: BTreeSet<String>,
     asked: u64,
 }
@@ -98,7 +98,7 @@ pub(crate) fn victim(
     Ok(victim)
 }
 
-/// What shows that a pod is lost; none while it is as before.
+/// Evidence that a pod is lost; none while it is unchanged.
 fn lost(now: &WorkloadState, victim: &PodState) -> Option<String> {
     match now.pods.get(&victim.uid) {
         None => Some(format!("pod {} is gone", victim.name)),
@@ -107,7 +107,7 @@ fn lost(now: &WorkloadState, victim: &PodState) -> Option<String> {
     }
 }
 
-/// What shows that it was made up for: another pod is ready, or no more are asked for than are ready without it.
+/// Evidence of recovery: a new pod is ready, or the remaining ready pods already meet the desired count.
 fn replaced(now: &WorkloadState, victim: &PodState, there: &BTreeSet<String>) -> Option<String> {
     if now.pods.get(&victim.uid).is_some_and(|pod| !pod.leaving) {
         return None;
@@ -162,7 +162,7 @@ impl Fault for PodLoss<'_> {
     fn confirm_effect(&mut self) -> Result<Effect, Problem> {
         let seen = self.deployed.view.wait(EFFECT, |now| lost(now, &self.victim));
         let evidence = seen.ok_or_else(|| Problem(format!("not seen within {EFFECT:?}")))?;
-        // It lies between asking and now: the earlier end makes times to recover upper bounds.
+        // The effect came between injection and now. Taking the earlier time makes recovery times upper bounds.
         Ok(Effect {
             at: self.asked,
             evidence,
@@ -170,7 +170,7 @@ impl Fault for PodLoss<'_> {
     }
 
     fn recover(&mut self) -> Result<(), Problem> {
-        // The workload's controller does that.
+        // The workload's controller replaces the pod.
         Ok(())
     }
 
@@ -188,7 +188,7 @@ impl Fault for PodLoss<'_> {
     }
 
     fn clean_up(&mut self) -> Result<(), Problem> {
-        // It is gone, or it was refused and takes requests as before.
+        // The pod is gone, or its removal was refused and it still takes requests.
         self.deployed.view.with(|now| now.hit.remove(&self.victim.uid));
         Ok(())
     }
@@ -213,7 +213,7 @@ mod tests {
         now
     }
 
-    /// Nobody is hit who does not take requests, whom the labels do not choose, or who must stay.
+    /// A pod is not hit if it is not ready, does not match the labels, or must stay.
     #[test]
     fn only_a_pod_that_can_be_spared_is_hit() {
         let name = |chosen: Option<&[&str]>, least, seed| {
@@ -243,7 +243,7 @@ mod tests {
         );
     }
 
-    /// The effect is the victim's end, the recovery another pod; one that was there before is none.
+    /// The effect is the victim's end, the recovery a new pod; a pod that existed before does not count.
     #[test]
     fn a_deletion_is_proved_by_the_pods_themselves() {
         let before = now(&[("a", true), ("b", true)], 2);

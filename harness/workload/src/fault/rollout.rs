@@ -21,7 +21,7 @@ pub(crate) struct Rollout<'a> {
     deployed: &'a Deployed,
     order: Order,
     now: &'a (dyn Fn() -> u64 + Sync),
-    /// Uids of the pods before it.
+    /// Uids of the pods before the rollout.
     old_uids: BTreeSet<String>,
     asked: u64,
 }
@@ -38,13 +38,13 @@ impl<'a> Rollout<'a> {
     }
 }
 
-/// What shows that pods are being replaced.
+/// Evidence that pods are being replaced.
 fn begun(state: &WorkloadState, old_uids: &BTreeSet<String>) -> Option<String> {
     let next = state.pods.values().find(|pod| !old_uids.contains(&pod.uid));
     next.map(|pod| format!("pod {} is new", pod.name))
 }
 
-/// What shows that all were: none of the old ones is left, and as many are ready as are asked for.
+/// Evidence that the rollout is complete: no old pod is left, and the desired number is ready.
 fn done(state: &WorkloadState, old_uids: &BTreeSet<String>) -> Option<String> {
     let is_new = state.pods.keys().all(|uid| !old_uids.contains(uid));
     (is_new && state.is_settled()).then(|| format!("all {} pods are new and ready", state.pods.len()))
@@ -87,7 +87,7 @@ impl Fault for Rollout<'_> {
     }
 
     fn recover(&mut self) -> Result<(), Problem> {
-        // The workload's controller does that.
+        // The workload's controller completes the rollout.
         Ok(())
     }
 
