@@ -1,7 +1,7 @@
 //! Writes the page about a made-up run (or a real one) to standard output: to look at while changing the template.
 //!
 //! `cargo run -p tally-reports --example page [SECONDS [TRIALS]] > page.html`; `text` or `markdown` in place of SECONDS shows the
-//! other forms. `page run DIRECTORY` makes the page of a real run anew.
+//! other forms. `page run DIRECTORY` regenerates the page of a real run.
 
 use std::io::Write as _;
 use std::path::Path;

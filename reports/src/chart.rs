@@ -1,4 +1,4 @@
-//! Charts as SVG, each drawn twice: for wide and for narrow windows, so that text keeps its size on a telephone.
+//! Charts as SVG, each drawn twice: for wide and for narrow windows, so that text keeps its size on a phone.
 
 mod arms;
 mod axis;
@@ -33,7 +33,7 @@ use ink::Ink;
 use line::{Line, Mark};
 use plot::{Plot, Size};
 
-/// At most `most` letters, the last of them a mark if there were more.
+/// Truncates `text` to `most` characters; the last is an ellipsis if it was longer.
 fn cut(text: &str, most: usize) -> String {
     let text = crate::clean::clean(text);
     if text.chars().count() <= most {
@@ -65,10 +65,10 @@ pub(crate) struct Drawing {
     pub body: String,
 }
 
-/// What one way of drawing means.
+/// An entry of the legend.
 #[derive(Debug, Serialize)]
 pub(crate) struct Key {
-    /// Class of the sample.
+    /// CSS class of the legend's sample.
     pub class: String,
     /// `line`, `area` or `mark`.
     pub shape: &'static str,
@@ -115,7 +115,7 @@ impl Timeline {
         format!("t{}-{name}", self.trial)
     }
 
-    /// A panel with this time below it.
+    /// Draws a panel over this time axis.
     fn panel(
         &self,
         label: &str,
@@ -144,7 +144,7 @@ impl Timeline {
         })
     }
 
-    /// The keys of what lies behind the lines.
+    /// The legend: `lines`, plus entries for the background bands.
     fn keys(&self, lines: impl IntoIterator<Item = Key>) -> Vec<Key> {
         let mut keys: Vec<Key> = lines.into_iter().collect();
         keys.extend(faults::keys(&self.bands));

@@ -53,14 +53,14 @@ pub struct Comparison {
     pub pairing: Pairing,
     /// The arms; the first is what the others are compared with.
     pub arms: Vec<Arm>,
-    /// The expectations of the experiment, and what became of each on every arm.
+    /// The experiment's expectations, with their result on each arm.
     #[serde(default)]
     pub expectations: Vec<Expected>,
     /// The headline table.
     pub numbers: Vec<Number>,
     /// Settings that differ between the arms: what is compared.
     pub settings: Vec<Differing>,
-    /// Simulated arms beside those that they stand for.
+    /// Simulated arms compared with their real counterparts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub calibrations: Vec<Calibration>,
     /// Facts of machine and program that differ.
@@ -110,9 +110,9 @@ pub struct TrialLine {
     pub plan: String,
     /// The verdict of its run.
     pub verdict: String,
-    /// Whether it counts; of one that does not no number is compared.
+    /// Whether the trial counts; if not, none of its numbers is compared.
     pub valid: bool,
-    /// Why it does not.
+    /// Why the trial does not count.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub void: Option<String>,
 }
@@ -138,7 +138,7 @@ impl Comparison {
         let place = |entry: &Entry<'_>| (entry.seed(), entry.plan().to_owned(), entry.nth);
         let places = |trials: &Vec<Entry<'_>>| -> Vec<_> { trials.iter().map(place).collect() };
         let equal = entries.iter().all(|trials| places(trials) == places(&entries[0]));
-        // Which of several runs of one plan belongs to which of another arm, only their order of play tells.
+        // If a plan was played several times, only the order of play can pair its runs across arms.
         let repeated = entries.iter().any(|trials| {
             let plans: BTreeSet<&str> = trials.iter().map(Entry::plan).collect();
             plans.len() < trials.len()
@@ -206,7 +206,7 @@ impl Comparison {
     }
 }
 
-/// Of a trial that does not count there is no number.
+/// A void trial has no value.
 fn values(trials: &[Entry<'_>], metric: &headline::Metric) -> Vec<Option<f64>> {
     let value = |entry: &Entry<'_>| {
         let value = entry.counts().then(|| (metric.of)(entry.trial)).flatten();
@@ -215,7 +215,7 @@ fn values(trials: &[Entry<'_>], metric: &headline::Metric) -> Vec<Option<f64>> {
     trials.iter().map(value).collect()
 }
 
-/// Of every arm the trials whose plan and number every other arm has too, in one order for all; and what was left out.
+/// For each arm, the trials whose plan and number all other arms have too, in the same order; and notes on those left out.
 fn common(contestants: &[Contestant]) -> (Result<Vec<Vec<Entry<'_>>>, Unfair>, Vec<String>) {
     let all: Vec<Vec<Entry<'_>>> = contestants.iter().map(Contestant::entries).collect();
     let plans = |entries: &Vec<Entry<'_>>| -> BTreeSet<(u64, String)> {
@@ -298,7 +298,7 @@ pub(crate) fn compared(contestants: &[Contestant]) -> Vec<Vec<Entry<'_>>> {
 
 fn arm(contestant: &Contestant, trials: &[Entry<'_>]) -> Arm {
     let found = || trials.iter().filter_map(|entry| entry.trial.correctness.as_ref());
-    // What a service was not asked for again is not known to be kept.
+    // Without a read-back, it is unknown whether a service kept its data.
     let known = || found().filter(|found| !found.is_of_service() || found.reads > 0);
     let broken = known().map(crate::Correctness::not_kept);
     Arm {

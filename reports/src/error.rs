@@ -14,7 +14,7 @@ pub enum Error {
     /// The page came out larger than a page may be.
     #[error("the page would have {bytes} bytes, more than {limit}; report fewer trials at once")]
     TooLarge {
-        /// What it would have.
+        /// The size that the page would have.
         bytes: usize,
         /// See [`crate::MOST_BYTES`].
         limit: usize,

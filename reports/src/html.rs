@@ -62,7 +62,7 @@ fn fitting<P: Serialize>(
     })
 }
 
-/// All templates, and the only door into a page: whatever came from a file or an answer is cleaned and escaped there.
+/// The template environment. All values pass through it, so text from files and answers is cleaned and escaped here.
 fn environment() -> Result<Environment<'static>, Error> {
     let mut environment = Environment::new();
     environment.set_undefined_behavior(UndefinedBehavior::Strict);

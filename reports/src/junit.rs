@@ -35,7 +35,7 @@ pub enum JunitFound<'a> {
     Nothing,
     /// A run.
     Run(&'a RunReport),
-    /// An arm of a comparison, by its place.
+    /// An arm of a comparison, by its index.
     Arm(&'a Comparison, usize),
 }
 
@@ -72,7 +72,7 @@ struct Suite<'a> {
 #[derive(Serialize)]
 struct Case {
     name: String,
-    /// `failure` for what did not hold, `error` for what cannot be told; none for what held.
+    /// `failure` if the expectation failed, `error` if its result is unknown; none if it held.
     element: Option<&'static str>,
     reason: String,
 }
@@ -151,7 +151,7 @@ fn case(line: &ExpectationLine) -> Case {
     }
 }
 
-/// None if the arm did not expect it.
+/// None if the arm does not have this expectation.
 fn case_of_arm(comparison: &Comparison, expected: &Expected, arm: usize) -> Option<Case> {
     let outcome = phrase::outcome(comparison, expected, arm)?;
     let (values, more) = phrase::measured(comparison, expected, arm);

@@ -5,7 +5,7 @@ use tally_model::Operation;
 
 use crate::unit;
 
-/// One live HorizontalPodAutoscaler, and what the model made of what it was shown.
+/// One live HorizontalPodAutoscaler, and the model's decisions on the same inputs.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LiveAutoscaler {
     /// The object's name.
@@ -14,13 +14,13 @@ pub struct LiveAutoscaler {
     pub operation: Operation,
     /// The version of its cluster: `v1.20.2`.
     pub version: String,
-    /// Its looks, in the order of time.
+    /// Its reconciles, in time order.
     pub looks: Vec<LiveLook>,
-    /// Why it cannot be decided again; empty if it can.
+    /// Why its decisions cannot be recomputed; empty if they can.
     pub problem: String,
 }
 
-/// One look: what was read, and what both made of it.
+/// One reconcile: its inputs, and the decisions of the live autoscaler and of the model.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LiveLook {
     /// When, in nanoseconds since the trial began; below 0 before it.
@@ -35,18 +35,18 @@ pub struct LiveLook {
     pub live: Option<i32>,
     /// Pods that the model wanted; none if it decided nothing.
     pub model: Option<i32>,
-    /// Every field in which they differ, in words; none if nobody knows what the live one said.
+    /// The fields in which the decisions differ, in words; none if the live decision is unknown.
     pub mismatches: Option<Vec<String>>,
 }
 
-/// Looks by how both decided them.
+/// Counts of reconciles by whether the live autoscaler and the model agree.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Agreement {
-    /// Alike.
+    /// Both decided the same.
     pub alike: usize,
-    /// Differently.
+    /// They decided differently.
     pub differently: usize,
-    /// Nobody knows what the live one said.
+    /// The live decision is unknown.
     pub unknown: usize,
 }
 
@@ -61,7 +61,7 @@ impl std::iter::Sum for Agreement {
 }
 
 impl LiveAutoscaler {
-    /// Its looks, counted by how both decided them.
+    /// Counts its reconciles by whether the model agrees.
     pub fn agreement(&self) -> Agreement {
         let count = |of: fn(&LiveLook) -> bool| self.looks.iter().filter(|look| of(look)).count();
         Agreement {
@@ -91,7 +91,7 @@ pub(crate) const COLUMNS: [&str; 7] = [
 ];
 
 impl LiveAutoscaler {
-    /// What came of it, in a sentence.
+    /// The result in one sentence.
     pub(crate) fn sentence(&self) -> String {
         let of = format!("{} of Kubernetes {}", self.name, self.version);
         if !self.problem.is_empty() {
@@ -113,8 +113,8 @@ impl LiveAutoscaler {
     }
 }
 
-/// At most `most` of some looks in the order of time, and a sentence on those that are left out, empty if none is: those that differ
-/// are the last to be.
+/// Selects at most `most` reconciles in time order, preferring those that differ. Also returns a sentence about the omitted ones,
+/// empty if there are none.
 pub(crate) fn listed<'a>(
     looks: impl Iterator<Item = &'a LiveLook>,
     most: usize,
@@ -132,7 +132,7 @@ pub(crate) fn listed<'a>(
 }
 
 impl LiveLook {
-    /// One row of the table of looks.
+    /// One row of the table of reconciles.
     pub(crate) fn row(&self) -> Vec<String> {
         let pods = |count: Option<i32>| count.map_or_else(|| "-".to_owned(), |count| count.to_string());
         vec![
@@ -155,7 +155,7 @@ impl LiveLook {
 mod tests {
     use super::*;
 
-    /// Of too many looks those that differ are kept, in the order of time, and what is left out is counted.
+    /// If there are too many reconciles, those that differ are kept, in time order, and the omitted ones are counted.
     #[test]
     fn what_differs_is_listed_first_of_all() {
         let look = |at, differs: bool| LiveLook {

@@ -87,7 +87,7 @@ fn faults(report: &RunReport, out: &mut String) {
     if all().next().is_none() {
         return;
     }
-    // A service tells nobody that it noticed something.
+    // A service does not report detecting a fault.
     let of_service = report.trials.iter().any(TrialReport::is_of_service);
     out.push_str(if of_service {
         "\n| trial | fault | answered again | healed |\n|---:|---|---|---|\n"
@@ -112,7 +112,7 @@ fn row(out: &mut String, cells: &[String]) {
     out.push_str(" |\n");
 }
 
-/// `text` as text: markup characters and the cell separator lose their meaning.
+/// Escapes Markdown markup and the cell separator in `text`.
 fn plain(text: &str) -> String {
     let mut out = String::new();
     for character in clean(text).chars() {

@@ -16,7 +16,7 @@ use crate::run_report::RunReport;
 pub struct MeasuredRun {
     /// What was stored.
     pub report: RunReport,
-    /// Of each trial its number, latencies and lags.
+    /// For each trial: its number, latencies and lags.
     pub times: Vec<(u32, [Distribution; 2])>,
 }
 

@@ -22,7 +22,7 @@ pub(crate) enum Tone {
 }
 
 impl Tone {
-    /// Of a verdict.
+    /// The tone of a verdict.
     pub(crate) fn of_verdict(verdict: &str) -> Self {
         match verdict {
             "PASS" => Self::Good,
@@ -31,7 +31,7 @@ impl Tone {
         }
     }
 
-    /// Of an expectation.
+    /// The tone of an expectation's result.
     pub(crate) fn of(held: Option<bool>) -> Self {
         match held {
             Some(true) => Self::Good,
@@ -40,7 +40,7 @@ impl Tone {
         }
     }
 
-    /// A character of its own.
+    /// The tone's symbol.
     pub(crate) const fn icon(self) -> &'static str {
         match self {
             Self::Good => "\u{2713}",
@@ -49,7 +49,7 @@ impl Tone {
         }
     }
 
-    /// A class of the page.
+    /// The tone's CSS class.
     pub(crate) const fn class(self) -> &'static str {
         match self {
             Self::Good => "good",
@@ -132,7 +132,7 @@ pub(crate) fn window(name: &str) -> String {
     }
 }
 
-/// A percentile of `count` durations, unless less than one of them would decide it.
+/// Formats a percentile of `count` durations, unless `count` is too small for it.
 pub(crate) fn percentile(count: u64, share: f64, nanos: u64) -> String {
     match count {
         0 => "none".into(),
@@ -214,7 +214,7 @@ pub(crate) fn step(fault: &FaultRecord, verb: &str, step: Option<&Effect>) -> St
     }
 }
 
-/// How many of the requests that a service acknowledged fell into a fault; nothing if none is known to have.
+/// How many acknowledged requests a service did not keep because of a fault; none if no such loss is known.
 pub(crate) fn not_kept(trial: &TrialReport, fault: &FaultRecord) -> Option<String> {
     let count = trial.correctness.as_ref()?.by_fault.get(&fault.name)?;
     Some(format!("{} acknowledged and not kept", unit::count(*count)))
@@ -334,7 +334,7 @@ pub(crate) fn problem(fault: &FaultRecord) -> Option<String> {
 /// The columns of [`calibration`].
 pub(crate) const CALIBRATION: [&str; 6] = ["", "of", "measured", "simulated", "off by", "aim"];
 
-/// One row per duration of a simulated arm and of the one that it stands for.
+/// One row per duration that a simulated arm and its real counterpart both have.
 pub(crate) fn calibration(found: &Calibration) -> Vec<Vec<String>> {
     let row = |one: &CalibrationError| {
         let aim = match (one.aim, one.is_within()) {

@@ -85,14 +85,14 @@ pub(crate) struct Measure {
     pub(crate) name: &'static str,
     /// What it is, for the page.
     pub(crate) meaning: &'static str,
-    /// Of a policy's scores and those of the clairvoyant; none without one.
+    /// Computes the value from a policy's scores and the clairvoyant policy's; none if it needs those and there are none.
     of: fn(&Scores, Option<&Scores>) -> Option<f64>,
 }
 
 /// Places in [`MEASURES`]: what a policy is judged by.
 pub(crate) const MISSED: usize = 0;
 pub(crate) const COST: usize = 1;
-/// The cost by that of the bound.
+/// The cost divided by that of the clairvoyant policy.
 pub(crate) const RATIO: usize = 3;
 
 /// The columns of every table, the two that a policy is judged by first.
@@ -154,11 +154,11 @@ pub(crate) const MEASURES: [Measure; 11] = [
     },
 ];
 
-/// The policy that others are held against.
+/// The reference policy that others are compared with.
 pub(crate) const BOUND: &str = "clairvoyant";
 /// The three configurations of the model of the HorizontalPodAutoscaler that are the baseline.
 const BASELINES: [&str; 3] = ["hpa", "hpa-cpu80", "hpa-cpu50"];
-/// The policies that know the plan, which nobody can run.
+/// The policies that know the plan in advance, so they cannot be used in practice.
 const KNOWING: [&str; 2] = [BOUND, "static-optimum"];
 
 fn against(own: &Scores, bound: &Scores) -> tally_capture::elasticity::Regret {
@@ -192,14 +192,14 @@ impl PolicyCase {
         arms.map(|arm| (arm.policy.clone(), scores(arm))).collect()
     }
 
-    /// Of this case alone.
+    /// The standings for this case alone.
     pub(crate) fn standings(&self) -> Vec<Standing> {
         standings(&self.per_seed())
     }
 }
 
 impl PolicyComparison {
-    /// Of all cases together, seed by seed.
+    /// The scores of all cases together, by seed.
     fn per_seed(&self) -> PerSeed {
         let cases: Vec<PerSeed> = self.cases.iter().map(PolicyCase::per_seed).collect();
         let Some(first) = cases.first() else {
@@ -216,7 +216,7 @@ impl PolicyComparison {
         first.iter().enumerate().map(policy).collect()
     }
 
-    /// Of all cases together.
+    /// The standings over all cases.
     pub(crate) fn standings(&self) -> Vec<Standing> {
         standings(&self.per_seed())
     }

@@ -65,7 +65,7 @@ pub struct ExpectationLine {
 pub struct TrialReport {
     /// Its number, from 1.
     pub number: u32,
-    /// What it was drawn from; none in reports of before each trial had a seed of its own: then it is that of the run.
+    /// The trial's seed and plan; none in older reports, where those of the run apply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub draw: Option<Draw>,
     /// Why it does not count, beside a late generator; see [`TrialReport::standing`].
@@ -104,7 +104,7 @@ pub struct Correctness {
     pub answered: u64,
     /// Accepted, and no outcome.
     pub lost: u64,
-    /// Accepted, and still worked on when the harness stopped to wait.
+    /// Accepted, and still being worked on when the harness stopped waiting.
     #[serde(default)]
     pub overdue: u64,
     /// One request with two ids or two outcome records, or one id for two requests.
@@ -117,13 +117,13 @@ pub struct Correctness {
     pub unexpected: u64,
     /// A later read that shows nothing or something else.
     pub non_monotonic: u64,
-    /// Of a service of the user's own: answers that did not pass a check and were neither refusals nor failures. None for Tally's platform.
+    /// For a user's service: answers that failed a check and were neither refusals nor failures. None for Tally's platform.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unmet: Option<u64>,
-    /// Outcomes that were looked at again and compared: of a service acknowledged requests that were asked for again, and reads of keys.
+    /// Outcomes that were read again and compared. For a service: read-backs of acknowledged requests, and reads of keys.
     #[serde(default)]
     pub reads: u64,
-    /// Of a service: how many acknowledged requests were not kept, by the fault that they fell into.
+    /// For a service: acknowledged requests that were not kept, counted by the fault that is blamed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub by_fault: BTreeMap<String, u64>,
     /// Certificates verified, all signatures each.
@@ -190,7 +190,7 @@ pub struct GeneratorFacts {
 /// How well one agent kept its share of the schedule. Times in nanoseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AgentFacts {
-    /// Which, from 0.
+    /// The agent's index, from 0.
     pub agent: u32,
     /// Requests that it sent.
     pub sent: u64,
@@ -207,7 +207,7 @@ pub struct AgentFacts {
 /// Memory of one kind of process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Memory {
-    /// Whose: `control plane`.
+    /// The kind of process: `control plane`.
     pub label: String,
     /// Resident bytes at the highest.
     pub bytes: u64,
@@ -224,7 +224,7 @@ pub struct Warning {
     pub remedy: String,
 }
 
-/// The target of a run in virtual time, where everything follows from the draw.
+/// The target name of a run in virtual time, which is fully determined by its seed and plan.
 pub(crate) const SIMULATED: &str = "sim";
 
 impl TrialReport {
@@ -236,7 +236,7 @@ impl TrialReport {
 }
 
 impl RunReport {
-    /// The trials whose times may be told: those that count, and of several that were drawn alike in virtual time the first.
+    /// The trials whose times may be reported: the valid ones; simulated trials with the same seed and plan count once.
     pub fn counting(&self) -> Vec<&TrialReport> {
         let counting = self.trials.iter().filter(|trial| trial.standing().counts());
         independent(counting.collect(), |trial| {

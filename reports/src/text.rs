@@ -140,9 +140,9 @@ fn latency(report: &RunReport, page: &mut Paint) {
         let windows = report.trials.iter().flat_map(|trial| &trial.summary.windows);
         windows
             .filter(|window| window.counts.offered > 0)
-            // What lies between single faults is on the page.
+            // Windows before and after single faults are shown only on the HTML page.
             .filter(|window| !window.name.starts_with("before:") && !window.name.starts_with("after:"))
-            // The same numbers under a second name tell nothing.
+            // Skips a window that repeats the same numbers under another name.
             .filter(|window| {
                 !matches!(window.name.as_str(), "steady" | "before") || !report.trials[0].faults.is_empty()
             })
@@ -298,7 +298,7 @@ fn generator(trial: &TrialReport, page: &mut Paint) {
     } else {
         (Tone::Doubtful, "late, trial void")
     };
-    // Of fewer than a thousand requests the latest one is that quantile.
+    // With fewer than a thousand requests, p99.9 is the single latest request.
     let one = if facts.valid && facts.lag_p999 > facts.bound {
         "; one late request does not count"
     } else {

@@ -72,7 +72,7 @@ pub(crate) fn bytes(bytes: u64) -> String {
     format!("{} {}", digits(value), UNITS[unit])
 }
 
-/// `0.4 %`; none of none is `none`. Anything that is not all never shows as 100 %, nor anything as 0 %.
+/// `0.4 %`; `none` if `whole` is 0. A share is never rounded up to 100 % or down to 0 %.
 pub(crate) fn share(part: u64, whole: u64) -> String {
     if whole == 0 {
         return "none".into();

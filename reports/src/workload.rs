@@ -4,7 +4,7 @@ use tally_capture::{WorkloadRise, WorkloadStage, WorkloadSummary};
 
 use crate::unit;
 
-/// Most reasons for pods that did not go on.
+/// Maximum reasons listed for stuck pods.
 const REASONS: usize = 5;
 
 /// Heads of the table of reactions: pods asked for, when the load rose, and the later stages from there.
@@ -121,7 +121,7 @@ mod tests {
         assert!(told(0)[0].starts_with("No pod was ready") && told(1).is_empty());
     }
 
-    /// A stage that was not seen is no number, and latency that never suffered is told as that.
+    /// A stage that was not seen has no number, and unaffected latency is reported as such.
     #[test]
     fn what_was_not_seen_has_no_number() {
         let mut one = WorkloadRise {

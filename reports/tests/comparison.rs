@@ -41,8 +41,8 @@ fn a_comparison_reads_as_agreed() {
     .unwrap();
 }
 
-/// How soon a fault was noticed and made up for stands beside the other numbers where there were faults, of the worst one; a fault that
-/// was never made up for has no time, and so has its trial.
+/// With faults, the worst detection and recovery times appear beside the other numbers. A fault without recovery has no time, and
+/// neither has its trial.
 #[test]
 fn faults_are_compared_where_there_were_any() {
     let mut arms = three(1);
@@ -148,7 +148,7 @@ fn words_need_trials() {
     assert!(same.settings.is_empty());
 }
 
-/// A trial without results leaves the others of its arm beside their partners, also if every trial is asked the same.
+/// A trial without results does not shift the pairing of its arm's other trials, even if all have the same plan.
 #[test]
 fn a_missing_trial_tears_no_pairs_apart() {
     let mut arms = three(8);
@@ -199,7 +199,7 @@ fn a_model_is_called_a_model() {
     assert!(compare(&many).title.contains("models"));
 }
 
-/// A simulated arm is held against the arm with the same settings that really ran, and against no other.
+/// A simulated arm is compared only with the real arm that has the same settings.
 #[test]
 fn virtual_time_is_held_against_what_was_measured() {
     let simulated = |factor: f64| {
@@ -331,7 +331,7 @@ fn strings_of_a_run_are_only_text() {
     assert!(!comparison_text(&comparison, 80, false).contains('\u{1b}'));
 }
 
-/// Two versions of a service are compared by what a service has, and what differs is called as in the file.
+/// Two versions of a service are compared by the metrics that a service has, and differing settings are named as in the file.
 #[test]
 fn services_are_compared_by_what_they_have() {
     let mut arms = three(8);

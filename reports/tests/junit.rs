@@ -20,7 +20,7 @@ fn suite<'a>(name: &'a str, report: Option<&'a tally_reports::RunReport>) -> Jun
     }
 }
 
-/// A suite per experiment and a case per expectation; what failed and what cannot be told say why.
+/// A suite per experiment and a case per expectation; failed and unknown ones give the reason.
 #[test]
 fn every_expectation_is_a_case_with_its_reason() {
     let report = synthetic::run(60);
@@ -47,7 +47,7 @@ fn every_expectation_is_a_case_with_its_reason() {
     assert!(text.contains("message=\"BAD INPUT: nothing was run\""), "{text}");
 }
 
-/// Text of users stays text, and what XML cannot hold is shown in letters.
+/// User text is escaped, and characters that XML cannot hold are shown as escapes.
 #[test]
 fn text_of_users_is_escaped() {
     let mut report = synthetic::run(60);
@@ -67,7 +67,7 @@ fn text_of_users_is_escaped() {
     );
 }
 
-/// A run without expectations that does not pass is no silence.
+/// A run that does not pass gets a case even if it has no expectations.
 #[test]
 fn a_verdict_without_an_expectation_is_a_case() {
     let mut report = synthetic::run(60);
@@ -82,7 +82,7 @@ fn a_verdict_without_an_expectation_is_a_case() {
     assert!(!text.contains("<testcase"), "{text}");
 }
 
-/// Of a comparison every arm is a suite, and says in how many trials an expectation failed and what was measured then.
+/// In a comparison each arm is a suite, which says in how many trials an expectation failed and what was measured then.
 #[test]
 fn every_arm_is_a_suite_with_its_own_expectations() {
     let mut arms = three(3);

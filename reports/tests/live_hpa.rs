@@ -53,7 +53,7 @@ fn report(autoscalers: Vec<LiveAutoscaler>) -> RunReport {
     report
 }
 
-/// The page counts what was decided alike and otherwise, draws both, and lists every look; nothing of it is markup.
+/// The page counts matching and differing decisions, draws both, and lists every reconcile; all text is escaped.
 #[test]
 fn the_page_shows_both() {
     let page = html(&report(vec![autoscaler()])).unwrap();
@@ -67,7 +67,7 @@ fn the_page_shows_both() {
     assert!(!without.contains("pods wanted by the live autoscaler"));
 }
 
-/// A terminal gets the count and what differs; the command for it gets every look.
+/// The summary shows the count and the differing reconciles; the dedicated command shows all.
 #[test]
 fn the_terminal_shows_what_differs() {
     let summary = text(&report(vec![autoscaler()]), 110, false);

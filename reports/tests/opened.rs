@@ -1,4 +1,4 @@
-//! Opens every kind of page in a browser and finds what is cut: on a screen, on a telephone, and on paper.
+//! Opens every kind of page in a browser and finds clipped content: on a desktop, on a phone, and on paper.
 
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 #![allow(clippy::print_stderr, reason = "what is skipped must be seen")]
@@ -20,7 +20,7 @@ use tally_reports::{
     policies_html,
 };
 
-/// Looks at frames and writes down what is cut.
+/// A page that inspects its frames and lists clipped content.
 const LOOK: &str = include_str!("support/look.html");
 /// Names, widths in pixels and media. Paper is A4 with a centimetre of margin.
 const WINDOWS: [(&str, u32, &str); 3] = [
@@ -38,7 +38,7 @@ fn browser() -> Option<PathBuf> {
         .find(|program| program.is_file())
 }
 
-/// What is cut on these pages, each with its name and the window in which it is.
+/// The clipped content of these pages, each with its page and window.
 fn cut(browser: &Path, pages: &[(&str, String)]) -> Vec<String> {
     let folder = tempfile::tempdir().unwrap();
     let mut look = LOOK.to_owned();
@@ -66,7 +66,7 @@ fn cut(browser: &Path, pages: &[(&str, String)]) -> Vec<String> {
             "--disable-sync",
         ])
         .args(["--hide-scrollbars", "--window-size=1400,1000"])
-        // The page that looks is a file, and so are those it looks at.
+        // The inspecting page and the inspected pages are all local files.
         .arg("--allow-file-access-from-files")
         .arg(format!(
             "--user-data-dir={}",
@@ -221,7 +221,7 @@ fn of_policies() -> String {
     policies_html(&comparison).unwrap()
 }
 
-/// Nothing is cut and nothing hidden beside an edge, whatever the page is about and wherever it is read.
+/// No content is clipped or hidden beyond an edge, on any kind of page and in any window.
 #[test]
 fn nothing_is_cut() {
     let Some(browser) = browser() else {

@@ -1,4 +1,4 @@
-//! The page: whole, small, self-contained, the same every time, and deaf to what the run's strings say.
+//! The page is well-formed, small, self-contained and deterministic, and escapes all strings of the run.
 
 #[path = "support/markup.rs"]
 mod markup;

@@ -1,4 +1,4 @@
-//! What may be said aloud: every form of a report keeps the same rule.
+//! Every form of a report follows the same rules on which numbers may be shown.
 
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 
@@ -67,7 +67,7 @@ fn what_was_drawn_alike_counts_once() {
     assert_eq!(verdict(&of(&drawn)), (Verdict::Better, 6));
 }
 
-/// Of a trial that does not count no time is compared, and what became of its answers is.
+/// A void trial's times are not compared, but the correctness of its answers is.
 #[test]
 fn a_void_trial_is_compared_by_its_answers_alone() {
     let mut arms = [arm("threshold", 1.0, 6), arm("kalman", 0.5, 6)];
@@ -95,7 +95,7 @@ fn answered(count: u64) -> RunReport {
     report
 }
 
-/// The tile over the page says no percentile that the table under it calls "too few".
+/// The headline shows no percentile that the table below marks as "too few".
 #[test]
 fn a_headline_keeps_the_rule_of_the_table() {
     let tile = |report: &RunReport| {
@@ -118,7 +118,7 @@ fn a_headline_keeps_the_rule_of_the_table() {
     );
 }
 
-/// Terminal and Markdown say above the times of a void trial that they say nothing.
+/// Text and Markdown warn above a void trial's times that they do not count.
 #[test]
 fn a_void_trial_is_called_void_where_its_times_stand() {
     let mut report = answered(1_000);

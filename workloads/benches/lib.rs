@@ -1,1 +1,1 @@
-//! Benchmarks of the whole live here as programs of their own; `cargo bench --bench NAME` runs one.
+//! Benchmarks of the whole system, each a program of its own; `cargo bench --bench NAME` runs one.

@@ -18,10 +18,10 @@ use tally_tables::{Problem, Table};
 
 pub use synthetic::{SYNTHETIC_SEED, synthetic};
 
-/// The most problems of a file that are told.
+/// Maximum problems reported per file.
 const MAX_PROBLEMS: usize = 20;
 
-/// What of a trace is wanted.
+/// The part of a trace to read.
 #[derive(Clone, Copy, Debug)]
 pub struct TracePart<'n> {
     /// A function, `FUNCTION` or `APP/FUNCTION`; without it all together.
@@ -41,7 +41,7 @@ pub struct Recorded {
     pub mean: Option<f64>,
     /// Squared coefficient of variation of the execution times, if it is one function and the trace tells it.
     pub variation: Option<f64>,
-    /// The first and the last minute of the whole trace in which what is wanted was invoked.
+    /// The first and last minute of the whole trace in which the selected functions were invoked.
     pub busy: Option<(usize, usize)>,
 }
 
@@ -78,7 +78,7 @@ struct Choice<'n> {
     wanted: Option<&'n str>,
     /// Applications that have a function with the chosen name.
     apps: BTreeSet<String>,
-    /// The first functions of the file, for who asks for one that is not there.
+    /// The first functions of the file, listed in the error for an unknown function.
     first: Vec<String>,
     found: bool,
 }

@@ -1,4 +1,4 @@
-//! When the requests of a load pattern come, and how many: intervals of time with one law of arrival each.
+//! When the requests of a load pattern come, and how many: time intervals with one arrival process each.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use tally_model::nanos;
 
 use crate::{Pattern, Rate, Span, Stream};
 
-/// A stretch of time with one law of arrival.
+/// A time interval with one arrival process.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Piece {
     /// Evenly spaced requests from `start` to `end`, the first at `start`.

@@ -124,7 +124,7 @@ fn tree(terms: &Terms, level: Level, stream: &mut Stream, out: &mut String) -> R
     }
     out.push(')');
     let (values, signs) = (&values[..fanout], &signs[1..fanout]);
-    // A parenthesis that came out as 0 cannot be exchanged for a number without losing depth; the division can.
+    // A divisor in parentheses that is 0 cannot be replaced by a number without losing depth, so the division becomes a sum.
     if operation == Operation::Div && values[1..].iter().any(|value| value.is_zero()) {
         for sign in signs {
             out.replace_range(*sign..=*sign, "+");
@@ -199,7 +199,7 @@ mod tests {
         let mut deepest = 0;
         for (at, c) in text.char_indices() {
             match c {
-                // A sign's own parenthesis is not a level.
+                // The parenthesis around a negative number does not count as a level.
                 '(' if !text[at + 1..].starts_with('-') => {
                     open += 1;
                     deepest = deepest.max(open);

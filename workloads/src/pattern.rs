@@ -12,7 +12,7 @@ use crate::Rate;
 pub enum Pattern {
     /// Evenly spaced.
     Constant {
-        /// How many per time.
+        /// Requests per unit of time.
         rate: Rate,
     },
     /// `from` during the warm-up, then a straight line to `to` over the measure phase.
@@ -83,14 +83,14 @@ pub enum Pattern {
     },
     /// A number of users, each waits for its answer, thinks, and asks again.
     Closed {
-        /// How many.
+        /// Number of users.
         users: u32,
         /// Between an answer and the next request of the same user.
         think: Duration,
     },
 }
 
-/// The values of keys in a file; of a key that is not there, zero or nothing.
+/// The values of a pattern's keys in a file; zero or empty for a missing key.
 pub trait Keys {
     /// Requests per time.
     fn rate(&self, key: &str) -> Rate;
@@ -102,14 +102,14 @@ pub trait Keys {
     fn counts(&self, key: &str) -> Vec<u32>;
 }
 
-/// What a key of patterns takes.
+/// The type of a pattern key's value.
 #[derive(Clone, Copy, Debug)]
 pub enum Takes {
     /// Requests per time.
     Rate,
-    /// A length of time of at least so many milliseconds.
+    /// A duration of at least this many milliseconds.
     Time(u64),
-    /// A whole number from one to the other.
+    /// A whole number between these bounds.
     Number(u32, u32),
     /// A list of whole numbers.
     Counts,
@@ -165,7 +165,7 @@ pub const PATTERN_KEYS: &[(&str, Takes, &str)] = &[
     ),
 ];
 
-/// What a file says of a pattern.
+/// The description of a pattern in experiment files.
 #[derive(Clone, Copy, Debug)]
 pub struct PatternKind {
     /// Its name.
@@ -312,7 +312,7 @@ impl PatternKind {
 }
 
 impl Pattern {
-    /// For people; `time` writes lengths of time.
+    /// Describes the pattern; `time` formats durations.
     pub fn says(&self, time: fn(Duration) -> String) -> String {
         match self {
             Self::Constant { rate } => format!("evenly {rate}"),

@@ -49,9 +49,9 @@ pub struct FixedExpression {
 /// One shape of a mix.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MixedPart {
-    /// How often, against the other weights.
+    /// Its weight relative to the other parts.
     pub weight: u32,
-    /// What.
+    /// The shape that is drawn.
     pub shape: Shape,
 }
 
@@ -66,7 +66,7 @@ pub enum Shape {
         #[serde(flatten)]
         terms: Terms,
     },
-    /// Parentheses in parentheses: what is on one level can be computed at once, levels wait for each other.
+    /// Nested parentheses: operations on one level can be computed in parallel, levels wait for each other.
     Tree {
         /// Levels of parentheses; the longest path in operations when `fanout` is 2.
         depth: u32,
@@ -79,7 +79,7 @@ pub enum Shape {
         #[serde(flatten)]
         terms: Terms,
     },
-    /// Every operation needs the one before: `(((1+2)*3)-4)`. Nothing can be computed at once.
+    /// Every operation needs the one before: `(((1+2)*3)-4)`. Nothing can be computed in parallel.
     Chained {
         /// Operations.
         length: u32,
@@ -92,7 +92,7 @@ pub enum Shape {
         /// At least one, none of them mixed itself.
         parts: Vec<MixedPart>,
     },
-    /// These, each as often as the others.
+    /// A list of given expressions, drawn uniformly.
     Fixed {
         /// At least one.
         list: Vec<FixedExpression>,

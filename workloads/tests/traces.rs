@@ -64,7 +64,8 @@ fn counts_and_execution_times_are_joined_by_function() {
     assert!((one.variation.unwrap() - 0.732).abs() < 0.002, "{one:?}");
 }
 
-/// The samples of vhive-serverless/invitro have the function first, no trigger, and other names of minutes; spreadsheets add their part.
+/// The samples of vhive-serverless/invitro have the function first, no trigger, and other names of minutes; spreadsheets add
+/// further variations.
 #[test]
 fn other_orders_names_and_separators_give_the_same() {
     let wanted = read(INVOCATIONS, DURATIONS, ALL).unwrap();
@@ -104,7 +105,7 @@ fn other_orders_names_and_separators_give_the_same() {
     }
 }
 
-/// Functions of equal load are no totals of each other, also where a column is empty throughout.
+/// Functions with equal load are not mistaken for totals rows, even if a column is entirely empty.
 #[test]
 fn equal_rows_all_count() {
     let twins =

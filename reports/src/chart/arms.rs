@@ -42,7 +42,7 @@ fn end(arms: &[Trials<'_>]) -> f64 {
     seconds.fold(1.0, f64::max).min(86_400.0)
 }
 
-/// The median over the trials of a number of every second; none where no trial has one.
+/// For each second, the median of a value over the trials; none where no trial has one.
 fn middle(trials: &[Entry<'_>], of: fn(&Second) -> u64) -> Vec<Point> {
     let longest = trials
         .iter()

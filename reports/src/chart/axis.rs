@@ -20,7 +20,7 @@ enum Scale {
 #[derive(Clone, Debug)]
 pub(crate) struct Axis {
     scale: Scale,
-    /// Ends, as places.
+    /// The ends of the axis, as positions on its scale.
     pub(crate) from: f64,
     pub(crate) to: f64,
     /// Places and labels.
@@ -200,7 +200,7 @@ impl Axis {
             .iter()
             .map(|(factor, name)| (factor.log10(), format!("+{name}")));
         let label = |(place, name): (f64, String)| {
-            // A third is not "-3x": factors are of how much less or more.
+            // A third is labelled "1/3x", not "-3x".
             let name = if name.ends_with('x') {
                 name.replace('-', "1/").replace('+', "")
             } else {
@@ -243,15 +243,15 @@ impl Axis {
         place.is_finite().then(|| place.clamp(self.from, self.to))
     }
 
-    /// Pixels that the widest label takes, at 12 pixels per letter height.
+    /// Width of the widest label in pixels, at a font size of 12 pixels.
     pub(crate) fn label_width(&self) -> u32 {
         let widest = self.ticks.iter().map(|(_, label)| label.chars().count()).max();
         widest.unwrap_or(0) as u32 * 7
     }
 }
 
-/// True if a tick at `factor` has room on an axis that reaches `reach`: not within a tenth (a narrow one, a fifth) of the middle,
-/// and of the others only the decades once there are some.
+/// True if a tick at `factor` has room on an axis that reaches `reach`. Ticks near the middle are left out, more of them on a
+/// narrow axis, and a long axis keeps only the powers of ten.
 fn crowded(factor: f64, reach: f64, narrow: bool) -> bool {
     let share = factor.ln() / reach.ln();
     let decade = factor >= 10.0 && (factor.log10() - factor.log10().round()).abs() < 1e-9;

@@ -71,7 +71,7 @@ pub(crate) fn lag(
     .map(Some)
 }
 
-/// The percentiles of a curve; those that fewer than one request would decide are left out.
+/// The percentiles of a curve, without those for which there are too few requests.
 fn points(quantiles: &Quantiles) -> Vec<(&'static str, Point)> {
     let values = [
         quantiles.p50,
@@ -90,7 +90,7 @@ fn points(quantiles: &Quantiles) -> Vec<(&'static str, Point)> {
         .collect()
 }
 
-/// The curve itself: the percentiles, and at its end the longest of n requests, which all but 1 in n were below.
+/// The curve: the percentiles, then the longest of the n requests at the quantile 1 - 1/n.
 fn curve(quantiles: &Quantiles) -> Vec<Point> {
     let mut curve: Vec<Point> = points(quantiles).into_iter().map(|(_, point)| point).collect();
     let last = 1.0 - 1.0 / quantiles.count.max(1) as f64;
@@ -182,7 +182,7 @@ fn table(curves: &[(String, Quantiles)]) -> Table {
 mod tests {
     use super::*;
 
-    /// However few requests there were, the worst of them is on the curve, and nothing is drawn that none decided.
+    /// The slowest request is always on the curve, and no percentile is drawn for which there are too few requests.
     #[test]
     fn a_curve_ends_with_the_worst_request() {
         for (count, known) in [(2, 1), (100, 5), (454, 5), (9_999, 6)] {

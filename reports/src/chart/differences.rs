@@ -54,7 +54,7 @@ pub(crate) fn forest(comparison: &Comparison) -> Result<Option<Chart>, Error> {
     }))
 }
 
-/// A row for every arm that differs.
+/// One row for each arm that has a difference from the first.
 fn differing(arms: &[Arm], number: &Number) -> Vec<Row> {
     let row = |(arm, found): (&Arm, &Option<Difference>)| {
         let found = found.as_ref()?;

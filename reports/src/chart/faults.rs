@@ -15,7 +15,7 @@ pub(crate) struct Band {
     pattern: u8,
     /// When it was asked for.
     pub(crate) asked: f64,
-    /// From seen to have taken effect until seen to be healed; none if it never took effect. Without a healing it lasts to the end.
+    /// From the confirmed effect to the confirmed healing, or to the end if it was not healed; none if it never took effect.
     pub(crate) felt: Option<(f64, f64)>,
     /// Both ends, as far as they were seen.
     pub(crate) edges: Vec<f64>,
@@ -47,16 +47,16 @@ impl Band {
         Ink::Band(self.pattern)
     }
 
-    /// Where its number stands.
+    /// The position of its label.
     pub(crate) fn start(&self) -> f64 {
         self.felt.map_or(self.asked, |(from, _)| from)
     }
 }
 
-/// Most faults that a key names.
+/// Maximum faults that the legend names.
 const NAMED: usize = 12;
 
-/// What the windows mean.
+/// The legend entries for the fault windows.
 pub(super) fn keys(bands: &[Band]) -> Vec<Key> {
     let mut keys: Vec<Key> = bands
         .iter()

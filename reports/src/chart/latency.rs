@@ -6,10 +6,10 @@ use super::line::{Point, per_row};
 use super::{Axis, Chart, Error, Ink, Key, Line, ROWS, Table, Timeline};
 use crate::unit;
 
-/// A number of every second, with its name and its colour.
+/// A per-second series: its name, its colour and its value.
 type Series = (&'static str, Ink, fn(&Second) -> u64);
 
-/// Whether a second usually has so many answers that its 99th percentile is not only another name for the longest.
+/// Whether a typical second has enough answers for its 99th percentile to differ from its maximum.
 pub(crate) fn bears_p99<'a>(seconds: impl IntoIterator<Item = &'a Second>) -> bool {
     let answered = seconds.into_iter().map(|second| second.answered);
     let (mut sum, mut count) = (0, 0);

@@ -70,7 +70,7 @@ pub(crate) fn thin(points: &[Point], groups: usize) -> Vec<Point> {
     thinned
 }
 
-/// Groups of `count` things for a table of at most `most` rows: how many to a row.
+/// How many of `count` items to merge per row so that a table has at most `most` rows.
 pub(crate) fn per_row(count: usize, most: usize) -> usize {
     count.div_ceil(most).max(1)
 }

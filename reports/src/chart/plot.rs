@@ -17,7 +17,7 @@ use super::{Drawing, Error};
 type Context<'a, 'b> = ChartContext<'a, SVGBackend<'b>, Cartesian2d<Axis, Axis>>;
 type Root<'b> = DrawingArea<SVGBackend<'b>, Shift>;
 
-/// Letters; plotters divides by 1.24, so this comes out as 12 pixels.
+/// Font size; plotters divides by 1.24, so this comes out as 12 pixels.
 const LETTERS: f64 = 12.0 * 1.24;
 /// Room above for the numbers of faults.
 const HEAD: u32 = 18;
@@ -30,12 +30,12 @@ pub(crate) struct Size {
 }
 
 impl Size {
-    /// For windows of a desk.
+    /// The size for desktop windows.
     pub(crate) const fn wide(height: u32) -> Self {
         Self { width: 960, height }
     }
 
-    /// For windows of a telephone.
+    /// The size for phones.
     pub(crate) const fn narrow(height: u32) -> Self {
         Self { width: 380, height }
     }

@@ -1,4 +1,4 @@
-//! Charts of policies: what each was judged to be, and its sets against demand, one small panel per policy.
+//! Charts of policies: their scores, and their sets against demand, one small panel per policy.
 
 use serde::Serialize;
 

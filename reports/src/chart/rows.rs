@@ -15,7 +15,7 @@ use super::{Drawing, Error, Panel, Size};
 const ROW: u32 = 26;
 /// Pixels below and around the rows.
 const FRAME: u32 = 44;
-/// Letters of a name, where there is room and where there is not.
+/// Maximum length of a name, in wide and in narrow windows.
 const NAMES: [usize; 2] = [28, 14];
 
 /// One row.

@@ -14,7 +14,7 @@ pub(crate) fn pods(time: &Timeline, summary: &WorkloadSummary) -> Result<Option<
     let line = |ink, which: usize| {
         let sizes = summary.sizes.iter();
         let points = sizes.map(|(at, size)| ((*at as f64 / 1e9).min(time.end), Some(f64::from(size[which]))));
-        // What was so last is so until the end.
+        // The last value holds until the end.
         let end = (time.end, Some(f64::from(last.1[which])));
         Line::stepped(ink, points.chain([end]).collect())
     };

@@ -18,14 +18,14 @@ const HELD: [(Function, Metric, Option<f64>); 7] = [
 ];
 const P50: Function = Function::Percentile(5_000);
 
-/// One simulated arm beside the one that it stands for.
+/// A simulated arm compared with its real counterpart.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Calibration {
     /// The label of the arm in virtual time.
     pub simulated: String,
     /// The label of the arm with the same settings that really ran.
     pub measured: String,
-    /// What is compared, of what both have.
+    /// The errors of the durations that both arms have.
     pub errors: Vec<CalibrationError>,
 }
 
@@ -40,12 +40,12 @@ pub struct CalibrationError {
     pub simulated: f64,
     /// Simulated over measured, minus one.
     pub error: f64,
-    /// The most it aims to be off, either way; none where nothing is aimed at.
+    /// The target for the absolute error; none if there is no target.
     pub aim: Option<f64>,
 }
 
 impl CalibrationError {
-    /// Whether it is as close as it aims to be; none where nothing is aimed at.
+    /// Whether the error is within its target; none if there is no target.
     pub fn is_within(&self) -> Option<bool> {
         self.aim.map(|aim| self.error.abs() <= aim)
     }

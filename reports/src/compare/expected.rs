@@ -12,7 +12,7 @@ pub struct Expected {
     pub text: String,
     /// The window it is about: `always`, `steady`; empty is `always`.
     pub when: String,
-    /// What became of it, arm by arm; none on an arm that did not expect it.
+    /// Its results by arm; empty for an arm without this expectation.
     pub arms: Vec<Vec<Outcome>>,
 }
 
@@ -28,7 +28,7 @@ pub struct Outcome {
 }
 
 impl Expected {
-    /// Whether it held on an arm: in all of its runs, or failed in any; none if nothing failed and not all can be told.
+    /// Whether it held on an arm: true if in all runs, false if it failed in any, none if some are unknown and none failed.
     pub fn held(&self, arm: usize) -> Option<bool> {
         let outcomes = self.arms.get(arm).map_or(&[][..], Vec::as_slice);
         if outcomes.iter().any(|one| one.held == Some(false)) {

@@ -18,7 +18,7 @@ const SHARED: [&str; 7] = [
     "platform.timing",
     "platform.work",
 ];
-/// Parts of these that belong to a policy and may be what is compared.
+/// Exceptions within the shared settings: they belong to a policy and may differ.
 const OF_THE_POLICY: [&str; 2] = ["platform.timing.scale_tick", "platform.timing.scale_down_after"];
 /// Settings that say nothing about the platform under test.
 const SILENT: [&str; 8] = [
@@ -77,7 +77,7 @@ pub fn fair(arms: &[(&str, Vec<&Value>)]) -> Result<Vec<Differing>, Unfair> {
     }
 }
 
-/// The same for stored runs.
+/// Checks the settings of stored runs as `fair` does.
 pub(crate) fn settings(contestants: &[Contestant]) -> Result<Vec<Differing>, Unfair> {
     let arms: Vec<(&str, Vec<&Value>)> = contestants
         .iter()

@@ -18,7 +18,7 @@ pub enum Unit {
     SetSeconds,
     /// A share from 0 to 1.
     Share,
-    /// Things.
+    /// A plain count.
     Count,
 }
 
@@ -41,7 +41,7 @@ impl Metric {
     }
 }
 
-/// Those of any trial. The first is the one that the verdict begins with.
+/// The metrics of every trial. The verdict begins with the first.
 pub(crate) const METRICS: [Metric; 3] = [
     Metric {
         key: "latency_p99",
@@ -66,7 +66,7 @@ pub(crate) const METRICS: [Metric; 3] = [
     },
 ];
 
-/// Those of Tally's platform.
+/// The metrics of Tally's platform.
 pub(crate) const PLATFORM_METRICS: [Metric; 5] = [
     Metric {
         key: "set_seconds",
@@ -105,7 +105,7 @@ pub(crate) const PLATFORM_METRICS: [Metric; 5] = [
     },
 ];
 
-/// Those of trials with faults; the first is of Tally's platform, for a service tells nobody that it noticed something.
+/// The metrics of trials with faults. The first is only for Tally's platform: a service does not report detecting a fault.
 pub(crate) const FAULT_METRICS: [Metric; 3] = [
     Metric {
         key: "time_to_detect",
@@ -134,7 +134,7 @@ fn measured(trial: &TrialReport) -> Option<Window> {
     trial.summary.window("")?.spans.first().copied()
 }
 
-/// What a trial tells about scaling.
+/// The scaling data of a trial.
 pub(super) fn scaling(trial: &TrialReport) -> Scaling<'_> {
     let workload = trial.workload.as_ref();
     Scaling::of(&trial.summary, &trial.samples, &trial.events, workload)

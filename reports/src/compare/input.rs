@@ -10,11 +10,11 @@ use crate::run_report::{RunReport, SIMULATED, TrialReport};
 /// One stored run with everything a comparison needs of it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ComparedRun {
-    /// What it was asked for by, or its path: for people.
+    /// The name that selected it, or its path; for display.
     pub id: String,
     /// Its seed.
     pub seed: u64,
-    /// Fingerprint of its plan: runs of the same plan were asked the same questions at the same moments.
+    /// Fingerprint of its plan: runs of the same plan had the same requests at the same times.
     pub plan: String,
     /// Where it ran: `local`, `kind`, `kube`, `sim`.
     pub target: String,
@@ -22,13 +22,13 @@ pub struct ComparedRun {
     pub settings: Value,
     /// The machine and the program.
     pub environment: Environment,
-    /// What it came to, with samples and observations.
+    /// Its results, with samples and observations.
     pub report: RunReport,
     /// Its directory; empty if it has none.
     pub directory: PathBuf,
     /// Its page, as a link from the folder that the comparison is written to; none if nothing links to it.
     pub page: Option<String>,
-    /// Which of its files are not what they were when it ended, in words; none if all are.
+    /// A description of the files that changed after the run ended; none if all are intact.
     pub changed: Option<String>,
 }
 
@@ -83,7 +83,7 @@ pub struct Contestant {
     pub runs: Vec<ComparedRun>,
 }
 
-/// A trial with what tells which other trials it belongs to.
+/// A trial with the keys that pair it with trials of other arms.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Entry<'a> {
     pub(crate) run: &'a ComparedRun,
@@ -103,7 +103,7 @@ impl Entry<'_> {
         self.trial.draw.as_ref().map_or(&self.run.plan, |draw| &draw.plan)
     }
 
-    /// What it was asked and when: trials of different arms with the same belong together.
+    /// Its seed and plan: trials of different arms with the same values belong together.
     pub(crate) fn asked(&self) -> (u64, &str) {
         (self.seed(), self.plan())
     }
@@ -120,12 +120,12 @@ impl Contestant {
         self.runs.iter().all(|run| run.target == SIMULATED)
     }
 
-    /// How many trials it has, those that were drawn alike included.
+    /// Its number of trials, including simulated ones with the same seed and plan.
     pub(crate) fn played(&self) -> usize {
         self.runs.iter().map(|run| run.report.trials.len()).sum()
     }
 
-    /// Its trials, in the order of its runs; of those that were drawn alike in virtual time the first.
+    /// Its trials in the order of its runs; simulated trials with the same seed and plan count once.
     pub(crate) fn entries(&self) -> Vec<Entry<'_>> {
         let all = self.runs.iter().flat_map(|run| {
             let trials = run.report.trials.iter();

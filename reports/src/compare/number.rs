@@ -43,8 +43,8 @@ pub struct Estimate {
 pub struct Difference {
     /// Relative: 0.06 is 6 % more than the first arm. Otherwise in the number's unit.
     pub estimate: f64,
-    /// Its interval, which holds 95 % together with those of the arm's other numbers if there are trials enough for that, and alone
-    /// in any case; none if there are too few trials.
+    /// Its confidence interval: 95 % jointly with the arm's other numbers if there are enough trials, otherwise 95 % on its own;
+    /// none if there are too few trials even for that.
     pub interval: Option<Interval>,
     /// How many trials, or pairs of trials, it rests on.
     pub trials: usize,
@@ -102,8 +102,8 @@ impl Number {
     }
 }
 
-/// Of how many numbers each arm differs from the first at all. Those that are the same in every trial, such as a share of 100 %, cannot
-/// differ by chance.
+/// For each arm, how many numbers differ from the first arm at all. Those that are the same in every trial, such as a share of
+/// 100 %, cannot differ by chance.
 pub(crate) fn families(numbers: &[Values]) -> Vec<usize> {
     let arms = numbers.iter().map(Vec::len).max().unwrap_or(0);
     let differ = |values: &Values, arm: usize| {
@@ -247,7 +247,7 @@ mod tests {
         );
     }
 
-    /// A difference that may lie within the noise is not called one, however sure it is that there is one.
+    /// A difference that may lie within the noise is not called better or worse, however significant it is.
     #[test]
     fn a_difference_has_to_leave_the_noise() {
         let spread = [1.01, 1.03, 1.05, 1.06, 1.08, 1.09];

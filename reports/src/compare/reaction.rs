@@ -25,11 +25,11 @@ pub struct Reaction {
 /// A part of a scaling delay. Together they last from a depth above the threshold to the first answer of the new set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
-    /// Until the number was measured on which the policy acted: of a number that is asked for, until the policy looked.
+    /// Until the metric that the policy acted on was measured; for a metric that is queried directly, until the policy read it.
     Measured,
-    /// The age of that number when the policy looked, if it is a sample.
+    /// The age of that metric when the policy read it, if it is a sample.
     Age,
-    /// From that look until the policy's call was accepted.
+    /// From that read until the policy's call was accepted.
     Decision,
     /// Until the new set was ready.
     Start,
@@ -58,7 +58,7 @@ impl Part {
         }
     }
 
-    /// How long it took, in nanoseconds; none if not both of its ends were seen.
+    /// The part's duration in nanoseconds; none unless both of its ends were seen.
     fn of(self, episode: &ScaleUp) -> Option<u64> {
         let between = |from, to| Some(episode.at(to)?.saturating_sub(episode.at(from)?));
         match self {
@@ -77,13 +77,13 @@ impl Part {
 /// When a stage was reached, in nanoseconds since the onset, or how long a part took, over the scale-ups that show it.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Reached {
-    /// In how many.
+    /// Number of scale-ups that show it.
     pub count: usize,
-    /// At the earliest.
+    /// The minimum.
     pub first: f64,
-    /// In the middle.
+    /// The median.
     pub median: f64,
-    /// At the latest.
+    /// The maximum.
     pub last: f64,
 }
 
@@ -101,7 +101,7 @@ impl Reached {
 }
 
 impl Reaction {
-    /// Of how many episodes the stages are.
+    /// The number of episodes that the stages are computed from.
     pub const fn counted(&self) -> usize {
         if self.answered == 0 {
             self.episodes
@@ -123,7 +123,7 @@ impl Reaction {
     pub(crate) fn of<'a>(trials: impl Iterator<Item = &'a TrialReport>) -> Self {
         let episodes: Vec<_> = trials.flat_map(scale_ups).collect();
         let answered = episodes.iter().filter(|episode| episode.is_answered()).count();
-        // Stages of one kind of episode only, so that they can be read one after the other.
+        // Uses only one kind of episode, so that the stages form a consistent sequence.
         let told = || {
             episodes
                 .iter()
@@ -146,7 +146,7 @@ mod tests {
     use crate::phrase;
     use tally_model::Operation;
 
-    /// Parts are told apart in each scale-up, so that their median is not a difference of two medians of different scale-ups.
+    /// Parts are computed per scale-up, so that their median is not a difference of medians over different scale-ups.
     #[test]
     fn parts_are_of_scale_ups_that_saw_both_ends() {
         let episode = |stages: [Option<u64>; 9]| ScaleUp {
@@ -175,7 +175,7 @@ mod tests {
         assert_eq!(Part::ALL.map(|part| part as usize), [0, 1, 2, 3, 4]);
     }
 
-    /// A median that is of fewer scale-ups than the others says of how many.
+    /// A median over fewer scale-ups than the others shows its count.
     #[test]
     fn a_stage_that_not_all_reached_says_how_many_did() {
         let reached = |count| {

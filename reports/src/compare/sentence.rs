@@ -1,4 +1,4 @@
-//! The result of a comparison in a few sentences, for readers of nothing else.
+//! The result of a comparison in a few sentences that can be read on their own.
 
 use tally_model::Scaler;
 
@@ -6,10 +6,10 @@ use super::input::Contestant;
 use super::{Comparison, Difference, METRICS, NOISE, Number, Pairing, Verdict, missing};
 use crate::unit;
 
-/// Arms up to which each gets a sentence.
+/// With up to this many arms, each gets its own sentence.
 const FEW: usize = 4;
 
-/// What of Kubernetes a policy stands for, if it is a model.
+/// The Kubernetes component that a policy models, if it is a model.
 fn model(scaler: &str) -> Option<&'static str> {
     Scaler::from_name(scaler)?.model_of()
 }
@@ -19,7 +19,7 @@ fn is_live(name: &str) -> bool {
     matches!(name, "hpa-cpu" | "hpa-queue")
 }
 
-/// The experiment and its arms; a model is called one.
+/// The title: the experiment and its arms, with models marked as such.
 pub(super) fn title(title: &str, name: &str, contestants: &[Contestant]) -> String {
     let what = if title.is_empty() { name } else { title };
     // A title may be a question.
@@ -177,7 +177,8 @@ fn seldom_answered(comparison: &Comparison) -> Vec<String> {
     few.collect()
 }
 
-/// What a percentile is of. Latency is that of answers, which stand for all requests only if nearly all have one.
+/// The words for what a percentile covers. Latency is measured on answers, which represent all requests only if nearly all were
+/// answered.
 fn counted(comparison: &Comparison) -> (&'static str, &'static str) {
     if seldom_answered(comparison).is_empty() {
         ("answered", "requests")
@@ -191,7 +192,7 @@ fn number<'a>(comparison: &'a Comparison, key: &str) -> Option<&'a Number> {
 }
 
 fn latency(comparison: &Comparison, arm: usize) -> Option<String> {
-    // Where the first number has no value, or shows no difference and the median does, the median is told.
+    // Reports the median instead if the first number has no value, or if only the median shows a difference.
     let told = |number: &&Number| number.arms.iter().any(|estimate| estimate.median.is_some());
     let differs = |number: &Number| {
         let difference = number.differences[arm].as_ref();
@@ -286,7 +287,7 @@ fn compared(difference: &Difference, words: [&str; 2]) -> String {
     }
 }
 
-/// Of many arms, the best of the first number and of the cost.
+/// For many arms: names the best by the first number and the best by cost.
 fn best(comparison: &Comparison) -> Option<String> {
     let least = |key: &str| {
         let number = number(comparison, key)?;

@@ -1,8 +1,8 @@
 //! Statistics over trials: medians and differences between two arms, with exact intervals. No distribution is assumed and
 //! no random numbers are used, so the same values always give the same interval.
 //!
-//! Who compares many numbers finds some that differ by chance. So the intervals of a family of differences are as wide as it takes to
-//! hold 95 % together (Bonferroni), or as wide as so few trials can make them.
+//! Among many compared numbers, some differ by chance. So the intervals of a family of differences are widened to hold 95 %
+//! jointly (Bonferroni), or as far as the number of trials allows.
 //!
 //! Sources: Hollander, Wolfe and Chicken, *Nonparametric Statistical Methods* (3rd ed.), 3.1 to 3.3 (signed ranks: Hodges and
 //! Lehmann's estimate, Tukey's interval), 3.6 (order statistics), 4.1 to 4.3 (rank sums: Moses' interval).
@@ -42,7 +42,7 @@ pub(crate) struct Shift {
     pub(crate) interval: Option<Interval>,
 }
 
-/// The middle value, or the mean of both; none of none.
+/// The middle value, or the mean of the two middle ones; none for no values.
 pub fn median(values: &[f64]) -> Option<f64> {
     let sorted = sorted(values);
     let last = sorted.len().checked_sub(1)?;
@@ -154,8 +154,8 @@ fn rank_sums_outside(m: usize, n: usize, tail: f64) -> Option<usize> {
     rare(&rows[n], tail)
 }
 
-/// How many sums are so rare that all of them together have at most the chance `tail`, less one. If not even the rarest is, it alone,
-/// provided that it is rare enough for an interval by itself; otherwise none.
+/// The largest c with P(sum <= c) <= `tail`, where `ways` counts the ways to get each sum. If there is none, 0 provided that this
+/// is enough for a single 95 % interval; otherwise none.
 fn rare(ways: &[f64], tail: f64) -> Option<usize> {
     let all: f64 = ways.iter().sum();
     let within = |tail: f64| {

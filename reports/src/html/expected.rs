@@ -9,7 +9,7 @@ use crate::phrase::{self, Tone};
 /// Most rows of each table.
 const LINES: usize = 200;
 
-/// An expectation with what became of it on every arm.
+/// An expectation with its result on each arm.
 #[derive(Debug, Serialize)]
 pub(super) struct Expectation {
     text: String,

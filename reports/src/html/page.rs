@@ -11,7 +11,7 @@ use crate::unit;
 
 /// Most lines of lists that the caller fills.
 const LINES: usize = 200;
-/// Why a percentile is not told.
+/// Shown in place of a percentile that has too few requests.
 const FEW: &str = "too few requests";
 
 /// A symbol, its colour and its word.
@@ -204,7 +204,7 @@ fn headlines(report: &RunReport) -> Vec<Headline> {
     });
     headlines.extend(not_kept(report));
     if report.trials.iter().any(|trial| !trial.faults.is_empty()) {
-        // A service tells nobody that it noticed something.
+        // A service does not report detecting a fault.
         let of_service = report.trials.iter().any(TrialReport::is_of_service);
         for (name, of_faults) in [
             ("slowest to notice a fault", Metric::TimeToDetect),
@@ -226,7 +226,7 @@ fn headlines(report: &RunReport) -> Vec<Headline> {
     headlines
 }
 
-/// Of a service that was asked again: what it acknowledged and did not keep.
+/// For a service that was read back: the acknowledged requests that it did not keep.
 fn not_kept(report: &RunReport) -> Option<Headline> {
     let found = || {
         let found = report

@@ -81,7 +81,7 @@ pub(super) fn windows(summary: &Summary) -> Vec<Vec<String>> {
     used.take(LINES).map(row).collect()
 }
 
-/// A row of the ledger. Of a service it says how many of the acknowledged requests fell into the fault: `found` is what the checker found.
+/// A row of the ledger. For a service it shows how many acknowledged requests the fault cost; `found` is the checker's result.
 pub(super) fn fault(index: usize, fault: &FaultRecord, found: Option<&Correctness>) -> Fault {
     let seen = |step: Option<&Effect>| Seen {
         when: phrase::after(fault, step),
@@ -161,7 +161,7 @@ pub(super) fn findings(found: &Correctness) -> Vec<Finding> {
             "answers that were neither refusals nor failures",
         );
         if found.reads == 0 {
-            // Of what nobody asked for again nothing is known.
+            // Nothing is known about losses if nothing was read back.
             return std::iter::once(unmet).chain(gaps).collect();
         }
         let findings = [

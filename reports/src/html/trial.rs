@@ -30,7 +30,7 @@ pub(super) struct TrialPage {
     depth: Option<Chart>,
     sets: Option<Chart>,
     stages: Vec<String>,
-    /// In place of the table of scale-ups if there is none among the overloads.
+    /// A sentence that replaces the table of scale-ups if no overload led to one.
     unanswered: Option<String>,
     scale_ups: Vec<Vec<String>>,
     more_scale_ups: usize,
@@ -196,7 +196,7 @@ fn timeline(trial: &TrialReport) -> Timeline {
     }
 }
 
-/// What sending took; nothing in a simulation, where nobody sends.
+/// The generator's cost; empty in a simulation, which has no generator.
 fn effort(facts: &GeneratorFacts) -> String {
     if facts.cpu_seconds <= 0.0 {
         return String::new();
@@ -242,7 +242,7 @@ fn generator(facts: &GeneratorFacts) -> Generator {
 mod tests {
     use super::*;
 
-    /// What sending took is said where somebody sent, with what the second thread did if it did something.
+    /// The page shows the generator's cost for real runs, and the second thread's share if it sent anything.
     #[test]
     fn the_page_says_what_sending_took() {
         let facts = |cpu_seconds, realtime, relieved| GeneratorFacts {

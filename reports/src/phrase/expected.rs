@@ -2,7 +2,7 @@
 
 use crate::compare::{Comparison, Expected, Outcome};
 
-/// Most values that are told of one expectation on one arm.
+/// Maximum values shown for one expectation on one arm.
 const VALUES: usize = 10;
 
 /// A value that decided, and where it was measured.
@@ -36,7 +36,7 @@ pub(crate) fn outcome(comparison: &Comparison, expected: &Expected, arm: usize) 
     }
 }
 
-/// The values that decided it, each once, and how many are not told.
+/// The distinct values that decided the result, and how many more are not shown.
 pub(crate) fn measured(comparison: &Comparison, expected: &Expected, arm: usize) -> (Vec<Told>, usize) {
     let held = expected.held(arm);
     let outcomes = expected.arms.get(arm).into_iter().flatten();

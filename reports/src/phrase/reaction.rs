@@ -5,7 +5,8 @@ use tally_model::Operation;
 
 use crate::unit;
 
-/// Of overloads all of which the policy left as they were, as a fixed number of sets does; none if it asked for more sets once.
+/// A sentence for overloads that the policy never reacted to, as with a fixed number of sets; none if it ever asked for more
+/// sets.
 pub(crate) fn unanswered(overloads: &[ScaleUp]) -> Option<String> {
     if overloads.is_empty() || overloads.iter().any(ScaleUp::is_answered) {
         return None;
@@ -37,7 +38,7 @@ pub(crate) fn unanswered(overloads: &[ScaleUp]) -> Option<String> {
 mod tests {
     use super::*;
 
-    /// Nobody reads eight rows of dashes; as soon as there is one reaction, each overload has its row.
+    /// Overloads without a reaction become one sentence, not rows of dashes; with any reaction, each overload has its row.
     #[test]
     fn overloads_without_a_reaction_are_one_sentence() {
         let overload = |operation, drained| {

@@ -95,7 +95,7 @@ fn without_a_bound_there_is_no_regret() {
     assert!(!comparison.sentences().join("\n").contains("closes"));
 }
 
-/// The sentences tell the medians that the tables show, also where one seed went wrong and the mean is another number.
+/// The sentences use the medians that the tables show, even if one bad seed makes the mean differ.
 #[test]
 fn sentences_and_tables_have_the_same_numbers() {
     let mut comparison = comparison();

@@ -7,7 +7,7 @@ use crate::phrase::{self, Tone};
 /// Most expectations, and most arms of one of them.
 const LINES: usize = 40;
 
-/// Of every expectation the arms on which it did not hold, with values and page, and then those on which it did.
+/// For each expectation: first the arms on which it did not hold, with values and page, then those on which it did.
 pub(super) fn expectations(comparison: &Comparison, page: &mut Paint) {
     if comparison.expectations.is_empty() {
         return;

@@ -36,8 +36,8 @@ pub(super) fn ledger(trial: &TrialReport, page: &mut Paint) {
     }
 }
 
-/// How long nobody was answered, over all faults of one kind and role and all trials; percentiles by nearest rank. One fault alone
-/// has its own line.
+/// The time without answers, over all trials and all faults of one kind and role; percentiles by nearest rank. A single fault has
+/// its own line.
 pub(super) fn gaps(report: &RunReport, page: &mut Paint) {
     for (what, mut gaps) in gaps_by_kind(report) {
         gaps.sort_unstable();
@@ -92,7 +92,7 @@ fn one(trial: &TrialReport, fault: &FaultRecord, gap: Option<u64>, page: &mut Pa
         page.wrapped(4, &effect.evidence);
     }
     let gap = gap.map(|gap| format!("longest without an answer {}", unit::nanos(gap)));
-    // A service tells nobody that it noticed something.
+    // A service does not report detecting a fault.
     let of_service = trial.is_of_service();
     let made_up_for = if of_service {
         "answered again"

@@ -6,10 +6,10 @@ use crate::clean::clean;
 use crate::live_hpa::{COLUMNS, LiveAutoscaler, LiveLook, listed};
 use crate::run_report::TrialReport;
 
-/// Most looks of an autoscaler listed in a summary.
+/// Maximum reconciles of an autoscaler listed in a summary.
 const LINES: usize = 8;
 
-/// What came of each autoscaler, and below it all of its looks.
+/// The result for each autoscaler, followed by all its reconciles.
 pub fn hpa_text(autoscalers: &[LiveAutoscaler]) -> Vec<String> {
     let mut lines = Vec::new();
     for autoscaler in autoscalers {
@@ -20,7 +20,7 @@ pub fn hpa_text(autoscalers: &[LiveAutoscaler]) -> Vec<String> {
     lines
 }
 
-/// The same in the summary of a trial, with the looks that differ only.
+/// The autoscalers in a trial's summary, with only the reconciles that differ.
 pub(super) fn live_hpa(trial: &TrialReport, page: &mut Paint) {
     if trial.autoscalers.is_empty() {
         return;

@@ -63,7 +63,7 @@ impl Paint {
         self.toned_at(2, tone, word, rest);
     }
 
-    /// The same, indented by more.
+    /// Like `toned`, with a given indent.
     pub(super) fn toned_at(&mut self, indent: usize, tone: Tone, word: &str, rest: &str) {
         let (on, off) = self.codes(tone, false);
         let word = clean(word);

@@ -77,7 +77,7 @@ fn head() -> Vec<Vec<String>> {
         .collect();
     let lines = names.iter().map(Vec::len).max().unwrap_or(0);
     let line = |line: usize| {
-        // They stand on the numbers, not below the title.
+        // Names are aligned to the bottom, directly above the numbers.
         let cell = |name: &Vec<String>| {
             let at = (line + name.len()).checked_sub(lines);
             at.and_then(|at| name.get(at)).cloned().unwrap_or_default()

@@ -23,7 +23,7 @@ pub(super) fn reaction(trial: &TrialReport, page: &mut Paint) {
     }
     let mut cells = vec![phrase::stages()];
     cells.extend(all.iter().take(LINES).map(phrase::scale_up));
-    // A narrow terminal gets what a user feels: when it was decided, when help came, when it was over.
+    // A narrow terminal gets only the stages that users notice: the decision, the added capacity, and the end of the overload.
     if page.width() < 105 {
         let felt = [0, 1, 2, 5, 9, 10];
         let chosen = |row: Vec<String>| felt.iter().filter_map(|at| row.get(*at).cloned()).collect();

@@ -1,6 +1,6 @@
 //! Stored forms of reports.
 
-/// Compares with `golden/NAME`; `TALLY_GOLDEN=write` writes it anew, for a look at the difference before it is committed.
+/// Compares with `golden/NAME`; `TALLY_GOLDEN=write` rewrites the file, so that the difference can be reviewed before a commit.
 pub(crate) fn golden(name: &str, made: &str) -> std::io::Result<()> {
     let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("golden")

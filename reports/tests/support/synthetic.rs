@@ -26,7 +26,7 @@ fn burst(s: u64, seconds: u64) -> f64 {
     if (0.25..0.5).contains(&at) { 1.0 } else { 0.0 }
 }
 
-/// How strongly it feels a fault.
+/// How strongly second `s` is affected by a fault.
 fn pain(s: u64, seconds: u64) -> f64 {
     let at = s as f64 / seconds as f64;
     if (0.6..0.64).contains(&at) || (0.8..0.86).contains(&at) {

@@ -124,7 +124,7 @@ async fn received(node: &mut Node, stop: &CancellationToken) -> Option<StreamEve
 struct Stage {
     record: SetRecord,
     addresses: Arc<Mutex<BTreeMap<NodeId, SocketAddr>>>,
-    /// All listen; all are connected.
+    /// Synchronises the nodes twice: when all listen, and when all are connected.
     barrier: Arc<Barrier>,
     messages: Arc<AtomicU64>,
     tasks: TaskTracker,

@@ -98,12 +98,12 @@ impl Line {
     }
 }
 
-/// Processors of this machine, at most two: a set has more threads than that, but the limits are of two.
+/// The cores of this machine, capped at two: a set has more threads, but the limits are computed for two.
 fn cores() -> f64 {
     std::thread::available_parallelism().map_or(1.0, |count| count.get().min(2) as f64)
 }
 
-/// What all threads of this process have taken of processors.
+/// CPU time of all threads of this process.
 fn processor_time() -> Duration {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)

@@ -31,7 +31,7 @@ mod store;
 
 use store::Memory;
 
-/// Blocks before it is measured.
+/// Warm-up blocks before the measurement.
 const WARM: u64 = 20;
 /// How long its network waits for a message before it says that there is none; its own loop would otherwise never sleep.
 const PATIENCE: Duration = Duration::from_millis(1);
@@ -178,7 +178,7 @@ fn start(keys: &[SigningKey], batch: u32, committed: &Arc<AtomicU64>) -> Vec<Rep
             .max_view_time(Duration::from_secs(1))
             .log_events(false)
             .build();
-        // One of them counts.
+        // Only one replica counts commits.
         let committed = (index == 0).then(|| Arc::clone(committed));
         ReplicaSpec::builder()
             .app(Sums { batch, produced: 0 })

@@ -112,7 +112,8 @@ pub(crate) fn item(number: u64) -> Item {
     }
 }
 
-/// Jobs that wait or are under way, so that every request has `batch` jobs: as many requests of one as are made, or enough to fill all slots twice.
+/// How many jobs to keep pending so that every request has `batch` jobs: `EAGER` for batches of one, otherwise enough to fill all
+/// slots twice.
 pub(crate) const fn pending(batch: u32) -> u64 {
     if batch == 1 {
         EAGER as u64
@@ -179,7 +180,7 @@ impl Set {
                     .submit(Instant::ZERO, item(self.submitted), &mut events);
             }
             self.obey(events);
-            // A burst between two looks at the clock.
+            // Handles a burst between two clock reads.
             for _ in 0..256 {
                 let Some((from, to, message)) = self.flying.pop_front() else {
                     break;

@@ -13,7 +13,7 @@ pub(crate) struct Scale {
 }
 
 impl Scale {
-    /// `full` of them, or one.
+    /// `full` in a full run, otherwise 1.
     pub(crate) fn of(&self, full: u32) -> u32 {
         if self.full { full } else { 1 }
     }
@@ -152,7 +152,7 @@ pub(crate) fn restarts(scale: &Scale) -> Vec<Figure> {
             )
         })
         .collect();
-    // Each layer serves fifty a second. While nobody serves, the requests before them wait longer.
+    // Each layer serves fifty a second. While the platform is down, the queued requests wait longer.
     let platform = "scaler = \"fixed-1\"\nwork = { kind = \"delay\", mean = \"20ms\", dist = \"fixed\" }";
     let wave = "[[load]]\nname = \"wave\"\npattern = \"burst\"\nbase = \"1/s\"\npeak = \"2600/s\"\nat = \"1s\"\nfor = \"5s\"\n\
                 expr = { kind = \"flat\" }\n";

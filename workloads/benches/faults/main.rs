@@ -67,7 +67,7 @@ fn main() -> ExitCode {
             all_held &= held;
         }
     }
-    // What a short trial misses says nothing.
+    // A short run is too small for a missed target to count.
     if all_held || !scale.full {
         ExitCode::SUCCESS
     } else {

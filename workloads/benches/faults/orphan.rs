@@ -14,7 +14,7 @@ use crate::claims::Scale;
 const PROGRAM: &str = "TALLY_BENCH_IS_PROGRAM";
 /// How long a fault may stay after its harness is gone.
 const HEALED: Duration = Duration::from_secs(10);
-/// Between two looks.
+/// Polling interval.
 const LOOK: Duration = Duration::from_millis(10);
 
 /// Faults that are on for three seconds, in turns.
@@ -42,7 +42,7 @@ fn tally(folder: &Path, arguments: &[&str]) -> Child {
         .unwrap()
 }
 
-/// Waits until the machine is as `seen` wants it; false if it is not in time.
+/// Waits until `seen` is true of the machine's status; false on timeout.
 fn comes(operator: &mut Operator, seen: impl Fn(&MachineStatus) -> bool) -> bool {
     let end = Instant::now() + HEALED;
     while Instant::now() < end {

@@ -1,8 +1,8 @@
 //! `cargo bench --bench reaction -- [PROTOCOL] [EPISODES]`: how soon a new worker answers on the local world.
 //!
-//! One layer at a time, sudden bursts on a platform at rest. Measured is, per burst, the time from the enqueue that brings
-//! the layer above the threshold (the fifth message) to the first answer of a set that was not there before; both are
-//! observations of the platform, one clock. The target is 100 ms for 99 % of the bursts.
+//! Sends sudden bursts to an idle platform, one layer at a time. For each burst it measures the time from the enqueue that brings
+//! the layer above the threshold (the fifth message) to the first answer of a new set; both are observations of the platform, on
+//! one clock. The target is 100 ms for 99 % of the bursts.
 
 #![allow(
     clippy::print_stdout,

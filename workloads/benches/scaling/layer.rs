@@ -10,16 +10,16 @@ use tally_model::{Depth, Instant, Operation, Scaler};
 
 use crate::traces::{Task, Trace};
 
-/// Between two looks of the policy, in nanoseconds.
+/// Interval between two decisions of the policy, in nanoseconds.
 const TICK: u64 = 100_000_000;
-/// Looks between two reports.
+/// Policy ticks between two reports.
 const REPORT: u64 = 10;
 
-/// What became of a trace under a policy.
+/// The result of playing a trace under a policy.
 pub(crate) struct Run {
     pub(crate) course: Course,
     pub(crate) objective: u64,
-    /// Arrivals, ends of service, starts of sets and looks.
+    /// Arrivals, ends of service, starts of sets and policy ticks.
     pub(crate) events: u64,
 }
 
@@ -29,7 +29,7 @@ enum Event {
     Free,
     /// A set has started.
     Ready,
-    /// The policy looks.
+    /// The policy decides.
     Look,
 }
 
@@ -198,8 +198,8 @@ impl World {
         self.note();
     }
 
-    /// Towards `wanted`: sets that were on their way out stay, before others are started; idle sets go first, then those
-    /// that start, then busy ones once they are free.
+    /// Scales towards `wanted`. Upwards, leaving sets are kept before new ones start. Downwards, idle sets go first, then
+    /// starting ones, then busy ones once they are free.
     fn scale(&mut self, wanted: u32, start: u64) {
         let there = self.idle + self.busy - self.leaving + self.starting - self.unwanted;
         let mut more = wanted.saturating_sub(there);

@@ -43,7 +43,7 @@ fn flags() -> Flags {
             "--trace" => flags.trace = Some(value()),
             "--start" => flags.start = value().parse().expect("seconds"),
             "--no-peer" => flags.peer = false,
-            // Cargo's own.
+            // Flags that Cargo passes.
             "--bench" | "--test" => {}
             other => panic!("{other} is not a flag: --seeds N, --trace NAME, --start SECONDS, --no-peer"),
         }

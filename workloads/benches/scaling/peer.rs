@@ -11,9 +11,9 @@ use crate::traces;
 
 /// One layer with a fixed number of sets, one queue, Poisson arrivals and exponential service.
 const SCRIPT: &str = include_str!("peer.py");
-/// Sets of both.
+/// The number of sets in both models.
 const SETS: u32 = 5;
-/// Pairs of runs, one here and one there.
+/// Pairs of runs, one in Rust and one in SimPy.
 const PAIRS: u64 = 9;
 
 /// Nanoseconds of CPU time per event, and mean response in seconds.
@@ -59,7 +59,8 @@ pub(crate) fn compare() {
     );
 }
 
-/// How many tasks, and what they took. The looks of a policy, which the peer has not, are paid for but not counted.
+/// Runs Tally's model; returns the number of tasks and their cost. Policy ticks, which SimPy's model lacks, add to the time but
+/// not to the event count.
 fn ours(seed: u64) -> (usize, Measured) {
     let trace = traces::set()
         .into_iter()

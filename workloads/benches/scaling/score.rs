@@ -107,8 +107,8 @@ impl Table {
         }
     }
 
-    /// The figure: which share of the gap between the best of the three HPA configurations and the clairvoyant `kalman`
-    /// closes, over the whole set and trace by trace, losses included.
+    /// Prints which share of the gap between the best of the three HPA configurations and the clairvoyant policy `kalman` closes,
+    /// over the whole set and per trace, losses included.
     fn verdict(&self) {
         let three = [Scaler::Hpa, Scaler::HpaCpu80, Scaler::HpaCpu50];
         let v = |trace: Option<&str>, scaler| self.mean(trace, scaler, |cell| cell.violations);

@@ -15,7 +15,7 @@ pub(crate) struct Trace {
     pub(crate) length: u64,
     /// Mean service time in seconds, exponential.
     service: f64,
-    /// From when on service times are multiplied.
+    /// A time, and the factor by which service times are multiplied from then on.
     drift: Option<(f64, f64)>,
 }
 
@@ -120,7 +120,7 @@ impl Trace {
     /// Most sets.
     pub(crate) const MOST: u32 = 32;
 
-    /// What comes, drawn by the seed.
+    /// The arriving tasks, drawn from the seed.
     pub(crate) fn tasks(&self, seed: u64) -> Vec<Task> {
         let span = Span {
             warmup: Duration::ZERO,
@@ -143,7 +143,7 @@ impl Trace {
         .collect()
     }
 
-    /// The platform of the comparison, with the plan for those that know it.
+    /// The platform configuration, with the plan for policies that know the future.
     pub(crate) fn config(&self, tasks: &[Task]) -> PlatformConfig {
         let bucket = Duration::from_millis(500);
         let mut arrivals: [Vec<u32>; 4] = Default::default();

@@ -32,7 +32,7 @@
 /// How tasks are certified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Certified {
-    /// By nobody.
+    /// Not certified.
     Not,
     /// By `collect` among this many replicas.
     Collect(u32),
@@ -73,9 +73,9 @@ impl Primitives {
 /// What an expression needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Shape {
-    /// Operations.
+    /// Number of operations.
     pub(crate) operations: u32,
-    /// Of them, the longest chain.
+    /// Length of the longest chain of operations.
     pub(crate) levels: u32,
 }
 
@@ -95,7 +95,7 @@ impl Counts {
     }
 }
 
-/// One after the other, for one level.
+/// The counts on the critical path of one level.
 pub(crate) const fn path_of_level(certified: Certified) -> Counts {
     match certified {
         Certified::Not => Counts {
@@ -111,7 +111,7 @@ pub(crate) const fn path_of_level(certified: Certified) -> Counts {
     }
 }
 
-/// In all, for one operation.
+/// The total counts for one operation.
 pub(crate) const fn work_of_operation(certified: Certified) -> Counts {
     match certified {
         Certified::Not => Counts {

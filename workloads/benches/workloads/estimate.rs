@@ -3,12 +3,12 @@
 use tally::Exit;
 use tally_workloads::Stream;
 
-/// Times both sets are drawn again.
+/// Number of bootstrap resamples.
 const RESAMPLES: usize = 10_000;
 /// Fewer trials than this on one side say nothing.
 pub(crate) const FEWEST: usize = 3;
 
-/// The middle of the values; NaN of none.
+/// The median; NaN for no values.
 pub(crate) fn median(values: &[f64]) -> f64 {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
@@ -56,7 +56,7 @@ pub(crate) fn median_interval(values: &[f64], seed: u64) -> Interval {
     bootstrap(&[values], seed, |drawn| median(&drawn[0]))
 }
 
-/// Which way a metric is good.
+/// Whether higher or lower values of a metric are better.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Good {
     High,
@@ -97,7 +97,7 @@ pub(crate) fn judge(main: Change, others: &[Change]) -> Exit {
     }
 }
 
-/// What is demanded of it: `lenient` lets pass what could not be compared.
+/// The exit code for a comparison with a required baseline; with `lenient`, an inconclusive one passes.
 pub(crate) fn demanded(compared: Option<Exit>, lenient: bool) -> Exit {
     match compared.unwrap_or(Exit::Inconclusive) {
         Exit::Inconclusive if lenient => Exit::Pass,

@@ -3,7 +3,7 @@
 /// What to do with a baseline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Baseline {
-    /// Compare with `base` if it is there, then replace it; tells, but never fails.
+    /// Compare with `base` if it exists, then replace it; reports changes but never fails.
     Rolling,
     /// Keep the results under this name.
     Save(String),
@@ -32,7 +32,7 @@ pub(crate) struct Flags {
     pub(crate) ignored: Vec<String>,
 }
 
-/// Of criterion, libtest and nextest: taken with their value and without effect.
+/// Flags of criterion, libtest and nextest that take a value; accepted and ignored.
 const WITH_VALUE: &[&str] = &[
     "--color",
     "--colour",
@@ -53,7 +53,7 @@ const WITH_VALUE: &[&str] = &[
     "-Z",
 ];
 
-/// Likewise, without a value.
+/// Ignored flags without a value.
 const BARE: &[&str] = &[
     "--noplot",
     "-n",
@@ -109,7 +109,7 @@ impl Flags {
                 "--save-baseline" | "-s" => flags.baseline = Baseline::Save(name(&value()?)?),
                 "--baseline" | "-b" => flags.baseline = compare(&value()?, false)?,
                 "--baseline-lenient" => flags.baseline = compare(&value()?, true)?,
-                // No test is ever ignored here, so those that are ignored are none.
+                // There are no ignored tests here, so this selects nothing.
                 "--ignored" => flags.filters.push("\0".into()),
                 known if WITH_VALUE.contains(&known) => drop(value()?),
                 known if BARE.contains(&known) => {}

@@ -13,11 +13,11 @@ pub(crate) enum Metric {
     P99,
     /// Processor time of the whole platform per request, in microseconds.
     Cpu,
-    /// Of it, the control plane's.
+    /// The control plane's share of `Cpu`.
     CpuControlPlane,
-    /// Of it, the workers'.
+    /// The workers' share of `Cpu`.
     CpuWorkers,
-    /// Of it, the replicas'.
+    /// The replicas' share of `Cpu`.
     CpuReplicas,
     /// Processor time of the harness (generator, recorder, sampler) per request, in microseconds; not the platform's.
     CpuHarness,
@@ -78,7 +78,7 @@ impl Metric {
         }
     }
 
-    /// Which way it is good.
+    /// Whether higher or lower is better.
     pub(crate) const fn good(self) -> Good {
         match self {
             Self::Throughput => Good::High,

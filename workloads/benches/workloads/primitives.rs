@@ -17,14 +17,14 @@ use tally_ports::MetadataStore;
 use crate::bound::Primitives;
 use crate::estimate::median;
 
-/// How primitives follow each other.
+/// The pace at which primitives are timed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pace {
     name: &'static str,
     /// Samples of quick primitives, and of those that wait for a disk.
     many: usize,
     few: usize,
-    /// Between two of them.
+    /// Pause between two samples.
     pause: Duration,
 }
 
@@ -45,7 +45,7 @@ impl Pace {
         pause: Duration::from_millis(50),
     };
 
-    /// In a sentence about primitives.
+    /// The name of the pace in the output.
     pub(crate) const fn name(self) -> &'static str {
         self.name
     }
@@ -156,7 +156,7 @@ fn http(pace: Pace, experiment: &str, folder: &Path) -> Result<f64, Problem> {
     broken.map_or(Ok(time), Err)
 }
 
-/// Overwrites a page of a file that has its blocks already, and waits for the disk: no less is durable.
+/// Overwrites a page of a preallocated file and waits for the disk: the cheapest durable write.
 fn durable(pace: Pace, folder: &Path) -> std::io::Result<f64> {
     let file: File = tempfile::tempfile_in(folder)?;
     let page = [1_u8; PAGE];

@@ -26,7 +26,7 @@ pub(crate) fn note(text: &str) {
     let _ = writeln!(std::io::stderr().lock(), "{text}");
 }
 
-/// As many digits as say something.
+/// Formats a number with only its significant digits.
 fn number(value: f64) -> String {
     match value.abs() {
         large if large >= 100.0 => format!("{value:.0}"),
@@ -68,7 +68,7 @@ pub(crate) fn results(workload: &Workload, trials: &Trials) {
     }
 }
 
-/// Compares with earlier trials, and tells what that comes to.
+/// Compares with earlier trials, prints the result, and returns the exit code.
 pub(crate) fn comparison(workload: &Workload, name: &str, old: &Trials, new: &Trials, noise: f64) -> Exit {
     let [main, processor] = [workload.main, Metric::Cpu].map(|metric| {
         let (ratio, change) = compare(old.of(metric), new.of(metric), metric.good(), noise, SEED);

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// Between two looks at known processes; what ends the platform takes longer.
+/// Interval between two samples of known processes; shutting down the platform takes longer than this.
 const LOOK: Duration = Duration::from_millis(50);
 /// Between two searches for new ones, which read all of `/proc`.
 const SEARCH: Duration = Duration::from_millis(250);
@@ -31,7 +31,7 @@ pub(crate) struct Meter {
 }
 
 impl Meter {
-    /// Begins to look.
+    /// Starts sampling.
     pub(crate) fn start() -> Self {
         let over = Arc::new(AtomicBool::new(false));
         let told = Arc::clone(&over);
@@ -39,7 +39,7 @@ impl Meter {
         Self { over, thread }
     }
 
-    /// What was used, up to the last look at each process while it lived.
+    /// The CPU time used, up to each process's last sample.
     pub(crate) fn finish(self) -> Seconds {
         self.over.store(true, Ordering::Release);
         self.thread.join().unwrap_or_default()
@@ -131,7 +131,7 @@ impl Watch {
 
 fn descends(id: u32, ancestor: u32, parents: &BTreeMap<u32, u32>) -> bool {
     let mut at = id;
-    // Deeper than supervisor and child there is nothing.
+    // The process tree is no deeper than the supervisor and its children.
     for _ in 0..4 {
         match parents.get(&at) {
             Some(parent) if *parent == ancestor => return true,

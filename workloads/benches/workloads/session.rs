@@ -1,4 +1,4 @@
-//! One call of the bench: chooses workloads, plays trials, compares, keeps.
+//! One run of the benchmark: selects workloads, plays trials, compares and saves the results.
 
 use std::path::{Path, PathBuf};
 
@@ -94,7 +94,7 @@ impl Session {
         exit
     }
 
-    /// Told before anything runs, because running takes minutes.
+    /// The missing baselines; checked first, because running takes minutes.
     fn missing_baselines(&self, chosen: &[&Workload]) -> Vec<String> {
         let Baseline::Compare { name, lenient: false } = &self.flags.baseline else {
             return Vec::new();
@@ -109,7 +109,7 @@ impl Session {
             .collect()
     }
 
-    /// Answers only; how long it takes says nothing.
+    /// Checks only the answers, not the speed.
     fn smoke(&self, workload: &Workload) -> Result<Exit, Problem> {
         let trial = play(&experiment(workload, Scale::Smoke)?, &self.runs)?;
         line(&format!(
@@ -146,7 +146,7 @@ impl Session {
             }
             let trial = play(&source, &self.runs)?;
             self.tell(workload, number, &trial);
-            // A closed loop sends when it can; the rate it reached stands whenever that was.
+            // A closed loop has no schedule, so its throughput is valid even if the generator was late.
             if !trial.on_time && workload.main != Metric::Throughput {
                 void += 1;
                 continue;
@@ -209,7 +209,7 @@ impl Session {
         ));
     }
 
-    /// Compares with the baseline that was asked for, and keeps the results if that was.
+    /// Compares with a baseline and saves the results, as the flags ask.
     fn keep(&self, workload: &Workload, trials: &Trials) -> Result<Exit, Problem> {
         let broken = |error: std::io::Error| Problem {
             exit: Exit::Environment,
@@ -243,8 +243,8 @@ fn experiment(workload: &Workload, scale: Scale) -> Result<String, Problem> {
     })
 }
 
-/// How primitives have to follow each other to be compared with its latency. Twenty requests a second find the machine asleep, so
-/// both are shown: what a machine that never sleeps could do, and what this one does when it is woken.
+/// The paces at which primitives are timed for this workload's bound. At twenty requests a second the machine sleeps in between,
+/// so both are shown: what a machine that never sleeps could do, and what this one does when it is woken.
 fn paces(workload: &Workload) -> &'static [Pace] {
     match workload.bound {
         Some(_) if workload.is_alone() => &[Pace::HOT],
@@ -253,7 +253,7 @@ fn paces(workload: &Workload) -> &'static [Pace] {
     }
 }
 
-/// Of the expression whose latency has a bound.
+/// The shape of the expression whose latency has a bound.
 fn shape() -> Shape {
     let dag = tally_expression::parse(EXPRESSION).map(|expression| expression.dag());
     dag.map_or(

@@ -55,7 +55,7 @@ pub(crate) fn play(source: &str, runs: &Path) -> Result<Trial, Problem> {
     Ok(trial)
 }
 
-/// Answers first: a fast platform that loses one has no speed.
+/// Checks the answers first: speed does not count if one was lost.
 fn judge(played: &Played, seconds: &Seconds) -> Result<Trial, Problem> {
     let place = played
         .directory

@@ -8,7 +8,7 @@ use crate::metric::Metric;
 
 /// Users of a closed loop: enough to keep every core busy.
 const USERS: i64 = 64;
-/// The expression whose latency is held against a lower bound.
+/// The expression whose latency is compared with a lower bound.
 pub(crate) const EXPRESSION: &str = "((3+5)*(4/2))";
 
 /// How long a trial is.
@@ -42,7 +42,7 @@ pub(crate) struct Workload {
     /// The experiment it is made from.
     catalog: &'static str,
     arrivals: Arrivals,
-    /// Of the full measure phase.
+    /// Length of the measure phase in a full run.
     seconds: u64,
     /// Trials of a full run.
     pub(crate) trials: usize,
@@ -50,7 +50,7 @@ pub(crate) struct Workload {
     pub(crate) main: Metric,
     /// What it must reach: at least for throughput, at most for latency.
     pub(crate) target: Option<f64>,
-    /// Whether its p50 is held against the lower bound.
+    /// Set if its p50 is compared with the lower bound.
     pub(crate) bound: Option<Certified>,
 }
 
@@ -66,7 +66,7 @@ const NONE: Workload = Workload {
     bound: None,
 };
 
-/// All of them.
+/// All workloads of this benchmark.
 pub(crate) const WORKLOADS: &[Workload] = &[
     NONE,
     Workload {
@@ -205,7 +205,7 @@ impl Workload {
             .and_then(Value::as_array_mut)
             .ok_or("no [[expect]]")?
             .retain(always);
-        // No live autoscaler takes part, and what changes beside one names expectations that are gone.
+        // No live autoscaler takes part, and the `live` table refers to expectations that were just removed.
         file.remove("live");
         Ok(file.to_string())
     }

@@ -82,8 +82,8 @@ impl Known {
     }
 }
 
-/// Of the log-normal law through the quartiles, if there are quartiles above 0: those of a normal law are 0.6745 standard deviations
-/// from its mean.
+/// The squared coefficient of variation of the log-normal distribution through the quartiles, if these are above 0. The quartiles
+/// of a normal distribution are 0.6745 standard deviations from its mean.
 fn variation(record: Record<'_>, quartiles: (Option<usize>, Option<usize>)) -> Option<f64> {
     let at = |column: Option<usize>| record.number(column?).ok().filter(|value| *value > 0.0);
     let (low, high) = (at(quartiles.0)?, at(quartiles.1)?);

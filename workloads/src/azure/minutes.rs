@@ -5,7 +5,7 @@ use tally_tables::{Problem, Record, Table};
 use super::durations::Known;
 use super::{Choice, MAX_PROBLEMS, Recorded, TracePart};
 
-/// Names of what is no minute.
+/// Names of the columns that are not minutes.
 const NAMES: [&str; 4] = ["HashOwner", "HashApp", "HashFunction", "Trigger"];
 
 /// Reads the table and sums up what is wanted.
@@ -34,7 +34,7 @@ pub(super) fn read(
     let mut variations = Vec::new();
     let mut all = vec![0_u64; minutes.len()];
     let mut counts = Vec::with_capacity(minutes.len());
-    // A row of totals leaves out names that all functions have, and adds up or says so.
+    // A totals row lacks names that all functions have, and either equals their sum or is labelled as a total.
     while let Some(record) = table.advance()? {
         if problems.len() >= MAX_PROBLEMS {
             break;

@@ -116,7 +116,7 @@ fn an_mmpp_is_burstier_than_poisson() {
     assert!(variance > 10.0 * mean, "{variance} at {mean}");
 }
 
-/// A pattern survives serialisation-free comparison of its parts: the burst adds its peak once.
+/// A burst's expected number of requests counts its peak window once.
 #[test]
 fn a_burst_counts_its_window_once() {
     let burst = Pattern::Burst {

@@ -3,7 +3,7 @@
 use crate::chart::{Axis, Chart, Error, Ink, Key, Line, Mark, ROWS, Table, Timeline};
 use crate::live_hpa::{COLUMNS, LiveAutoscaler, LiveLook, listed};
 
-/// Pods wanted over time; none if it never looked.
+/// Desired pods over time; none if the autoscaler never reconciled.
 pub(crate) fn live_hpa(time: &Timeline, autoscaler: &LiveAutoscaler) -> Result<Option<Chart>, Error> {
     let looks = drawn(&autoscaler.looks);
     if looks.is_empty() {
@@ -15,7 +15,7 @@ pub(crate) fn live_hpa(time: &Timeline, autoscaler: &LiveAutoscaler) -> Result<O
             .iter()
             .map(|look| (seconds(look), of(look).map(f64::from)))
             .collect();
-        // What was wanted last is wanted until the end.
+        // The last desired count holds until the end.
         points.extend(looks.last().map(|look| (time.end, of(look).map(f64::from))));
         Line::stepped(ink, points)
     };
@@ -54,13 +54,13 @@ pub(crate) fn live_hpa(time: &Timeline, autoscaler: &LiveAutoscaler) -> Result<O
     }))
 }
 
-/// The looks from the last one before the trial on.
+/// The reconciles to draw, starting with the last one before the trial.
 fn drawn(looks: &[LiveLook]) -> &[LiveLook] {
     let before = looks.iter().take_while(|look| look.at < 0).count();
     &looks[before.saturating_sub(1)..]
 }
 
-/// Every look, or if there are too many, those that differ first of all.
+/// A table of all reconciles; if there are too many, those that differ take priority.
 fn table(looks: &[LiveLook]) -> Table {
     let (shown, note) = listed(looks.iter(), ROWS);
     Table {

@@ -32,7 +32,7 @@ fn cut_offs_are_those_of_the_tables() {
     }
 }
 
-/// Of a family each interval is wider, until there are so few trials that it is as wide as it can be.
+/// Intervals widen with the size of the family, up to the widest that the number of trials allows.
 #[test]
 fn a_family_has_wider_intervals() {
     let outside = |n, family| signed_ranks_outside(n, tail(family));
@@ -97,8 +97,8 @@ fn latency(state: &mut u64) -> f64 {
     (0.6 * (-2.0 * u.ln()).sqrt() * (std::f64::consts::TAU * v).cos()).exp()
 }
 
-/// Intervals hold the truth in at least 95 % of all comparisons (within the error of 4,000 of them), and are not so wide that
-/// they always do: false alarms of two equal arms are between 3 and 5.5 % where the number of trials allows that fineness.
+/// Intervals contain the true value in at least 95 % of comparisons (within the sampling error of 4,000), and are not needlessly
+/// wide: two equal arms give 3 to 5.5 % false alarms where the number of trials allows that resolution.
 #[test]
 fn intervals_hold_what_they_promise() {
     const ROUNDS: usize = 4_000;

@@ -16,7 +16,7 @@ impl Memory {
     }
 }
 
-/// Changes, in their order; none is a deletion.
+/// Changes in order; a value of `None` is a deletion.
 #[derive(Debug, Default)]
 pub(super) struct Changes(Vec<(Vec<u8>, Option<Vec<u8>>)>);
 

@@ -62,7 +62,7 @@ fn the_quickest_of_each_primitive_counts() {
     assert_eq!(quickest, disturbed.quickest(PRIMITIVES));
 }
 
-/// A median below a lower bound proves that the bound is none; it is not a success. Nor is no median at all.
+/// A median below the lower bound shows that the bound is invalid; it is not a success. Neither is a missing median.
 #[test]
 fn what_is_below_the_bound_reaches_nothing() {
     for (ratio, expected) in [

@@ -10,7 +10,7 @@ fn times(factor: f64) -> Vec<f64> {
     STEADY.iter().map(|value| value * factor).collect()
 }
 
-/// The middle value, or the mean of the two in the middle, in any order; none has none.
+/// The median is the middle value or the mean of the two middle ones, in any input order; an empty input has none.
 #[test]
 fn the_median_is_in_the_middle() {
     assert_eq!(median(&[3.0, 1.0, 2.0]), 2.0);
@@ -77,7 +77,7 @@ fn intervals_follow_from_their_seed() {
     assert!(one.low <= 100.0 && 100.0 <= one.high && one.low < one.high);
 }
 
-/// Each result is told in words of its own.
+/// Each result has its own sentence.
 #[test]
 fn every_change_has_its_sentence() {
     let all = [
@@ -90,7 +90,8 @@ fn every_change_has_its_sentence() {
     assert_eq!(sentences.len(), all.len());
 }
 
-/// Too few trials are no pass against a baseline that was demanded: nothing was compared. A regression that shows elsewhere is one.
+/// Too few trials do not pass against a required baseline, because nothing was compared. A regression in another metric still
+/// fails.
 #[test]
 fn what_was_not_compared_is_no_pass() {
     use Change::{Improved, NotDetected, Regressed, TooFew};

@@ -37,7 +37,7 @@ fn values_are_not_filters() {
     assert_eq!(flags.noise, 0.1);
 }
 
-/// A flag of another harness is told and ignored; a senseless value is an error.
+/// A flag of another harness is reported and ignored; an invalid value is an error.
 #[test]
 fn strange_flags_are_ignored_and_strange_values_are_not() {
     let flags = parse("--bench --frobnicate --nocapture").unwrap();

@@ -45,7 +45,7 @@ fn every_workload_can_be_judged() {
     }
 }
 
-/// Hot primitives are the measure of one user alone, so nobody else may be there.
+/// Primitives timed without pauses are valid only for a single user, so such a workload has exactly one.
 #[test]
 fn who_is_alone_is_one_user() {
     let alone: Vec<_> = WORKLOADS.iter().filter(|workload| workload.is_alone()).collect();
