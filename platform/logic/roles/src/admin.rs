@@ -26,55 +26,55 @@ use probed::ProbedMember;
 /// The most members that are probed; a platform within its bounds has fewer.
 const MEMBERS_MAX: usize = 8192;
 
-/// What can happen to an [`Admin`].
+/// The events that an [`Admin`] handles.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// The watch of `sets/`; answers to sends.
+    /// A change under `sets/`, or the result of a send.
     Port(PortEvent),
-    /// To [`Command::Probe`].
+    /// The answer to [`Command::Probe`].
     Probed {
-        /// Which place was asked.
+        /// The member that was probed.
         node: NodeId,
-        /// Which occupant.
+        /// Its incarnation.
         incarnation: u32,
-        /// Whether it answered in time that it is well.
+        /// Whether it reported itself healthy in time.
         ok: bool,
     },
     /// No answer to [`Command::Probe`] in time. The member may be dead, stopped, or only slow.
     Silent {
-        /// Which place.
+        /// The member that was probed.
         node: NodeId,
-        /// Which occupant was asked.
+        /// Its incarnation.
         incarnation: u32,
     },
     /// A stream to this node broke: it may be dead.
     PeerLost {
-        /// Which place.
+        /// The node whose stream broke.
         node: NodeId,
     },
 }
 
-/// What an [`Admin`] wants done.
+/// The commands that an [`Admin`] issues.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Command {
-    /// The watch; fault events.
+    /// Watch `sets/`, or send a fault event.
     Port(PortCommand),
     /// Ask a member for its health; answered by exactly one [`Event::Probed`] or [`Event::Silent`].
     Probe {
-        /// Its place.
+        /// The member to probe.
         node: NodeId,
-        /// Which occupant.
+        /// Its incarnation.
         incarnation: u32,
         /// Host and port of its gRPC server.
         address: String,
-        /// After this long without an answer it is missed.
+        /// Without an answer in this time, the probe counts as missed.
         timeout: Duration,
     },
-    /// For the record.
+    /// Record an observation.
     Observe(Observation),
 }
 
-/// How members are examined.
+/// The settings for probing.
 #[derive(Clone, Copy, Debug)]
 struct Routine {
     interval: Duration,
@@ -82,17 +82,17 @@ struct Routine {
     misses: u32,
 }
 
-/// What a probe says that was refused: a process that is gone refuses at once.
+/// Weight of a refused probe as evidence of a fault. It is the highest, because a dead process refuses at once.
 const REFUSED: u32 = 32;
-/// What one without an answer says: the member may only be slow.
+/// Weight of a probe that timed out: the member may only be slow.
 const SILENT: u32 = 8;
-/// What it says while most members are silent: the machine or the network is at fault then, and starting others in their place would
+/// Weight of a timeout while most members are silent. The machine or the network is at fault then, and replacing members would
 /// make it worse.
 const MOST_SILENT: u32 = 1;
-/// Fewer silent members than this are never most of them.
+/// The fewest silent members that can count as "most".
 const MOST_MIN: usize = 6;
 
-/// The machine. Wakes at once when it is new, to open its watch.
+/// The state machine. It first wakes at once to open its watch.
 #[derive(Debug)]
 pub struct Admin {
     routine: Routine,
@@ -102,12 +102,12 @@ pub struct Admin {
     /// Fault events that are not durable yet.
     sending: BTreeMap<Token, FaultEvent>,
     tokens: Token,
-    /// Until then silence is ignored, because this machine itself was late.
+    /// Probe timeouts are ignored until this time, because the admin itself ran late.
     starved_until: Instant,
 }
 
 impl Admin {
-    /// With the probe waits of `config`.
+    /// An admin with the probe settings of `config`.
     pub fn new(config: &PlatformConfig) -> Self {
         let shortest = Duration::from_millis(1);
         Self {
@@ -181,7 +181,7 @@ impl Admin {
         }
     }
 
-    /// A machine that is late itself cannot tell whether members are.
+    /// Notes whether the admin itself runs late; if so, probe timeouts say nothing about the members.
     fn notice_lateness(&mut self, now: Instant) {
         let due = self.deadline().map_or(now, |deadline| deadline.at);
         if self.started && now.since(due) > self.routine.interval {
@@ -190,7 +190,7 @@ impl Admin {
     }
 
     fn silent(&mut self, now: Instant, node: NodeId, incarnation: u32, out: &mut Vec<Command>) {
-        // After a standstill, silences may come before the wake-up that is overdue.
+        // After a stall, probe timeouts may arrive before the overdue wake-up.
         self.notice_lateness(now);
         let evidence = if now < self.starved_until {
             0

@@ -28,7 +28,7 @@ use layer::Layer;
 /// Where decisions are written, one key per operation.
 pub const SCALE_PREFIX: &str = "scale/";
 
-/// The shortest time between two looks at one layer.
+/// The shortest time between two depth queries of one layer.
 const SHORTEST_LOOK: Duration = Duration::from_millis(10);
 
 /// The key of an operation's decision.
@@ -41,14 +41,14 @@ pub fn scale_key(operation: Operation) -> String {
 pub struct ScaleTarget {
     /// How many sets there should be, starting ones included.
     pub wanted: u32,
-    /// The policy's reason, for people.
+    /// The policy's reason, human-readable.
     #[serde(default)]
     pub why: String,
     /// When it was decided.
     pub at: Instant,
 }
 
-/// What can happen to an [`Autoscaler`].
+/// The events that an [`Autoscaler`] handles.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event {
     /// Answers to its queries and writes, and changes of `sets/` and `scale/`.
@@ -57,17 +57,17 @@ pub enum Event {
     Enqueued {
         /// On which layer.
         operation: Operation,
-        /// How many.
+        /// The number of tasks.
         count: u64,
     },
 }
 
-/// What an [`Autoscaler`] wants done.
+/// The commands that an [`Autoscaler`] issues.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Command {
-    /// Depth questions, writes of `scale/`, watches.
+    /// Depth queries, writes of `scale/`, watches.
     Port(PortCommand),
-    /// For the record.
+    /// Record an observation.
     Observe(Observation),
 }
 
@@ -93,7 +93,7 @@ impl Autoscaler {
         Self::advised(config, &config.scaling.shadows, &Advisers::default())
     }
 
-    /// The same, with these policies in its shadow, and with somebody who starts the user's program if that is the policy.
+    /// As `new`, with these shadow policies. `advisers` starts the user's program if that is the policy.
     pub fn advised(config: &PlatformConfig, shadows: &[Scaler], advisers: &Advisers) -> Self {
         let mut config = config.clone();
         if mutant::is(Mutant::NoCap) {
@@ -183,7 +183,7 @@ impl Autoscaler {
         }
     }
 
-    /// Passes on what each layer did since the last report. The first report has nothing to be compared with.
+    /// Passes each layer its load since the last report. The first report only serves as the baseline.
     fn load_changed(&mut self, changes: Vec<Change>) {
         let Some(text) = changes
             .into_iter()

@@ -39,39 +39,39 @@ use pods::{PodBook, Turn};
 use set::Set;
 use snapshot::Snapshot;
 
-/// What can happen to a [`Fleet`].
+/// The events that a [`Fleet`] handles.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
     /// Answers to writes and pod calls; the watches of keys and pods.
     Port(PortEvent),
-    /// To [`Command::Describe`].
+    /// The answer to [`Command::Describe`].
     Described {
-        /// Which place was asked.
+        /// The member that was asked.
         node: NodeId,
-        /// Which occupant.
+        /// Its incarnation.
         incarnation: u32,
-        /// Where it was asked.
+        /// The address that was called.
         address: String,
-        /// Its public key as hexadecimal digits, or that it did not answer in time.
+        /// Its public key as hexadecimal digits; an error if it did not answer in time.
         result: Result<String, ()>,
     },
 }
 
-/// What a [`Fleet`] wants done.
+/// The commands that a [`Fleet`] issues.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Command {
     /// Writes, watches, pod and service calls.
     Port(PortCommand),
-    /// Ask a pod that runs who it is, until it answers or the driver gives up; answered by [`Event::Described`].
+    /// Ask a running pod for its identity, until it answers or the driver gives up; answered by [`Event::Described`].
     Describe {
-        /// Its place.
+        /// The member to ask.
         node: NodeId,
-        /// Which occupant.
+        /// Its incarnation.
         incarnation: u32,
         /// Host and port of its gRPC server.
         address: String,
     },
-    /// For the record.
+    /// Record an observation.
     Observe(Observation),
 }
 
@@ -106,10 +106,10 @@ struct Asked {
 pub struct Fleet {
     plan: Plan,
     started: bool,
-    /// What exists, until all of it has been read.
+    /// The initial state of store and pods, while it is still being read.
     snapshot: Option<Snapshot>,
     targets: [Option<u32>; 4],
-    /// The next number of a set, by operation.
+    /// The next set number, by operation.
     next: [u32; 4],
     sets: BTreeMap<SetId, Set>,
     repairs: BTreeMap<NodeId, Asked>,

@@ -1,8 +1,8 @@
 //! Accepts an expression and gives it an id; later hands out the answer.
 //!
-//! It keeps three promises. *Accepted* is said only when both the record `request/<id>` and the message on `inbound` are
-//! durable, so no accepted request is lost. *Refused* is said before either exists, so no refused request is executed.
-//! *Done* is said only of what is stored in `answer/<id>`, which is written once, so nobody sees two outcomes.
+//! It keeps three promises. It answers *accepted* only when both the record `request/<id>` and the message on `inbound` are
+//! durable, so no accepted request is lost. It answers *refused* before either exists, so no refused request is executed. It
+//! answers *done* only with what is stored in `answer/<id>`, which is written once, so nobody sees two outcomes.
 //!
 //! A platform has one gateway. Its count of requests without an outcome is exact for those that this process accepted. For
 //! those of earlier processes it begins with the depth of `inbound` at the start.
@@ -39,11 +39,11 @@ use retention::{Retention, forget};
 
 /// The shortest time between two reports of the gauge.
 const GAUGE_PERIOD: Duration = Duration::from_millis(100);
-/// After this the depth is asked again if it could not be told.
+/// Delay before a failed depth query is retried.
 const DEPTH_RETRY: Duration = Duration::from_secs(1);
 /// Duplicates that are remembered, so that each is reported once.
 const REPORTED: usize = 10_000;
-/// Characters of an outcome in the note of a conflict.
+/// The most characters of an outcome that the note about a conflict shows.
 const SHOWN: usize = 200;
 
 /// The gateway and its collector.
@@ -78,13 +78,13 @@ impl Gateway {
         }
     }
 
-    /// Writes a request's record and message in one call from now on ([`PortCommand::PutAndSend`]). Useful where store and
-    /// queue are one.
+    /// Writes a request's record and message in one call from now on ([`PortCommand::PutAndSend`]). Useful where one backend
+    /// holds both store and queue.
     pub const fn enter_at_once(&mut self) {
         self.admission.enter_at_once();
     }
 
-    /// Levels and counts as of now.
+    /// The current gauges and counters.
     pub fn gauge(&self) -> Gauge {
         Gauge {
             pending: (self.ledger.unfinished() + self.admission.unsent()) as u64,
@@ -156,7 +156,7 @@ impl Gateway {
                         .listed(now, result, &self.admission, &mut self.ledger, out);
                 }
             }
-            // Answers to what a gateway never asks.
+            // Answers to commands that a gateway never issues.
             PortEvent::Received(..)
             | PortEvent::Deleted(..)
             | PortEvent::Depth(..)
@@ -228,7 +228,7 @@ impl Gateway {
             Collected::Stale(id) => forget(id, &self.admission, &mut self.ledger, out),
             Collected::Again(first, second) => {
                 self.compare(now, &first, &second, out);
-                // Stored by a process that died before it told anybody, or by a write whose confirmation was lost.
+                // Stored by a process that died before it published the answer, or by a write whose confirmation was lost.
                 if self.ledger.recent.get(first.id).is_none() {
                     self.complete(now, &first, out);
                 }
@@ -368,7 +368,7 @@ fn shown(outcome: &Outcome) -> String {
     outcome.to_string().chars().take(SHOWN).collect()
 }
 
-/// Whether an outcome states a value. An outcome that the platform gave up contradicts nothing.
+/// Whether an outcome is a result of the arithmetic. A failure of the platform itself contradicts no other outcome.
 fn is_claim(outcome: &Outcome) -> bool {
     match outcome {
         Outcome::Value(_) => true,

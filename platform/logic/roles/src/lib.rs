@@ -1,12 +1,12 @@
-//! The roles of the platform. Read the modules in this order: it is the way of a request.
+//! The roles of the platform. Read the modules in this order: it is the path of a request.
 
-/// What roles ask of the ports.
+/// Commands to the ports, and their answers.
 pub mod port;
 
-/// What nodes say to each other.
+/// The messages between nodes.
 pub mod packet;
 
-/// What the layers did, told by the scheduler to whoever decides on the number of sets.
+/// The load of the layers, which the scheduler reports to autoscalers.
 pub mod load;
 
 /// 1. Accepts an expression and gives it an id; later hands out the answer.
@@ -18,10 +18,10 @@ pub mod scheduler;
 /// 3. Computes one operation and asks its replicas to agree.
 pub mod worker;
 
-/// 4. Agrees.
+/// 4. Computes the operation again and votes on the result.
 pub mod replica;
 
-/// What Byzantine members say in place of the truth.
+/// The false messages that Byzantine members send.
 pub mod lies;
 
 /// Probes members and reports faults.

@@ -1,6 +1,6 @@
 //! What a Byzantine member sends in place of its messages. Its state machine is the normal one: only what leaves it is changed.
 //!
-//! The simulated world and real processes both use this. At most f members of a set may lie; whoever makes them has to see to that.
+//! The simulated world and real processes both use this. At most f members of a set may lie; the caller must ensure that.
 //!
 //! A twin is a second machine with the same identity and keys (Bano et al., Twins, OPODIS 2021). One talks with some of the members, the
 //! other with the rest. That gives equivocation, double voting and amnesia, all properly signed.
@@ -47,32 +47,32 @@ pub enum Lie {
     Flood,
     /// Now and then sends a message of the largest allowed size, or more.
     Giant,
-    /// Type I: a worker that asks its replicas for something else than it was told to, or tells another outcome than they certified.
+    /// Type I: a worker that gives its replicas another job than it was assigned, or reports another outcome than they certified.
     Tamper,
 }
 
 /// Messages a replaying member remembers.
 const SAID_MAX: usize = 64;
-/// Copies of a flood.
+/// Copies of each message in a flood.
 const FLOOD: u64 = 8;
-/// One of so many messages is enlarged.
+/// One in this many messages is enlarged.
 const GIANTS: u64 = 8;
 
 /// A packet as it is sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Told {
-    /// Who says to have sent it.
+    /// The claimed sender.
     pub from: NodeId,
-    /// Who gets it.
+    /// The receiver.
     pub to: NodeId,
-    /// What.
+    /// The packet.
     pub packet: Packet,
     /// How late it is, in milliseconds.
     pub late: u32,
 }
 
 impl Told {
-    /// As a correct member sends it.
+    /// The packet unchanged and on time, as a correct member sends it.
     pub const fn truly(from: NodeId, to: NodeId, packet: Packet) -> Self {
         Self {
             from,
@@ -83,17 +83,17 @@ impl Told {
     }
 }
 
-/// Whom a lying member can name or reach.
+/// The nodes that a lying member can impersonate or reach.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Around {
-    /// Replicas of its set.
+    /// The number of replicas in its set.
     pub replicas: u64,
     /// A member of another set, if it can reach one.
     pub stranger: Option<NodeId>,
 }
 
 impl Around {
-    /// A replica of the same set, by word.
+    /// A replica of the same set, chosen by the random `word`.
     fn another(&self, from: NodeId, word: u64) -> NodeId {
         match from.set() {
             Some(set) if self.replicas > 0 => NodeId::Replica(set, (word % self.replicas) as u8),
@@ -102,16 +102,16 @@ impl Around {
     }
 }
 
-/// Messages of a liar.
+/// Message counters of a lying member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Count {
-    /// Those that its machine wanted to send.
+    /// Messages that its state machine wanted to send.
     pub said: u64,
-    /// Those that were changed, held back, repeated, or false.
+    /// Messages that were changed, held back, repeated, or false.
     pub changed: u64,
 }
 
-/// A lie, and what it needs to remember.
+/// Applies a lie to a member's messages, and holds the state that this needs.
 #[derive(Clone, Debug)]
 pub struct Liar {
     lie: Lie,
@@ -128,7 +128,7 @@ const fn bit(node: NodeId) -> u16 {
     }
 }
 
-/// Whether it says what came out of jobs.
+/// Whether the packet carries outcomes of jobs.
 fn has_outcomes(packet: &Packet) -> bool {
     match packet {
         Packet::Set(message) => match &message.body {
@@ -142,7 +142,7 @@ fn has_outcomes(packet: &Packet) -> bool {
     }
 }
 
-/// Whether it is a vote that the set needs to decide.
+/// Whether the packet is a vote that the set needs to decide.
 fn is_vote(packet: &Packet) -> bool {
     match packet {
         Packet::Set(message) => match &message.body {
@@ -154,7 +154,7 @@ fn is_vote(packet: &Packet) -> bool {
     }
 }
 
-/// Copies of a packet, every second of them forged.
+/// Copies of a packet, every second one forged.
 fn flood(truth: &Told, word: u64) -> Vec<Told> {
     let copy = |number: u64| {
         let mut copy = truth.clone();
@@ -167,7 +167,7 @@ fn flood(truth: &Told, word: u64) -> Vec<Told> {
 }
 
 impl Liar {
-    /// One that begins now.
+    /// A liar that has sent nothing yet.
     pub const fn new(lie: Lie) -> Self {
         Self {
             lie,
@@ -181,12 +181,12 @@ impl Liar {
         self.lie
     }
 
-    /// What it did so far.
+    /// Its message counters so far.
     pub const fn count(&self) -> Count {
         self.count
     }
 
-    /// Which of its two machines gets a packet from `from`: the first, the second. Both get what the control plane says.
+    /// Whether the first and the second machine get a packet from `from`. Both get the packets of the control plane.
     pub const fn hears(&self, from: NodeId) -> (bool, bool) {
         match (self.lie, from) {
             (Lie::Twin(_), NodeId::Control) => (true, true),
@@ -211,7 +211,7 @@ impl Liar {
         let told = self.told(now, word, truth.clone(), of_twin, around);
         let lies = match self.lie {
             Lie::Wrong => has_outcomes(&truth.packet),
-            // Half of the set hears the second machine in place of the first, or nobody if that has nothing to say.
+            // Half of the set hears the second machine instead of the first, or nothing if the second sends nothing.
             Lie::Twin(_) => of_twin != told.is_empty(),
             Lie::Impersonate => told.iter().any(|told| told.from != truth.from),
             Lie::Forge | Lie::Flood => told.iter().any(|told| told.packet != truth.packet),
@@ -229,7 +229,7 @@ impl Liar {
         told
     }
 
-    /// Passes on what is said after the end of the lie, and counts it.
+    /// Passes a packet on unchanged after the lie has ended, and counts it.
     pub const fn tell_truly(&mut self, truth: Told) -> Told {
         self.count.said += 1;
         truth
@@ -284,7 +284,8 @@ impl Liar {
         std::iter::once(truth).chain(more).collect()
     }
 
-    /// Remembers messages, and now and then repeats one: to whom it was said, to somebody else of the set, or to a member of another.
+    /// Remembers messages, and now and then replays one: to its original receiver, to another member of the set, or to a member
+    /// of another set.
     fn replay(&mut self, truth: &Told, word: u64, around: &Around) -> Option<Told> {
         if self.said.len() == SAID_MAX {
             self.said.remove((word % SAID_MAX as u64) as usize);

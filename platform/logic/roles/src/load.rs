@@ -1,5 +1,5 @@
-//! The load of the layers, as the scheduler reports it: counters under one metadata key. Whoever reads them sees the same
-//! in every world, and a missed report loses nothing.
+//! The load of the layers, as the scheduler reports it: counters under one metadata key. Readers see the same in every world, and
+//! a missed report loses nothing.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use tally_autoscale::Interval;
 use tally_model::{Instant, Operation};
 
-/// Watched by whoever wants the reports.
+/// The prefix to watch for load reports.
 pub const LOAD_PREFIX: &str = "load/";
 
 /// Where the scheduler writes its [`LoadReport`].
@@ -16,9 +16,9 @@ pub const LOAD_KEY: &str = "load/scheduler";
 /// The value of [`LOAD_KEY`], as JSON: everything since the scheduler started.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LoadReport {
-    /// When it started. After a restart the counters begin anew.
+    /// When the scheduler started. After a restart the counters begin at zero.
     pub since: Instant,
-    /// When this was true.
+    /// When the counters were read.
     pub at: Instant,
     /// One per operation, in the order of [`Operation::ALL`].
     pub layers: [Totals; 4],
@@ -33,11 +33,11 @@ pub struct Totals {
     pub completions: u64,
     /// Service times of answered tasks, in nanoseconds.
     pub busy: u64,
-    /// Their squares, in seconds squared.
+    /// Sum of the squared service times, in seconds squared.
     pub busy_squares: f64,
-    /// Waiting of answered tasks, at the scheduler and at their worker, in nanoseconds.
+    /// Waiting times of answered tasks, at the scheduler and at their worker, in nanoseconds.
     pub waiting: u64,
-    /// From ready to answered, in nanoseconds.
+    /// Times from ready to answered, in nanoseconds.
     pub response: u64,
 }
 
@@ -46,14 +46,14 @@ pub struct Totals {
 pub(crate) struct TaskTimes {
     /// Its service time.
     pub(crate) worked: Duration,
-    /// What it waited; no more than the response.
+    /// Its waiting time; at most `response`.
     pub(crate) waiting: Duration,
     /// From ready to answered.
     pub(crate) response: Duration,
 }
 
 impl LoadReport {
-    /// Nothing yet.
+    /// A report with all counters at zero.
     pub(crate) fn begin(since: Instant) -> Self {
         Self {
             since,

@@ -15,7 +15,7 @@ pub type Token = u64;
 /// Longest wait of one receive (SQS's limit); an empty answer makes the machine ask again.
 pub const LONG_WAIT: Duration = Duration::from_secs(20);
 
-/// A port that failed.
+/// A failed port call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Trouble {
     /// Trying again may help.
@@ -24,47 +24,47 @@ pub struct Trouble {
     pub message: String,
 }
 
-/// A question to a port.
+/// A command to a port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PortCommand {
     /// Send messages; answered by [`PortEvent::Sent`] when they are durable.
     Send {
         /// See [`Token`].
         token: Token,
-        /// Where to.
+        /// The queue to send to.
         queue: QueueName,
-        /// What.
+        /// The message bodies.
         bodies: Vec<String>,
     },
     /// Receive up to `limit` messages, waiting up to `wait` for the first; answered by exactly one [`PortEvent::Received`], which
     /// may be empty. A machine has at most one receive outstanding per queue.
     Receive {
-        /// From where.
+        /// The queue to receive from.
         queue: QueueName,
-        /// How many at most.
+        /// The most messages to return.
         limit: usize,
-        /// How long at most, [`LONG_WAIT`] or less; zero for what is there now.
+        /// The longest wait, [`LONG_WAIT`] or less; zero to return at once.
         wait: Duration,
     },
     /// Delete received messages; answered by [`PortEvent::Deleted`].
     Delete {
-        /// From where.
+        /// The queue that holds the messages.
         queue: QueueName,
-        /// Which.
+        /// Receipts of the messages to delete.
         receipts: Vec<Receipt>,
     },
     /// Set the remaining lease of received messages; not answered.
     Extend {
-        /// Where.
+        /// The queue that holds the messages.
         queue: QueueName,
-        /// Which.
+        /// Receipts of the messages to extend.
         receipts: Vec<Receipt>,
-        /// From now.
+        /// The new lease, counted from now.
         lease: Duration,
     },
     /// Ask for the depth; answered by [`PortEvent::Depth`].
     Depth {
-        /// Of which queue.
+        /// The queue to measure.
         queue: QueueName,
     },
     /// Read a key; answered by [`PortEvent::Got`].
@@ -80,7 +80,7 @@ pub enum PortCommand {
         token: Token,
         /// The prefix.
         prefix: String,
-        /// How many at most.
+        /// The most keys to return.
         limit: usize,
     },
     /// Write a key; answered by [`PortEvent::PutDone`].
@@ -91,11 +91,11 @@ pub enum PortCommand {
         key: String,
         /// Its value.
         value: String,
-        /// Only if.
+        /// The precondition of the write.
         when: Precondition,
     },
-    /// Write a key that does not exist yet, and send a message if it was written. Where store and queue are one, both
-    /// happen or neither; elsewhere one after the other. Answered by [`PortEvent::PutDone`] when everything is durable; the
+    /// Write a key that does not exist yet, and send a message if it was written. Where one backend holds both store and queue,
+    /// both happen or neither; elsewhere one after the other. Answered by [`PortEvent::PutDone`] when everything is durable; the
     /// message may be received before that.
     PutAndSend {
         /// See [`Token`].
@@ -109,7 +109,7 @@ pub enum PortCommand {
         token: Token,
         /// Which key.
         key: String,
-        /// Only if.
+        /// The precondition of the delete.
         when: Precondition,
     },
     /// Watch all keys with a prefix for ever; answered by [`PortEvent::Changed`] again and again, all existing keys first. The
@@ -131,27 +131,27 @@ pub enum PortCommand {
 /// An answer of a port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PortEvent {
-    /// To [`PortCommand::Send`].
+    /// Answers [`PortCommand::Send`].
     Sent(Token, Result<(), Trouble>),
-    /// To [`PortCommand::Receive`].
+    /// Answers [`PortCommand::Receive`].
     Received(QueueName, Result<Vec<Delivery>, Trouble>),
-    /// To [`PortCommand::Delete`]: how many receipts were stale.
+    /// Answers [`PortCommand::Delete`]: how many receipts were stale.
     Deleted(QueueName, Result<usize, Trouble>),
-    /// To [`PortCommand::Depth`].
+    /// Answers [`PortCommand::Depth`].
     Depth(QueueName, Result<Depth, Trouble>),
-    /// To [`PortCommand::Get`].
+    /// Answers [`PortCommand::Get`].
     Got(Token, Result<Option<Versioned>, Trouble>),
-    /// To [`PortCommand::List`]: keys and what they hold.
+    /// Answers [`PortCommand::List`]: keys and their values.
     Listed(Token, Result<Vec<(String, Versioned)>, Trouble>),
-    /// To [`PortCommand::Put`] and [`PortCommand::PutAndSend`].
+    /// Answers [`PortCommand::Put`] and [`PortCommand::PutAndSend`].
     PutDone(Token, Result<Put, Trouble>),
-    /// To [`PortCommand::DeleteKey`]: whether the precondition held.
+    /// Answers [`PortCommand::DeleteKey`]: whether the precondition held.
     KeyDeleted(Token, Result<bool, Trouble>),
     /// From a watch of the prefix.
     Changed(String, Vec<Change>),
-    /// To [`PortCommand::CreatePod`], with the pod's name.
+    /// Answers [`PortCommand::CreatePod`], with the pod's name.
     PodCreated(String, Result<Pod, Trouble>),
-    /// To [`PortCommand::DeletePod`], with the pod's name.
+    /// Answers [`PortCommand::DeletePod`], with the pod's name.
     PodDeleted(String, Result<(), Trouble>),
     /// From the pod watch: the pods that changed (all of them the first time). A pod that vanished has phase `Gone`.
     Pods(Vec<Pod>),

@@ -41,14 +41,14 @@ struct Held {
     message: Message,
 }
 
-/// What can happen to a replica.
+/// The events that a replica handles.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReplicaEvent {
     /// A packet arrived.
     Packet {
-        /// Who sent it, says the transport.
+        /// The sender, according to the transport.
         from: NodeId,
-        /// What.
+        /// The packet.
         packet: Packet,
     },
     /// Answer wrongly from now on, or correctly again; for experiments.
@@ -60,14 +60,14 @@ pub enum ReplicaEvent {
     },
 }
 
-/// What a replica wants done.
+/// The commands that a replica issues.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ReplicaCommand {
     /// Send a packet.
     Send {
-        /// To whom.
+        /// The receiver.
         to: NodeId,
-        /// What.
+        /// The packet.
         packet: Packet,
     },
     /// Record an observation.

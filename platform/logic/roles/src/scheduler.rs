@@ -49,17 +49,17 @@ pub use interface::{Command, Event};
 
 /// Most messages asked for in one receive.
 const BATCH: usize = 64;
-/// Requests in hand at once; more wait in the inbound queue.
+/// The most requests held at once; more wait in the inbound queue.
 const REQUESTS_MAX: usize = 8_192;
 /// The most tasks of the requests in hand; further requests wait in the inbound queue. Without this limit, [`REQUESTS_MAX`]
 /// requests of the largest size would be 33 million tasks.
 const TASKS_MAX: usize = 262_144;
-/// Tasks of one request at most: n operations have n + 1 numbers.
+/// The most tasks of one request: n operations have n + 1 numbers.
 const TASKS_OF_ONE: usize = MAX_NODES / 2;
 /// The most bytes of the requests in hand, results included. Requests that are being computed may grow beyond it; no new
 /// ones are received then.
 const BYTES_MAX: usize = 128 << 20;
-// A request always has room if there is no other.
+// An idle scheduler has room for a full batch of the largest requests.
 const _: () = assert!(TASKS_MAX >= BATCH * TASKS_OF_ONE && BYTES_MAX >= BATCH * MAX_TEXT_BYTES);
 /// Pause after a port failed.
 const RETRY: Duration = Duration::from_millis(200);
@@ -71,7 +71,7 @@ pub struct Scheduler {
     requests: Requests,
     sets: Sets,
     flights: Flights,
-    /// Tasks in the last receive of each layer that nobody wanted any more.
+    /// How many tasks in the last receive of each layer were no longer needed.
     stale: [usize; 4],
     recovery: Recovery,
     suspects: suspects::Suspects,
@@ -126,7 +126,7 @@ impl Scheduler {
         self.receive_all(now, out);
     }
 
-    /// Requests in hand.
+    /// The number of requests that it holds.
     pub fn pending(&self) -> usize {
         self.requests.len()
     }
@@ -155,7 +155,7 @@ impl Scheduler {
         self.look(now, out);
     }
 
-    /// Asks every queue, the layers too.
+    /// Receives from every queue, including the layers.
     fn look(&mut self, now: Instant, out: &mut Vec<Command>) {
         self.receive_all(now, out);
         for operation in Operation::ALL {

@@ -32,14 +32,14 @@ pub struct WorkerRole {
     client: Option<Box<dyn Client>>,
     waiting: VecDeque<(Instant, TaskMessage)>,
     current: Option<Current>,
-    /// Proposed, with the own value.
+    /// Tasks proposed to the replicas, with the worker's own result.
     proposed: BTreeMap<TaskId, Proposed>,
     /// Every task that waits, is worked on or is proposed.
     known: BTreeSet<TaskId>,
     /// Boxed, because the map moves its values.
     done: BTreeMap<TaskId, Box<TaskDone>>,
     done_order: VecDeque<TaskId>,
-    /// The newest epoch it was told of.
+    /// The newest epoch that it knows.
     epoch: Epoch,
     blamed_itself: bool,
     /// Whether it answers wrongly, for an experiment.
@@ -52,9 +52,9 @@ struct Current {
     task: TaskMessage,
     waited: Duration,
     started: Instant,
-    /// None while it uses the processor.
+    /// When the delay ends; none while the task uses the processor.
     until: Option<Instant>,
-    /// How long to wait after that.
+    /// The delay that follows the use of the processor.
     delay: Duration,
 }
 
@@ -71,14 +71,14 @@ struct Took {
     worked: Duration,
 }
 
-/// What can happen to a worker.
+/// The events that a worker handles.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WorkerEvent {
     /// A packet arrived.
     Packet {
-        /// Who sent it, says the transport.
+        /// The sender, according to the transport.
         from: NodeId,
-        /// What.
+        /// The packet.
         packet: Packet,
     },
     /// Answer wrongly from now on, or correctly again; for experiments.
@@ -95,14 +95,14 @@ pub enum WorkerEvent {
     },
 }
 
-/// What a worker wants done.
+/// The commands that a worker issues.
 #[derive(Clone, Debug, PartialEq)]
 pub enum WorkerCommand {
     /// Send a packet.
     Send {
-        /// To whom.
+        /// The receiver.
         to: NodeId,
-        /// What.
+        /// The packet.
         packet: Packet,
     },
     /// Use the processor for a time, then send [`WorkerEvent::SpinDone`]. At most one at a time.

@@ -11,7 +11,7 @@ pub(crate) const RAISE_AGAIN: Duration = Duration::from_secs(10);
 /// The shortest time between two probes, however many streams break.
 const SHORTEST: Duration = Duration::from_millis(10);
 
-/// See the module.
+/// The probe schedule and the misses of one member.
 #[derive(Debug)]
 pub(super) struct ProbedMember {
     pub(super) incarnation: u32,
@@ -67,7 +67,7 @@ impl ProbedMember {
         }
     }
 
-    /// The next probe is never due before now, however long this one took: the admin would take itself for late.
+    /// The next probe is never due before now, however long this one took: the admin would conclude that it runs late itself.
     fn finish(&mut self, now: Instant, interval: Duration) {
         self.under_way = false;
         if let Some(at) = self.probed {

@@ -1,4 +1,4 @@
-//! What the admin owes the fault bus.
+//! Tests of when the admin probes members and raises faults.
 
 use tally_model::{Epoch, Operation, Versioned};
 
@@ -59,7 +59,7 @@ struct Bench {
     dead: Vec<NodeId>,
     /// How long these nodes take to answer; the others answer at once.
     slow: BTreeMap<NodeId, Duration>,
-    /// What the admin will be told, by time and order.
+    /// Events to deliver to the admin, by time and insertion order.
     agenda: BTreeMap<(Instant, usize), Event>,
     /// Whether the fault bus takes events.
     bus: bool,
@@ -133,7 +133,7 @@ impl Bench {
         }
     }
 
-    /// Like the driver: events first, then the deadline. What should have happened before now happens now.
+    /// Like the driver: events first, then the deadline. Anything overdue happens now.
     fn run_until(&mut self, end: Instant) {
         loop {
             let event = self.agenda.keys().next().map(|(at, _)| self.now.max(*at));
@@ -175,8 +175,8 @@ fn probes_are_regular_and_staggered() {
     assert!(moments.len() > rounds, "not in bursts");
 }
 
-/// A fault has the type that the record says, is raised after the allowed misses, once per occupant, and again when ten seconds
-/// have changed nothing.
+/// A fault has the type that the set record implies. It is raised after the allowed misses, once per incarnation, and again if
+/// the member was not replaced within ten seconds.
 #[test]
 fn a_dead_member_is_raised_by_role_once_and_again_after_ten_seconds() {
     let cases = [
@@ -252,7 +252,7 @@ fn a_broken_stream_is_looked_into_at_once() {
     });
 }
 
-/// Sets that are starting are the fleet's business, and sets that are gone nobody's.
+/// Sets that are starting (the fleet watches those) and deleted sets are not probed.
 #[test]
 fn only_sets_that_work_are_probed() {
     let mut bench = Bench::new(&record(SetState::Starting, 0));
@@ -281,8 +281,8 @@ fn a_fault_is_not_lost_with_the_bus() {
     assert_eq!((bench.faults.len(), bench.count(Step::FaultRaised)), (1, 1));
 }
 
-/// Silence is weaker evidence than refusal: it takes four times as many misses, so that a machine without a moment to spare does
-/// not have its healthy members replaced. And it says nothing at all while the admin itself is late.
+/// A timeout is weaker evidence than a refusal: it takes four times as many misses, so that healthy members of an overloaded
+/// machine are not replaced. It does not count at all while the admin itself runs late.
 #[test]
 fn silence_takes_longer_to_believe_than_refusal() {
     let worker = NodeId::Worker(SET);
@@ -290,7 +290,7 @@ fn silence_takes_longer_to_believe_than_refusal() {
         let mut bench = Bench::new(&record(SetState::Ready, 0));
         bench.run_until(at(500));
         if starved {
-            // Woken a second after it wanted to be.
+            // Wake the admin a second after its deadline.
             bench.now = at(1_800);
             let mut out = Vec::new();
             bench.admin.wake(bench.now, &mut out);
@@ -308,8 +308,8 @@ fn silence_takes_longer_to_believe_than_refusal() {
     assert_eq!(silences_until_raised(true), None);
 }
 
-/// Neither a paused member nor one that is cut off refuses a connection, or answers. With the default waits too, where a silence lasts
-/// longer than the interval of the probes, the admin does not take itself for late because of it, nor because of a slow answer.
+/// A paused or partitioned member neither refuses a connection nor answers. Its timeouts, or a slow answer, do not make the admin
+/// conclude that it runs late itself, even with the default settings, where the timeout exceeds the probe interval.
 #[test]
 fn a_silent_member_is_reported() {
     let worker = NodeId::Worker(SET);
@@ -335,7 +335,7 @@ fn a_silent_member_is_reported() {
     }
 }
 
-/// An admin that stands still again and again finds a silence in its inbox each time, before it is woken. That says nothing.
+/// An admin that stalls repeatedly gets a probe timeout each time before it is woken. Those timeouts do not count.
 #[test]
 fn silence_does_not_count_while_the_admin_stood_still() {
     let mut bench = Bench::new(&record(SetState::Ready, 0));
@@ -368,7 +368,7 @@ fn two_sets() -> (Bench, Vec<NodeId>) {
     (bench, nodes)
 }
 
-/// Where most members are silent, the machine is the cause: they are not replaced until it has lasted long.
+/// If most members are silent, the machine is the cause, so they are replaced only after a long silence.
 #[test]
 fn the_silence_of_most_is_no_reason_to_replace_each() {
     let (mut bench, nodes) = two_sets();
@@ -385,7 +385,7 @@ fn the_silence_of_most_is_no_reason_to_replace_each() {
     );
 }
 
-/// The same with the default waits, for four times as long as one member alone may be silent.
+/// With the default settings too, nobody is replaced while all are silent for four times as long as a single member may be.
 #[test]
 fn nobody_is_replaced_for_a_silence_of_all() {
     let (mut bench, nodes) = two_sets();

@@ -12,23 +12,23 @@ use crate::port::{PortCommand, Token};
 /// An overload: from the first depth above the threshold, or the first decision for more sets, until the layer is empty.
 #[derive(Clone, Copy, Debug, Default)]
 struct Episode {
-    /// Whether the depth was above the threshold in it.
+    /// Whether the depth exceeded the threshold during this episode.
     over: bool,
-    /// Whether the policy has asked for more sets in it.
+    /// Whether the policy asked for more sets during this episode.
     acted: bool,
 }
 
-/// See the module.
+/// The autoscaler's state for one layer.
 #[derive(Debug)]
 pub(super) struct Layer {
     operation: Operation,
     panel: Panel,
     rules: Rules,
-    /// When the open question was asked.
+    /// When the outstanding depth query was sent.
     asked: Option<Instant>,
-    /// When the newest question was asked.
+    /// When the latest depth query was sent.
     last_asked: Option<Instant>,
-    /// Something was enqueued since.
+    /// Tasks were enqueued since the latest query.
     kicked: bool,
     /// Tasks enqueued after the last query.
     arrivals: u64,
@@ -38,13 +38,13 @@ pub(super) struct Layer {
     ready: u32,
     starting: u32,
     starts: Starts,
-    /// What the layer did according to the reports since the last signal, or what was wrong with the newest.
+    /// The layer's load from the reports since the last signal, or why the newest report was unusable.
     interval: Option<Result<Interval, String>>,
     /// The newest decision; none before the first.
     wanted: Option<u32>,
     why: String,
     decided: Instant,
-    /// Why it was kept for lack of a usable signal, without the numbers in that.
+    /// Why the decision is held for lack of a usable signal; digits are removed, so that reasons can be compared.
     held: Option<String>,
     shadows: Vec<(u32, bool)>,
     stored: Option<u32>,
@@ -107,7 +107,7 @@ impl Layer {
         self.adopt(now, verdict, out);
     }
 
-    /// A set was ready this long after it was asked for.
+    /// Records how long a set took from being requested to being ready.
     pub(super) fn started(&mut self, took: Duration) {
         self.starts.add(took);
     }
@@ -206,7 +206,7 @@ impl Layer {
         }
     }
 
-    /// Observes, once per episode, since when the depth is above the threshold.
+    /// Records, once per episode, when the depth rose above the threshold.
     fn overloaded(&mut self, now: Instant, asked: Option<Instant>, seen: u64, out: &mut Vec<Command>) {
         if seen > u64::from(self.rules.threshold) {
             let since = self
@@ -273,7 +273,7 @@ impl Layer {
         }
     }
 
-    /// Records once for each reason that there is no usable signal.
+    /// Records that the decision is held for lack of a usable signal, once until the reason changes.
     fn hold(&mut self, now: Instant, decision: &Decision, out: &mut Vec<Command>) {
         let reason = decision
             .held

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// The newest starts of one layer.
+/// The most recent start-up times of one layer's sets.
 #[derive(Debug, Default)]
 pub(super) struct Starts(VecDeque<Duration>);
 
@@ -18,7 +18,7 @@ impl Starts {
         self.0.push_back(took);
     }
 
-    /// The time that 90 % of them took at most; none if there are none.
+    /// The 90th percentile of the start-up times; none without any.
     pub(super) fn slow(&self) -> Option<Duration> {
         let mut sorted: Vec<Duration> = self.0.iter().copied().collect();
         sorted.sort_unstable();
@@ -31,7 +31,7 @@ impl Starts {
 mod tests {
     use super::*;
 
-    /// Nine in ten of the newest 64 starts took at most as long; old ones are forgotten.
+    /// The result is the 90th percentile of the newest 64 starts; older ones are forgotten.
     #[test]
     fn the_slow_start_is_that_of_nine_in_ten() {
         let mut starts = Starts::default();

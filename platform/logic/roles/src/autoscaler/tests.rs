@@ -15,7 +15,7 @@ fn config(min: u32) -> PlatformConfig {
     }
 }
 
-/// An autoscaler by hand: every event is told, every command is seen.
+/// An autoscaler that the test drives: it supplies every event and sees every command.
 struct Bench {
     autoscaler: Autoscaler,
     out: Vec<Command>,
@@ -117,7 +117,7 @@ impl Bench {
     }
 }
 
-/// A first life writes where the policy starts; a later life finds it and writes nothing.
+/// The first process writes the policy's initial decision; a restarted one finds it and writes nothing.
 #[test]
 fn the_first_decision_is_the_minimum_the_fixed_number_or_the_last_one() {
     let cases = [
@@ -135,7 +135,7 @@ fn the_first_decision_is_the_minimum_the_fixed_number_or_the_last_one() {
     }
 }
 
-/// An enqueue is looked into at once, and many enqueues at most once per ten milliseconds and only one look at a time.
+/// An enqueue triggers a depth query at once; many enqueues trigger at most one per ten milliseconds, one at a time.
 #[test]
 fn an_enqueue_earns_a_look_but_a_storm_does_not_earn_a_storm() {
     let mut bench = Bench::new(Autoscaler::new(&config(1)), None);
@@ -183,8 +183,8 @@ fn an_episode_is_observed_once_from_its_cause_to_its_end() {
     assert_eq!(bench.written(true), [5], "then the newest");
 }
 
-/// The onset is the enqueue that ended the last seen emptiness, however long before the threshold was crossed; one that crossed
-/// the question is dated to the answer, so that no episode begins before the last has ended.
+/// The onset is the first enqueue after the layer was last seen empty, however long before the threshold was crossed. An enqueue
+/// during a depth query is dated to the query's answer, so that no episode begins before the previous one has ended.
 #[test]
 fn the_onset_is_the_first_enqueue_of_the_busy_period() {
     let mut bench = Bench::new(Autoscaler::new(&config(1)), Some(1));
@@ -233,7 +233,7 @@ fn trouble_neither_loses_nor_changes_a_decision() {
     assert_eq!(bench.written(true), [0; 0]);
 }
 
-/// Shadows are observed and write nothing.
+/// Decisions of shadow policies are recorded as observations, and never written to the store.
 #[test]
 fn shadows_are_observed_only() {
     let mut config = config(1);

@@ -1,4 +1,4 @@
-//! Waits between attempts that fail.
+//! Exponential backoff between failed attempts.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use tally_model::Instant;
 const SHORTEST: Duration = Duration::from_millis(50);
 const LONGEST: Duration = Duration::from_secs(5);
 
-/// Doubles from 50 ms to 5 s with every failure in a row.
+/// A delay that doubles from 50 ms to 5 s with every failure in a row.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Backoff {
     failures: u32,

@@ -54,7 +54,7 @@ pub(super) fn places_key(set: SetId) -> String {
     format!("{FLEET_PREFIX}places/{set}")
 }
 
-/// The key of the lock on a set's lead. Its value names the leader.
+/// The key of a set's leader lock. Its value names the leader.
 pub fn lock_key(set: SetId) -> String {
     format!("{FLEET_PREFIX}lock/{set}")
 }

@@ -11,7 +11,7 @@ use super::backoff::Backoff;
 use super::pass::Alarm;
 use crate::port::{PortCommand, PortEvent, Token, Trouble};
 
-/// One key.
+/// The desired and the stored state of one key.
 #[derive(Debug, Default)]
 struct Entry {
     /// The value it should have; none to delete it.
@@ -42,7 +42,7 @@ impl Entry {
         }
     }
 
-    /// The lock is taken: by an earlier write of this fleet that was not confirmed, or by somebody else.
+    /// Handles a refused write: the lock is held, through an unconfirmed earlier write of this fleet or by somebody else.
     fn refused(&mut self, holder: Option<&Versioned>) {
         self.flight = None;
         self.doubtful = false;
@@ -50,14 +50,14 @@ impl Entry {
     }
 }
 
-/// A key of somebody else, to be deleted at one version.
+/// Another role's key, to be deleted only at one version.
 #[derive(Debug, Default)]
 struct Erasure {
     flight: Option<Token>,
     backoff: Backoff,
 }
 
-/// See the module.
+/// The fleet's pending and confirmed writes, by key.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
     entries: BTreeMap<String, Entry>,
@@ -73,12 +73,12 @@ impl Ledger {
         entry.stored = Some(value.to_owned());
     }
 
-    /// Wants a key to have a value, or to be deleted.
+    /// Sets the desired value of a key; none deletes it.
     pub(super) fn write(&mut self, key: String, value: Option<String>) {
         self.entries.entry(key).or_default().wanted = value;
     }
 
-    /// Wants a lock to be somebody's; true once it is.
+    /// Requests a lock for `holder`; true once it is acquired.
     pub(super) fn lock(&mut self, key: String, holder: String) -> bool {
         let entry = self.entries.entry(key).or_default();
         entry.lock = true;
@@ -86,7 +86,7 @@ impl Ledger {
         entry.settled()
     }
 
-    /// Whether this is what the key should be.
+    /// Whether `value` is the desired value of the key.
     pub(super) fn wants(&self, key: &str, value: &str) -> bool {
         let entry = self.entries.get(key);
         entry.is_some_and(|entry| entry.wanted.as_deref() == Some(value))
@@ -97,7 +97,7 @@ impl Ledger {
         self.erasures.entry((key, version)).or_default();
     }
 
-    /// True when the store has confirmed what the key should be.
+    /// True when the store has confirmed the desired value of the key.
     pub(super) fn settled(&self, key: &str) -> bool {
         self.entries.get(key).is_none_or(Entry::settled)
     }
@@ -107,7 +107,7 @@ impl Ledger {
         self.entries.get(key).is_some_and(|entry| entry.stored.is_some())
     }
 
-    /// Sends what can be sent.
+    /// Sends every write that is due.
     pub(super) fn pump(&mut self, now: Instant, alarm: &mut Alarm, out: &mut Vec<PortCommand>) {
         self.entries
             .retain(|_, entry| !(entry.settled() && entry.wanted.is_none()));
@@ -149,7 +149,7 @@ impl Ledger {
         }
     }
 
-    /// Takes an answer; returns key and version of an erasure that is done.
+    /// Handles an answer of the store; returns key and version if it completes an erasure.
     pub(super) fn answered(&mut self, now: Instant, event: &PortEvent) -> Option<(String, u64)> {
         match event {
             PortEvent::PutDone(token, Ok(Put::Written(_))) => self.wrote(now, *token, None),
@@ -184,7 +184,7 @@ impl Ledger {
         }
     }
 
-    /// The key whose write this is.
+    /// The entry of the write with this token.
     fn sent(&mut self, token: Token) -> Option<&mut Entry> {
         let sent = |entry: &&mut Entry| entry.flight.as_ref().is_some_and(|(sent, _)| *sent == token);
         self.entries.values_mut().find(sent)

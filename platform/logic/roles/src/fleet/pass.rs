@@ -6,7 +6,7 @@ use super::Command;
 use super::ledger::Ledger;
 use super::pods::PodBook;
 
-/// The earliest moment at which the next pass is of use.
+/// The earliest time at which another pass has something to do.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Alarm(Option<Deadline>);
 
@@ -25,7 +25,7 @@ impl Alarm {
     }
 }
 
-/// See the module.
+/// The parts of the fleet that the steps of one pass use.
 #[derive(Debug)]
 pub(super) struct Pass<'a> {
     pub(super) now: Instant,

@@ -42,7 +42,7 @@ impl Incarnations {
     }
 }
 
-/// See the module.
+/// One member's position in a set, and the state of the pod that fills it.
 #[derive(Debug)]
 pub(super) struct Place {
     pub(super) node: NodeId,
@@ -51,10 +51,10 @@ pub(super) struct Place {
     since: Option<Instant>,
     /// The pod was seen running.
     running: bool,
-    /// It is being asked who it is.
+    /// A `Describe` call to the pod is under way.
     describing: bool,
     describe: Backoff,
-    /// Grows with every pod that never came up.
+    /// The delay before the next pod; it grows with every pod that never came up.
     refill: Backoff,
 }
 
@@ -88,7 +88,7 @@ impl Place {
         self.vacate();
     }
 
-    /// The pod has answered; true if it is the one that was asked.
+    /// Handles the result of `Describe`; true if this incarnation was being asked and identified itself.
     pub(super) fn described(&mut self, now: Instant, incarnation: u32, known: bool) -> bool {
         if incarnation != self.incarnation || !self.describing {
             return false;

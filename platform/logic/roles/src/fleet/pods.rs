@@ -9,7 +9,7 @@ use super::ledger::postpone;
 use super::pass::Alarm;
 use crate::port::{PortCommand, Trouble};
 
-/// A call that is made until it succeeds.
+/// A call that is retried until it succeeds.
 #[derive(Clone, Copy, Debug, Default)]
 struct Attempt {
     under_way: bool,
@@ -35,16 +35,16 @@ struct Slot {
     delete: Option<Attempt>,
 }
 
-/// What became of a pod.
+/// The effect of a change of a pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Turn {
-    /// Nothing that matters.
+    /// No relevant change.
     Same,
     /// Its process is gone.
     Gone,
 }
 
-/// See the module.
+/// The known pods by name, and the pending calls about them.
 #[derive(Debug, Default)]
 pub(super) struct PodBook {
     slots: BTreeMap<String, Slot>,
@@ -98,7 +98,7 @@ impl PodBook {
             if kept(slot.node, slot.incarnation) {
                 continue;
             }
-            // A creation under way may still bring the pod; one that waits for its next attempt is dropped.
+            // A creation under way may still produce the pod; one that waits for a retry is dropped.
             slot.create.take_if(|create| !create.under_way);
             if slot.pod.is_some()
                 && slot
@@ -158,7 +158,7 @@ impl PodBook {
         }
     }
 
-    /// Takes the answer to a deletion.
+    /// Handles the answer to a deletion.
     pub(super) fn deleted(&mut self, now: Instant, name: &str, answer: Result<(), Trouble>) {
         let Some(slot) = self.slots.get_mut(name) else {
             return;

@@ -1,4 +1,4 @@
-//! One pass of reconciliation: compares what should be with what is, and takes the next step.
+//! One pass of reconciliation: compares the desired with the actual state, and takes the next step.
 
 use tally_model::{Instant, NodeId, Observation, Operation, SetId, SetState, Step};
 
@@ -23,7 +23,7 @@ impl Fleet {
         }
     }
 
-    /// The lent parts of the fleet, and the sets beside them.
+    /// Splits the borrow of the fleet: the context of a pass, and the sets with what they read.
     fn lend<'a>(&'a mut self, now: Instant, out: &'a mut Vec<Command>) -> (Pass<'a>, Parts<'a>) {
         let pass = Pass {
             now,
@@ -164,7 +164,7 @@ impl Fleet {
         out.extend(commands.into_iter().map(Command::Port));
     }
 
-    /// Takes the answer of a pod that was asked who it is.
+    /// Handles a pod's answer to `Describe`.
     pub(super) fn described(
         &mut self,
         now: Instant,

@@ -8,10 +8,10 @@ use super::pass::Pass;
 use super::place::{Incarnations, Place};
 use super::{Led, lock_holder, lock_key, next_key, places_key, record_key};
 
-/// How a set goes.
+/// How far the deletion of a set has got.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Going {
-    /// It stays, or has been waiting for its last tasks since then.
+    /// Not being deleted yet. If the set is draining, it has waited for its last tasks since this time.
     No(Instant),
     /// Its pods are being deleted.
     Pods,
@@ -19,7 +19,7 @@ enum Going {
     Record,
 }
 
-/// See the module.
+/// The fleet's state of one set.
 #[derive(Debug)]
 pub(super) struct Set {
     record: SetRecord,
@@ -62,8 +62,8 @@ impl Set {
         }
     }
 
-    /// A set of an earlier process. A member whose pod does not exist gets a new incarnation, because the pod may have come
-    /// and gone in between.
+    /// Takes over a set of an earlier process. A member whose pod does not exist gets a new incarnation, because the pod may have
+    /// come and gone in between.
     pub(super) fn adopt(
         record: SetRecord,
         incarnations: Option<Incarnations>,
@@ -184,7 +184,7 @@ impl Set {
         pass.observe(Observation::new(pass.now, Step::DrainStarted).with_set(self.record.id));
     }
 
-    /// Takes the answer of a pod that was asked who it is.
+    /// Handles a pod's answer to `Describe`.
     pub(super) fn described(
         &mut self,
         node: NodeId,
@@ -234,7 +234,7 @@ impl Set {
         }
     }
 
-    /// One step towards what it should be.
+    /// Takes one step towards the desired state.
     pub(super) fn drive(&mut self, drained: bool, plan: &Plan, pass: &mut Pass<'_>) {
         if self.record.state == SetState::Draining {
             self.leave(drained, plan, pass);
@@ -247,14 +247,14 @@ impl Set {
         }
     }
 
-    /// Whether the record may be written: the new leader must hold the lock first, if there is one.
+    /// Whether the record may be written: if leader locks are used, the new leader must hold the lock first.
     fn is_locked(&self, plan: &Plan, pass: &mut Pass<'_>) -> bool {
         let id = self.record.id;
         let leads = self.member(NodeId::Replica(id, self.record.leader));
         match leads.filter(|_| plan.locks && self.dirty && self.going != Going::Record) {
             Some(leader) => {
                 let (key, holder) = (lock_key(id), lock_holder(leader));
-                // The record may still be on its way to the store with the present leader.
+                // A write of the record that names the current leader may still be under way.
                 let may_change = pass.ledger.settled(&record_key(id));
                 (may_change || pass.ledger.wants(&key, &holder)) && pass.ledger.lock(key, holder)
             }

@@ -11,14 +11,14 @@ use super::ledger::Ledger;
 use super::place::Incarnations;
 use crate::autoscaler::SCALE_PREFIX;
 
-/// See the module.
+/// The keys and pods read so far.
 #[derive(Debug)]
 pub(super) struct Snapshot {
     /// Prefixes that were not read yet; the empty one stands for the pods.
     missing: BTreeSet<&'static str>,
     pub(super) records: BTreeMap<SetId, SetRecord>,
     pub(super) incarnations: BTreeMap<SetId, Incarnations>,
-    /// Sets whose lead is locked.
+    /// Sets that have a leader lock.
     pub(super) locks: BTreeSet<SetId>,
     pub(super) next: [u32; 4],
 }

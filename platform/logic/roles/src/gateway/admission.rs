@@ -1,8 +1,8 @@
 //! Accepts a submission: stores its record, then its message, then answers 202.
 //!
-//! The record goes first because it decides which body an id belongs to. If the message went first, it could be executed
-//! although the client is then told 409. Messages are sent in groups: while one send is under way, the next group collects.
-//! Where store and queue are one, record and message are one write ([`Admission::enter_at_once`]).
+//! The record goes first because it decides which body an id belongs to. If the message went first, it could be executed although
+//! the client is then told 409. Messages are sent in groups: while one send is under way, the next group collects. Where one
+//! backend holds both store and queue, record and message are one write ([`Admission::enter_at_once`]).
 
 mod resubmission;
 
@@ -16,7 +16,7 @@ use super::ledger::{Ledger, Pending, Purpose, RETRY_AFTER, backoff, respond_all}
 use super::naming::{RequestRecord, body_digest, default_work_key, request_id, request_key, text_digest};
 use crate::port::{PortCommand, Trouble};
 
-/// Messages of one send.
+/// The most messages in one send.
 const GROUP: usize = 256;
 /// Sends under way at once. The second one keeps the queue busy while the answer to the first is on its way.
 const SENDS: usize = 2;
@@ -48,7 +48,7 @@ struct Entering {
     tries: u32,
 }
 
-/// The response to a key that was used for another request before.
+/// The response when an idempotency key was already used for another request.
 const fn clash(id: RequestId, same_expression: bool) -> Response {
     if same_expression {
         Response::OtherHeaders { id }
@@ -57,11 +57,11 @@ const fn clash(id: RequestId, same_expression: bool) -> Response {
     }
 }
 
-/// Everything that is being accepted.
+/// All submissions that are being accepted.
 #[derive(Debug, Default)]
 pub(crate) struct Admission {
     entering: BTreeMap<RequestId, Entering>,
-    /// Those of `entering` in [`Stage::New`].
+    /// The submissions in `entering` that are in [`Stage::New`].
     unsent: Pending,
     /// Queries under way about submissions for which there is no room.
     asking: usize,
@@ -218,7 +218,7 @@ impl Admission {
 
     fn enqueue(&mut self, id: RequestId, ledger: &mut Ledger, out: &mut Vec<GatewayCommand>) {
         if let Some(entering) = self.entering.get_mut(&id) {
-            // Counted before the answer can come back.
+            // Count it as pending before its answer can arrive.
             self.unsent.remove(id);
             entering.stage = Stage::Sending;
             ledger.pending.insert(id, entering.message.expression.len());
@@ -227,7 +227,7 @@ impl Admission {
         self.flush(ledger, out);
     }
 
-    /// Sends what is due if a send is free.
+    /// Sends queued messages while fewer than `SENDS` sends are under way.
     fn flush(&mut self, ledger: &mut Ledger, out: &mut Vec<GatewayCommand>) {
         while self.sends < SENDS && !self.outbox.is_empty() {
             let mut ids = Vec::new();
@@ -304,7 +304,7 @@ impl Admission {
         }
     }
 
-    /// Sends again what failed.
+    /// Retries failed sends.
     pub(crate) fn wake(&mut self, now: Instant, ledger: &mut Ledger, out: &mut Vec<GatewayCommand>) {
         while let Some((at, id)) = self.retries.first().copied() {
             if at > now {
@@ -316,7 +316,7 @@ impl Admission {
         self.flush(ledger, out);
     }
 
-    /// When [`Admission::wake`] is useful.
+    /// When [`Admission::wake`] is next due.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         self.retries.first().map(|(at, _)| *at)
     }

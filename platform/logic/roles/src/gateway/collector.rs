@@ -16,11 +16,12 @@ use crate::port::{LONG_WAIT, PortCommand, Trouble};
 
 /// Messages held at most.
 const HELD: usize = 1024;
-/// No more answers are received while these take more bytes. One has a few hundred bytes or several megabytes.
+/// No more answers are received while the held ones exceed this size. An answer has from a few hundred bytes to several
+/// megabytes.
 const HELD_BYTES: usize = 64 << 20;
 /// Messages per receive or delete.
 const GROUP: usize = 256;
-/// Attempts at a delete. After that the message comes again and is recognised.
+/// Attempts at a delete. After that the message is redelivered and recognised as a duplicate.
 const DELETE_TRIES: u32 = 5;
 
 /// An answer that is being stored.
@@ -33,7 +34,7 @@ struct Held {
     bytes: usize,
 }
 
-/// What became of an answer.
+/// The result of storing an answer.
 #[derive(Debug)]
 pub(crate) enum Collected {
     /// Stored now.
@@ -52,7 +53,7 @@ pub(crate) struct Collector {
     receive_failures: u32,
     next: u64,
     held: BTreeMap<u64, Held>,
-    /// Of these.
+    /// Total size of the held answers.
     bytes: usize,
     retries: BTreeSet<(Instant, u64)>,
     finished: Vec<Receipt>,
@@ -97,7 +98,7 @@ impl Collector {
         Some(held)
     }
 
-    /// Messages came.
+    /// Handles the result of a receive from `outbound`.
     pub(crate) fn received(
         &mut self,
         now: Instant,
@@ -226,7 +227,7 @@ impl Collector {
         }
     }
 
-    /// Tries again what failed.
+    /// Retries failed calls.
     pub(crate) fn wake(&mut self, now: Instant, ledger: &mut Ledger, out: &mut Vec<GatewayCommand>) {
         let mut extended = Vec::new();
         while let Some((at, number)) = self.retries.first().copied() {
@@ -260,7 +261,7 @@ impl Collector {
         }
     }
 
-    /// When [`Collector::wake`] or [`Collector::pump`] is useful.
+    /// When [`Collector::wake`] or [`Collector::pump`] is next due.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let receive =
             (!self.receiving && self.retries.is_empty() && self.room() > 0).then_some(self.receive_at);

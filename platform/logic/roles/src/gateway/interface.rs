@@ -10,12 +10,12 @@ use crate::port::{PortCommand, PortEvent};
 /// Identifies a client's call until it is answered; chosen by the caller, never reused while it is open.
 pub type CallId = u64;
 
-/// An expression somebody wants computed.
+/// An expression that a client submits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Submission {
-    /// Who waits for the response.
+    /// The call that waits for the response.
     pub call: CallId,
-    /// The text, at most 64 KiB of it are looked at.
+    /// The text; at most 64 KiB of it are read.
     pub expression: String,
     /// The client's idempotency key: the same key and the same body are the same request.
     pub key: Option<String>,
@@ -27,46 +27,46 @@ pub struct Submission {
     pub entropy: u128,
 }
 
-/// What can happen.
+/// The events that the gateway handles.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GatewayEvent {
     /// A port answered.
     Port(PortEvent),
     /// A client submits.
     Submit(Submission),
-    /// A client asks for what is known now.
+    /// A client asks for the current state of a request.
     Lookup {
-        /// Who waits for the response.
+        /// The call that waits for the response.
         call: CallId,
-        /// About which request.
+        /// The request to look up.
         id: RequestId,
     },
     /// A client asks for the answer and is willing to wait; an unknown id is answered at once.
     Wait {
-        /// Who waits for the response.
+        /// The call that waits for the response.
         call: CallId,
-        /// About which request.
+        /// The request to wait for.
         id: RequestId,
-        /// Until when.
+        /// When to stop waiting.
         until: Instant,
     },
     /// The client went away. What was accepted stays accepted.
     Cancel {
-        /// Which question.
+        /// The cancelled call.
         call: CallId,
     },
 }
 
-/// What it wants done.
+/// The commands that the gateway issues.
 #[derive(Clone, Debug, PartialEq)]
 pub enum GatewayCommand {
     /// Ask a port.
     Port(PortCommand),
     /// Answer a client. Every call gets exactly one response unless it was cancelled.
     Respond {
-        /// Whom.
+        /// The call to answer.
         call: CallId,
-        /// With what.
+        /// The response.
         response: Response,
     },
     /// Publish a stored answer on the event streams. At least once per answer: after a restart it is published again if its
@@ -81,7 +81,7 @@ pub enum GatewayCommand {
     Gauge(Gauge),
 }
 
-/// What a client is told.
+/// A response to a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Response {
     /// The request is durable and will have exactly one outcome.
@@ -101,7 +101,7 @@ pub enum Response {
     },
     /// This id was never given out, or its retention is over.
     Unknown {
-        /// Which id.
+        /// The id that was asked for.
         id: RequestId,
     },
     /// The idempotency key was used before with another body.
@@ -132,12 +132,12 @@ pub enum Response {
     Unavailable {
         /// When to try again.
         retry_after: Duration,
-        /// For people.
+        /// The cause, human-readable.
         message: String,
     },
 }
 
-/// Levels and counts since the start of the process.
+/// Gauges, and counters since the start of the process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Gauge {
     /// The ports answered at least once.
@@ -154,7 +154,7 @@ pub struct Gauge {
     pub duplicates: u64,
     /// Outbound messages that contradicted a stored answer: safety violations.
     pub conflicts: u64,
-    /// Outbound messages that are no answers.
+    /// Outbound messages that could not be read as answers.
     pub unreadable: u64,
     /// Port calls that failed.
     pub troubles: u64,

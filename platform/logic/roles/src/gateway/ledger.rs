@@ -11,25 +11,25 @@ use crate::port::{PortCommand, Token, Trouble};
 
 /// Answers kept in memory.
 const RECENT: usize = 10_000;
-/// Bytes of answers kept in memory, about.
+/// Approximate limit on the bytes of answers kept in memory.
 const RECENT_BYTES: usize = 64 << 20;
-/// Removals under way at once; those of one more page may be added.
+/// The most removals under way at once; one page of a sweep may exceed it.
 const REMOVALS: usize = 64;
 /// How long a refused client should wait.
 pub(crate) const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// Why a port was asked.
+/// What a pending port call is for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
     /// Accept: write `request/<id>`.
     Record(RequestId),
-    /// Accept: write `request/<id>` and send it inbound, at once.
+    /// Accept: write `request/<id>` and send the inbound message in one call.
     Enter(RequestId),
     /// Accept: was a request for which there is no room accepted before?
     AskRecord(RequestId),
     /// Accept: is a request that was seen before already answered?
     Replay(RequestId),
-    /// Accept: send these inbound.
+    /// Accept: send these requests to `inbound`.
     Send(Vec<RequestId>),
     /// Collect: write `answer/<id>` of the held message with this number.
     Store(u64),
@@ -39,28 +39,28 @@ pub(crate) enum Purpose {
     ReadRequest(RequestId),
     /// Forget: is there an answer whose retention is over?
     ForgetLook(RequestId),
-    /// Forget: is the record that of the answer?
+    /// Forget: does the request record belong to the expired answer?
     ForgetRead(Stale),
     /// Forget: delete `request/<id>`, then the answer.
     ForgetRequest(Stale),
     /// Forget: delete `answer/<id>`.
     ForgetAnswer(RequestId),
-    /// Forget: which answers are there?
+    /// Forget: list the stored answers.
     Sweep,
 }
 
 /// A stored answer whose retention is over.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Stale {
-    /// Of which request.
+    /// The request that it answers.
     pub(crate) id: RequestId,
     /// When that request was accepted; a later use of its key was accepted later.
     pub(crate) accepted: Instant,
-    /// Of the key `answer/<id>`.
+    /// Version of the key `answer/<id>`.
     pub(crate) version: u64,
 }
 
-/// Requests by id, and how long their texts are together.
+/// Requests by id, and the total length of their texts.
 #[derive(Debug, Default)]
 pub(crate) struct Pending {
     texts: BTreeMap<RequestId, usize>,
@@ -74,7 +74,7 @@ impl Pending {
         self.bytes += bytes;
     }
 
-    /// Whether it was there.
+    /// Removes a request; returns whether it was there.
     pub(crate) fn remove(&mut self, id: RequestId) -> bool {
         let bytes = self.texts.remove(&id);
         self.bytes -= bytes.unwrap_or(0);
@@ -97,13 +97,13 @@ impl Pending {
 /// The shared state.
 #[derive(Debug)]
 pub(crate) struct Ledger {
-    /// Bounds.
+    /// The configured limits.
     pub(crate) limits: Limits,
-    /// Waits.
+    /// The configured intervals and timeouts.
     pub(crate) timing: Timing,
     /// The newest answers.
     pub(crate) recent: Recent,
-    /// Sent inbound by this process, without an outcome.
+    /// Requests that this process sent to `inbound` and that have no outcome yet.
     pub(crate) pending: Pending,
     /// Requests of earlier processes without an outcome: the depth of `inbound` at the start, less the answers to unknown
     /// requests since, and less those that were submitted again, which are in `pending`.
@@ -120,7 +120,7 @@ pub(crate) struct Ledger {
 }
 
 impl Ledger {
-    /// Nothing known yet.
+    /// An empty ledger.
     pub(crate) fn new(limits: Limits, timing: Timing) -> Self {
         Self {
             limits,
@@ -143,12 +143,12 @@ impl Ledger {
         self.next
     }
 
-    /// The purpose of a token; each token counts once.
+    /// Takes the purpose of a token; each token resolves only once.
     pub(crate) fn answered(&mut self, token: Token) -> Option<Purpose> {
         self.asked.remove(&token)
     }
 
-    /// Asks for the answer of a request.
+    /// Reads a key from the store.
     pub(crate) fn get(&mut self, key: String, purpose: Purpose, out: &mut Vec<GatewayCommand>) {
         let token = self.ask(purpose);
         out.push(GatewayCommand::Port(PortCommand::Get { token, key }));
@@ -161,7 +161,7 @@ impl Ledger {
             .saturating_add(usize::try_from(self.inherited).unwrap_or(usize::MAX))
     }
 
-    /// Whether more can be removed at once.
+    /// Whether another removal may start.
     pub(crate) fn has_room(&self) -> bool {
         self.removing.len() < REMOVALS
     }
@@ -184,7 +184,7 @@ impl Ledger {
     }
 }
 
-/// Answers several calls alike.
+/// Gives several calls the same response.
 pub(crate) fn respond_all(
     calls: impl IntoIterator<Item = CallId>,
     response: &Response,

@@ -73,7 +73,7 @@ pub(crate) fn request_key(id: RequestId) -> String {
 /// Where answers are kept, each under its id of 32 hexadecimal digits.
 pub(crate) const ANSWERS: &str = "answer/";
 
-/// Where its answer is kept.
+/// The key of a request's answer.
 pub(crate) fn answer_key(id: RequestId) -> String {
     format!("{ANSWERS}{id}")
 }

@@ -1,7 +1,7 @@
 //! Clients that ask for an answer, now or later.
 //!
-//! Calls about one request share one read of the store. Waiting clients are told by the collector. When their time is up,
-//! the store is read once more, in case the answer was stored elsewhere.
+//! Calls about one request share one read of the store. Waiting clients are answered when the collector stores the answer. When
+//! their time is up, the store is read once more, in case the answer was stored elsewhere.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

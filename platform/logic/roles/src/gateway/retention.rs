@@ -42,7 +42,7 @@ impl Retention {
         self.sweep.start(now, ledger);
     }
 
-    /// Remembers to forget.
+    /// Schedules the removal of an answer.
     pub(crate) fn schedule(&mut self, now: Instant, id: RequestId, ledger: &Ledger) {
         if self.due.len() >= REMEMBERED
             && let Some((at, _)) = self.due.pop_front()
@@ -166,7 +166,7 @@ impl Retention {
         }
     }
 
-    /// One retention later is soon enough.
+    /// Handles a failed removal: it is retried one retention period later, which is soon enough.
     fn failed(
         &mut self,
         now: Instant,
@@ -192,7 +192,7 @@ impl Retention {
         self.wake(now, admission, ledger, out);
     }
 
-    /// When the next answer's time is over.
+    /// When the next answer expires.
     pub(crate) fn deadline(&self, ledger: &Ledger) -> Option<Instant> {
         let due = self.due.front().map(|(at, _)| *at);
         let due = due.filter(|_| ledger.has_room());
@@ -233,7 +233,7 @@ fn stale(now: Instant, stored: &Versioned, ledger: &Ledger) -> Option<Stale> {
     })
 }
 
-/// Whether a record is that of the request that was answered, not that of a later one with the same key.
+/// Whether a record belongs to the answered request, and not to a later one with the same key.
 fn is_of(record: &Versioned, stale: Stale) -> bool {
     serde_json::from_str::<RequestRecord>(&record.value).map_or(true, |it| it.accepted <= stale.accepted)
 }

@@ -26,7 +26,7 @@ pub(super) struct Sweep {
     digits: Option<String>,
     /// When this sweep began, or the last one.
     began: Instant,
-    /// Until when the retention of an answer that is not remembered may end.
+    /// The latest time at which an answer that is not remembered may expire.
     left_until: Option<Instant>,
     /// A page is being read.
     reading: bool,
@@ -40,7 +40,7 @@ impl Sweep {
         self.due = Some(now + ledger.timing.retention / 2);
     }
 
-    /// An answer whose retention ends then is not remembered.
+    /// Notes that an answer which expires at `until` is not remembered, so a sweep must find it.
     pub(super) fn left(&mut self, until: Instant) {
         self.left_until = self.left_until.max(Some(until));
         if self.digits.is_none() && self.due.is_none() {
@@ -65,7 +65,7 @@ impl Sweep {
         }));
     }
 
-    /// A page could not be read: tried again.
+    /// Schedules a retry of a page that could not be read.
     pub(super) fn failed(&mut self, now: Instant) {
         self.reading = false;
         self.due = Some(now + RETRY_AFTER);
@@ -86,13 +86,13 @@ impl Sweep {
         if full { Vec::new() } else { page }
     }
 
-    /// When [`Sweep::wake`] is useful.
+    /// When [`Sweep::wake`] is next due.
     pub(super) fn deadline(&self, ledger: &Ledger) -> Option<Instant> {
         self.due.filter(|_| !self.reading && ledger.has_room())
     }
 }
 
-/// The next prefix in order that is not below this one.
+/// The next prefix in order that does not start with this one.
 fn after(mut digits: String) -> Option<String> {
     while let Some(last) = digits.pop() {
         let next = char::from_digit(last.to_digit(16)? + 1, 16);
@@ -104,5 +104,5 @@ fn after(mut digits: String) -> Option<String> {
     None
 }
 
-/// What a page holds, unread.
+/// The keys and unparsed values of one page.
 pub(super) type Page = Vec<(String, Versioned)>;

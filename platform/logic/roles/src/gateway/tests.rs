@@ -1,4 +1,4 @@
-//! The gateway against a store and queues that do as they are told.
+//! Tests of the gateway against a fake store and fake queues.
 
 mod accepting;
 mod collecting;

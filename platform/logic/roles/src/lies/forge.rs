@@ -17,7 +17,7 @@ pub(super) fn forge(packet: &mut Packet, word: u64) {
     }
 }
 
-/// Takes away all bytes, or turns a bit of one.
+/// Removes all bytes, or flips one bit.
 fn flip<B: Default + DerefMut<Target = [u8]>>(bytes: &mut B, word: u64) {
     let length = bytes.len().max(1) as u64;
     if (word >> 40).is_multiple_of(8) {

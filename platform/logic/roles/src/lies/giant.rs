@@ -41,7 +41,7 @@ pub(super) fn giant(packet: &mut Packet, word: u64) {
     }
 }
 
-/// What a member of a `pbft` set says in place of `body`.
+/// The oversized message that a member of a `pbft` set sends instead of `body`.
 fn grown(body: &pbft::Body, view: u32, word: u64, beyond: usize) -> pbft::Body {
     let many = MAX_BATCH + beyond;
     match (body, word % 4) {
@@ -120,7 +120,7 @@ fn digest(word: u64) -> Digest {
     Digest(bytes)
 }
 
-/// So many, by saying the same again; none if there are none.
+/// Repeats `values` until there are `many`; empty if `values` is empty.
 fn repeated<T: Clone>(values: &[T], many: usize) -> Vec<T> {
     values.iter().cycle().take(many).cloned().collect()
 }
@@ -143,7 +143,7 @@ mod tests {
         })
     }
 
-    /// Whatever a member of a `pbft` set says becomes larger, whichever way is drawn: an order of nothing as well.
+    /// Every `pbft` message grows, whichever way is drawn, even a PRE-PREPARE with an empty batch.
     #[test]
     fn a_giant_is_larger() {
         let prepare = pbft::Body::Prepare(pbft::Prepare {
@@ -168,7 +168,7 @@ mod tests {
         }
     }
 
-    /// Where there is nothing to repeat nothing is changed, and so nothing is counted.
+    /// A packet with nothing to repeat stays unchanged, and is not counted as a lie.
     #[test]
     fn nothing_stays_nothing() {
         let said = packet(Body::Reply(tally_consensus::Reply {

@@ -1,6 +1,6 @@
 //! A replica that an experiment can make lie, for a while.
 //!
-//! The replica inside is the normal one. While no lie is on, everything passes.
+//! The replica inside is the normal one. While no lie is active, its messages pass unchanged.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -17,56 +17,56 @@ use crate::replica::{ReplicaCommand, ReplicaEvent, ReplicaRole};
 /// Messages that may be late at the same time; further ones are lost, as the transport allows.
 const LATE_MAX: usize = 8_192;
 
-/// What a replica is told to do wrong.
+/// An instruction to a replica to lie.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Order {
     /// Name of the fault, for [`Report`].
     pub name: String,
     /// How it lies.
     pub lie: Lie,
-    /// After which it tells the truth again, whatever became of who asked.
+    /// How long the lie lasts. It ends by itself, even if the requester is gone.
     pub length: Duration,
-    /// Of its randomness.
+    /// Seed of the lie's random choices.
     pub seed: u64,
 }
 
-/// What came of an [`Order`].
+/// The effect of an [`Order`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
     /// Name of the fault.
     pub name: String,
-    /// Its messages, also after its end.
+    /// The replica's message counters, including messages after the lie ended.
     pub count: Count,
-    /// It tells the truth again.
+    /// Whether the lie has ended.
     pub is_over: bool,
 }
 
-/// What can happen to it.
+/// The events that a `ByzantineReplica` handles.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// What happens to any replica.
+    /// An event for the replica inside.
     Replica(ReplicaEvent),
-    /// Lie; an earlier lie ends.
+    /// Start a lie; an earlier lie ends.
     Lie(Order),
 }
 
-/// What it wants done.
+/// The commands that a `ByzantineReplica` issues.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Command {
-    /// What any replica wants.
+    /// A command of the replica inside.
     Replica(ReplicaCommand),
-    /// Note this, in place of the last report.
+    /// Record this report; it replaces the previous one.
     Report(Report),
 }
 
-/// See the module.
+/// A replica that lies on demand.
 #[derive(Debug)]
 pub struct ByzantineReplica {
     seat: Box<Seat>,
     replica: ReplicaRole,
-    /// The newest one of its set, for a twin.
+    /// The newest record of its set, to configure a twin.
     record: Option<SetRecord>,
-    /// The lie that is on, or was on last.
+    /// The active lie, or else the last one.
     case: Option<Box<Case>>,
     /// Messages that are late, in the order in which they are due.
     late: VecDeque<(Instant, NodeId, Packet)>,
@@ -117,7 +117,7 @@ impl ByzantineReplica {
             (Lie::Twin(_), Some(record)) => machine(&self.seat).ok().map(|mut twin| {
                 let packet = Packet::Configure(record.clone());
                 let from = NodeId::Control;
-                // What it says about that is not heard, as its set knows it already.
+                // The twin's output is discarded: the set has already heard it from the first machine.
                 twin.handle(now, ReplicaEvent::Packet { from, packet }, &mut Vec::new());
                 twin
             }),
@@ -139,7 +139,7 @@ impl ByzantineReplica {
         self.report(out);
     }
 
-    /// Ends the lie that is on, if one is.
+    /// Ends the active lie, if any.
     fn end(&mut self, now: Instant, out: &mut Vec<Command>) {
         let Some(case) = self.case.as_mut().filter(|case| !case.is_over) else {
             return;
@@ -164,7 +164,7 @@ impl ByzantineReplica {
         }));
     }
 
-    /// Passes on what one of the machines wants, or what the liar makes of it.
+    /// Passes on the commands of one of the machines, as changed by the liar.
     fn say(&mut self, now: Instant, of_twin: bool, out: &mut Vec<Command>) {
         let replicas = self.record.as_ref().map_or(0, |record| record.replicas.len());
         let around = Around {
@@ -207,7 +207,7 @@ impl ByzantineReplica {
         }
     }
 
-    /// Lets one of the machines act, and the liar speak for it.
+    /// Runs one of the machines, and passes its output through the liar.
     fn turn(
         &mut self,
         now: Instant,
@@ -224,7 +224,7 @@ impl ByzantineReplica {
     }
 }
 
-/// Whether a machine wants to be woken.
+/// Whether a machine's deadline has passed.
 fn is_due(machine: &ReplicaRole, now: Instant) -> bool {
     machine.deadline().is_some_and(|deadline| deadline.at <= now)
 }

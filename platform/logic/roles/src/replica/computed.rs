@@ -12,7 +12,7 @@ use tally_model::{Instant, Job};
 /// Jobs remembered: far more than are under way at a time.
 const REMEMBERED: usize = 1024;
 
-/// See the module.
+/// The time at which each recent job is done.
 #[derive(Debug, Default)]
 pub(super) struct Computed {
     ready: BTreeMap<Job, Instant>,
@@ -84,7 +84,7 @@ mod tests {
         );
     }
 
-    /// What is remembered is bounded.
+    /// The number of remembered jobs is limited.
     #[test]
     fn old_jobs_are_forgotten() {
         let mut computed = Computed::default();

@@ -6,7 +6,7 @@
 
 use tally_model::{AnswerMessage, Failure, Outcome};
 
-/// Bytes that every queue accepts: a request may be as long.
+/// A size that every queue accepts, because a request may be this long.
 const FITS: usize = 64 * 1024;
 /// Initial capacity. With certificates most answers have some hundred bytes, and a buffer that starts small would be copied
 /// several times.
@@ -16,7 +16,7 @@ const ROOM: usize = 1_000;
 #[derive(Debug)]
 pub(super) struct Answer {
     full: String,
-    /// What is sent instead.
+    /// The shortened form, sent instead of the full one.
     short: Option<String>,
 }
 
@@ -28,7 +28,7 @@ impl Answer {
         }
     }
 
-    /// What to send now.
+    /// The text to send now.
     pub(super) fn body(&self) -> &str {
         self.short.as_ref().unwrap_or(&self.full)
     }

@@ -119,7 +119,7 @@ impl Scheduler {
         }
     }
 
-    /// After room was made at a set.
+    /// Called when a set has room again: dispatches, receives more tasks, and reports the set if it has drained.
     pub(super) fn settle(&mut self, now: Instant, operation: Operation, set: SetId, out: &mut Vec<Command>) {
         self.dispatch(now, operation, out);
         self.receive_layer(now, operation, out);
@@ -186,8 +186,8 @@ impl Scheduler {
         }
     }
 
-    /// Sends the set's record to its members again. A member that missed it works for nobody, and the transport may lose
-    /// messages.
+    /// Sends the set's record to its members again. The transport may lose messages, and a member without the record cannot take
+    /// part.
     fn remind(&self, set: SetId, out: &mut Vec<Command>) {
         let Some(record) = self.sets.record(set) else {
             return;

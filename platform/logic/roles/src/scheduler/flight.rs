@@ -107,7 +107,7 @@ impl Flights {
         Some(flight)
     }
 
-    /// Whether the task of that id asks for something else.
+    /// Whether the task with this job's id is held here with a different job.
     pub(super) fn is_other_job(&self, job: &Job) -> bool {
         let flying = self.flying.get(&job.task).map(|flight| &flight.waiting);
         let mut waiting = self.waiting[job.operation.index()].iter();
@@ -115,7 +115,7 @@ impl Flights {
         known.is_some_and(|known| known.message.job != *job)
     }
 
-    /// A task was answered, wherever it is.
+    /// Removes an answered task, whether it is waiting or in flight.
     pub(super) fn land(&mut self, task: TaskId) -> Option<Landed> {
         if let Some(flight) = self.remove(task) {
             return Some(Landed {

@@ -58,7 +58,8 @@ impl Scheduler {
             .room(now, operation, &self.flights)
             .saturating_sub(self.flights.waiting(operation));
         if room > 0 {
-            // Each restart leaves copies of its tasks in the layer. They need no room, and two at a time would take a minute to pass.
+            // Each restart leaves stale copies of tasks in the layer. They need no room, and would take a minute to discard two
+            // at a time.
             let limit = room + self.stale[operation.index()];
             self.receive(QueueName::Layer(operation), limit.min(BATCH), out);
         }
@@ -119,7 +120,7 @@ impl Scheduler {
 
     pub(super) fn take_request(&mut self, now: Instant, delivery: Delivery, out: &mut Vec<Command>) {
         let Ok(message) = serde_json::from_str::<RequestMessage>(&delivery.body) else {
-            // It names no request, so nobody can be told. It is left to the dead-letter queue.
+            // It names no request, so no client can be answered. It is left to the dead-letter queue.
             return;
         };
         let lease = now + self.config.timing.visibility;
@@ -136,7 +137,7 @@ impl Scheduler {
         }
     }
 
-    /// Queues what has become ready in a request, or answers it.
+    /// Enqueues the tasks of a request that became ready, or answers the request.
     pub(super) fn progress(&mut self, now: Instant, id: RequestId, out: &mut Vec<Command>) {
         match self.requests.progress(now, id) {
             Progress::Ready(tasks) => self.enqueue(tasks, out),

@@ -1,11 +1,11 @@
-//! What can happen to a scheduler, and what it wants done.
+//! The events and commands of the scheduler.
 
 use tally_model::{NodeId, Observation, Operation};
 
 use crate::packet::Packet;
 use crate::port::{PortCommand, PortEvent};
 
-/// What can happen to a scheduler.
+/// The events that a scheduler handles.
 #[derive(Debug)]
 pub enum Event {
     /// A port answered.
@@ -28,7 +28,7 @@ pub enum Event {
     },
 }
 
-/// What a scheduler wants done.
+/// The commands that a scheduler issues.
 #[derive(Debug)]
 pub enum Command {
     /// Ask a port.
@@ -51,7 +51,7 @@ pub enum Command {
     Enqueued {
         /// The layer.
         operation: Operation,
-        /// How many.
+        /// The number of tasks.
         count: u64,
     },
     /// Answer a TriggerParsing call with the number of requests in hand.

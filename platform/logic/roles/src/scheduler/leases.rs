@@ -1,4 +1,4 @@
-//! Keeps what is in hand invisible to others.
+//! Extends the leases of held messages, so that they stay invisible to other receivers.
 
 use tally_model::{Instant, Operation, QueueName};
 

@@ -19,14 +19,14 @@ impl Receipts {
         Self(vec![(receipt, lease)])
     }
 
-    /// Adds those of another delivery. If there are too many, the oldest go, because they are the most likely to be stale.
+    /// Adds the receipts of another delivery. If there are too many, the oldest are dropped, because they are most likely stale.
     pub(super) fn add(&mut self, more: Self) {
         self.0.extend(more.0);
         let excess = self.0.len().saturating_sub(HELD);
         self.0.drain(..excess);
     }
 
-    /// Those whose lease ends by `until`; they are marked as `renewed`.
+    /// Returns the receipts whose lease ends by `until`, and sets their lease end to `renewed`.
     pub(super) fn renew(&mut self, until: Instant, renewed: Instant) -> impl Iterator<Item = Receipt> {
         let due = self.0.iter_mut().filter(move |(_, lease)| *lease <= until);
         due.map(move |(receipt, lease)| {

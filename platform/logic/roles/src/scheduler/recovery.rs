@@ -21,7 +21,7 @@ use crate::port::PortCommand;
 pub struct Repair {
     /// The incarnation that failed.
     pub incarnation: u32,
-    /// What it was.
+    /// The type of the fault.
     pub kind: FaultType,
     /// When it was noticed.
     pub noticed: Instant,

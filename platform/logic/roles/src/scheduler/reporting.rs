@@ -1,4 +1,4 @@
-//! Reports the load of the layers
+//! Reports the load of the layers.
 
 use tally_model::{Instant, Precondition};
 

@@ -35,9 +35,9 @@ struct Request {
 /// Messages to delete once the answer is durable.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Held {
-    /// Of its inbound message.
+    /// Receipts of its inbound message.
     pub(super) inbound: Receipts,
-    /// Of its message in the dead-letter queue.
+    /// Receipts of its message in the dead-letter queue.
     pub(super) dead: Receipts,
 }
 
@@ -68,12 +68,12 @@ pub(super) enum Progress {
 pub(super) struct Requests {
     dispatch: Dispatch,
     table: BTreeMap<RequestId, Request>,
-    /// Tasks of all of them.
+    /// Total number of tasks of all requests.
     tasks: usize,
-    /// Bytes of all of them.
+    /// Total size of all requests.
     bytes: usize,
-    /// With the time of acceptance, because a key that is used again after its retention gives the same id to another
-    /// request.
+    /// Finished requests with their time of acceptance, because a key that is reused after its retention gives the same id to
+    /// another request.
     finished: BTreeMap<RequestId, Instant>,
     finished_order: VecDeque<RequestId>,
 }

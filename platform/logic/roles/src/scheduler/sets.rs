@@ -15,7 +15,7 @@ use crate::fleet::{Led, leader_key};
 use crate::packet::{Packet, TaskDone};
 use crate::port::PortCommand;
 
-/// Tasks at a worker if they have a service time: one in work and one waiting.
+/// Tasks assigned to a worker at once if they have a service time: one running and one waiting.
 const PIPELINE_WITH_WORK: usize = 2;
 
 #[derive(Debug)]
@@ -118,8 +118,8 @@ impl Sets {
         verified.map(|_| ()).map_err(|flaw| flaw.to_string())
     }
 
-    /// The worker to blame for a wrong answer: each once, and again if it was not replaced, because the fault event may
-    /// have been lost.
+    /// The incarnation of the worker to blame for a wrong answer. Each is blamed once, and again if it was not replaced, because
+    /// the fault event may have been lost.
     pub(super) fn blame(&mut self, now: Instant, id: SetId) -> Option<u32> {
         let set = self.table.get_mut(&id)?;
         let incarnation = set.record.worker.as_ref()?.incarnation;
@@ -156,7 +156,7 @@ impl Sets {
         }
     }
 
-    /// Stores a record; returns the nodes whose address changed or went, and whether the worker is another one.
+    /// Stores a record; returns the nodes whose address changed or was removed, and whether the worker was replaced.
     fn update(&mut self, record: SetRecord) -> Update {
         // If the record has no usable keys, all certificates of the set are refused, which is reported.
         let _unlearned = self.verifier.learn(&record);

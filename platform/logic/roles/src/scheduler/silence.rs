@@ -22,7 +22,7 @@ pub(super) struct Silence {
 }
 
 impl Silence {
-    /// It answered, or it is gone.
+    /// Resets the silence of a set that answered or is gone.
     pub(super) fn heard(&mut self, set: SetId) {
         self.since.remove(&set);
     }
@@ -39,11 +39,11 @@ impl Scheduler {
         self.unhelped(now, set, PATIENCE, out);
     }
 
-    /// Replaces a set that answered nothing for so many task timeouts: it reports one replica more than the protocol
+    /// Replaces a set that answered nothing for `timeouts` task timeouts: it reports one replica more than the protocol
     /// tolerates, so that the fleet drains the set and makes another.
     fn unhelped(&mut self, now: Instant, set: SetId, timeouts: u32, out: &mut Vec<Command>) {
         if mutant::is(Mutant::NoJoin) {
-            return; // Healed from outside, what the members of a set do not do would never be seen.
+            return; // Rebuilding the set would hide this planted bug from the checks.
         }
         let since = *self.silence.since.entry(set).or_insert(now);
         // A set that is computing a long task is slow, not silent.

@@ -1,10 +1,10 @@
 //! Requests in the dead-letter queue: finds out whether they made their receivers crash.
 //!
-//! A queue counts receives without a delete, whatever the reason. A control plane that was killed five times leaves the
-//! same count as a request that crashed it five times. So a request in the dead-letter queue is only suspected, and gets a
-//! test run: the scheduler stores that the run begins, and then computes the whole request at once, by itself, with nothing
-//! else in between. A request that passes is then computed normally, and its receives do not count any more. A request
-//! whose test runs ended as many schedulers in a row as a queue allows receives is given up.
+//! A queue counts receives without a delete, whatever the reason. A control plane that was killed five times leaves the same
+//! count as a request that crashed it five times. So a request in the dead-letter queue is only suspected, and gets a test run:
+//! the scheduler stores that the run begins, and then computes the whole request at once, by itself, with nothing else in
+//! between. A request that passes is then computed normally, and its receives do not count any more. A request whose test runs
+//! crashed as many schedulers in a row as a queue allows receives is given up.
 
 use std::collections::VecDeque;
 
@@ -34,7 +34,7 @@ struct Suspect {
     receipts: Receipts,
     /// Test runs that did not end, including the next one.
     begun: u32,
-    /// The store failed while this number was written, so it may be there.
+    /// The store failed while this number was written, so the write may have succeeded.
     is_unsure: bool,
 }
 
@@ -42,12 +42,12 @@ struct Suspect {
 #[derive(Debug, Default)]
 pub(super) struct Suspects {
     waiting: VecDeque<Suspect>,
-    /// The one whose test run is being recorded, by token.
+    /// The suspect whose test run is being recorded, with the token of the write.
     noting: Option<(u64, Suspect)>,
 }
 
 impl Suspects {
-    /// How many more may wait.
+    /// How many more suspects may wait.
     pub(super) fn room(&self) -> usize {
         BATCH.saturating_sub(self.waiting.len())
     }
@@ -150,7 +150,7 @@ impl Scheduler {
             return;
         };
         let result = match result {
-            // What was written just before the store failed is no other test run.
+            // The earlier write succeeded although the store reported a failure; it is not another test run.
             Ok(Put::Refused(Some(earlier)))
                 if suspect.is_unsure && earlier.value == suspect.begun.to_string() =>
             {
@@ -229,7 +229,7 @@ impl Scheduler {
         }
     }
 
-    /// A hearing is over.
+    /// Deletes the record of a request's test runs.
     pub(super) fn forget_note(&mut self, id: RequestId, out: &mut Vec<Command>) {
         let token = self.token();
         out.push(Command::Port(PortCommand::DeleteKey {

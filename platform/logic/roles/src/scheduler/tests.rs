@@ -1,4 +1,4 @@
-//! Claims about the scheduler, against ports that are answered by hand.
+//! Tests of the scheduler, which supply the answers of its ports themselves.
 
 mod bench;
 mod blame;
@@ -48,7 +48,7 @@ fn an_expression_is_computed_level_by_level() {
     assert!(answer.contains("\"outcome\":\"16\""), "{answer}");
 }
 
-/// An inbound message goes only when the answer is durable, and a later delivery of it is not computed again.
+/// An inbound message is deleted only when the answer is durable, and a later delivery of it is not computed again.
 #[test]
 fn an_inbound_message_outlives_everything_but_its_durable_answer() {
     let mut bench = Bench::new(|_| {});
@@ -76,8 +76,8 @@ fn an_inbound_message_outlives_everything_but_its_durable_answer() {
     assert_eq!(deleted(&bench.take(), QueueName::Inbound), [again]);
 }
 
-/// A key that is used again after its retention gives the same id to another request: it is computed. What was accepted at the same time,
-/// or before, is the one that is answered.
+/// A key that is reused after its retention gives the same id to a new request, which is computed. A message accepted at the same
+/// time as the answered request, or earlier, counts as answered.
 #[test]
 fn an_id_that_is_accepted_anew_is_computed_anew() {
     let mut bench = Bench::new(|_| {});
@@ -131,7 +131,7 @@ fn leftovers_of_an_earlier_life_are_deleted() {
     )));
 }
 
-/// What was in flight at a worker that broke off goes to another set of the same operation.
+/// Tasks in flight at a worker whose connection broke go to another set of the same operation.
 #[test]
 fn tasks_of_a_lost_worker_go_elsewhere() {
     let mut bench = Bench::new(|_| {});
@@ -146,7 +146,7 @@ fn tasks_of_a_lost_worker_go_elsewhere() {
     assert_eq!(assigned[0].0, NodeId::Worker(second));
 }
 
-/// A task that stays out too long is sent again, and one answer settles it whoever gives it.
+/// A task that times out is sent again, and the first answer completes it, whichever set gives it.
 #[test]
 fn a_late_task_is_sent_again_and_answered_once() {
     let mut bench = Bench::new(|_| {});
@@ -165,7 +165,7 @@ fn a_late_task_is_sent_again_and_answered_once() {
     assert_eq!(answers.len(), 1);
 }
 
-/// What a worker was blamed for may be lost on the fault bus: while it goes on it is blamed again, not with every answer.
+/// A fault event may be lost, so a worker that keeps lying is blamed again, but not for every answer.
 #[test]
 fn a_worker_that_goes_on_lying_is_blamed_again() {
     let mut bench = Bench::new(|config| config.protocol = Protocol::Collect);
@@ -210,7 +210,7 @@ fn a_set_is_drained_before_it_goes() {
     assert!(drained(&mut bench));
 }
 
-/// A fault becomes a wanted repair, and its message goes only when that is durable.
+/// A fault becomes a repair request, and its message is deleted only when that request is durable.
 #[test]
 fn a_fault_is_kept_until_its_repair_is_written() {
     let mut bench = Bench::new(|_| {});
@@ -265,7 +265,7 @@ fn the_reports_dispatcher_sleeps_while_a_fault_is_on_the_bus() {
     assert_eq!(bench.assigned().len(), 1, "awake");
 }
 
-/// What is in hand stays invisible to others for as long as it is in hand.
+/// A message stays invisible to other receivers for as long as the scheduler holds it.
 #[test]
 fn leases_are_extended_before_they_end() {
     let mut bench = Bench::new(|_| {});
@@ -279,8 +279,8 @@ fn leases_are_extended_before_they_end() {
     assert!(extended);
 }
 
-/// A queue that duplicates gives two messages that say the same: both are kept invisible, and both go in the end. One that was
-/// not would be received again and again until it counts as dead.
+/// If a queue duplicates a message, both copies are kept invisible and both are deleted in the end. An ignored copy would be
+/// redelivered until it is dead-lettered.
 #[test]
 fn a_duplicate_message_is_held_like_the_first() {
     let mut bench = Bench::new(|_| {});
@@ -319,12 +319,12 @@ fn a_duplicate_message_is_held_like_the_first() {
     assert!(all.clone().all(|receipt| gone.contains(receipt)), "{gone:?}");
 }
 
-/// TriggerParsing makes the scheduler ask its queues at once, and tells how many requests it holds (M35, M51, M94).
+/// TriggerParsing makes the scheduler poll its queues at once, and returns how many requests it holds (M35, M51, M94).
 #[test]
 fn a_trigger_is_answered_with_the_requests_in_hand() {
     let mut bench = Bench::new(|config| config.dispatch = Dispatch::Report);
     bench.request(1, "1+2");
-    // In the report's mode layers are asked on a period only; the trigger does not wait for it.
+    // In the report's mode layers are polled periodically only; the trigger does not wait for the period.
     bench.set(Operation::Add, 0, SetState::Ready);
     bench.scheduler.receiving = [false; QueueName::ALL.len()];
     bench.take();

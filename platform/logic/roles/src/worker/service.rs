@@ -10,14 +10,14 @@ const LONGEST: f64 = 20.0;
 /// The service time of a job: how much of it is waiting, and how much is computing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Service {
-    /// Burnt first.
+    /// CPU time, spent first.
     pub(crate) spin: Duration,
-    /// Waited for then.
+    /// Idle time, which follows.
     pub(crate) delay: Duration,
 }
 
 impl Service {
-    /// Of both kinds.
+    /// CPU time plus idle time.
     pub(crate) const fn total(self) -> Duration {
         self.spin.saturating_add(self.delay)
     }
@@ -91,7 +91,7 @@ fn log_normal(first: f64, second: f64) -> f64 {
     variance.sqrt().mul_add(normal, -variance / 2.0).exp()
 }
 
-/// Two numbers in [0, 1) that belong to the draw.
+/// Two uniform numbers in [0, 1), determined by the arguments.
 fn uniforms(seed: u64, work_key: u64, index: u16) -> (f64, f64) {
     let mut hasher = blake3::Hasher::new_derive_key("tally v1 service time");
     hasher.update(&seed.to_be_bytes());
@@ -183,7 +183,7 @@ mod tests {
         assert_eq!(service(&config, &job, 7).unwrap().spin, waits.total());
     }
 
-    /// Where service times drift, marked keys take as much longer, and only where they drift.
+    /// With drift configured, marked keys take longer by its factor; without drift they do not.
     #[test]
     fn marked_keys_take_longer_where_service_times_drift() {
         let mut config = config(WorkDistribution::Fixed);

@@ -41,7 +41,7 @@ fn task(number: u128) -> TaskMessage {
     }
 }
 
-/// Whose certificates tell who led and who voted.
+/// A configuration with `collect`, whose certificates show who led and who voted.
 fn collect() -> PlatformConfig {
     PlatformConfig {
         protocol: Protocol::Collect,
@@ -171,7 +171,8 @@ fn spinning_is_left_to_the_driver_one_task_at_a_time() {
     }
 }
 
-/// A worker that is given a whole expression takes the time of all of its operations, whatever passes how, and answers what it comes to.
+/// A worker that is given a whole expression takes the service times of all its operations, of either kind, and answers its
+/// value.
 #[test]
 fn a_whole_expression_is_worked_and_computed_at_once() {
     let mut config = with_work(WorkKind::Delay, false);

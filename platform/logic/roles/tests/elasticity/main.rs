@@ -123,7 +123,7 @@ fn the_fleet_may_die_at_any_command() {
     assert!(commands > 100);
     for point in 1..=commands {
         let mut world = World::new(&config(), 2);
-        // The second death comes while the next fleet is still finding its feet.
+        // The second crash hits the next fleet while it is still starting up.
         world.crash_at = [point, point + 9 + point % 23].into();
         scenario(&mut world, &format!("killed at command {point}"));
     }
@@ -144,7 +144,7 @@ fn trouble_and_stillborn_pods_only_delay() {
     }
 }
 
-/// Whatever happens in whatever order, once the world is calm it is as wanted.
+/// After any order of events, the world converges to the desired state once the faults stop.
 #[test]
 fn a_wild_hour_ends_in_order() {
     for seed in 0..25 {
@@ -190,8 +190,7 @@ fn wild_step(world: &mut World) {
     }
 }
 
-/// A worker that hangs, or that nothing gets through to, for longer than the probes allow is replaced like one that died, and its
-/// successor keeps the place.
+/// A worker that hangs or is unreachable for longer than the probes allow is replaced like a dead one, and its successor stays.
 #[test]
 fn a_silent_worker_is_replaced_like_a_dead_one() {
     for cut_off in [false, true] {
@@ -257,8 +256,8 @@ fn a_replaced_leader_leads_again() {
     }
 }
 
-/// No record names a leader that does not hold the lock of its set (M77, C20), wherever the fleet dies and whatever write fails, and no
-/// lock outlives its set. The world looks at every record that is written.
+/// No record names a leader that does not hold the lock of its set (M77, C20), wherever the fleet dies and whatever write fails,
+/// and no lock outlives its set. The test checks every record that is written.
 #[test]
 fn who_leads_holds_the_lock() {
     let config = PlatformConfig {
@@ -333,7 +332,7 @@ fn a_fixed_number_of_sets_is_kept() {
     world.assert_converged([2; 4], "fixed under load");
 }
 
-/// The autoscaler resumes where it was; a new life does not start at the minimum.
+/// A restarted autoscaler resumes with its last decision, not at the minimum.
 #[test]
 fn a_restarted_autoscaler_resumes() {
     let mut world = World::new(&config(), 5);

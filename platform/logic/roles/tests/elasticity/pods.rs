@@ -14,7 +14,7 @@ pub(crate) struct FakePod {
     pub(crate) cut_off: bool,
 }
 
-/// All of them, and what the pod watch has not told yet.
+/// All fake pods, and the changes that the pod watch has not reported yet.
 #[derive(Debug, Default)]
 pub(crate) struct FakePods {
     alive: BTreeMap<String, FakePod>,
@@ -50,7 +50,7 @@ impl FakePods {
         pod
     }
 
-    /// Lets a pod run that still exists.
+    /// Marks a pod as running if it still exists.
     pub(crate) fn run(&mut self, name: &str) {
         if let Some(fake) = self.alive.get_mut(name) {
             fake.pod.phase = PodPhase::Running;
@@ -60,7 +60,7 @@ impl FakePods {
         }
     }
 
-    /// Ends a pod; ending nothing is fine.
+    /// Ends a pod; does nothing if there is none.
     pub(crate) fn end(&mut self, name: &str) {
         if let Some(mut fake) = self.alive.remove(name) {
             fake.pod.phase = PodPhase::Gone;
@@ -81,7 +81,7 @@ impl FakePods {
         }
     }
 
-    /// Whether this occupant answers; none if it is silent. The address of one that does not run refuses connections.
+    /// Whether this incarnation answers a probe; none if it is silent. A pod that is not running refuses connections.
     pub(crate) fn health(&self, node: NodeId, incarnation: u32) -> Option<bool> {
         let running = self.alive.values().find(|fake| {
             fake.pod.node == node
@@ -94,7 +94,7 @@ impl FakePods {
         }
     }
 
-    /// True if this occupant runs and answers.
+    /// True if this incarnation runs and answers.
     pub(crate) fn answers(&self, node: NodeId, incarnation: u32) -> bool {
         self.health(node, incarnation) == Some(true)
     }
@@ -103,7 +103,7 @@ impl FakePods {
         self.alive.values().map(|fake| fake.pod.clone()).collect()
     }
 
-    /// The news since the last call.
+    /// The changes since the last call.
     pub(crate) fn news(&mut self) -> Vec<Pod> {
         std::mem::take(&mut self.news).into_values().collect()
     }

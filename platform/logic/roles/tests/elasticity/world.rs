@@ -37,7 +37,7 @@ enum Happening {
     Port(Role, u32, PortEvent),
     Described(u32, fleet::Event),
     Probed(admin::Event),
-    /// A watch may have something to tell.
+    /// A watch may have changes to report.
     Feed(Role, u32, String, WatchId),
     PodFeed(u32),
     PodRuns(String),
@@ -45,7 +45,7 @@ enum Happening {
     Drained(SetId),
 }
 
-/// See the module.
+/// The three roles, the store and the pods, in virtual time.
 #[derive(Debug)]
 pub(crate) struct World {
     pub(crate) now: Instant,
@@ -61,13 +61,13 @@ pub(crate) struct World {
     fleet: fleet::Fleet,
     admin: admin::Admin,
     lives: [u32; 3],
-    /// Until then nobody is the fleet.
+    /// No fleet runs until this time.
     fleet_up: Instant,
-    /// Chance in percent that a call fails, having happened or not.
+    /// Chance in percent that a call fails, with or without taking effect.
     pub(crate) trouble: u32,
     /// Chance in percent that a pod dies while it starts.
     pub(crate) stillborn: u32,
-    /// The fleet dies instead of giving its command of this number.
+    /// The fleet crashes instead of issuing the commands with these numbers.
     pub(crate) crash_at: BTreeSet<u64>,
     pub(crate) fleet_commands: u64,
     pub(crate) observations: Vec<Observation>,

@@ -84,7 +84,7 @@ impl Admission {
         }
     }
 
-    /// The id was used before: by the same request, or by another one.
+    /// Handles an id that already has a record, of the same request or of another one.
     pub(super) fn seen_before(
         &mut self,
         id: RequestId,
@@ -99,7 +99,7 @@ impl Admission {
             self.unsent.remove(id);
             entering.stage = Stage::Asking;
             if std::mem::take(&mut entering.answered) {
-                // The answer that came meanwhile was to the submission to an earlier process.
+                // The answer that arrived meanwhile belongs to the submission that an earlier process accepted.
                 ledger.inherited = ledger.inherited.saturating_sub(1);
             }
         }

@@ -18,7 +18,7 @@ fn is_entry(command: &PortCommand) -> bool {
     matches!(command, PortCommand::PutAndSend { .. })
 }
 
-/// 202 is not said while the record, or the message, is not durable, and the message is not sent before the record.
+/// 202 is sent only when record and message are durable, and the message is not sent before the record.
 #[test]
 fn accepted_means_that_record_and_message_are_durable() {
     for broken in [is_put as fn(&PortCommand) -> bool, is_send] {
@@ -35,7 +35,8 @@ fn accepted_means_that_record_and_message_are_durable() {
     }
 }
 
-/// The same body under one key is the same request, another body a clash, before and after the broken port heals; returns its id.
+/// Asserts that under one key the same body is the same request and another body a conflict, before and after the broken port
+/// heals. Returns the request's id.
 fn told_apart(world: &mut World) -> RequestId {
     world.submit(1, "1+2", Some("k"));
     world.submit(2, "1+2", Some("k"));
@@ -53,7 +54,7 @@ fn told_apart(world: &mut World) -> RequestId {
     id
 }
 
-/// Where store and queue are one, record and message are one write, and 202 is not said before it is durable.
+/// With one backend for store and queue, record and message are one write, and 202 is sent only when it is durable.
 #[test]
 fn record_and_message_are_one_write_where_they_can_be() {
     let mut world = World::joint(Limits::default());
@@ -64,8 +65,8 @@ fn record_and_message_are_one_write_where_they_can_be() {
     assert_eq!(world.gateway.gauge().pending, 1);
 }
 
-/// What may be received before it is durable can be answered before the store says that it is in: it is accepted all the same, and
-/// nothing is left pending.
+/// A message can be received before it is durable, so its answer may arrive before the store confirms the write. The request is
+/// still accepted, and nothing stays pending.
 #[test]
 fn an_answer_may_come_before_its_request_is_known_to_be_in() {
     let mut world = World::joint(Limits::default());
@@ -174,7 +175,7 @@ fn a_retry_of_an_answered_request_is_its_answer() {
     assert_eq!(world.inbound.len(), 1);
 }
 
-/// The bound counts requests without an outcome, also those of an earlier life, and an outcome makes room.
+/// The limit counts requests without an outcome, including those of an earlier process, and an outcome makes room.
 #[test]
 fn above_the_bound_a_submission_is_refused_until_an_outcome_makes_room() {
     let limits = Limits {
@@ -199,7 +200,7 @@ fn above_the_bound_a_submission_is_refused_until_an_outcome_makes_room() {
     assert_eq!(world.inbound.len(), 4, "what was refused was never sent");
 }
 
-/// The bound counts bytes as well: a few large requests are as much as many small ones, for which there may still be room.
+/// The limit also counts bytes: a few large requests reach it, while small ones may still fit.
 #[test]
 fn large_requests_are_refused_by_their_bytes() {
     let limits = Limits {
@@ -223,7 +224,7 @@ fn large_requests_are_refused_by_their_bytes() {
     assert_eq!(world.inbound.len(), 4, "what was refused was never sent");
 }
 
-/// A store that fails is 503 at once; a queue that fails is tried again, and only then 503.
+/// A store failure gives 503 at once; a queue failure gives 503 only after retries.
 #[test]
 fn trouble_is_told_and_leaves_no_trace_in_the_count() {
     let mut world = World::new(Limits::default());

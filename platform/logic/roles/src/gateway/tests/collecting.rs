@@ -25,8 +25,7 @@ fn a_message_is_deleted_only_after_its_answer_is_stored() {
     assert!(world.store.contains_key(&format!("answer/{ID}")));
 }
 
-/// However often and in whatever variety an answer comes, the first one stays; equal ones are reported once, every
-/// different one is a violation.
+/// The first answer stays, whatever follows. Equal duplicates are reported once; every different one is a violation.
 #[test]
 fn the_first_outcome_stays() {
     let mut world = World::new(Limits::default());
@@ -67,7 +66,7 @@ fn giving_up_contradicts_nobody() {
     }
 }
 
-/// The process died after the write and before anybody was told: the redelivery tells, and is no second outcome.
+/// The process died between storing and publishing: the redelivery publishes the answer, and is no second outcome.
 #[test]
 fn an_answer_stored_by_an_earlier_life_is_published() {
     let mut world = World::new(Limits::default());
@@ -119,7 +118,7 @@ fn an_unreadable_message_harms_only_itself() {
     assert_eq!(world.gateway.gauge().unreadable, 1);
 }
 
-/// The machine never writes over an answer.
+/// The gateway never overwrites an answer.
 #[test]
 fn every_write_demands_absence() {
     let mut world = World::new(Limits::default());

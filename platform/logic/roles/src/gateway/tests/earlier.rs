@@ -1,4 +1,4 @@
-//! Requests that are submitted again: above the bound, and in a later life.
+//! Requests that are submitted again: above the limit, and after a restart.
 
 use std::time::Duration;
 
@@ -32,8 +32,8 @@ fn assert_busy(world: &World, call: u64) {
     assert!(matches!(response, Response::Busy { .. }), "{call}: {response:?}");
 }
 
-/// *Never executed* is said of no request that was accepted: above the bound, too, the same request again gets its state, another body
-/// is a clash, and only a key that nobody used is turned away. In this life and in the next.
+/// An accepted request is never refused. Even above the limit, a repeated request gets its state, another body is a conflict, and
+/// only an unused key is refused. This also holds after a restart.
 #[test]
 fn a_full_gateway_turns_away_only_what_was_never_accepted() {
     let mut world = World::new(limits(2));
@@ -66,7 +66,7 @@ fn a_full_gateway_turns_away_only_what_was_never_accepted() {
     assert!(world.inbound.iter().all(|request| request.expression != "4+4"));
 }
 
-/// Room that is made while the store is asked is used.
+/// Room that becomes free during the store lookup is used.
 #[test]
 fn room_that_was_made_meanwhile_is_used() {
     let mut world = World::new(limits(1));
@@ -80,8 +80,8 @@ fn room_that_was_made_meanwhile_is_used() {
     assert_eq!(world.gateway.gauge().pending, 1);
 }
 
-/// Questions about unknown keys are bounded; beyond, a submission is not called refused, because nobody knows. Trouble of the store is
-/// told, and leaves room for other questions.
+/// Lookups of unknown keys are limited; beyond the limit a submission is not reported as refused, because its state is unknown. A
+/// store failure is reported to the client and frees room for other lookups.
 #[test]
 fn questions_of_a_full_gateway_are_bounded() {
     let mut world = World::new(limits(1));
@@ -107,7 +107,7 @@ fn questions_of_a_full_gateway_are_bounded() {
     assert_eq!(world.gateway.gauge().pending, 1);
 }
 
-/// When the answer to a request of an earlier life comes, seen from its submission in this one.
+/// When the answer to a request of an earlier process arrives, relative to its resubmission to this process.
 #[derive(Clone, Copy, Debug)]
 enum Answered {
     Before,
@@ -118,7 +118,8 @@ enum Answered {
     AfterFailedSend,
 }
 
-/// A request of an earlier life is counted once, however its retry and its answer meet: after the last answer nothing is pending.
+/// A request of an earlier process is counted once, however its retry and its answer interleave: after the last answer nothing is
+/// pending.
 #[test]
 fn a_request_of_an_earlier_life_is_counted_once() {
     use Answered::{After, AfterFailedSend, Before, WhileAsked, WhileRecorded, WhileSent};
@@ -206,7 +207,7 @@ fn meet(world: &mut World, call: u64, key: &str, id: RequestId, answered: Answer
     assert!(fits, "{answered:?}: {told:?}");
 }
 
-/// The answer was collected after the store had said that there is none: it is told, and nothing is sent that nobody would answer.
+/// The answer is collected after the store reported none: the client gets it, and no message is sent that would stay unanswered.
 #[test]
 fn an_answer_overtakes_the_question_of_a_retry() {
     let mut world = World::new(limits(9));
@@ -226,7 +227,7 @@ fn an_answer_overtakes_the_question_of_a_retry() {
     assert_eq!((world.gateway.gauge().pending, world.inbound.len()), (0, 1));
 }
 
-/// A retry of what this life began takes no place of an earlier one.
+/// A retry of a request that this process began does not lower the count of requests of earlier processes.
 #[test]
 fn a_retry_in_the_same_life_is_no_request_of_an_earlier_one() {
     let mut world = World::with(limits(9), Timing::default(), 1);

@@ -75,7 +75,7 @@ impl World {
         self.run();
     }
 
-    /// On a store and a queue that are one.
+    /// A world with one backend for store and queue.
     pub(super) fn joint(limits: Limits) -> Self {
         let mut world = Self::new(limits);
         world.gateway.enter_at_once();
@@ -131,7 +131,7 @@ impl World {
         }
     }
 
-    /// To the newest request with this id, if there is one.
+    /// An answer to the newest request with this id, if there is one.
     pub(super) fn answer(&self, id: RequestId, value: &str) -> AnswerMessage {
         let request = self.inbound.iter().rfind(|request| request.id == id);
         AnswerMessage {
@@ -207,7 +207,7 @@ impl World {
         }
     }
 
-    /// Answers the oldest held command with trouble.
+    /// Fails the oldest held command.
     pub(super) fn fail(&mut self, transient: bool) {
         let trouble = Trouble {
             transient,

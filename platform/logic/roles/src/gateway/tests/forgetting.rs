@@ -1,4 +1,4 @@
-//! What is left of a request when its retention is over: nothing, and its key is free.
+//! When the retention of a request is over, nothing is left of it and its key is free.
 
 use std::time::Duration;
 
@@ -105,7 +105,7 @@ fn nothing_is_taken_in_under_a_key_that_is_being_freed() {
     }
 }
 
-/// Who submits again while an answer comes of age is told that answer, which then stays: it is never removed under a request.
+/// A client that resubmits just as the answer expires gets that answer, which then stays: it is never removed during a request.
 #[test]
 fn an_answer_stays_for_who_asks_at_its_last_moment() {
     let mut world = world();
@@ -121,15 +121,15 @@ fn an_answer_stays_for_who_asks_at_its_last_moment() {
     assert!(world.store.is_empty());
 }
 
-/// Another life, which has not searched the store yet.
+/// Restarts the gateway shortly before the answer expires, so that the new process has not swept the store yet.
 fn restart_as_it_comes_of_age(world: &mut World) {
     world.pass(KEEP / 60 * 59);
     world.restart(Limits::default());
     world.pass(KEEP / 60);
 }
 
-/// The process died, or the store failed, between the two deletes: the key is free, and the old answer stands in nobody's way and is
-/// nobody's answer.
+/// The process died, or the store failed, between the two deletes: the key is free, and the old answer neither blocks nor answers
+/// a later request.
 #[test]
 fn a_removal_that_stopped_half_way_harms_no_later_request() {
     for restarts in [true, false] {
@@ -164,7 +164,7 @@ fn a_removal_that_stopped_half_way_harms_no_later_request() {
     }
 }
 
-/// The same after one more death: who submits again is not told the answer to the earlier request of the key.
+/// After one more restart too, a retry does not get the answer to the key's earlier request.
 #[test]
 fn a_retry_is_not_told_the_answer_to_an_earlier_request() {
     let mut world = world();

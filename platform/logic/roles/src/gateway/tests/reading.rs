@@ -16,7 +16,7 @@ fn lookup(call: u64, id: RequestId) -> GatewayEvent {
     GatewayEvent::Lookup { call, id }
 }
 
-/// Every id is one of unknown, pending and answered, in this life and in the next.
+/// Every id is unknown, pending or answered, also after a restart.
 #[test]
 fn a_lookup_tells_what_is_known() {
     let mut world = World::new(Limits::default());
@@ -39,7 +39,7 @@ fn a_lookup_tells_what_is_known() {
     assert_eq!(world.response(6), &Response::Unknown { id: stranger });
 }
 
-/// Who waits is told as soon as the answer is stored, and at the end of the wait in any case.
+/// A waiting client gets a response as soon as the answer is stored, at the latest when its wait ends.
 #[test]
 fn a_wait_ends_with_the_answer_or_with_its_time() {
     let mut world = World::new(Limits::default());
@@ -77,7 +77,7 @@ fn a_wait_is_bounded_by_the_limit() {
     assert_eq!(world.response(2), &Response::Pending { id });
 }
 
-/// Many questions about one request cost one read.
+/// Many lookups of one request cost one read.
 #[test]
 fn questions_about_one_request_share_a_read() {
     let mut world = World::new(Limits::default());
@@ -93,7 +93,7 @@ fn questions_about_one_request_share_a_read() {
     }
 }
 
-/// A store that fails is told to everybody who asked.
+/// A store failure is reported to every waiting client.
 #[test]
 fn trouble_is_told_to_all_who_asked() {
     let mut world = World::new(Limits::default());
@@ -107,7 +107,7 @@ fn trouble_is_told_to_all_who_asked() {
     }
 }
 
-/// The answer comes while the store is being asked: the waiters are told, the late read tells nobody twice.
+/// The answer arrives during a read of the store: the waiting clients get it, and the late read answers nobody twice.
 #[test]
 fn an_answer_overtakes_a_read() {
     let mut world = World::new(Limits::default());

@@ -1,4 +1,4 @@
-//! Answers that are not remembered for removal go all the same.
+//! Answers that are not remembered for removal are removed too.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -33,8 +33,8 @@ fn answered(world: &mut World, calls: std::ops::Range<u64>) {
     }
 }
 
-/// What an earlier life stored is there for its retention, and goes a retention after the start at the latest; what this life stores
-/// has a time of its own. Then nothing is searched any more.
+/// Answers of an earlier process stay for their retention, and are removed at the latest one retention after the start. Answers
+/// of this process expire on their own schedule. After that there are no more sweeps.
 #[test]
 fn answers_of_an_earlier_life_go_by_themselves() {
     let mut world = World::with(Limits::default(), timing(), 0);
@@ -54,7 +54,7 @@ fn answers_of_an_earlier_life_go_by_themselves() {
     assert_eq!(lists(&world), searched);
 }
 
-/// A life that is shorter than a retention removes what is of age at half of it.
+/// A process that lives for less than a retention removes expired answers after half a retention.
 #[test]
 fn short_lives_remove_what_is_of_age() {
     let mut world = World::with(Limits::default(), timing(), 0);
@@ -67,7 +67,7 @@ fn short_lives_remove_what_is_of_age() {
     assert!(world.store.is_empty());
 }
 
-/// Beyond the bound of what is remembered the oldest are found by a sweep, as soon as they are of age.
+/// If there are more answers than can be remembered, a sweep finds the oldest as soon as they expire.
 #[test]
 fn more_answers_than_are_remembered_go_too() {
     let mut world = World::with(Limits::default(), timing(), 0);
@@ -85,8 +85,8 @@ fn more_answers_than_are_remembered_go_too() {
     assert!(world.store.is_empty());
 }
 
-/// A store that cannot list is asked again, and who submits an answered request again at the moment of its removal is told the answer,
-/// which goes a retention later.
+/// A failed listing is retried. A client that resubmits an answered request at the moment of its removal gets the answer, which
+/// is removed one retention later.
 #[test]
 fn a_sweep_meets_trouble_and_clients() {
     let mut world = World::with(Limits::default(), timing(), 0);
@@ -108,7 +108,7 @@ fn a_sweep_meets_trouble_and_clients() {
     assert!(world.store.is_empty());
 }
 
-/// Every answer is on exactly one page, wherever ids lie close together, and no page is larger than it may be.
+/// Every answer is on exactly one page, even where ids are dense, and no page exceeds the page size.
 #[test]
 fn a_sweep_sees_every_answer_once() {
     let now = Instant::from_nanos(1);

@@ -79,7 +79,7 @@ impl Set {
         set
     }
 
-    /// Has one task after the other computed, 20 ms apart.
+    /// Assigns the tasks one after the other, 20 ms apart.
     fn compute(&mut self, numbers: std::ops::Range<u128>) {
         for number in numbers {
             let job = Job {
@@ -164,7 +164,7 @@ impl Set {
     }
 }
 
-/// Whoever lies, and however: every answer is right, the lies are counted, and they end by themselves.
+/// For every liar and every lie: all answers are right, the lies are counted, and they end by themselves.
 #[test]
 fn one_liar_of_four_changes_no_answer() {
     let lies = [

@@ -1,4 +1,4 @@
-//! A scheduler whose ports are answered by hand.
+//! A scheduler whose port commands the test answers.
 
 use std::time::Duration;
 
@@ -73,7 +73,7 @@ impl Bench {
         self.accepted(self.now, id, expression)
     }
 
-    /// A request comes that was accepted then.
+    /// Delivers a request with this time of acceptance.
     pub(super) fn accepted(&mut self, accepted: Instant, id: u128, expression: &str) -> Receipt {
         let message = RequestMessage {
             id: RequestId(id),
@@ -89,7 +89,7 @@ impl Bench {
         self.set_of(operation, number, state, 0)
     }
 
-    /// With so many replicas.
+    /// Adds a set with the given number of replicas.
     pub(super) fn set_of(
         &mut self,
         operation: Operation,
@@ -121,7 +121,7 @@ impl Bench {
         id
     }
 
-    /// The record of a set comes, and its worker is reached.
+    /// Delivers the record of a set, and connects its worker.
     pub(super) fn store(&mut self, record: &SetRecord) {
         let id = record.id;
         let value = Versioned {
@@ -182,7 +182,7 @@ impl Bench {
         });
     }
 
-    /// One expression whose first tasks are on their layers, and received from there.
+    /// Submits an expression, and delivers its first tasks from their layers.
     pub(super) fn requested(&mut self, expression: &str) {
         self.request(1, expression);
         for (queue, body) in self.settle_sends() {

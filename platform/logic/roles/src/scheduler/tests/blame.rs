@@ -9,7 +9,7 @@ const SET: SetId = SetId {
     number: 0,
 };
 
-/// Who is blamed in 16 s by a worker that has no room, or says nothing; with `answers` its set answers now and then.
+/// The members blamed within 16 s when a worker is full (`is_full`) or silent; with `answers` its set answers now and then.
 fn blamed(
     is_full: bool,
     answers: bool,
@@ -50,8 +50,8 @@ fn blamed(
     raised
 }
 
-/// A set that lets every task expire, or turns all of them away, is reported with one replica more than its protocol masks, so that
-/// it is made anew; one that answers now and then is slow, and keeps its members.
+/// A set that lets every task expire, or refuses all of them, is reported with one replica more than its protocol tolerates, so
+/// that it is rebuilt. A set that answers now and then is only slow, and keeps its members.
 #[test]
 fn a_set_that_answers_nothing_is_made_anew() {
     let two = [NodeId::Replica(SET, 0), NodeId::Replica(SET, 1)];
@@ -61,15 +61,15 @@ fn a_set_that_answers_nothing_is_made_anew() {
     assert_eq!(blamed(true, true, |_| {}, |_| {}), []);
 }
 
-/// Its leader is among them wherever it stands: `collect` has no other member that can stop a set alone.
+/// The leader is among the blamed members, whatever its index: in `collect` no other member can stop a set alone.
 #[test]
 fn the_leader_is_blamed_first() {
     let two = [NodeId::Replica(SET, 3), NodeId::Replica(SET, 0)];
     assert_eq!(blamed(false, false, |record| record.leader = 3, |_| {}), two);
 }
 
-/// Behind the leader come those who were replaced least often, so that a silent member is not passed over for ever while honest ones
-/// are replaced again and again.
+/// After the leader come the members that were replaced least often, so that a silent member is not passed over for ever while
+/// honest ones are replaced again and again.
 #[test]
 fn who_was_replaced_already_is_blamed_last() {
     let replaced = |record: &mut SetRecord| {
@@ -81,7 +81,7 @@ fn who_was_replaced_already_is_blamed_last() {
     assert_eq!(blamed(false, false, replaced, |_| {}), two);
 }
 
-/// Where a job may take longer than tasks may, no answer is no silence yet.
+/// If a job's service time may exceed the task timeout, a missing answer does not yet count as silence.
 #[test]
 fn a_set_that_works_is_not_silent() {
     let slow = |config: &mut PlatformConfig| {
@@ -97,8 +97,8 @@ fn a_set_that_works_is_not_silent() {
     assert_eq!(blamed(true, false, |_| {}, slow), []);
 }
 
-/// A worker that answered wrongly gets nothing more until it is replaced, or has had time to be: what it says cannot make the
-/// scheduler ask for more of it.
+/// A worker that answered wrongly gets no tasks until it is replaced or the blame expires, so its answers cannot make the
+/// scheduler send it more.
 #[test]
 fn a_worker_that_lied_is_not_asked_again() {
     let mut bench = Bench::new(|config| config.protocol = Protocol::Collect);

@@ -1,4 +1,4 @@
-//! Claims about what was received too often.
+//! Tests of messages that were received too often.
 
 use tally_model::{
     AnswerMessage, Failure, Outcome, Precondition, Put, QueueName, RequestId, RequestMessage, SetState,
@@ -20,7 +20,7 @@ fn request() -> String {
     serde_json::to_string(&message).unwrap()
 }
 
-/// The tokens of what was sent outbound, and what it was.
+/// Token and body of each send to `outbound`.
 fn outbound(commands: &[Command]) -> Vec<(u64, String)> {
     let sent = |command: &Command| match command {
         Command::Port(PortCommand::Send { token, queue, bodies }) if *queue == QueueName::Outbound => {
@@ -31,7 +31,7 @@ fn outbound(commands: &[Command]) -> Vec<(u64, String)> {
     commands.iter().filter_map(sent).collect()
 }
 
-/// What the store is asked to note of a hearing: token, key, value.
+/// The writes that record a test run: token, key, value, precondition.
 fn notes(commands: &[Command]) -> Vec<(u64, String, String, Precondition)> {
     let noted = |command: &Command| match command {
         Command::Port(PortCommand::Put {
@@ -45,7 +45,7 @@ fn notes(commands: &[Command]) -> Vec<(u64, String, String, Precondition)> {
     commands.iter().filter_map(noted).collect()
 }
 
-/// Of the one hearing that begins, its token, value and condition.
+/// Token, value and precondition of the write that begins the only test run.
 fn begun(bench: &mut Bench) -> (u64, String, Precondition) {
     let commands = bench.take();
     assert!(outbound(&commands).is_empty(), "judged before it was heard");
@@ -63,7 +63,7 @@ fn earlier(value: &str, version: u64) -> Put {
     }))
 }
 
-/// Receives that ended with their receivers say nothing about a request: it is heard, and computed.
+/// Receives that ended because the receiver died say nothing about a request: it gets a test run, and is computed.
 #[test]
 fn a_request_that_outlived_its_receivers_is_computed() {
     let mut bench = Bench::new(|_| {});
@@ -105,7 +105,7 @@ fn the_dead_letter_queue_is_read_again_when_there_is_room() {
     assert!(bench.take().iter().any(receives), "the rest stays there for ever");
 }
 
-/// Its message stays invisible for as long as that takes.
+/// The message of a suspected request stays invisible until the request is done.
 #[test]
 fn a_heard_request_keeps_its_lease() {
     let mut bench = Bench::new(|_| {});
@@ -118,7 +118,7 @@ fn a_heard_request_keeps_its_lease() {
     assert!(bench.take().iter().any(extended));
 }
 
-/// A record that was written although the store said that it failed is no test run that ended.
+/// A record that was written although the store reported a failure does not count as a crashed test run.
 #[test]
 fn a_record_that_was_written_after_all_counts_once() {
     let mut bench = Bench::new(|config| config.limits.receives = 2);
@@ -141,8 +141,8 @@ fn a_record_that_was_written_after_all_counts_once() {
     assert!(answer.contains("\"outcome\":\"3\""), "{answer}");
 }
 
-/// A request that ends whoever hears it alone is answered with that, so that its client hears of it. Its message, which is all that
-/// is left of it, goes when the answer is durable and not before; that it comes again meanwhile changes nothing.
+/// A request whose test runs keep crashing the scheduler ends in a failure, so that its client gets an outcome. Its message, the
+/// only copy of the request, is deleted only when the answer is durable; a redelivery meanwhile changes nothing.
 #[test]
 fn a_request_that_ends_its_schedulers_is_given_up() {
     let mut bench = Bench::new(|config| config.limits.receives = 2);
@@ -181,7 +181,7 @@ fn a_request_that_ends_its_schedulers_is_given_up() {
     assert_eq!(deleted(&commands, QueueName::Dead), [late]);
 }
 
-/// One is heard at a time, so that the end of a scheduler says who ended it; a store that fails delays it.
+/// Test runs happen one at a time, so that a crash identifies the request that caused it; a store failure delays the run.
 #[test]
 fn one_request_is_heard_at_a_time() {
     let mut bench = Bench::new(|_| {});
@@ -221,7 +221,7 @@ fn a_dead_copy_and_a_living_one_are_one_request() {
     assert_eq!(deleted(&commands, QueueName::Dead), [dead]);
 }
 
-/// A task that was received too often goes around again while its request wants it, and is thrown away after that.
+/// A task that was received too often is enqueued again while its request needs it, and is discarded after that.
 #[test]
 fn a_dead_task_ends_no_request() {
     let mut bench = Bench::new(|_| {});
@@ -239,7 +239,7 @@ fn a_dead_task_ends_no_request() {
     assert_eq!(deleted(&bench.take(), QueueName::Dead), [late]);
 }
 
-/// An answer whose collector was unlucky gets another round; its dead message goes when it is durable there.
+/// A dead-lettered answer is sent to `outbound` again; the dead letter is deleted when that send is durable.
 #[test]
 fn a_dead_answer_is_kept_until_it_is_sent_again() {
     let mut bench = Bench::new(|_| {});

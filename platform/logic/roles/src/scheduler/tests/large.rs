@@ -5,10 +5,10 @@ use tally_model::{AnswerMessage, Failure, Outcome};
 use super::bench::{Bench, deleted};
 use super::*;
 
-/// Bytes of a message.
+/// The size limit of a message, in bytes.
 const LIMIT: usize = 1 << 20;
 
-/// A fraction as long as one may be, and a term more for each operation: every task carries it twice.
+/// A fraction of the maximum length, plus one term per operation: every task carries the fraction twice.
 fn long(operations: usize) -> String {
     format!("{}/1{}", "9".repeat(1_230), "0".repeat(1_229)) + &"+1".repeat(operations - 1)
 }
@@ -21,8 +21,8 @@ fn bench() -> Bench {
     bench
 }
 
-/// Answers every task, and every send for good: confirmed where the queue `takes` the bodies, refused otherwise. Returns what was
-/// sent outbound, with whether it was taken, and what else was asked for.
+/// Answers every task and every send: a send is confirmed if the queue `takes` the bodies, and refused permanently otherwise.
+/// Returns the outbound sends, each with whether it was taken, and the other commands.
 fn run(
     bench: &mut Bench,
     takes: impl Fn(QueueName, &str) -> bool,
@@ -67,8 +67,8 @@ fn within(limit: usize) -> impl Fn(QueueName, &str) -> bool {
     move |_, body| body.len() <= limit
 }
 
-/// Without the certificates of its tasks a value is no answer: where they do not fit, the request ends in a failure that says so,
-/// once, and is forgotten. What fits goes out whole, however many tasks it has.
+/// A value is not sent without the certificates of its tasks. If they do not fit, the request ends once in a failure that says
+/// so, and is forgotten. An answer that fits is sent whole, however many tasks it has.
 #[test]
 fn an_answer_larger_than_a_message_is_a_named_failure() {
     let many = "1".to_owned() + &"+1".repeat(2_000);
@@ -125,8 +125,8 @@ fn a_failure_keeps_the_task_that_failed() {
     assert_eq!(task.outcome, answer.outcome);
 }
 
-/// A queue that takes nothing, because a permission is missing, makes no failures of values: what is refused in either form is
-/// sent whole when it is tried again, and what is small enough for any queue is never made smaller.
+/// A queue that refuses everything, because a permission is missing, does not turn values into failures. An answer refused in
+/// both forms is retried whole, and one that fits any queue is never shortened.
 #[test]
 fn what_is_refused_in_every_size_waits_whole() {
     for (expression, attempts) in [(long(30), vec![30, 0]), ("1+2".to_owned(), vec![1])] {

@@ -1,4 +1,4 @@
-//! Claims about the report's mode: layers and dependents are looked at on a period and not in between (M37, M58, M71).
+//! Tests of the report's mode: layers and dependent tasks are polled periodically, and not in between (M37, M58, M71).
 
 use super::bench::Bench;
 use super::*;
@@ -14,7 +14,7 @@ fn report() -> Bench {
     })
 }
 
-/// How long each receive of the layer waits that was asked for since the last look.
+/// The wait of each receive from the layer that was issued since the last call.
 fn waits(bench: &mut Bench) -> Vec<Duration> {
     let waits = bench.out.iter().filter_map(|command| match command {
         Command::Port(PortCommand::Receive { queue, wait, .. }) if *queue == LAYER => Some(*wait),
@@ -27,8 +27,7 @@ fn waits(bench: &mut Bench) -> Vec<Duration> {
     waits
 }
 
-/// At every tick the layer is asked for what is there, and not in between, whatever happens. So a task that comes onto it between two
-/// ticks goes out at the next.
+/// The layer is polled at every tick and never in between, so a task enqueued between two ticks is dispatched at the next.
 #[test]
 fn a_task_goes_out_at_the_next_tick() {
     let mut bench = report();
@@ -52,7 +51,7 @@ fn a_task_goes_out_at_the_next_tick() {
     assert_eq!(bench.assigned().len(), 1);
 }
 
-/// A port that failed is tried again soon; a layer is looked at when it is time.
+/// A failed port call is retried soon, but a layer is polled only at the next tick.
 #[test]
 fn a_failed_look_waits_for_the_next_tick() {
     let mut bench = Bench::new(|config| {
@@ -89,7 +88,7 @@ fn a_dependent_task_waits_for_a_look() {
     assert_eq!(sent[0].0, LAYER);
 }
 
-/// Otherwise a receive of a layer is always open where there is room, so that a task goes out when it comes.
+/// In other modes a receive from a layer is always open while there is room, so a task is dispatched as soon as it arrives.
 #[test]
 fn without_the_mode_a_layer_is_waited_for() {
     let mut bench = Bench::new(|_| {});

@@ -1,4 +1,4 @@
-//! Claims about how much a scheduler has in hand.
+//! Tests of the limits on how much a scheduler holds.
 
 use tally_model::{Failure, Job, Outcome};
 
@@ -7,7 +7,7 @@ use super::*;
 
 const OUTBOUND: QueueName = QueueName::Outbound;
 
-/// How many requests are asked for, if any are; answers of the port are for whoever looks next.
+/// The limit of the new receive from `inbound`, if there is one. The receive is left for the caller to answer.
 fn asked(bench: &mut Bench) -> Option<usize> {
     let commands = bench.take();
     let mut limits = commands.iter().filter_map(|command| match command {
@@ -52,8 +52,8 @@ fn end(bench: &mut Bench, id: u128) {
     }
 }
 
-/// The largest requests fill the room for tasks long before that for requests. What is asked for never brings more than the bound,
-/// however large it is, and more is asked for as soon as a request has gone.
+/// The largest requests reach the limit on tasks long before the limit on requests. No receive can exceed the limit, however
+/// large its requests are, and the scheduler receives more as soon as a request is finished.
 #[test]
 fn the_tasks_in_hand_are_bounded() {
     let largest = "1".to_owned() + &"+1".repeat(TASKS_OF_ONE - 1);
@@ -90,7 +90,7 @@ fn small_requests_are_bounded_by_their_number() {
     assert_eq!(asked(&mut bench), None);
 }
 
-/// Tasks of an earlier process are thrown away, so more of them are asked for than workers have room for.
+/// Tasks of an earlier process are discarded, so the scheduler receives more of them than workers have room for.
 #[test]
 fn stale_tasks_take_no_room() {
     let mut earlier = Bench::new(|_| {});

@@ -49,7 +49,7 @@ fn an_expression_is_one_task_of_its_roots_layer() {
     assert_eq!(deleted(&bench.out, QueueName::Inbound), [inbound]);
 }
 
-/// Whatever an expression comes to, and whatever is wrong with its text, the answer is that of one that is split.
+/// Every value, failure and parse error gives the same answer as when the expression is split.
 #[test]
 fn answers_are_those_of_split_expressions() {
     for text in [
@@ -73,7 +73,7 @@ fn answers_are_those_of_split_expressions() {
     }
 }
 
-/// What was in flight at a worker that broke off goes, whole, to another set of the same operation.
+/// An expression in flight at a worker whose connection broke goes, whole, to another set of the same operation.
 #[test]
 fn a_whole_expression_goes_elsewhere_as_one() {
     let mut bench = bench(whole);
@@ -85,8 +85,8 @@ fn a_whole_expression_goes_elsewhere_as_one() {
     assert_eq!(bench.assigned(), [(NodeId::Worker(second), task)]);
 }
 
-/// An expression that takes longer than a task may, on purpose, is waited for that much longer, and the next one at the same worker
-/// for its own time after that: neither is computed twice.
+/// An expression's service time is added to the task timeout, and the next expression at the same worker gets its own on top, so
+/// neither is computed twice.
 #[test]
 fn what_takes_long_on_purpose_is_not_late() {
     let mut bench = Bench::new(|config| {

@@ -1,4 +1,4 @@
-//! What must hold of every record, and of the whole when it is calm.
+//! Invariants of every record, and of the whole world once it has settled.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -70,7 +70,7 @@ impl World {
             .collect()
     }
 
-    /// Everything is as wanted and nothing is left over.
+    /// Asserts that the wanted sets exist and nothing is left over.
     pub(crate) fn assert_converged(&self, wanted: [usize; 4], context: &str) {
         let records = self.records();
         for operation in Operation::ALL {

@@ -1,4 +1,4 @@
-//! Deaths and new lives.
+//! Kills and restarts roles and pods.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use tally_roles::{admin, autoscaler, fleet};
 use super::{Happening, Role, World};
 
 impl World {
-    /// Kills the fleet and starts another after a while. What it had asked for has happened or not; no answer arrives; a pod
+    /// Kills the fleet and starts another after a while. Its pending calls may or may not take effect; no answer arrives; a pod
     /// may come and go unseen.
     pub(crate) fn restart_fleet(&mut self) {
         let life = self.life(Role::Fleet);
