@@ -90,7 +90,7 @@ impl PublicKey {
                 }
                 Ok(Self::Report(Box::new(pkcs1v15::VerifyingKey::new(key))))
             }
-            // Its first byte tells it from the keys of other suites.
+            // Its first byte distinguishes it from the keys of other suites.
             Suite::Simulation => match bytes.strip_prefix(SIMULATED) {
                 Some(rest) => rest.try_into().map(Self::Simulation).map_err(|_| malformed),
                 None => Err(malformed),

@@ -1,6 +1,6 @@
 //! The proof of a result for third parties: enough members signed the batch that it is part of.
 //!
-//! Enough are 2f+1 votes in `collect`, and f+1 signed replies in `pbft` and `vote`: at least one of those is of a correct
+//! It takes 2f+1 votes in `collect`, and f+1 signed replies in `pbft` and `vote`: at least one of those comes from a correct
 //! member.
 
 use std::collections::BTreeSet;
@@ -22,7 +22,7 @@ pub use codec::{DecodeError, MAX_OUTCOME, MAX_SIGNATURE};
 pub struct Vote {
     /// Index of the member.
     pub member: u8,
-    /// Over the statement of the batch.
+    /// The signature over the batch's statement.
     pub signature: Signature,
 }
 
@@ -34,7 +34,7 @@ pub const NO_COLLECTOR: u8 = u8::MAX;
 pub struct Certificate {
     /// The set that computed it.
     pub set: SetId,
-    /// Its membership then.
+    /// The set's epoch at that time.
     pub epoch: Epoch,
     /// The view; 0 in `collect`.
     pub view: u32,
@@ -44,9 +44,9 @@ pub struct Certificate {
     pub leader: u8,
     /// Digest of the job.
     pub job: Digest,
-    /// What came out.
+    /// The certified outcome.
     pub outcome: Outcome,
-    /// From (job, outcome) to the root that was signed.
+    /// The Merkle path from (job, outcome) to the signed root.
     pub path: Path,
     /// The signatures, by member.
     pub votes: Vec<Vote>,
@@ -57,11 +57,11 @@ pub struct Certificate {
 pub enum Flaw {
     /// Not the bytes of a certificate.
     Malformed,
-    /// Of a set that is unknown here.
+    /// Names a set that is unknown here.
     UnknownSet,
-    /// Of another set.
+    /// Names another set.
     OtherSet,
-    /// Of another epoch than the membership's, or of one that was forgotten.
+    /// Names another epoch than the membership's, or one that was forgotten.
     OtherEpoch,
     /// Names a leader or view that the epoch does not have.
     OtherLeader,
@@ -75,13 +75,13 @@ pub enum Flaw {
     NotAMember(u8),
     /// One member counted twice.
     DuplicateVote(u8),
-    /// A signature that is not of this member over this batch.
+    /// A signature that this member did not make over this batch.
     Signature(u8),
-    /// Fewer than 2f+1 votes that count.
+    /// Too few votes that count.
     TooFewVotes {
         /// Votes that count.
         have: u8,
-        /// 2f+1.
+        /// Votes needed: 2f+1 in `collect`, f+1 in `pbft` and `vote`.
         need: u8,
     },
 }
@@ -114,7 +114,7 @@ pub struct Verified {
     pub outcome: Outcome,
     /// Votes in it that count.
     pub votes: u8,
-    /// n.
+    /// The number of replicas in the set, n.
     pub members: u8,
 }
 

@@ -9,7 +9,7 @@ use crate::membership::MembershipError;
 use crate::message::{Item, Message};
 use crate::replica::{Effort, Outgoing, Refusals, Seat, Unsupported};
 
-/// What a client wants sent, or reports.
+/// The output of a client: a message to send, or a report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClientEvent {
     /// Send this.
@@ -24,7 +24,7 @@ pub enum ClientEvent {
         certificate: Vec<u8>,
         /// Votes in it.
         votes: u8,
-        /// n.
+        /// The number of replicas in the set, n.
         members: u8,
     },
     /// A member is silent or answers wrongly.
@@ -33,9 +33,9 @@ pub enum ClientEvent {
         kind: FaultType,
         /// Which member.
         node: NodeId,
-        /// Tells the member from those that it replaced.
+        /// The member's incarnation.
         incarnation: u32,
-        /// What it did wrong, for people.
+        /// What it did wrong, human-readable.
         reason: String,
     },
     /// The leader sent an invalid certificate (C7).
@@ -49,14 +49,14 @@ pub enum ClientEvent {
     },
     /// Some members do not vote.
     Degraded {
-        /// How many still do.
+        /// How many members still vote.
         voting: u8,
-        /// n.
+        /// The number of replicas in the set, n.
         members: u8,
     },
     /// All members vote: for the first time in this epoch, or again.
     Full {
-        /// n.
+        /// The number of replicas in the set, n.
         members: u8,
     },
 }
@@ -83,7 +83,7 @@ pub trait Client: std::fmt::Debug + Send {
     fn peer_lost(&mut self, now: Instant, peer: NodeId, out: &mut Vec<ClientEvent>) {
         let _ = (now, peer, out);
     }
-    /// When [`Client::wake`] is next useful.
+    /// When [`Client::wake`] is next due.
     fn deadline(&self) -> Option<Deadline>;
     /// Cryptography done so far.
     fn effort(&self) -> Effort;

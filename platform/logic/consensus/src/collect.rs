@@ -32,7 +32,7 @@ use leader::Leader;
 
 /// The most batches a worker has under way. Jobs that come meanwhile share the next batch.
 pub(crate) const SLOTS: u8 = 2;
-/// Parts of the quorum timeout after which an unanswered message is sent again.
+/// An unanswered message is sent again after the quorum timeout divided by this.
 const RESENDS: u32 = 4;
 
 /// How long to wait before sending again.
@@ -210,7 +210,7 @@ impl CollectReplica {
     }
 }
 
-/// Whether a record says more than `known`: it has a later epoch, or the same epoch with more members up.
+/// Whether a record is newer than `known`: it has a later epoch, or the same epoch with more members up.
 pub(crate) fn is_news(known: Option<&Membership>, record_epoch: Epoch, fresh: &Membership) -> bool {
     known
         .is_none_or(|known| record_epoch > known.epoch() || (record_epoch == known.epoch() && fresh != known))

@@ -34,7 +34,7 @@ pub(crate) struct Corruptible {
     order: VecDeque<(u8, u64)>,
 }
 
-/// The value one above; an error becomes 0.
+/// The value plus one; an error becomes 0.
 fn wrong(outcome: &Outcome) -> Outcome {
     match outcome {
         Outcome::Value(value) => apply(Operation::Add, value, "1"),

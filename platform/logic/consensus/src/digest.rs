@@ -43,7 +43,7 @@ const GATHERED: usize = 4_096;
 /// Bytes of the length before a part.
 const LENGTH: usize = 4;
 
-/// What is digested.
+/// The kind of data that is digested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Domain {
     Job,

@@ -40,7 +40,7 @@ impl std::error::Error for MembershipError {}
 /// One member that is up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peer {
-    /// Tells the member from those that it replaced.
+    /// Distinguishes the member from those that it replaced.
     pub incarnation: u32,
     /// Its key, parsed once.
     pub key: PublicKey,
@@ -71,7 +71,7 @@ impl Membership {
         config: &PlatformConfig,
     ) -> Result<Self, MembershipError> {
         let size = config.replicas_per_set();
-        // With `protocol = none` there is nobody to lead.
+        // With `protocol = none` there are no replicas, and so no leader.
         if record.leader >= size.max(1) {
             return Err(MembershipError::Leader(record.leader));
         }
@@ -122,7 +122,7 @@ impl Membership {
         self.scope.epoch
     }
 
-    /// Which suite its keys and digests are of.
+    /// The suite of its keys and digests.
     pub const fn suite(&self) -> Suite {
         self.scope.suite
     }
@@ -154,7 +154,7 @@ impl Membership {
         2 * self.faulty() + 1
     }
 
-    /// f+1: at least one of so many members is correct.
+    /// f+1: any group of this size has a correct member.
     pub const fn weak_quorum(&self) -> u8 {
         self.faulty() + 1
     }

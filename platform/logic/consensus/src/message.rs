@@ -27,7 +27,7 @@ pub struct Message {
     pub set: SetId,
     /// Which epoch; other epochs' messages are dropped.
     pub epoch: Epoch,
-    /// Which view; 0 in `collect`, and in messages of `pbft` that are of no view.
+    /// The view; 0 in `collect`, and in `pbft` messages that belong to no view.
     pub view: u32,
     /// Its content.
     pub body: Body,
@@ -78,7 +78,7 @@ pub struct Propose {
     pub timestamp: u64,
     /// 1 to [`MAX_BATCH`] jobs.
     pub items: Vec<Item>,
-    /// The worker's.
+    /// The worker's signature.
     pub signature: Signature,
 }
 
@@ -106,7 +106,7 @@ pub struct Commit {
     pub root: Digest,
     /// The follower's outcomes, only if they differ from the leader's.
     pub outcomes: Vec<Outcome>,
-    /// The follower's.
+    /// The follower's signature.
     pub signature: Signature,
 }
 
@@ -123,7 +123,7 @@ pub struct Reply {
     pub outcomes: Vec<Outcome>,
     /// 2f+1 matching votes.
     pub votes: Vec<Vote>,
-    /// The leader's.
+    /// The leader's signature.
     pub signature: Signature,
 }
 
@@ -138,7 +138,7 @@ pub struct NoQuorum {
     pub sequence: u64,
     /// Members without a matching vote.
     pub missing: Vec<u8>,
-    /// The leader's.
+    /// The leader's signature.
     pub signature: Signature,
 }
 
@@ -150,7 +150,7 @@ pub struct Health {
     pub number: u64,
     /// Members that have owed votes for longer than the quorum timeout. Empty: all members voted on one batch.
     pub silent: Vec<u8>,
-    /// The leader's.
+    /// The leader's signature.
     pub signature: Signature,
 }
 

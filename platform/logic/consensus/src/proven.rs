@@ -17,7 +17,7 @@ pub(crate) struct Proven {
 }
 
 impl Proven {
-    /// Remembers at most so many.
+    /// A cache of at most `most` signatures.
     pub(crate) const fn new(most: usize) -> Self {
         Self {
             most,

@@ -20,7 +20,7 @@ pub struct Seat {
     pub cluster: ClusterId,
     /// Which member it is.
     pub node: NodeId,
-    /// Tells it from the members that it replaced.
+    /// Distinguishes it from the members that it replaced.
     pub incarnation: u32,
     /// Its keys.
     pub keys: Keys,
@@ -31,9 +31,9 @@ pub struct Seat {
 /// A message and where it goes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outgoing {
-    /// To whom.
+    /// The receiver.
     pub to: NodeId,
-    /// What.
+    /// The message.
     pub message: Message,
 }
 
@@ -51,13 +51,13 @@ pub struct Effort {
 pub enum Refusal {
     /// This member knows no membership that it is part of.
     Unconfigured,
-    /// Of another set.
+    /// It belongs to another set.
     OtherSet,
-    /// Of an earlier epoch, or of a later one while the buffer for those is full.
+    /// It belongs to an earlier epoch, or to a later one while the buffer for those is full.
     OtherEpoch,
-    /// Of another view.
+    /// It belongs to another view.
     OtherView,
-    /// Of a kind that this role does not handle.
+    /// This role does not handle its kind.
     Misdirected,
     /// An index or size beyond its bound.
     OutOfBounds,
@@ -113,7 +113,7 @@ pub trait Replica: std::fmt::Debug + Send {
     fn entered(&self) -> Option<(Epoch, u32)> {
         None
     }
-    /// When [`Replica::wake`] is next useful.
+    /// When [`Replica::wake`] is next due.
     fn deadline(&self) -> Option<Deadline>;
     /// Cryptography done so far.
     fn effort(&self) -> Effort;

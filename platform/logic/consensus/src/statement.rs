@@ -18,7 +18,7 @@ pub type ClusterId = [u8; 16];
 pub struct Scope {
     /// Which cluster.
     pub cluster: ClusterId,
-    /// Which suite its digests and signatures are of.
+    /// The suite of its digests and signatures.
     pub suite: Suite,
     /// Which set.
     pub set: SetId,
@@ -43,9 +43,9 @@ pub(crate) enum Kind {
     Health,
     /// `pbft`: the worker asks for a batch.
     Request,
-    /// `pbft`: the primary orders.
+    /// `pbft`: the primary assigns a sequence number.
     PrePrepare,
-    /// `pbft`: a backup has the order.
+    /// `pbft`: a backup has accepted the PRE-PREPARE.
     Prepare,
     /// `pbft`: a member is prepared.
     Commit,
@@ -57,7 +57,7 @@ pub(crate) enum Kind {
     ViewChange,
     /// `pbft`: a primary begins a view.
     NewView,
-    /// `pbft`: how far a member is.
+    /// `pbft`: a member's progress.
     Status,
 }
 
@@ -82,7 +82,7 @@ impl Kind {
     }
 }
 
-/// The bytes to sign. Short ones, which are the most, are stored in place and allocate no memory.
+/// The bytes to sign. Most are short; those are stored in place and allocate no memory.
 #[derive(Debug)]
 pub(crate) struct Statement {
     short: [u8; SHORT],

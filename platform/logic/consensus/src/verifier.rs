@@ -10,13 +10,13 @@ use crate::membership::{Membership, MembershipError};
 use crate::proven::Proven;
 use crate::statement::ClusterId;
 
-/// Epochs remembered per set: a certificate made just before a change still counts just after it. Not more than two: whoever has
-/// the keys of members that were replaced, at most f at each change, must not come to f+1 in one epoch that still counts.
+/// Epochs remembered per set: a certificate made just before a change still counts just after it. Not more than two, so that an
+/// attacker with the keys of replaced members (at most f per change) cannot gather f+1 keys of an epoch that still counts.
 const EPOCHS: usize = 2;
 /// Checked signatures remembered.
 const PROVEN: usize = 4096;
 
-/// What a scheduler or a checker verifies with.
+/// Verifies certificates for a scheduler or a checker.
 #[derive(Debug)]
 pub struct Verifier {
     cluster: ClusterId,

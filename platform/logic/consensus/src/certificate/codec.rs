@@ -62,7 +62,7 @@ impl Certificate {
         bytes
     }
 
-    /// Reads them; nothing may follow.
+    /// Decodes a certificate; trailing bytes are an error.
     ///
     /// # Errors
     /// [`DecodeError`] if the bytes are not what [`Certificate::encode`] gives.

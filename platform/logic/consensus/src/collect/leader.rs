@@ -17,7 +17,7 @@ use crate::replica::{Outgoing, Refusal};
 
 /// Batches kept in full, to be sent again to slow members.
 const WHOLE: usize = 16;
-/// Batches remembered at all, so that late votes can be told from forged ones.
+/// Batches remembered at all, so that late votes can be distinguished from forged ones.
 const KEPT: usize = 256;
 
 /// One leader in one epoch.

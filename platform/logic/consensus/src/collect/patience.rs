@@ -1,8 +1,9 @@
 //! How long the worker waits for a quorum, and when it stops believing a leader that finds none.
 //!
-//! Nobody knows how long members take, so the timeout doubles when it ran out for nothing; otherwise members that are merely slower
-//! than the timeout would be replaced for ever (Castro and Liskov, OSDI 1999, section 4.4; Dwork, Lynch and Stockmeyer, JACM 1988).
-//! A leader that reports missing votes may be suppressing them itself, so it is believed in one epoch only.
+//! Nobody knows how long members take, so the timeout doubles when it expired and the next epoch begins with batches still
+//! unanswered; otherwise members that are merely slower than the timeout would be replaced for ever (Castro and Liskov, OSDI
+//! 1999, section 4.4; Dwork, Lynch and Stockmeyer, JACM 1988). A leader that reports missing votes may be suppressing them
+//! itself, so it is believed in one epoch only.
 
 use std::time::Duration;
 
@@ -90,7 +91,8 @@ mod tests {
 
     const BASE: Duration = Duration::from_millis(100);
 
-    /// Only a wait that ran out and was followed by an epoch with unanswered batches doubles, up to a bound; quick answers halve.
+    /// The timeout doubles, up to a limit, only if it expired and the next epoch began with unanswered batches; quick answers
+    /// halve it.
     #[test]
     fn patience_doubles_with_what_achieved_nothing_and_comes_back() {
         let mut patience = Patience::new(BASE);
@@ -113,7 +115,7 @@ mod tests {
         assert_eq!(patience.timeout(), BASE);
     }
 
-    /// A leader is believed in one epoch, and again after an answer or when another sits in its place.
+    /// A leader that reports no quorum is believed in one epoch only; an answer or a new leader resets that.
     #[test]
     fn a_leader_without_a_quorum_is_believed_once() {
         let mut patience = Patience::new(BASE);

@@ -40,11 +40,11 @@ pub(super) struct Round {
 /// How a vote compares with the member's earlier one.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Seen {
-    /// The member's first.
+    /// The member's first vote.
     New,
-    /// The same.
+    /// The same vote again.
     Repeated,
-    /// Another.
+    /// A different vote.
     Different,
 }
 
@@ -93,7 +93,7 @@ impl Round {
         self.votes.contains_key(&member)
     }
 
-    /// Whether every replica, up or not, voted for the same.
+    /// Whether every replica, up or not, voted for the same result.
     pub(super) fn is_unanimous(&self, membership: &Membership) -> bool {
         self.votes.len() == usize::from(membership.size())
             && self.votes.values().all(|(root, _)| *root == self.ballot.root)

@@ -13,7 +13,7 @@ pub(super) struct VoteMonitor {
     silent: BTreeSet<u8>,
     /// When to report the silent ones again.
     repeat: Option<Instant>,
-    /// All members voted on one batch since one was last silent.
+    /// All members have voted on one batch since a member was last silent.
     full: bool,
     /// How many reports were sent.
     pub(super) number: u64,

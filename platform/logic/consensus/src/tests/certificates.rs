@@ -16,7 +16,7 @@ fn sample(suite: Suite, count_leader_vote: bool) -> (Network, Job, Certificate) 
     (network, job, certificate)
 }
 
-/// What is done to a good certificate, and the flaw it must show.
+/// A change to a valid certificate, and the flaw that it must cause.
 type Case = (&'static str, fn(&mut Certificate), Flaw);
 
 const CASES: &[Case] = &[
@@ -130,7 +130,7 @@ fn the_literal_reading_wants_three_followers() {
     assert!(good.votes.iter().all(|vote| vote.member != 0));
 }
 
-/// A verifier knows recent epochs and forgets old ones; one occupant's certificate is not another's.
+/// A verifier knows recent epochs and forgets old ones; a certificate of one incarnation is not valid for another.
 #[test]
 fn a_verifier_accepts_recent_epochs_only() {
     let mut network = Network::new(config(Suite::Modern, 4, true));
@@ -171,7 +171,7 @@ fn a_verifier_accepts_recent_epochs_only() {
     );
 }
 
-/// A verifier compares the claimed set and outcome, too, and what it once proved helps no other claim.
+/// A verifier also compares the claimed set and outcome, and a cached proof validates no other claim.
 #[test]
 fn a_verifier_compares_the_claim() {
     let (network, job, good) = sample(Suite::Modern, true);
@@ -199,8 +199,8 @@ fn a_verifier_compares_the_claim() {
     );
 }
 
-/// Claim: what a verifier remembers to hold is this signature under this key: neither another signature on the same, however often
-/// it is shown, nor the same one after the key turned out to be another.
+/// Claim: a verifier caches one signature under one key. The cache validates neither another signature over the same bytes,
+/// however often it is presented, nor the same signature after the key has changed.
 #[test]
 fn what_a_verifier_proved_helps_no_other_signature() {
     let (network, job, good) = sample(Suite::Modern, true);

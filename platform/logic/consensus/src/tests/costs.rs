@@ -61,7 +61,7 @@ fn a_request_of_vote_costs_exactly_what_the_table_says() {
                 counted.set(counted.get() + 1);
                 vec![message]
             });
-            // A request for each of the first, so that what comes after them shares one.
+            // The first jobs get a request each, so that the later ones share one.
             let alone = crate::pbft::EAGER as u64;
             network.submit(1..=u128::from(alone + jobs));
             network.run(0);

@@ -1,4 +1,4 @@
-//! Members that say nothing, and networks that lose, double and reorder.
+//! Silent members, and networks that lose, duplicate and reorder messages.
 
 use tally_model::{FaultType, NodeId, Suite};
 
@@ -52,7 +52,8 @@ fn one_mute_follower_is_masked_reported_and_repaired() {
     }
 }
 
-/// A follower that is slower than the quorum but answers is not suspected, and one that comes back is full again.
+/// A follower that is slower than the quorum but answers is not suspected, and when one comes back the set is reported full
+/// again.
 #[test]
 fn a_follower_that_comes_back_is_not_replaced() {
     let mut network = Network::new(config(Suite::Modern, 4, true));
@@ -170,7 +171,7 @@ fn loss_doubling_and_reordering_cost_time_only() {
                     Vec::new()
                 }
                 _ => {
-                    // What was held back goes after this one, if it was for the same node.
+                    // A held-back message follows this one, if it is for the same node.
                     let mut arrives = vec![message];
                     while let Some(at) = late.iter().position(|(node, _)| *node == to) {
                         arrives.push(late.remove(at).1);

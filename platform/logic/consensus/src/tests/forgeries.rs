@@ -57,7 +57,7 @@ fn commit_of(message: &mut Message) -> &mut Commit {
     }
 }
 
-/// Which message, what is done to it, and why it must be dropped.
+/// The message to pick, how to alter it, and why it must be dropped.
 type Case = (&'static str, fn(&Body) -> bool, fn(&mut Message), Refusal);
 
 const CASES: &[Case] = &[
@@ -244,7 +244,7 @@ fn altered_and_displaced_messages_are_dropped_for_their_reason() {
     }
 }
 
-/// Whatever was said is said again, to everybody: repetitions change nothing, in both suites.
+/// Replaying every message to every member changes nothing, in both suites.
 #[test]
 fn replaying_everything_to_everybody_changes_nothing() {
     for suite in [Suite::Modern, Suite::Report] {
@@ -283,7 +283,7 @@ fn messages_of_one_epoch_are_worth_nothing_in_the_next() {
     );
 }
 
-/// A sequence number is used once, also if it was used longer ago than a follower remembers each of them.
+/// A sequence number is used once, even if it is too old for a follower to remember it individually.
 #[test]
 fn a_sequence_number_of_long_ago_is_not_used_again() {
     let (mut network, tape) = recorded(Suite::Modern);
@@ -339,7 +339,7 @@ fn a_vote_counts_only_for_its_signer() {
     assert_eq!(network.replicas[0].refused()[&Refusal::Signature], 1);
 }
 
-/// A replica whose place was given to another occupant takes part no more.
+/// A replica that was replaced no longer takes part.
 #[test]
 fn a_replaced_replica_takes_part_no_more() {
     let (mut network, tape) = recorded(Suite::Modern);
@@ -356,7 +356,7 @@ fn a_replaced_replica_takes_part_no_more() {
     assert_eq!(network.replicas[0].deadline(), None);
 }
 
-/// A record of another set, an older epoch, or without meaning changes nothing.
+/// A record of another set, of an older epoch, or an invalid one changes nothing.
 #[test]
 fn records_that_are_old_foreign_or_broken_change_nothing() {
     let (mut network, _) = recorded(Suite::Modern);

@@ -1,4 +1,4 @@
-//! What is said in somebody else's name, of what nobody asked for, or again too late.
+//! Messages that are sent in another member's name, carry jobs that nobody requested, or are replayed late.
 
 use tally_model::{Epoch, NodeId, PlatformConfig, Protocol, Suite};
 
@@ -14,7 +14,7 @@ fn network() -> Network {
     Network::new(config(Suite::Modern, 4, true))
 }
 
-/// Claim: followers do not vote on what the worker did not ask for, although the leader signs its order of it as it should.
+/// Claim: followers do not vote on a batch that the worker did not propose, even if the leader signs its PRE-PREPARE correctly.
 #[test]
 fn an_order_of_what_nobody_asked_for_gets_no_votes() {
     let mut network = network();
@@ -42,7 +42,7 @@ fn an_order_of_what_nobody_asked_for_gets_no_votes() {
     }
 }
 
-/// Claim: an order that its leader did not sign gets no vote and uses up no number: the leader's own is taken after it.
+/// Claim: a PRE-PREPARE that the leader did not sign gets no vote and uses up no sequence number: the real one is accepted later.
 #[test]
 fn an_order_that_the_leader_did_not_sign_uses_up_nothing() {
     let mut network = network();
@@ -83,7 +83,7 @@ fn an_altered_report_blames_nobody_it_names() {
     assert!(!network.suspects().contains(&replica_node(2)));
 }
 
-/// Claim: what a leader said of its followers' health is not believed again after it said something else.
+/// Claim: a replay of the leader's old health report is ignored after a newer one.
 #[test]
 fn an_old_statement_of_health_is_not_believed_again() {
     let mut network = network();
@@ -112,7 +112,7 @@ fn an_old_statement_of_health_is_not_believed_again() {
     assert_eq!(network.client.refused().get(&Refusal::Stale), Some(&1));
 }
 
-/// What the worker asks a replica of `vote`, signed in the epoch that the network is in.
+/// A worker's request to a replica of `vote`, signed for the network's current epoch.
 fn request(network: &Network, incarnation: u32, timestamp: u64) -> Request {
     let mut request = Request {
         incarnation,
@@ -127,8 +127,8 @@ fn request(network: &Network, incarnation: u32, timestamp: u64) -> Request {
     request
 }
 
-/// Claim: a replica of `vote` answers what the present worker signed in this epoch, its last request again without another signature and
-/// no earlier one; one whose place is somebody else's answers nobody.
+/// Claim: a replica of `vote` answers requests that the current worker signed in this epoch. It answers the last request again
+/// without signing again, and no earlier one. A replaced replica answers nothing.
 #[test]
 fn a_replica_of_vote_answers_what_its_worker_signed() {
     let mut network = Network::new(PlatformConfig {

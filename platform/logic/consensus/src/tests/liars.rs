@@ -55,7 +55,7 @@ fn a_lying_follower_is_outvoted() {
     }
 }
 
-/// More liars than f can stop the set but still not make it lie.
+/// More than f liars can stop the set, but still cannot make it certify a lie.
 #[test]
 fn two_lying_followers_of_four_cannot_certify_a_lie() {
     let mut network = Network::new(config(Suite::Modern, 4, true));
@@ -87,7 +87,7 @@ fn a_leader_that_computes_wrongly_is_outvoted() {
     network.assert_right(1);
 }
 
-/// What a leader may try in its reply about job 1.
+/// A way for a leader to falsify its reply about job 1.
 type Trick = fn(&Membership, &mut Vec<Outcome>, &mut Vec<Vote>);
 
 /// Each trick in a reply that the leader signs properly is caught by the worker, for its reason, and the leader is blamed.

@@ -21,7 +21,7 @@ pub(super) const WORKER: NodeId = NodeId::Worker(SET);
 /// Key number of the worker; replicas have their index, plus 100 per incarnation.
 pub(super) const WORKER_KEY: u32 = 50;
 
-/// What the adversary does with a message from, to: the messages that arrive instead.
+/// Given sender, receiver and message, returns the messages that arrive instead.
 pub(super) type Adversary = Box<dyn FnMut(NodeId, NodeId, Message) -> Vec<Message>>;
 
 pub(super) fn keys(suite: Suite, number: u32) -> Keys {
@@ -145,7 +145,7 @@ impl Network {
         self.hear(events);
     }
 
-    /// Replaces an occupant by a new one with a new key, in a new epoch led by `leader`.
+    /// Replaces a replica by a new incarnation with a new key, in a new epoch led by `leader`.
     pub(super) fn replace(&mut self, index: u8, leader: u8) {
         let incarnation = self.record.replicas[usize::from(index)].incarnation + 1;
         let fresh = keys(self.config.suite, u32::from(index) + 100 * incarnation);
@@ -275,7 +275,7 @@ impl Network {
             .collect()
     }
 
-    /// Who was suspected, each as often as it was.
+    /// The suspected members, once per suspicion.
     pub(super) fn suspects(&self) -> Vec<NodeId> {
         self.told
             .iter()
@@ -286,7 +286,7 @@ impl Network {
             .collect()
     }
 
-    /// That all jobs up to `last` are certified with the right answer.
+    /// Asserts that all jobs up to `last` are certified with the right answer.
     #[track_caller]
     pub(super) fn assert_right(&self, last: u128) {
         let expected: BTreeMap<u128, Outcome> = (1..=last).map(|number| (number, answer(number))).collect();

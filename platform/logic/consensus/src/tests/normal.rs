@@ -67,7 +67,7 @@ fn jobs_that_wait_share_a_batch() {
     assert_eq!(network.client.effort().signed, 4);
 }
 
-/// A client that learns its set late proposes then; a replica that learns it late keeps what came early.
+/// A client that gets its set record late proposes then; a replica that gets it late keeps the messages that came before.
 #[test]
 fn order_of_announcements_does_not_matter() {
     let mut network = Network::new(config(Suite::Modern, 4, true));

@@ -1,4 +1,4 @@
-//! Who takes part: keys, records, jobs and their right answers.
+//! Test fixtures: keys, records, jobs and their right answers.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, OnceLock};
@@ -98,7 +98,7 @@ pub fn first_record(config: &PlatformConfig) -> SetRecord {
     }
 }
 
-/// The next epoch, in which a place has a new occupant.
+/// The record of the next epoch, in which the member at `place` is replaced.
 pub fn with_replaced(config: &PlatformConfig, record: &SetRecord, place: NodeId) -> SetRecord {
     let mut next = record.clone();
     next.epoch.0 += 1;

@@ -1,5 +1,5 @@
-//! What a primary signs when it opens a view, written a second time from the description of the protocol, so that a test can lie
-//! with the keys of a member and not only at the link.
+//! A second implementation of the bytes that a primary signs for a NEW-VIEW, written from the description of the protocol, so
+//! that a test can sign lies with a member's keys and not only alter messages in transit.
 
 use tally_consensus::pbft::{CheckpointProof, NewView, PreparedProof, ViewChange};
 use tally_consensus::{Message, PROTOCOL_VERSION, Vote};
@@ -63,7 +63,7 @@ fn change(it: &ViewChange) -> [u8; 32] {
     digest(&[&bytes])
 }
 
-/// The signature of the replica at `index` under a NEW-VIEW of the set, epoch and view of `message`.
+/// The signature of the replica at `index` over a NEW-VIEW of the set, epoch and view of `message`.
 pub fn new_view(
     config: &PlatformConfig,
     message: &Message,

@@ -20,7 +20,7 @@ mod order;
 mod recovery;
 mod validity;
 
-/// What an invariant may look at: a copy that just took a step.
+/// What an invariant may inspect: the replica instance that just took a step.
 pub struct Facts<'a> {
     pub number: usize,
     pub copy: &'a Copy,
@@ -32,19 +32,19 @@ pub trait Invariant {
     fn step(&mut self, _facts: &Facts<'_>, _out: &[Outgoing]) -> Result<(), String> {
         Ok(())
     }
-    /// The client says something.
+    /// The client emitted an event.
     fn told(&mut self, _event: &ClientEvent) -> Result<(), String> {
         Ok(())
     }
-    /// The client asks for something.
+    /// The client sent a request.
     fn asked(&mut self, _message: &Message) {}
     /// A set record is announced.
     fn learn(&mut self, _record: &SetRecord) {}
-    /// Copy `number` is somebody else from now on.
+    /// Copy `number` is a new incarnation from now on.
     fn replaced(&mut self, _number: usize) {}
 }
 
-/// All of them.
+/// All invariants.
 pub struct Invariants(Vec<Box<dyn Invariant>>);
 
 impl Invariants {

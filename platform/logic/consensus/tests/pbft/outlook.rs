@@ -1,4 +1,4 @@
-//! What a test may ask a world.
+//! Queries and assertions about a test world.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,7 +20,7 @@ impl World {
             .collect()
     }
 
-    /// Demands that everything submitted is answered within so many milliseconds.
+    /// Asserts that everything submitted is answered within the given milliseconds.
     #[track_caller]
     pub fn must_answer(&mut self, millis: u64) {
         let want = self.submitted as usize;
@@ -36,7 +36,7 @@ impl World {
         );
     }
 
-    /// Where every copy is, for messages.
+    /// The state of every copy, for failure messages.
     pub fn describe(&self) -> String {
         self.copies
             .iter()

@@ -18,7 +18,7 @@ pub struct Copy {
     pub index: u8,
     pub replica: Replica,
     pub up: bool,
-    /// Whether its word is its identity's only one: no twin, no tampering.
+    /// Whether it is correct: it has no twin, and its messages are not tampered with.
     pub correct: bool,
 }
 
@@ -105,7 +105,7 @@ impl World {
         world
     }
 
-    /// n replicas in suite `modern`, with the sizes of operation.
+    /// n replicas in suite `modern`, with production sizes.
     pub fn full(n: u8, seed: u64) -> Self {
         let config = config(tally_model::Suite::Modern, n);
         let settings = Settings::of(&config);
@@ -119,7 +119,7 @@ impl World {
         Self::new(config, settings, seed)
     }
 
-    /// Tells a record to everybody that is up.
+    /// Gives a set record to every member that is up.
     pub fn announce(&mut self, record: &SetRecord) {
         self.record = record.clone();
         self.invariants.learn(record);
@@ -131,7 +131,7 @@ impl World {
         self.hear(events);
     }
 
-    /// Tells a record to one copy, if it is up.
+    /// Gives a set record to one copy, if it is up.
     pub fn tell(&mut self, number: usize, record: &SetRecord) {
         self.invariants.learn(record);
         let (now, copy) = (self.now, &mut self.copies[number]);
@@ -142,14 +142,14 @@ impl World {
         }
     }
 
-    /// Puts a new occupant into a place, in a new epoch.
+    /// Replaces a replica by a new incarnation, in a new epoch.
     pub fn replace(&mut self, index: u8) {
         let record = with_replaced(&self.config, &self.record, node(index));
         self.revive(index, record.replicas[usize::from(index)].incarnation);
         self.announce(&record);
     }
 
-    /// Starts a new occupant of a place, of which nobody knows yet.
+    /// Starts a new incarnation of a replica, which the others do not know yet.
     pub fn revive(&mut self, index: u8, incarnation: u32) {
         let number = self.number_of(index);
         self.copies[number] = Copy {
@@ -223,7 +223,7 @@ impl World {
         }
     }
 
-    /// Lets time pass until `done` says so, or for as long as `limit`; whether it said so.
+    /// Advances time until `done` is true, for at most `limit`; returns whether it became true.
     pub fn run_until(&mut self, limit: Duration, done: impl Fn(&Self) -> bool) -> bool {
         let end = self.now + limit;
         while !done(self) {

@@ -1,4 +1,4 @@
-//! OSDI'99, section 4.2: no two correct replicas execute different batches at one place, in whatever views and epochs.
+//! OSDI'99, section 4.2: no two correct replicas execute different batches at one sequence number, in any views and epochs.
 
 use std::collections::BTreeMap;
 

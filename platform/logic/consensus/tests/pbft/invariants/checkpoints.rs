@@ -1,4 +1,4 @@
-//! OSDI'99, section 4.3: correct replicas announce the same state at the same place.
+//! OSDI'99, section 4.3: correct replicas announce the same state at the same sequence number.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! OSDI'99, section 4.2: every (client, t) is executed once, at one place, with one result, and t grows per client.
+//! OSDI'99, section 4.2: every (client, t) is executed once, at one sequence number, with one result, and t grows per client.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

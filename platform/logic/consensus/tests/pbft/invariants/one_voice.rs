@@ -1,5 +1,5 @@
-//! No correct identity says two things for the same (kind, epoch, view, place), and one in a view change says nothing in
-//! the view it left (OSDI'99, section 4.4).
+//! No correct replica sends two different messages for the same (kind, epoch, view, sequence number), and one in a view change
+//! sends none in the view it left (OSDI'99, section 4.4).
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ impl Invariant for OneVoice {
             };
             let (epoch, view) = (sent.message.epoch.0, sent.message.view);
             let words = match &**body {
-                // Passed on for the primary, or its own: the signature names the digest.
+                // Forwarded or its own, a PRE-PREPARE is identified by its signature, which covers the digest.
                 Body::PrePrepare(PrePrepare {
                     sequence, signature, ..
                 }) => (0, *sequence, signature.to_vec()),

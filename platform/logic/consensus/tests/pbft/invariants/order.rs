@@ -1,4 +1,4 @@
-//! Executed prefixes have no gaps, and the state at one place is the same at all correct replicas.
+//! Executed prefixes have no gaps, and the state at one sequence number is the same at all correct replicas.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! A member that came new votes on nothing before it has a certified state, and nothing below it.
+//! A new member does not vote before it has a certified state, nor on sequence numbers up to that checkpoint.
 
 use std::collections::BTreeMap;
 

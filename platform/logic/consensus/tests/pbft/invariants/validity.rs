@@ -1,4 +1,4 @@
-//! What is executed was asked for by the client.
+//! Only requests of the client are executed.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Members that lie, at the link or as twins of themselves.
+//! Members that lie, through altered messages or as twins.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ fn body(message: &Message) -> Option<&Body> {
     }
 }
 
-/// A primary that sends its orders to nobody is left, and everything is answered.
+/// A primary that sends no PRE-PREPAREs is replaced by a view change, and everything is answered.
 #[test]
 fn a_mute_primary_is_left() {
     let mut world = World::small(4, 1);
@@ -48,7 +48,7 @@ fn an_equivocating_primary_splits_nobody() {
     }
 }
 
-/// A primary that orders everything but one slot's requests is left as well: a backup waits for a request, not for any.
+/// A primary that starves one slot's requests is replaced too: a backup waits for a particular request, not for just any.
 #[test]
 fn a_primary_that_starves_one_client_is_left() {
     let mut world = World::small(4, 2);
@@ -64,7 +64,7 @@ fn a_primary_that_starves_one_client_is_left() {
     world.must_answer(3_000);
 }
 
-/// A primary that tells some backups nothing cannot keep them from following: what others hold is passed on.
+/// A primary that sends nothing to some backups cannot keep them from following: the others forward what they have.
 #[test]
 fn a_backup_that_the_primary_ignores_keeps_up() {
     let mut world = World::small(4, 2);

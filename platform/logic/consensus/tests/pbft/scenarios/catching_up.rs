@@ -44,7 +44,7 @@ fn a_replica_that_missed_a_window_gets_a_certified_state() {
             "{}",
             world.describe()
         );
-        // It votes again: without it and another one there is a quorum of its kind.
+        // It votes again: with replica 3 crashed, the quorum needs its vote.
         world.crash(3);
         world.submit(8);
         world.must_answer(1_000);

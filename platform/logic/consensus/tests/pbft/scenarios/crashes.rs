@@ -67,7 +67,7 @@ fn f_dead_primaries_in_a_row_cost_f_views() {
     );
 }
 
-/// With f+1 dead nothing is answered, nothing wrong is said, and the views do not run away: nobody moves without 2f+1.
+/// With f+1 dead nothing is answered, nothing wrong is sent, and view numbers do not keep growing: nobody moves without 2f+1.
 #[test]
 fn without_a_quorum_nothing_is_answered_and_views_stand_still() {
     let mut world = World::small(4, 3);
@@ -83,8 +83,8 @@ fn without_a_quorum_nothing_is_answered_and_views_stand_still() {
     );
 }
 
-/// One member has executed and waits for nothing, one has died, one has left the view, and the primary lacks the commits of the two that
-/// are gone: it is the only one to wait, so it has to leave too, or nobody can join who left.
+/// One member has executed and waits for nothing, one has crashed, and one has left the view. The primary lacks the COMMITs of
+/// the last two. As the only member still waiting it must leave the view too, or nobody could join the view change.
 #[test]
 fn a_primary_that_was_left_alone_leaves_too() {
     let mut world = World::small(4, 3);

@@ -9,7 +9,7 @@ use tally_consensus::pbft::Standing;
 use crate::cast::{WORKER, node, with_replaced};
 use crate::world::World;
 
-/// A new occupant learns, then votes: with it and without another one everything is answered.
+/// A new member copies the state, then votes: everything is answered even when the quorum needs its vote.
 #[test]
 fn a_new_occupant_learns_and_then_votes() {
     for place in 0..4 {
@@ -36,8 +36,8 @@ fn a_new_occupant_learns_and_then_votes() {
     }
 }
 
-/// What was decided, or may have been, before a replacement is executed after it at the same place: a member is replaced at
-/// any moment of a stream of requests.
+/// A batch that was or may have been decided before a replacement is executed at the same sequence number after it. A member is
+/// replaced at any moment of a stream of requests.
 #[test]
 fn a_replacement_loses_and_doubles_nothing() {
     for seed in 0..40 {
@@ -52,7 +52,7 @@ fn a_replacement_loses_and_doubles_nothing() {
     }
 }
 
-/// One after the other, every place gets a new occupant, and the order goes on.
+/// Every member is replaced in turn, and ordering continues.
 #[test]
 fn every_place_can_be_replaced_in_turn() {
     let mut world = World::small(4, 7);
@@ -69,7 +69,7 @@ fn every_place_can_be_replaced_in_turn() {
     world.must_answer(3_000);
 }
 
-/// A replacement that cannot reach anybody delays the others by nothing but its vote.
+/// A replacement that cannot reach anybody costs the others only its vote.
 #[test]
 fn a_learner_that_hears_nothing_does_not_stop_the_others() {
     let mut world = World::small(4, 7);
@@ -120,8 +120,8 @@ fn messages_of_a_past_epoch_are_refused() {
     );
 }
 
-/// Who hears nothing while the others change their members is given the end of the epoch it was in, and after two changes learns
-/// like a new occupant; either way it votes again.
+/// A member that is cut off during a change of members gets the end of its epoch; after two changes it copies the state like a
+/// new member. Either way it votes again.
 #[test]
 fn who_missed_a_change_of_members_catches_up() {
     for changes in 1..=2 {
@@ -132,7 +132,7 @@ fn who_missed_a_change_of_members_catches_up() {
         for place in 0..changes as u8 {
             world.replace(place);
             world.submit(7);
-            // Three of four are enough, and the new occupant is not one of them before it has learned from all three.
+            // Three of four are a quorum, but the new member counts only after it has learned from all three others.
             world.run(2_000);
             if changes == 1 {
                 break;
@@ -151,7 +151,7 @@ fn who_missed_a_change_of_members_catches_up() {
     }
 }
 
-/// More than f new occupants at once are not ordered: nobody leaves the epoch in which what was decided is known.
+/// A change that replaces more than f members at once is not ordered: nobody leaves the epoch that knows what was decided.
 #[test]
 fn more_than_f_new_occupants_at_once_are_not_ordered() {
     let mut world = World::small(4, 3);
@@ -166,8 +166,8 @@ fn more_than_f_new_occupants_at_once_are_not_ordered() {
     }
 }
 
-/// A membership is proposed by the control plane and decided by the members: who was told of another one, or of none, does not
-/// vote for it, and two of four that were told cannot go over alone.
+/// The control plane proposes a membership and the members decide on it. A member that got another record, or none, does not vote
+/// for it, and two of four that got it cannot enter it alone.
 #[test]
 fn a_membership_that_a_quorum_was_not_told_of_is_not_entered() {
     let mut world = World::small(4, 3);
@@ -195,8 +195,8 @@ fn a_membership_that_a_quorum_was_not_told_of_is_not_entered() {
     }
 }
 
-/// Nobody votes under an identity whose votes it may have forgotten: a process that comes back is another incarnation with another
-/// key, and the place's messages are refused from it until the others went over to an epoch that names it.
+/// Nobody votes under an identity whose votes it may have forgotten. A restarted process is a new incarnation with a new key, and
+/// its messages are refused until the others have entered an epoch that names it.
 #[test]
 fn a_restarted_replica_does_not_vote_as_the_one_before() {
     let mut world = World::small(4, 5);

@@ -1,4 +1,4 @@
-//! Messages that are not what they say.
+//! Forged and replayed messages.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -12,7 +12,7 @@ use crate::world::World;
 
 type Tap = Rc<RefCell<Vec<(NodeId, NodeId, Message)>>>;
 
-/// Everything replicas said in a run with a view change and checkpoints.
+/// Every message that replicas sent in a run with a view change and checkpoints.
 fn heard() -> (World, Vec<(NodeId, NodeId, Message)>) {
     let mut world = World::small(4, 11);
     let tap: Tap = Rc::default();
@@ -110,7 +110,7 @@ fn changed<T: Clone>(what: &T, change: impl FnOnce(&mut T), wrap: fn(T) -> Body)
     wrap(forged)
 }
 
-/// Whatever was said, said again later, in the name of the next epoch or changed in one field, moves nobody.
+/// No message changes a replica's state when it is replayed later, relabelled with the next epoch, or altered in one field.
 #[test]
 fn replays_and_forgeries_move_nobody() {
     let (mut world, heard) = heard();
@@ -156,8 +156,8 @@ fn requests(heard: &[(NodeId, NodeId, Message)]) -> Vec<Request> {
     ordered.flatten().collect()
 }
 
-/// A reply does not say which occupant of the worker's place asked, so what an earlier one asked is not answered under the epoch of
-/// a later one, whoever repeats the request.
+/// Replies do not name the worker's incarnation, so a request of a replaced worker is not answered in its successor's epoch,
+/// whoever repeats it.
 #[test]
 fn a_worker_that_was_replaced_is_answered_no_more() {
     let (mut world, heard) = heard();

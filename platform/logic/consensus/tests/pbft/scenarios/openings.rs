@@ -1,4 +1,5 @@
-//! Openings of views that would undo what was decided: by a rule that is too weak, or by a primary that lies with its own keys.
+//! NEW-VIEW messages that would undo a decision: through a rule that is too weak, or a primary that signs a lie with its own
+//! keys.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -18,8 +19,9 @@ fn body(message: &Message) -> Option<&Body> {
     }
 }
 
-/// Of two batches that were prepared at one place in different views the later one is ordered again (OSDI'99, section 4.4): replica 3
-/// alone is prepared in view 0, the others decide otherwise in view 1, and view 2 is opened by what 3 and two of them say.
+/// If two batches were prepared at one sequence number in different views, the later one is ordered again (OSDI'99, section 4.4).
+/// Replica 3 alone is prepared in view 0, the others decide otherwise in view 1, and view 2 is opened from the VIEW-CHANGEs of
+/// replica 3 and two others.
 #[test]
 fn what_a_later_view_decided_outlives_what_an_earlier_one_prepared() {
     let mut world = World::small(4, 1);
@@ -67,8 +69,8 @@ fn what_a_later_view_decided_outlives_what_an_earlier_one_prepared() {
     assert_eq!(first(3), Some(decided), "{}", world.describe());
 }
 
-/// Backups compute O for themselves (OSDI'99, section 4.4): a primary that opens its view without what the changes in it prove, all of it
-/// signed as it should be, is not followed.
+/// Backups compute O for themselves (OSDI'99, section 4.4): they reject a correctly signed NEW-VIEW that omits what its
+/// VIEW-CHANGEs prove.
 #[test]
 fn a_primary_that_forgets_what_was_prepared_is_not_followed() {
     for seed in 0..5 {
@@ -77,11 +79,11 @@ fn a_primary_that_forgets_what_was_prepared_is_not_followed() {
         let config = world.config.clone();
         world.adversary = Some(Box::new(move |from, to, message| {
             let commits = matches!(body(message), Some(Body::Commit(_))) && message.view == 0;
-            // Place 1 is prepared by all in view 0, and decided by replica 3 alone.
+            // Sequence number 1 is prepared by all in view 0, and decided by replica 3 alone.
             if commits && to != node(3) {
                 return Some(Vec::new());
             }
-            // Then the primary is not heard any more, but for what decides.
+            // The primary's messages in view 0 are lost, except PRE-PREPAREs and COMMITs.
             if from == 0
                 && message.view == 0
                 && !matches!(body(message), Some(Body::PrePrepare(_) | Body::Commit(_)))
@@ -119,7 +121,8 @@ fn a_primary_that_forgets_what_was_prepared_is_not_followed() {
     }
 }
 
-/// The pen of this test is that of the replicas: what it signs as they do is accepted.
+/// The test's signing code matches the replicas': signing an unchanged NEW-VIEW gives the same signature, and the view is
+/// entered.
 #[test]
 fn an_opening_that_is_signed_again_is_followed() {
     let mut world = World::small(4, 2);

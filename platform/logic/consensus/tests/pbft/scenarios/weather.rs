@@ -1,4 +1,4 @@
-//! Many seeds: first safety under whatever the seed draws, then a healed core must answer everything.
+//! Many seeds: safety must hold under the random faults of each, and after healing the set must answer everything.
 
 use std::time::Duration;
 
