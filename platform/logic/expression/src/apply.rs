@@ -31,8 +31,8 @@ pub fn apply(operation: Operation, left: &str, right: &str) -> Outcome {
     }
 }
 
-/// The outcome of a job: its operation on its operands, or its whole expression if it has one
-/// ([`tally_model::Dispatch::Whole`]). A text that is no expression gives the failure of its parsing.
+/// The outcome of a job: its operation on its operands, or its whole expression if it has one ([`tally_model::Dispatch::Whole`]).
+/// A text that does not parse gives its parse failure.
 pub fn compute(job: &Job) -> Outcome {
     match &job.expression {
         None => apply(job.operation, &job.left, &job.right),

@@ -178,7 +178,7 @@ fn remedy(character: char) -> &'static str {
     }
 }
 
-/// The problem with the character that `rest` starts with, and how many bytes it covers. `at` is its place.
+/// The problem with the character that `rest` starts with, and how many bytes it covers. `at` is its byte offset.
 pub(crate) fn refuse(rest: &str, at: usize) -> (Diagnostic, usize) {
     let first = rest.chars().next().unwrap_or('\0');
     let name = describe(first);
@@ -225,7 +225,7 @@ fn digit_run(rest: &str) -> (usize, String) {
 mod tests {
     use super::{DIGITS, NAMED};
 
-    /// Binary search needs the order, and a doubled entry would hide one of the two.
+    /// Binary search needs sorted tables, and a duplicate entry would hide the other one.
     #[test]
     fn tables_are_sorted_and_without_doubles() {
         assert!(NAMED.windows(2).all(|pair| pair[0].0 < pair[1].0));

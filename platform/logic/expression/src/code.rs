@@ -52,7 +52,7 @@ pub fn code_help(code: &str) -> Option<&'static str> {
 mod tests {
     use super::*;
 
-    /// Whoever meets a code can look it up.
+    /// Every code has a help page.
     #[test]
     fn every_code_has_a_page() {
         for code in [

@@ -24,7 +24,7 @@ pub enum Operand {
 pub struct Task {
     /// Its position in [`Dag::tasks`].
     pub index: u16,
-    /// What to do.
+    /// The operation to apply.
     pub operation: Operation,
     /// Left operand; refers to lower indices only.
     pub left: Operand,

@@ -1,12 +1,12 @@
-//! Why a text is not an expression: one named failure for machines, diagnostics with places for people.
+//! Why a text is not an expression: a named failure for programs, and diagnostics with locations for people.
 
 use tally_model::{Diagnostic, Failure};
 
 /// A refused text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ParseError {
-    /// The outcome of the request: `syntax`, `too_large`, `too_deep`, `unsupported_number` or `overflow`. Where the
-    /// text has several problems it is that of the first.
+    /// The outcome of the request: `syntax`, `too_large`, `too_deep`, `unsupported_number` or `overflow`. With several problems,
+    /// the first one decides.
     pub failure: Failure,
     /// At least one, at most [`crate::MAX_DIAGNOSTICS`], in the order of the text, each with a place in it.
     pub diagnostics: Vec<Diagnostic>,

@@ -16,7 +16,7 @@ pub(crate) enum NodeKind {
     },
     /// Two operands and an operation.
     Binary {
-        /// What to do.
+        /// The operation to apply.
         operation: Operation,
         /// Left operand.
         left: u32,
@@ -103,7 +103,7 @@ impl Expression {
     }
 }
 
-/// An empty stack would be a bug of the parser; it is an outcome, because a request must end in one.
+/// An empty stack would be a bug in the parser. It becomes an outcome, because every request must end in one.
 fn pop(stack: &mut Vec<Result<Rational, Failure>>) -> Result<Rational, Failure> {
     debug_assert!(!stack.is_empty(), "an arena in postorder");
     stack.pop().unwrap_or(Err(Failure::Internal))

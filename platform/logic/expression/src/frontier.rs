@@ -9,7 +9,7 @@ use crate::dag::{Dag, Operand, Task};
 pub struct ReadyTask {
     /// Its position in [`Dag::tasks`].
     pub index: u16,
-    /// What to do.
+    /// The operation to apply.
     pub operation: Operation,
     /// Left operand, canonical.
     pub left: String,
@@ -46,7 +46,7 @@ struct Progress {
     announced: bool,
     /// Undecided tasks that need the outcome; at 0 it no longer matters.
     demand: u32,
-    /// Whether the `demand` of its operands was lowered for it.
+    /// Whether this task has already lowered the `demand` of its operands.
     released: bool,
 }
 
@@ -58,7 +58,7 @@ enum Known {
 }
 
 impl Frontier {
-    /// Nothing completed yet.
+    /// A frontier with no task completed.
     pub fn new(dag: Dag) -> Self {
         let (first, dependents) = dependents_of(&dag);
         let mut progress = vec![Progress::default(); dag.tasks.len()];
@@ -248,7 +248,7 @@ impl Frontier {
     }
 }
 
-/// Negation of a canonical text is a matter of its sign; 0 has none.
+/// Negates a canonical text by changing its sign; 0 has no sign.
 fn negated_text(text: &str) -> String {
     match text.strip_prefix('-') {
         Some(magnitude) => magnitude.to_owned(),

@@ -23,7 +23,7 @@ pub(crate) const MAX_DIGITS: usize = 1_234;
 // A task is an operation, so its index fits the `u16` that travels in a `TaskId`.
 const _: () = assert!(MAX_NODES <= u16::MAX as usize);
 
-/// The bounds of one parse. Only tests of the machinery itself use others than [`Limits::PUBLIC`].
+/// The limits of one parse. Only this crate's tests use limits other than [`Limits::PUBLIC`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
     /// See [`MAX_TEXT_BYTES`].

@@ -52,7 +52,7 @@ fn too_long(text: &str, limit: usize) -> ParseError {
     ParseError::new(Failure::TooLarge, diagnostic)
 }
 
-/// Adds the problems further on: who pasted one unsupported character has usually pasted more.
+/// Adds the problems in the rest of the text: a text with one unsupported character usually has more.
 fn with_later_problems(mut error: ParseError, mut lexer: Lexer<'_>) -> ParseError {
     while error.diagnostics.len() < MAX_DIAGNOSTICS
         && let Some(item) = lexer.next_token()

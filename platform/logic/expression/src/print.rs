@@ -1,4 +1,4 @@
-//! Tree to text: the fewest parentheses and no spaces, with a stack of its own.
+//! Tree to text: the fewest parentheses and no spaces, using an explicit stack.
 
 use std::fmt::{Display, Formatter, Result, Write};
 

@@ -20,7 +20,7 @@ pub(crate) enum Rational {
         /// At least 1.
         denominator: i64,
     },
-    /// At least one term does not.
+    /// At least one term does not fit a machine word.
     Big(Box<BigRational>),
 }
 

@@ -12,7 +12,7 @@ const UNBOUNDED: Limits = Limits {
     nodes: usize::MAX,
 };
 
-/// A claim must hold within 64 KiB of stack: recursion at these sizes would end the whole test process.
+/// Runs a test on a stack of 64 KiB: recursion at these sizes would abort the whole test process.
 fn on_a_small_stack(claim: impl FnOnce() + Send + 'static) {
     let thread = std::thread::Builder::new().stack_size(64 * 1024).spawn(claim);
     assert!(thread.unwrap().join().is_ok());
@@ -37,7 +37,7 @@ fn a_sum_of_100_000_terms_needs_no_stack() {
     on_a_small_stack(|| assert_eq!(through_everything(&vec!["1"; 100_000].join("+")), "100000"));
 }
 
-/// 32,000 levels of nesting without a level of the tree, and with one each.
+/// 32,000 levels of parentheses: first around one number, then with an operation at each level.
 #[test]
 fn parentheses_32_000_deep_need_no_stack() {
     on_a_small_stack(|| {
@@ -76,7 +76,7 @@ fn a_chain_of_60_000_tasks_needs_no_stack() {
     });
 }
 
-/// The public bounds refuse the same texts with a name, on the same stack.
+/// The public limits refuse the same texts with a named failure, on the same stack.
 #[test]
 fn hostile_nesting_is_refused_by_name_on_a_small_stack() {
     on_a_small_stack(|| {

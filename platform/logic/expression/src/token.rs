@@ -1,4 +1,4 @@
-//! Text to tokens with spans; what is not a token is a diagnostic, and the lexer goes on behind it.
+//! Text to tokens with spans. Invalid input gives a diagnostic, and the lexer continues after it.
 
 use tally_model::{Diagnostic, Failure, Operation, Span};
 
@@ -13,9 +13,9 @@ const SHOWN: usize = 20;
 /// One token.
 #[derive(Clone, Debug)]
 pub(crate) struct Token {
-    /// What it is.
+    /// Its kind.
     pub(crate) kind: TokenKind,
-    /// Where it stands.
+    /// Its location in the text.
     pub(crate) span: Span,
 }
 
@@ -179,7 +179,7 @@ impl<'t> Lexer<'t> {
         ParseError::new(Failure::Syntax, diagnostic)
     }
 
-    /// A run of letters: an infinity or not-a-number by name, or a name where there are no names.
+    /// The error for a run of letters: a name for infinity or not-a-number, or an identifier, which the grammar does not have.
     fn word(&mut self, start: usize) -> ParseError {
         let end = self.skip(start, |byte| byte.is_ascii_alphanumeric() || byte == b'_');
         self.position = end;

@@ -31,7 +31,7 @@ impl Protocol {
         }
     }
 
-    /// What its sets can do when their leader is gone, the default first.
+    /// The ways in which this protocol can replace a lost leader, the default first.
     pub const fn leader_changes(self) -> &'static [LeaderChange] {
         match self {
             Self::Pbft => &[LeaderChange::ViewChange],
@@ -57,7 +57,7 @@ pub enum Suite {
 }
 
 impl Suite {
-    /// What can be chosen, in the order of the documentation.
+    /// The suites that users can choose, in the order of the documentation.
     pub const ALL: &'static [Self] = &[Self::Modern, Self::Report];
     /// Their names and meanings.
     pub const WORDS: &'static [(&'static str, &'static str)] = &[
@@ -77,7 +77,7 @@ impl Suite {
         }
     }
 
-    /// The reverse of [`Suite::name`], for what can be chosen.
+    /// The reverse of [`Suite::name`], for the suites that users can choose.
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|suite| suite.name() == name)
     }
@@ -138,9 +138,9 @@ named!(
 /// Bounds on the number of sets of one operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bounds {
-    /// Never fewer.
+    /// The minimum.
     pub min: u32,
-    /// Never more.
+    /// The maximum.
     pub max: u32,
 }
 
@@ -153,7 +153,7 @@ pub struct Work {
     pub mean: Duration,
     /// How it varies.
     pub distribution: WorkDistribution,
-    /// Whether replicas take as long again.
+    /// Whether replicas also take the service time.
     pub replicas: bool,
     /// For a delay: how much of it is spent computing, in percent from 0 to 100.
     #[serde(default)]
@@ -187,7 +187,7 @@ pub struct Timing {
     pub report_sleep: Duration,
     /// How long answers stay readable.
     pub retention: Duration,
-    /// A member that is not ready by then is replaced.
+    /// A member that is not ready within this time is replaced.
     pub start_timeout: Duration,
 }
 

@@ -1,4 +1,4 @@
-//! A problem in a text somebody wrote, with the place and the remedy. Rendered by the command line and the gateway.
+//! A problem in a user's text, with its location and remedy. Rendered by the command line and the gateway.
 
 use serde::{Deserialize, Serialize};
 
@@ -33,16 +33,16 @@ pub struct Diagnostic {
     pub code: String,
     /// What is wrong, one line: "this divisor is always 0".
     pub message: String,
-    /// Where, if it is about a place.
+    /// Its location in the text, if it has one.
     pub span: Option<Span>,
-    /// Written under the marked place: "2-2 = 0".
+    /// The label under the marked location: "2-2 = 0".
     pub label: Option<String>,
     /// What to do about it.
     pub help: Option<String>,
 }
 
 impl Diagnostic {
-    /// A problem without a place.
+    /// A problem without a location.
     pub fn new(code: impl Into<String>, message: impl Into<String>) -> Self {
         Self {
             code: code.into(),
@@ -53,19 +53,19 @@ impl Diagnostic {
         }
     }
 
-    /// With a place.
+    /// Sets the location.
     pub const fn at(mut self, span: Span) -> Self {
         self.span = Some(span);
         self
     }
 
-    /// With words under the place.
+    /// Sets the label under the location.
     pub fn label(mut self, label: impl Into<String>) -> Self {
         self.label = Some(label.into());
         self
     }
 
-    /// With a remedy.
+    /// Sets the remedy.
     pub fn help(mut self, help: impl Into<String>) -> Self {
         self.help = Some(help.into());
         self

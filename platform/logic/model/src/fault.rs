@@ -37,7 +37,7 @@ pub struct FaultEvent {
     pub kind: FaultType,
     /// Which member.
     pub node: NodeId,
-    /// Tells the member from those that it replaced; an event about an earlier one is ignored.
+    /// The member's incarnation; an event about an earlier incarnation is ignored.
     pub incarnation: u32,
     /// Who noticed: `admin` (probes) or the worker (votes missing).
     pub source: String,

@@ -46,7 +46,7 @@ impl std::fmt::Display for RequestId {
     }
 }
 
-/// 32 digits, written to `room`.
+/// Writes the number to `room` as 32 hexadecimal digits.
 fn hexadecimal(number: u128, room: &mut [u8; 32]) -> &str {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     for (byte, digits) in number.to_be_bytes().iter().zip(room.as_chunks_mut::<2>().0) {

@@ -5,7 +5,7 @@ use crate::Instant;
 /// When a machine wants to be woken, and why.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Deadline {
-    /// The earliest useful moment; never woken before it.
+    /// The machine is never woken before this time.
     pub at: Instant,
     /// The reason, for traces.
     pub reason: &'static str,
@@ -26,9 +26,9 @@ impl Deadline {
 /// Bad input is an error value, a failure of the outside arrives as an event, and a bug in the code is an assertion. `now`
 /// and randomness are arguments. The same machines run under one async driver (`tally-runtime`) and in the simulator.
 pub trait Machine {
-    /// What it is told.
+    /// Its input.
     type Event;
-    /// What it wants done.
+    /// Its output, for the driver to carry out.
     type Command;
 
     /// Handles one event and appends the commands that follow from it to `out`.
@@ -37,6 +37,6 @@ pub trait Machine {
     /// Called at or after [`Machine::deadline`].
     fn wake(&mut self, now: Instant, out: &mut Vec<Self::Command>);
 
-    /// When [`Machine::wake`] is next useful; asked again after every call.
+    /// When [`Machine::wake`] is next due; queried again after every call.
     fn deadline(&self) -> Option<Deadline>;
 }

@@ -25,10 +25,10 @@ pub struct RequestMessage {
 pub struct Job {
     /// The task it answers.
     pub task: TaskId,
-    /// What to do.
+    /// The operation to apply.
     pub operation: Operation,
-    /// With [`crate::Dispatch::Whole`]: the text of the expression to compute instead, whose last operation `operation` is. The operands are
-    /// then empty, which otherwise they never are.
+    /// With [`crate::Dispatch::Whole`]: the text of the expression to compute instead, and `operation` is its root. The operands
+    /// are then empty, which otherwise they never are.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expression: Option<String>,
     /// Left operand, canonical (see [`Outcome::Value`]).
@@ -72,18 +72,18 @@ pub struct TaskMessage {
 pub struct CertifiedTask {
     /// What was computed.
     pub job: Job,
-    /// What came out.
+    /// The result.
     pub outcome: Outcome,
     /// The set that computed it.
     pub set: SetId,
     /// The certificate in the encoding of `tally-consensus`, as hexadecimal digits; none with `protocol = none`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<String>,
-    /// Operands known.
+    /// When its operands were known.
     pub ready: Instant,
-    /// Handed to a worker.
+    /// When it was handed to a worker.
     pub dispatched: Instant,
-    /// Certified answer back at the scheduler.
+    /// When the certified answer reached the scheduler.
     pub done: Instant,
 }
 
@@ -103,7 +103,7 @@ pub struct AnswerMessage {
     /// See [`RequestMessage::tag`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tag: Option<String>,
-    /// For a failure: what went wrong and where, for people.
+    /// For a failure: what went wrong and where, human-readable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
 }

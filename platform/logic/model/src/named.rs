@@ -1,4 +1,4 @@
-//! Enumerations with one name per value, the same in files, flags and JSON, and one explanation: what the documentation says of it.
+//! Enumerations whose values each have one name, the same in files, flags and JSON, and a help text from their doc comment.
 
 macro_rules! named {
     ($(#[$meta:meta])* $name:ident { $($(#[doc = $help:literal])+ $variant:ident = $text:literal),+ $(,)? }) => {

@@ -29,7 +29,7 @@ pub enum Step {
     FirstAnswer,
     /// A layer's depth fell back to 0.
     BacklogDrained,
-    /// A set was told to take no new tasks before it goes.
+    /// A set was told to take no new tasks, so that it can be deleted.
     DrainStarted,
     /// A drained set was deleted.
     SetDeleted,
@@ -69,7 +69,7 @@ pub enum Step {
     FaultCleared,
     /// The policy has no usable signal, so its last decision stands (`value` = sets, `note` = why).
     DecisionHeld,
-    /// What a policy that does not drive would have decided (`value` = sets, `note` = its name and reason).
+    /// What a shadow policy would have decided (`value` = sets, `note` = its name and reason).
     ShadowDecision,
     /// The metrics adapter answered a live autoscaler about a `metric` (`value`; none if it could not, `note` = why).
     MetricServed,
@@ -80,9 +80,9 @@ pub enum Step {
 /// One thing that happened.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Observation {
-    /// When.
+    /// When it happened.
     pub at: Instant,
-    /// What.
+    /// What happened.
     pub step: Step,
     /// The node it is about.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -99,10 +99,10 @@ pub struct Observation {
     /// The name of the external metric it is about.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metric: Option<String>,
-    /// A number whose meaning the step gives.
+    /// A number; its meaning depends on the step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<f64>,
-    /// For people.
+    /// A human-readable remark.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
 }

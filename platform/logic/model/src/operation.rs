@@ -45,7 +45,7 @@ impl Operation {
         Self::ALL.into_iter().find(|op| op.name() == name)
     }
 
-    /// Its symbol or its name, as people write either.
+    /// Parses the symbol or the name of an operation.
     pub fn from_text(text: &str) -> Option<Self> {
         let by_symbol = |op: &Self| text.chars().eq([op.symbol()]);
         Self::from_name(text).or_else(|| Self::ALL.into_iter().find(by_symbol))

@@ -37,10 +37,10 @@ pub struct Versioned {
     pub version: u64,
 }
 
-/// What must hold for a write to happen.
+/// The condition for a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Precondition {
-    /// Nothing.
+    /// No condition.
     Any,
     /// The key does not exist.
     Absent,
@@ -57,7 +57,7 @@ pub enum Put {
     Refused(Option<Versioned>),
 }
 
-/// A key, and the message that is sent if nobody wrote the key before.
+/// A key to write, and the message to send if the key did not exist.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     /// The key.
@@ -84,7 +84,7 @@ pub struct Change {
 pub struct PodSpec {
     /// Which member it runs.
     pub node: NodeId,
-    /// Tells the member from those that it replaced; with the node it makes the pod's name.
+    /// Distinguishes the member from those that it replaced; with the node it makes the pod's name.
     pub incarnation: u32,
     /// The configuration handed to the process, JSON (see `tally_model::PlatformConfig`).
     pub config: String,
@@ -116,7 +116,7 @@ pub struct Pod {
     pub name: String,
     /// Which member it runs.
     pub node: NodeId,
-    /// Tells the member from those that it replaced.
+    /// Distinguishes the member from those that it replaced.
     pub incarnation: u32,
     /// Its state.
     pub phase: PodPhase,

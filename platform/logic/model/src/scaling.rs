@@ -86,7 +86,7 @@ impl Scaler {
     /// The largest N of `fixed-N`.
     pub const MOST_FIXED: u32 = 64;
 
-    /// The autoscaler of Kubernetes that it is a model of; none if it is Tally's own.
+    /// The Kubernetes autoscaler that this policy models; none if it is Tally's own.
     pub const fn model_of(self) -> Option<&'static str> {
         match self {
             Self::Hpa | Self::HpaCpu80 | Self::HpaCpu50 | Self::Hpa1s => {
@@ -128,25 +128,25 @@ named!(
     }
 );
 
-/// Parameters of `hpa`; what is none has the controller's default.
+/// Parameters of `hpa`; those that are none take the controller's default.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct HpaRules {
-    /// What it looks at.
+    /// The metric that it scales on.
     pub metric: HpaMetric,
     /// Tasks per set, or percent of the request; none for the threshold of the platform, or 80 %.
     pub target: Option<f64>,
-    /// How often it looks.
+    /// How often it reconciles.
     pub period: Duration,
-    /// Stabilisation on the way up; with it or the other window the target has a `behavior`.
+    /// The scale-up stabilisation window. If either window is set, the autoscaler has a `behavior`.
     pub up_window: Option<Duration>,
-    /// Stabilisation on the way down.
+    /// The scale-down stabilisation window.
     pub down_window: Option<Duration>,
-    /// Fraction of the target above it that asks for no change.
+    /// How far the metric may be above the target without a change, as a fraction of the target.
     pub up_tolerance: f64,
-    /// Fraction of the target below it that asks for no change.
+    /// How far the metric may be below the target without a change, as a fraction of the target.
     pub down_tolerance: f64,
-    /// Which Kubernetes.
+    /// The Kubernetes version to model.
     pub version: HpaVersion,
 }
 
@@ -192,9 +192,9 @@ impl Drift {
 /// The tasks that the plan will bring to each layer.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Forecast {
-    /// Length of a stretch of time; above zero.
+    /// Length of one time bucket; above zero.
     pub bucket: Duration,
-    /// Tasks of each stretch, from the start of the plan on, per operation in the order of [`crate::Operation::ALL`].
+    /// Tasks in each bucket, from the start of the plan on, per operation in the order of [`crate::Operation::ALL`].
     pub arrivals: [Vec<u32>; 4],
     /// From when on service times are drifted, and by what factor.
     #[serde(default)]
@@ -205,9 +205,9 @@ pub struct Forecast {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Scaling {
-    /// Policies that see every signal and decide for the record only.
+    /// Policies that see every signal, but whose decisions are only recorded.
     pub shadows: Vec<Scaler>,
-    /// What a task may take from ready to answered, for 95 % of the tasks; policies with a model aim at it.
+    /// The target for the 95th percentile of a task's time from ready to answered; policies with a model aim at it.
     pub objective: Duration,
     /// How often the scheduler reports the load of the layers; the interval of policies with a model.
     pub interval: Duration,

@@ -32,7 +32,7 @@ impl MemberRole {
 pub struct Member {
     /// Which member it is.
     pub node: NodeId,
-    /// How many members it replaces; each has a key of its own.
+    /// How many members had this place before it; each incarnation has its own key.
     pub incarnation: u32,
     /// Host and port of its gRPC server.
     pub address: String,
@@ -50,7 +50,7 @@ pub enum SetState {
     Ready,
     /// A member is being replaced; takes no new tasks.
     Fenced,
-    /// Finishes what it has, then goes.
+    /// Finishes its tasks, then is deleted.
     Draining,
 }
 

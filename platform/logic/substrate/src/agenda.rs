@@ -15,7 +15,7 @@ pub struct Agenda<T> {
 }
 
 impl<T> Agenda<T> {
-    /// Without entries.
+    /// An empty agenda.
     pub const fn new() -> Self {
         Self {
             heap: BinaryHeap::new(),
@@ -25,7 +25,7 @@ impl<T> Agenda<T> {
         }
     }
 
-    /// Notes an entry; entries of one instant come out in the order in which they were noted.
+    /// Adds an entry; entries of one instant come out in insertion order.
     pub fn push(&mut self, at: Instant, entry: T) {
         let slot = self.free.pop().unwrap_or_else(|| {
             self.slots.push(None);
@@ -41,7 +41,7 @@ impl<T> Agenda<T> {
         self.heap.len()
     }
 
-    /// Whether there is none.
+    /// Whether there are no entries.
     pub fn is_empty(&self) -> bool {
         self.heap.is_empty()
     }
@@ -73,7 +73,7 @@ impl<T> Default for Agenda<T> {
 mod tests {
     use super::*;
 
-    /// Entries come out by time, those of one instant in the order they were noted, and none before its time.
+    /// Entries come out by time, those of one instant in insertion order, and none before its time.
     #[test]
     fn entries_come_out_in_order() {
         let mut agenda = Agenda::new();

@@ -24,7 +24,7 @@ impl Cluster {
         Self::default()
     }
 
-    /// Creates a pod unless one of that name exists; the index is there if it is new.
+    /// Creates a pod unless one of that name exists; the index is returned only for a new pod.
     pub fn create(&mut self, spec: &PodSpec) -> (Pod, Option<PodIndex>) {
         let name = spec.name();
         if let Some(&PodIndex(index)) = self.alive.get(&name) {
@@ -74,12 +74,12 @@ impl Cluster {
         true
     }
 
-    /// A pod there is or was.
+    /// The pod with this index, alive or gone.
     pub fn pod(&self, index: PodIndex) -> Option<&Pod> {
         self.all.get(index.0 as usize)
     }
 
-    /// A pod that is not gone.
+    /// The live pod with this name.
     pub fn named(&self, name: &str) -> Option<PodIndex> {
         self.alive.get(name).copied()
     }
@@ -91,7 +91,7 @@ impl Cluster {
             .map(|&index| (index, &self.all[index.0 as usize]))
     }
 
-    /// What a new watch is told first: every pod that is not gone.
+    /// The first report of a new watch: every pod that is not gone.
     pub fn list(&mut self) -> Vec<Pod> {
         self.news.clear();
         self.alive().map(|(_, pod)| pod.clone()).collect()

@@ -1,6 +1,6 @@
-//! Harm to the network of one node, for a while: its messages are late, lost, doubled, out of order, or held back.
+//! Temporary network faults of one node: its messages are delayed, lost, duplicated, reordered, or held back.
 //!
-//! One definition for processes, which ask it where they hand a message over, and for the simulated world.
+//! Real processes apply them where they hand a message over; the simulated world uses the same code.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,19 +10,19 @@ use tally_model::{Instant, NodeId};
 
 use crate::link::{LinkConditions, Transit};
 
-/// Harms that one node remembers; those that are over make room for others.
+/// The most faults that one node remembers; those that have ended make room for others.
 const KNOWN_MAX: usize = 64;
 
-/// Which messages of a node are hurt.
+/// Which messages of a node are affected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Flow {
-    /// All of them.
+    /// Both directions.
     #[default]
     Both,
-    /// Those that it is sent.
+    /// Messages to the node.
     Inward,
-    /// Those that it sends.
+    /// Messages from the node.
     Outward,
 }
 
@@ -36,7 +36,7 @@ impl Flow {
     }
 }
 
-/// What happens to them.
+/// What happens to the affected messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Breach {
@@ -47,24 +47,24 @@ pub enum Breach {
     Rough(LinkConditions),
 }
 
-/// What is wrong with the network of a node.
+/// A network fault of one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Harm {
-    /// Which messages are hurt.
+    /// Which messages are affected.
     pub flow: Flow,
-    /// How.
+    /// What happens to them.
     pub does: Breach,
-    /// Others whose messages pass as ever, in both directions.
+    /// Nodes whose messages are not affected, in either direction.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub spared: BTreeSet<NodeId>,
 }
 
-/// Messages that a harm could hurt, also after its end, and those that it did.
+/// The message counters of one fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Count {
-    /// All of its flow.
+    /// Messages in the fault's scope, including those after its end.
     pub seen: u64,
-    /// Those that were late, lost or doubled.
+    /// Messages that were delayed, lost or duplicated.
     pub hurt: u64,
 }
 
@@ -78,14 +78,14 @@ struct Case {
     last: BTreeMap<(NodeId, bool), Instant>,
 }
 
-/// All harms to the network of one node.
+/// All network faults of one node.
 #[derive(Clone, Debug, Default)]
 pub struct Harms {
     cases: Vec<Case>,
 }
 
 impl Harms {
-    /// Begins a harm that ends by itself; one of the same name is forgotten. False if there are too many.
+    /// Starts a fault that ends by itself, replacing one of the same name. False if there are too many.
     pub fn begin(&mut self, name: &str, harm: Harm, now: Instant, until: Instant) -> bool {
         self.cases.retain(|case| case.name != name);
         if self.cases.len() >= KNOWN_MAX {
@@ -103,8 +103,8 @@ impl Harms {
         true
     }
 
-    /// Decides about a message that the node is sent (`inward`) or sends: after how long each copy of it arrives. None does if it is
-    /// lost. `draw` returns uniformly random words.
+    /// For a message that the node receives (`inward`) or sends, returns the delay of each copy; empty if the message is lost.
+    /// `draw` returns uniformly random words.
     pub fn pass(
         &mut self,
         inward: bool,
@@ -119,7 +119,7 @@ impl Harms {
         copies
     }
 
-    /// Each harm that is remembered: its name, what it did so far, and whether it is over.
+    /// Each remembered fault: its name, its counters, and whether it has ended.
     pub fn counts(&self, now: Instant) -> impl Iterator<Item = (&str, Count, bool)> {
         let cases = self.cases.iter();
         cases.map(move |case| (case.name.as_str(), case.count, case.until <= now))
@@ -203,7 +203,7 @@ mod tests {
         harms
     }
 
-    /// Words that are not random, but different.
+    /// A deterministic sequence of distinct words.
     fn words() -> impl FnMut() -> u64 {
         let mut word = 0_u64;
         move || {
@@ -214,7 +214,7 @@ mod tests {
         }
     }
 
-    /// What is held arrives at the end and not before; the other direction, spared nodes and later messages are as ever.
+    /// Held messages arrive when the fault ends, not before. The other direction, spared nodes and later messages are unaffected.
     #[test]
     fn a_held_message_arrives_at_the_end() {
         let mut harms = hurt_by(Breach::Held, Flow::Inward, &[replica(2)]);
@@ -250,7 +250,8 @@ mod tests {
         }
     }
 
-    /// Shares are kept, every message that is hurt is counted, and none is on its way when it is over.
+    /// Messages are lost and duplicated at the configured rates, each affected one is counted, and none is in transit after the
+    /// end.
     #[test]
     fn shares_are_of_all_messages() {
         let conditions = LinkConditions {
@@ -276,7 +277,7 @@ mod tests {
         assert_eq!((count.seen, count.hurt), (10_000, 10_000));
     }
 
-    /// Harms that are over make room; those that last do not.
+    /// Faults that have ended make room; active ones do not.
     #[test]
     fn a_node_remembers_a_limited_number() {
         let harm = Harm {

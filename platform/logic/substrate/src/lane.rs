@@ -7,7 +7,7 @@ use tally_model::Instant;
 use crate::policy::{Policy, QueueId};
 use crate::{MessageId, message::State};
 
-/// See the module.
+/// The messages of one queue, by state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Lane {
     pub(crate) policy: Policy,

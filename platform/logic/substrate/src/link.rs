@@ -14,7 +14,7 @@ pub const PER_MILLION: u32 = 1_000_000;
 pub struct LinkConditions {
     /// How long a message takes at least.
     pub delay: Duration,
-    /// Up to this is added, evenly drawn: messages may overtake each other.
+    /// The maximum extra delay, drawn uniformly; messages may overtake each other.
     pub jitter: Duration,
     /// Probability that it is lost, in millionths.
     pub drop: u32,
@@ -77,14 +77,14 @@ pub enum Transit {
     Lost,
     /// It arrives after this long.
     Arrives(Duration),
-    /// It arrives after the first and again after the second.
+    /// It arrives twice, after each of these delays.
     Twice(Duration, Duration),
 }
 
 /// All links of a network.
 #[derive(Clone, Debug)]
 pub struct Link {
-    /// On every link that is not cut.
+    /// The conditions of every link that is not cut.
     pub conditions: LinkConditions,
     cut: BTreeSet<(NodeId, NodeId)>,
 }

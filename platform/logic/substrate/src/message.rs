@@ -42,7 +42,7 @@ impl Body {
         }
     }
 
-    /// Of these in memory.
+    /// Bytes of the body that are held in memory.
     pub(crate) const fn held(&self) -> usize {
         match self {
             Self::Here(body) => body.len(),
@@ -51,13 +51,13 @@ impl Body {
     }
 }
 
-/// Whether it can be received.
+/// Whether a message can be received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum State {
-    /// Yes; its place in the queue.
+    /// Receivable, at this position in the queue.
     Visible(u64),
-    /// No, it was received; until when.
+    /// Received, and invisible until this time.
     Leased(Instant),
-    /// No, it was sent with a delay; until when.
+    /// Sent with a delay, and invisible until this time.
     Delayed(Instant),
 }

@@ -30,7 +30,7 @@ pub struct Policy {
 }
 
 impl Default for Policy {
-    /// 30 seconds, the default of SQS; nothing is given up.
+    /// 30 seconds, the default of SQS; no dead-letter queue.
     fn default() -> Self {
         Self {
             visibility: Duration::from_secs(30),

@@ -1,4 +1,4 @@
-//! When a write of the store happens.
+//! Evaluates the preconditions of writes and deletes.
 
 use tally_model::Precondition;
 

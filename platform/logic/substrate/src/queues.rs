@@ -30,10 +30,10 @@ pub struct Queues {
     messages: BTreeMap<MessageId, Message>,
     /// Bytes of all bodies.
     bytes: usize,
-    /// Bytes of those that are held here.
+    /// Bytes of the bodies that are held in memory.
     held: usize,
     lanes: BTreeMap<QueueId, Lane>,
-    /// Messages whose placement differs from what was last taken by [`Queues::take_changes`]; `None` if nobody takes.
+    /// Messages whose placement differs from what was last taken by [`Queues::take_changes`]; `None` if changes are not tracked.
     changed: Option<BTreeSet<MessageId>>,
 }
 
@@ -280,7 +280,7 @@ impl Queues {
         }
     }
 
-    /// How full a queue was at the last call of anything else.
+    /// The depth of a queue as of the last other call; it does not expire leases.
     pub fn peek(&self, queue: impl Into<QueueId>) -> Depth {
         let census = self
             .lanes
@@ -293,7 +293,7 @@ impl Queues {
         }
     }
 
-    /// How full a queue is at `now`, with what is delayed.
+    /// The depth of a queue at `now`, including delayed messages.
     pub fn census(&mut self, now: Instant, queue: impl Into<QueueId>) -> Census {
         let queue = queue.into();
         self.expire_into(now, queue);
@@ -321,8 +321,8 @@ impl Queues {
         self.changed.as_ref().is_some_and(|changed| !changed.is_empty())
     }
 
-    /// Where the messages are that changed since the last call; `None` for a deleted one. Several changes of one message
-    /// are one.
+    /// The placement of each message that changed since the last call; `None` for a deleted one. Several changes of one message
+    /// are merged.
     pub fn take_changes(&mut self) -> Vec<(MessageId, Option<Placement>)> {
         let changed = self.changed.as_mut().map(std::mem::take).unwrap_or_default();
         changed
@@ -341,7 +341,7 @@ impl Queues {
         self.bytes
     }
 
-    /// Bytes of those that are held here.
+    /// Bytes of the bodies that are held in memory.
     pub const fn held_bytes(&self) -> usize {
         self.held
     }

@@ -1,4 +1,4 @@
-//! The text form of a receipt: which opening of the queues, which message, which receive.
+//! The text form of a receipt: the generation of the queues, the message, and the receive.
 
 use tally_model::Receipt;
 

@@ -16,7 +16,7 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// What that means for one of the queues.
+    /// The policy that these settings give one queue.
     pub(crate) fn policy(self, queue: QueueName) -> Policy {
         Policy {
             visibility: self.visibility,

@@ -39,7 +39,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// A receipt that was given out, for which body, when its lease ends.
+/// A receipt that was given out, with its body and the end of its lease.
 struct Given {
     queue: QueueName,
     body: String,
@@ -110,7 +110,7 @@ impl Ledger {
                 for (id, (placement, body)) in &self.disk {
                     queues.restore(*id, *placement, body.clone());
                 }
-                // Nobody may act on what was received before.
+                // Receipts from before the restart are stale.
                 for given in &mut self.given {
                     given.until = self.now;
                     assert_eq!(
@@ -317,7 +317,7 @@ fn a_delayed_message_waits_for_its_moment() {
     assert_eq!(queues.receive(second(5), EXTRA, 1)[0].received, 1);
 }
 
-/// Claim: what was received too often before its queue was configured to give up is given up when somebody asks for it.
+/// Claim: a message that was received too often before its queue had a dead-letter queue moves there at the next receive.
 #[test]
 fn a_later_policy_holds_for_earlier_messages() {
     let mut queues = extra(9);
@@ -361,7 +361,7 @@ fn a_lease_of_zero_only_looks() {
     }
 }
 
-/// Claim: of a body that is kept elsewhere nothing is held, and its delivery says so; all else is as with any other.
+/// Claim: a body that is kept elsewhere takes no memory, and its delivery says so; otherwise the message behaves like any other.
 #[test]
 fn a_body_may_be_kept_elsewhere() {
     let mut queues = Queues::persisted(SETTINGS, 1);

@@ -51,8 +51,8 @@ fn apply(view: &mut BTreeMap<String, Versioned>, changes: Vec<Change>) {
 }
 
 proptest! {
-    /// Claim: writes follow their preconditions, versions grow and are never used twice, and whoever applies what a watch
-    /// tells has the keys of the store, however seldom it asks.
+    /// Claim: writes follow their preconditions, versions grow and are never used twice, and applying the changes from a watch
+    /// reproduces the store, however seldom the watch is read.
     #[test]
     fn histories_keep_every_promise(steps in prop::collection::vec(step(), 1..80)) {
         let mut store = Store::new();

@@ -69,7 +69,7 @@ pub(super) fn propose(
     })
 }
 
-/// Reasons to reject a reading before anything is computed.
+/// Rejects an unusable reading before anything is computed.
 fn check(target: PodTarget, reading: &PodReading) -> Result<(), String> {
     let sampled = reading.pods.iter().any(|pod| pod.sample().is_some());
     if !sampled && reading.superfluous.is_empty() {
@@ -85,7 +85,7 @@ fn check(target: PodTarget, reading: &PodReading) -> Result<(), String> {
     }
 }
 
-/// After assumptions were filled in: never in the other direction than without them.
+/// The replicas after assumed samples were filled in; never a change in the opposite direction to the one without them.
 fn cautious(
     target: PodTarget,
     samples: &[Sample],
@@ -106,7 +106,7 @@ fn cautious(
     Ok(replicas)
 }
 
-/// `ceil(ratio * count)`; beyond 32 bits the largest number.
+/// `ceil(ratio * count)`, saturating at 32 bits.
 fn times(ratio: f64, count: usize) -> i32 {
     (ratio * count as f64).ceil() as i32
 }
@@ -141,7 +141,7 @@ impl PodTarget {
         }
     }
 
-    /// What a missing pod is taken to use on the way down.
+    /// The usage assumed for a missing pod when scaling down.
     fn busy(self, request: Option<i64>, compat: Compat) -> i64 {
         match self {
             Self::AverageValue(target) => target,
@@ -183,7 +183,7 @@ fn utilization(percent: i32, samples: &[Sample]) -> Result<Measured, String> {
     })
 }
 
-/// The nearest number of 64 bits.
+/// Saturates to 64 bits.
 fn narrow(wide: i128) -> i64 {
     wide.clamp(i128::from(i64::MIN), i128::from(i64::MAX)) as i64
 }

@@ -5,9 +5,9 @@ use std::time::Duration;
 /// Rules for both directions.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Behavior {
-    /// For growing.
+    /// Rules for scaling up.
     pub up: ScalingRules,
-    /// For shrinking.
+    /// Rules for scaling down.
     pub down: ScalingRules,
 }
 
@@ -16,20 +16,20 @@ pub struct Behavior {
 pub struct ScalingRules {
     /// Each limits the change within its period.
     pub policies: Vec<ScalingPolicy>,
-    /// Which of them counts.
+    /// Which policy applies.
     pub select: Select,
     /// How long recommendations of the past count, at most an hour.
     pub window: Duration,
-    /// Fraction of the target in place of the controller's flag.
+    /// The tolerance, as a fraction of the target; it overrides the controller's flag.
     pub tolerance: Option<f64>,
 }
 
 /// One limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScalingPolicy {
-    /// At most this much,
+    /// The largest change allowed within `period`.
     pub change: Change,
-    /// within this time: 1 s to 1,800 s.
+    /// From 1 s to 1,800 s.
     pub period: Duration,
 }
 
@@ -45,17 +45,17 @@ pub enum Change {
 /// Which of several policies counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Select {
-    /// The one that allows most.
+    /// The policy that allows the largest change.
     #[default]
     Max,
-    /// The one that allows least.
+    /// The policy that allows the smallest change.
     Min,
     /// None: no change in this direction.
     Disabled,
 }
 
 impl Behavior {
-    /// The defaults of an empty behavior; `window` for the way down is the controller's flag.
+    /// The defaults of an empty behavior; `window` is the scale-down window from the controller's flag.
     pub fn defaults(window: Duration) -> Self {
         Self {
             up: ScalingRules::up(),
@@ -63,7 +63,7 @@ impl Behavior {
         }
     }
 
-    /// Everything that Kubernetes would refuse, for people.
+    /// A message for everything that Kubernetes would refuse.
     pub fn problems(&self) -> Vec<String> {
         let up = self.up.problems().into_iter().map(|text| format!("up: {text}"));
         let down = self

@@ -60,7 +60,7 @@ pub struct Evaluated {
     pub kind: String,
     /// Empty if the row and the model agree.
     pub differences: Vec<Difference>,
-    /// Fields that rows of this kind do not have; nothing was made of them.
+    /// Fields that rows of this kind do not have; they were ignored.
     pub ignored: Vec<String>,
 }
 

@@ -7,7 +7,7 @@ pub enum Compat {
     V1_20,
     /// 1.28 to 1.32: as 1.33, but with one tolerance for both directions, compared as 1.20 did.
     V1_28,
-    /// 1.33 to 1.36: as now, but a target at zero replicas is scaled if and only if the minimum is zero.
+    /// 1.33 to 1.36: as 1.37, but a target at zero replicas is scaled if and only if the minimum is zero.
     V1_33,
     /// 1.37: scaling to and from zero is on, and remembered in the condition `ScaledToZero`.
     #[default]
@@ -83,7 +83,7 @@ impl Compat {
 mod tests {
     use super::*;
 
-    /// A version is known by its first two numbers, whatever a vendor writes behind the third.
+    /// A version is recognised by its first two numbers, whatever suffix a vendor adds.
     #[test]
     fn versions_of_vendors_are_known() {
         for (text, compat) in [

@@ -1,4 +1,4 @@
-//! What an autoscaler says about itself.
+//! The status conditions of an autoscaler.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -32,7 +32,7 @@ impl fmt::Display for ConditionType {
     }
 }
 
-/// Why a condition is as it is.
+/// The reason of a condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[allow(
     missing_docs,
@@ -76,7 +76,7 @@ impl fmt::Display for Reason {
 pub struct Condition {
     /// Its status; Kubernetes also knows `Unknown`, which the autoscaler never sets.
     pub holds: bool,
-    /// Why.
+    /// The reason for its status.
     pub reason: Reason,
 }
 
@@ -92,12 +92,12 @@ impl fmt::Display for Condition {
 pub struct Conditions(BTreeMap<ConditionType, Condition>);
 
 impl Conditions {
-    /// Says that `condition` holds, or not.
+    /// Sets the status and reason of `condition`.
     pub fn set(&mut self, condition: ConditionType, holds: bool, reason: Reason) {
         self.0.insert(condition, Condition { holds, reason });
     }
 
-    /// As it was set last.
+    /// The condition as it was last set.
     pub fn get(&self, condition: ConditionType) -> Option<Condition> {
         self.0.get(&condition).copied()
     }

@@ -10,9 +10,9 @@ use crate::Signal;
 /// Requested by every set: one core, in thousandths. A set works on one task at a time, so it uses at most as much.
 const REQUEST: i64 = 1000;
 
-/// Busy time per set, averaged over windows as metrics-server does (`--metric-resolution`, 15 s): a look sees the last
-/// window that has ended, so it is up to two windows old. The scheduler reports sums over a layer, so its sets are taken to
-/// share the work evenly; a set that is not ready yet is unready.
+/// Busy time per set, averaged over windows as metrics-server does (`--metric-resolution`, 15 s): a reconcile sees the last
+/// window that has ended, so it is up to two windows old. The scheduler reports sums over a layer, so its sets are taken to share
+/// the work evenly; a set that is not ready yet is unready.
 #[derive(Clone, Debug)]
 pub(super) struct Cpu {
     /// Percent of the request.
@@ -26,13 +26,13 @@ pub(super) struct Cpu {
 struct Window {
     length: Duration,
     busy: Duration,
-    /// Sets that were ready times the time that they were.
+    /// Ready sets multiplied by the time for which they were ready.
     capacity: f64,
 }
 
 impl Cpu {
     const RESOLUTION: Duration = Duration::from_secs(15);
-    /// A sample that ended this long ago is none.
+    /// A sample that ended this long ago is discarded.
     const STALE_AFTER: Duration = Duration::from_mins(1);
 
     pub(super) fn new(target: i32) -> Self {
@@ -64,7 +64,7 @@ impl Cpu {
         }
     }
 
-    /// The metric as the controller reads it, and how to say it.
+    /// The metric as the controller reads it, and a description of it.
     pub(super) fn metric(&self, signal: &Signal) -> (Metric, String) {
         let sample = self
             .sample
@@ -92,5 +92,5 @@ impl Cpu {
     }
 }
 
-/// Sets that are looked at one by one; a platform has fewer.
+/// The most ready, or starting, sets that are modelled as pods; a platform has fewer.
 const MOST: u32 = 1024;

@@ -9,9 +9,9 @@ use super::{Behavior, ScalingRules};
 /// A number of replicas that the metrics asked for, before stabilisation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Recommendation {
-    /// How many.
+    /// The recommended number of replicas.
     pub replicas: i32,
-    /// When.
+    /// When it was recommended.
     pub at: Instant,
 }
 
@@ -20,7 +20,7 @@ pub struct Recommendation {
 pub struct Event {
     /// Replicas added or removed, above 0.
     pub change: i32,
-    /// When.
+    /// When the step was made.
     pub at: Instant,
     /// True once it was older than every period of its direction; then the next step may take its place.
     pub outdated: bool,
@@ -50,7 +50,7 @@ impl History {
         });
     }
 
-    /// The recommendations there are.
+    /// The recommendations so far.
     pub fn recommended(&self) -> &[Recommendation] {
         self.recommendations.as_deref().unwrap_or_default()
     }
@@ -65,7 +65,7 @@ impl History {
         }
     }
 
-    /// Remembers that the target went from `before` to `after`. A step that changes nothing is none.
+    /// Remembers that the target went from `before` to `after`. Nothing is recorded if they are equal.
     pub fn step(&mut self, now: Instant, behavior: &Behavior, before: i32, after: i32) {
         let change = i32::try_from((i64::from(after) - i64::from(before)).abs()).unwrap_or(i32::MAX);
         if after > before {

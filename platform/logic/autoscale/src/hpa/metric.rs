@@ -1,4 +1,4 @@
-//! One metric: what is wanted of it and what was read.
+//! One metric: its target and its reading.
 
 use super::{Calculation, MetricError, PodSample, Proposal, Reason, Scale, average, total};
 
@@ -20,7 +20,7 @@ pub enum PodTarget {
     AverageValue(i64),
 }
 
-/// The target of a metric that there is once.
+/// The target of a metric that has one value, not one per pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TotalTarget {
     /// Milli-units in all, above 0.
@@ -34,48 +34,48 @@ pub enum TotalTarget {
 pub enum Metric {
     /// CPU or memory of pods.
     Resource {
-        /// What is wanted.
+        /// The target value.
         target: PodTarget,
-        /// What was read.
+        /// The pods' samples, or why there are none.
         reading: Result<PodReading, String>,
     },
     /// CPU or memory of one container of each pod; requests and usage are that container's.
     ContainerResource {
-        /// What is wanted.
+        /// The target value.
         target: PodTarget,
-        /// What was read.
+        /// The pods' samples, or why there are none.
         reading: Result<PodReading, String>,
     },
     /// A custom metric of pods.
     Pods {
         /// Milli-units per pod, above 0.
         target: i64,
-        /// What was read.
+        /// The pods' samples, or why there are none.
         reading: Result<PodReading, String>,
     },
     /// A custom metric of one object.
     Object {
-        /// What is wanted.
+        /// The target value.
         target: TotalTarget,
         /// Milli-units.
         reading: Result<i64, String>,
     },
     /// A metric from outside of the cluster.
     External {
-        /// What is wanted.
+        /// The target value.
         target: TotalTarget,
         /// Milli-units of every series; they are added up.
         reading: Result<Vec<i64>, String>,
     },
     /// A type that this version does not know.
     Unknown {
-        /// How the type is called.
+        /// The name of the type.
         name: String,
     },
 }
 
 impl Metric {
-    /// True if the metric exists without pods, so that it can tell when to leave zero.
+    /// True if the metric exists without pods, so that it can trigger scaling from zero.
     pub const fn lives_without_pods(&self) -> bool {
         matches!(self, Self::Object { .. } | Self::External { .. })
     }
@@ -116,7 +116,7 @@ impl Metric {
         proposal.map_err(error)
     }
 
-    /// The reason of a condition if this metric is of no use.
+    /// The condition's reason if this metric is invalid.
     const fn failure(&self) -> Reason {
         match self {
             Self::Resource { .. } => Reason::FailedGetResourceMetric,

@@ -16,7 +16,7 @@ pub struct ExternalObject {
     pub target: String,
     /// The metric's name.
     pub metric: String,
-    /// What is wanted of it.
+    /// The metric's target value.
     pub wanted: TotalTarget,
 }
 
@@ -25,7 +25,7 @@ pub struct ExternalObject {
 pub struct AverageObject {
     /// Bounds and behavior.
     pub spec: Spec,
-    /// Each metric's name, and what is wanted of it.
+    /// The name and target of each metric.
     pub metrics: Vec<(String, PodTarget)>,
 }
 
@@ -33,7 +33,7 @@ impl ExternalObject {
     /// Reads the `spec` of an `autoscaling/v2` (or `v2beta2`) object of this Kubernetes.
     ///
     /// # Errors
-    /// What of it cannot be modelled from a recorded external signal, for people.
+    /// A message that names what cannot be modelled from a recorded external signal.
     pub fn read(spec: &Value, compat: Compat) -> Result<Self, String> {
         let written = ObjectSpec::deserialize(spec).map_err(|error| format!("the spec: {error}"))?;
         let [
@@ -67,7 +67,7 @@ impl AverageObject {
     /// Reads the `spec` of an `autoscaling/v2` (or `v2beta2`) object of this Kubernetes.
     ///
     /// # Errors
-    /// What of it cannot be modelled from averages over pods, for people.
+    /// A message that names what cannot be modelled from averages over pods.
     pub fn read(spec: &Value, compat: Compat) -> Result<Self, String> {
         let written = ObjectSpec::deserialize(spec).map_err(|error| format!("the spec: {error}"))?;
         let metric = |metric: &MetricSpec| {
@@ -153,7 +153,7 @@ struct Reference {
     name: String,
 }
 
-/// A metric as a spec wants it, or as a status tells it.
+/// A metric in a spec (its target) or in a status (its current value).
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct MetricSpec {
@@ -186,7 +186,7 @@ struct Amount {
 }
 
 impl ObjectSpec {
-    /// Its bounds and behavior, for a Kubernetes.
+    /// The bounds and behavior, for one Kubernetes version.
     fn model(self, compat: Compat) -> Result<Spec, String> {
         let mut model = Spec::new(self.min_replicas.unwrap_or(1), self.max_replicas);
         model.compat = compat;
@@ -228,7 +228,7 @@ impl MetricSpec {
     }
 }
 
-// A rule that is not known here must not be left out of what is decided again.
+// Unknown fields are refused, so that a replay never silently ignores a rule.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct BehaviorSpec {
@@ -242,7 +242,7 @@ struct BehaviorSpec {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct RulesSpec {
     stabilization_window_seconds: Option<u64>,
-    /// Since 1.33 (feature `HPAConfigurableTolerance`); a server that does not know it does not have it in its objects.
+    /// Since 1.33 (feature `HPAConfigurableTolerance`); a server without the feature omits the field.
     tolerance: Option<String>,
     select_policy: Option<SelectSpec>,
     policies: Option<Vec<PolicySpec>>,
@@ -271,7 +271,7 @@ enum PolicyKind {
 }
 
 impl RulesSpec {
-    /// What it says, and the defaults for the rest.
+    /// Overrides the defaults in `rules` with the fields that are set.
     fn over(self, mut rules: ScalingRules) -> Result<ScalingRules, String> {
         if let Some(seconds) = self.stabilization_window_seconds {
             rules.window = Duration::from_secs(seconds);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tally_model::Instant;
 
-/// What a pod is to a metric.
+/// How a metric treats a pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PodState {
     /// Its sample counts.
@@ -13,18 +13,18 @@ pub enum PodState {
     Unready,
     /// It has no sample: it counts as idle on the way up and as busy on the way down.
     Missing,
-    /// Failed or going away: it is as if it were not there.
+    /// Failed or being deleted: left out entirely.
     Ignored,
 }
 
 /// One pod as a metric sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PodSample {
-    /// What it is; a counted pod without usage is missing.
+    /// How it is treated; a counted pod without usage is missing.
     pub state: PodState,
     /// Usage in milli-units, if there is a sample.
     pub usage: Option<i64>,
-    /// Requested amount in milli-units, if every container says one; only utilization needs it.
+    /// Requested amount in milli-units, if every container has a request; only utilization needs it.
     pub request: Option<i64>,
 }
 
@@ -89,11 +89,11 @@ pub struct Pod {
     pub started: Option<Instant>,
     /// The newest sample of the metric, if there is one.
     pub sample: Option<Sample>,
-    /// Requested amount in milli-units, if every container says one.
+    /// Requested amount in milli-units, if every container has a request.
     pub request: Option<i64>,
 }
 
-/// How long a young pod is given; both are flags of the controller.
+/// Grace periods of a newly started pod; both are flags of the controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Youth {
     /// While a pod is younger than this, its samples count only if all of their window lies after it became ready.
@@ -113,7 +113,7 @@ impl Default for Youth {
 }
 
 impl Pod {
-    /// What this pod is to a metric. `is_cpu`: the metric is the resource `cpu`, the only one that waits for readiness.
+    /// How a metric treats this pod. `is_cpu`: the metric is the resource `cpu`, the only one that waits for readiness.
     pub fn state(&self, is_cpu: bool, now: Instant, youth: &Youth) -> PodState {
         if self.deleting || self.phase == Phase::Failed {
             return PodState::Ignored;

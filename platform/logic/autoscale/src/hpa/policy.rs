@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{Decision, Policy, Rules, Signal};
 
-/// Looks once per period; between two looks the last decision stands.
+/// Reconciles once per period; in between, the last decision stands.
 #[derive(Clone, Debug)]
 pub struct HpaPolicy {
     name: Scaler,
@@ -26,7 +26,7 @@ pub struct HpaPolicy {
     why: String,
 }
 
-/// What is looked at.
+/// The metric that the policy scales on.
 #[derive(Clone, Debug)]
 enum Source {
     /// The depth of the layer, an external metric; thousandths of a task per set.
@@ -36,7 +36,7 @@ enum Source {
 }
 
 impl HpaPolicy {
-    /// As `rules.hpa` says.
+    /// A policy with the parameters of `rules.hpa`.
     pub fn new(rules: Rules) -> Self {
         Self::preset(Scaler::Hpa, rules)
     }
@@ -77,12 +77,12 @@ impl HpaPolicy {
         }
     }
 
-    /// Another policy changed the number of sets; the next look starts from it.
+    /// Another policy changed the number of sets; the next reconcile starts from that number.
     pub(crate) const fn adopt(&mut self, sets: u32) {
         self.wanted = sets;
     }
 
-    /// Skips a look because scaling is off.
+    /// Skips a reconcile because scaling is off.
     pub(crate) fn pass(&mut self, now: Instant) {
         if self.next_look.is_none_or(|next| now >= next) {
             self.next_look = Some(now + self.period);
@@ -131,11 +131,11 @@ fn milli(count: u64) -> i64 {
     i64::try_from(count.saturating_mul(1000)).unwrap_or(i64::MAX)
 }
 
-/// What `hpa` says as Kubernetes would be told it. A behavior is there if one of its windows is.
+/// The `hpa` settings as a Kubernetes spec. It has a behavior if either window is set.
 fn spec(rules: &Rules, hpa: &HpaRules) -> Spec {
     let rules = match hpa.metric {
         HpaMetric::Queue => *rules,
-        // Without a pod there is no sample of one, so Kubernetes refuses a minimum of zero here.
+        // Without pods there are no CPU samples, so Kubernetes refuses a minimum of zero here.
         HpaMetric::Cpu => rules.at_least_one(),
     };
     let mut spec = Spec::new(whole(rules.min()), whole(rules.max()));
@@ -182,7 +182,7 @@ impl Policy for HpaPolicy {
         let least = u64::try_from(self.spec.min).unwrap_or(0);
         self.wanted = self.rules.clamp(previous.map_or(0, u64::from).max(least));
         if self.wanted == 0 {
-            // A layer that is empty from the start was not paused by anybody.
+            // A layer that starts with no sets counts as scaled to zero, not as paused by a user.
             let conditions = &mut self.state.conditions;
             conditions.set(ConditionType::ScaledToZero, true, Reason::ScaledToZero);
         }

@@ -15,12 +15,12 @@ pub struct Proposal {
     pub usage: i64,
 }
 
-/// Why a metric asks for nothing.
+/// Why a metric gives no proposal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetricError {
     /// For the condition `ScalingActive`.
     pub reason: Reason,
-    /// For people.
+    /// The cause, human-readable.
     pub message: String,
 }
 
@@ -35,7 +35,7 @@ impl std::error::Error for MetricError {}
 /// What all metrics together ask for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proposals {
-    /// The largest valid one.
+    /// The largest valid proposal.
     pub replicas: i32,
     /// One per metric, in their order.
     pub each: Vec<Result<Proposal, MetricError>>,

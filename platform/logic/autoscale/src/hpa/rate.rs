@@ -10,7 +10,7 @@ use super::{Behavior, Change, Compat, History, Reason, ScalingRules, Select, Spe
 pub struct Limited {
     /// Replicas.
     pub replicas: i32,
-    /// `DesiredWithinRange` if nothing did.
+    /// The limit that applied; `DesiredWithinRange` if none did.
     pub reason: Reason,
 }
 
@@ -139,7 +139,7 @@ impl Past<'_> {
     }
 }
 
-/// The nearest number of 32 bits.
+/// Saturates to 32 bits.
 fn narrow(wide: i64) -> i32 {
     wide.clamp(i64::from(i32::MIN), i64::from(i32::MAX)) as i32
 }

@@ -21,18 +21,18 @@ pub struct State {
 /// What one reconcile decided.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
-    /// Replicas there are to be; as many as asked for now if the metrics were of no use.
+    /// The desired replicas; equal to `current` if the metrics were unusable.
     pub desired: i32,
-    /// Replicas that were asked for before.
+    /// `spec.replicas` before this reconcile.
     pub current: i32,
     /// What the metrics said, if they were read.
     pub proposals: Option<Result<Proposals, MetricError>>,
-    /// True if this empties a target that the autoscaler may fill again.
+    /// True if this scales the target to zero, and the autoscaler may scale it up again.
     empties: bool,
 }
 
 impl Outcome {
-    /// True if the scale must be written; tell the result with [`written`].
+    /// True if the scale must be written; report the result with [`written`].
     pub const fn rescales(&self) -> bool {
         self.desired != self.current
     }
@@ -101,7 +101,7 @@ const fn leaves_zero(spec: &Spec, emptied: bool, without_pods: bool) -> bool {
     }
 }
 
-/// What the metrics ask for, stabilised and limited; as before if they are of no use.
+/// The metrics' proposal, stabilised and rate-limited; the current size if they are unusable.
 fn by_metrics(
     spec: &Spec,
     state: &mut State,
@@ -146,7 +146,7 @@ fn by_metrics(
     limited.replicas
 }
 
-/// Tells how writing the scale ended, after an outcome that [`Outcome::rescales`].
+/// Records whether writing the scale succeeded, after an outcome that [`Outcome::rescales`].
 pub fn written(spec: &Spec, state: &mut State, now: Instant, outcome: &Outcome, succeeded: bool) {
     if !outcome.rescales() {
         return;

@@ -14,22 +14,22 @@ use super::{ConditionType, Metric, Outcome, Scale, Spec, State, reconcile, writt
 /// One reconcile of the live controller.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Look {
-    /// When; looks are in the order of time.
+    /// When it happened; reconciles are in time order.
     pub at: Instant,
     /// The target as the controller found it.
     pub scale: Scale,
-    /// What it read.
+    /// The metrics that it read.
     pub metrics: Vec<Metric>,
     /// Its status afterwards; none if that was not recorded.
     pub live: Option<Live>,
 }
 
-/// The status of a live autoscaler after a look.
+/// The status of a live autoscaler after a reconcile.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Live {
     /// `desiredReplicas`.
     pub desired: i32,
-    /// Milli-units per replica in `currentMetrics`, one for each metric that tells them.
+    /// Milli-units per replica in `currentMetrics`, one for each metric that reports them.
     pub averages: Vec<Option<i64>>,
     /// Status and reason of every condition: `True/ReadyForNewScale`.
     pub conditions: BTreeMap<ConditionType, String>,
@@ -46,16 +46,16 @@ pub struct Mismatch {
     pub model: String,
 }
 
-/// What the model made of a look.
+/// The model's decision for one reconcile.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decided {
-    /// Replicas there are to be; none if it decided nothing, because no metric was of use.
+    /// The desired replicas; none if no metric was usable.
     pub desired: Option<i32>,
-    /// Empty if the live controller says the same; none if nobody knows what it says.
+    /// Empty if the live controller agrees; none if its status was not recorded.
     pub mismatches: Option<Vec<Mismatch>>,
 }
 
-/// Decides every look in turn and returns the decisions in the same order. Where the model changes the scale, the write is
+/// Replays every reconcile in turn and returns the decisions in the same order. Where the model changes the scale, the write is
 /// assumed to succeed.
 pub fn replay(spec: &Spec, looks: &[Look]) -> Vec<Decided> {
     let mut state = State::default();
@@ -73,15 +73,15 @@ pub fn replay(spec: &Spec, looks: &[Look]) -> Vec<Decided> {
     looks.iter().map(decide).collect()
 }
 
-/// Replicas there are to be, if a metric was of use.
+/// The desired replicas, if a metric was usable.
 fn desired(outcome: &Outcome) -> Option<i32> {
     outcome.error().is_none().then_some(outcome.desired)
 }
 
-/// Everything that both say, and differently.
+/// The fields that both the live controller and the model have, and in which they differ.
 fn mismatches(live: &Live, outcome: Option<&Outcome>, state: &State) -> Vec<Mismatch> {
     let mut told: Vec<(String, String, String)> = Vec::new();
-    // A controller that read nothing leaves the number of before in its status.
+    // A controller that read no metric leaves the previous number in its status.
     if let Some(desired) = outcome.and_then(desired) {
         told.push((
             "desiredReplicas".to_owned(),
@@ -97,7 +97,7 @@ fn mismatches(live: &Live, outcome: Option<&Outcome>, state: &State) -> Vec<Mism
             Some((field, format!("{average}m"), format!("{}m", proposal.usage)))
         }));
     }
-    // `ScaledToZero` is younger than the versions whose status can be compared.
+    // `ScaledToZero` is newer than the versions whose status can be compared.
     let compared = [
         ConditionType::AbleToScale,
         ConditionType::ScalingActive,

@@ -1,12 +1,12 @@
-//! The scale subresource of what is scaled.
+//! The scale subresource of the target.
 
 /// Numbers of replicas, and whether their pods can be found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Scale {
     /// Replicas asked for (`spec.replicas`): "current" in every rule.
     pub spec: i32,
-    /// Replicas there are (`status.replicas`): used for average values of objects and external metrics, and to see
-    /// that a value has no pods at all.
+    /// Replicas that exist (`status.replicas`): used for average values of objects and external metrics, and to see that a value
+    /// has no pods at all.
     pub status: i32,
     /// Running and ready replicas: used only for values of objects and external metrics.
     pub ready: i32,
@@ -15,7 +15,7 @@ pub struct Scale {
 }
 
 impl Scale {
-    /// `replicas` asked for, there, and ready.
+    /// A scale in which `replicas` are requested, exist and are ready.
     pub const fn settled(replicas: i32) -> Self {
         Self {
             spec: replicas,

@@ -7,9 +7,9 @@ use super::{Behavior, Compat, Tolerance};
 /// How metrics are compared with their targets.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Calculation {
-    /// What is close enough.
+    /// How far a metric may be from its target without a change.
     pub tolerance: Tolerance,
-    /// Which Kubernetes.
+    /// The Kubernetes version to model.
     pub compat: Compat,
 }
 
@@ -22,12 +22,12 @@ pub struct Spec {
     pub max: i32,
     /// Limits on steps; without them the older rules apply (at most double, and a window for the way down only).
     pub behavior: Option<Behavior>,
-    /// The flag for tolerance.
+    /// The controller's tolerance flag.
     pub tolerance: Tolerance,
-    /// The flag for how long recommendations hold the way down, 300 s by default; used without behavior only, because
-    /// a behavior says its own.
+    /// The controller's flag for the scale-down stabilisation window, 300 s by default; unused with a behavior, which has its
+    /// own.
     pub downscale_stabilization: Duration,
-    /// Which Kubernetes.
+    /// The Kubernetes version to model.
     pub compat: Compat,
 }
 
@@ -55,7 +55,7 @@ impl Spec {
         }
     }
 
-    /// Everything that Kubernetes would refuse, for people; empty if it would accept.
+    /// A message for everything that Kubernetes would refuse; empty if it would accept the spec.
     pub fn problems(&self) -> Vec<String> {
         let mut problems = Vec::new();
         if self.min < 0 {

@@ -17,8 +17,8 @@ pub fn down_only(history: &mut History, now: Instant, proposal: i32, window: Dur
     stable
 }
 
-/// With behavior: no more than the smallest recommendation of the window for the way up, no fewer than the largest of
-/// the window for the way down. Remembers `proposal`, and says which window would be to blame for a difference.
+/// With behavior: scales up to at most the smallest recommendation in the scale-up window, and down to at least the largest in
+/// the scale-down window. Remembers `proposal`, and returns the reason to report if the result differs from it.
 pub fn both_ways(
     history: &mut History,
     now: Instant,

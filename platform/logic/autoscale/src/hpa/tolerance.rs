@@ -30,7 +30,7 @@ impl Tolerance {
         }
     }
 
-    /// With the tolerances that a behavior sets in place of the flag's, which is all that 1.32 and before know.
+    /// Applies the tolerances of a behavior over the flag's. Versions up to 1.32 know only the flag.
     pub(super) fn overridden(self, behavior: Option<&Behavior>, compat: Compat) -> Self {
         let Some(behavior) = behavior.filter(|_| compat.has_tolerance_interval()) else {
             return self;

@@ -7,7 +7,7 @@ pub(super) fn sum(series: &[i64]) -> i64 {
     series.iter().fold(0, |sum, &value| sum.saturating_add(value))
 }
 
-/// Proposes replicas for a metric of an object or from outside.
+/// Proposes replicas for an object metric or an external metric.
 ///
 /// # Errors
 /// A value needs pods to count.
@@ -44,7 +44,7 @@ fn by_value(target: i64, usage: i64, scale: &Scale, by: &Calculation) -> Result<
     })
 }
 
-/// As many replicas as have the target each. Without replicas the ratio is infinite, or NaN if there is nothing to do.
+/// Enough replicas that each has at most the target. Without replicas the ratio is infinite, or NaN if the usage is zero.
 fn by_average(target: i64, usage: i64, scale: &Scale, by: &Calculation) -> Proposal {
     let there = f64::from(scale.status);
     let ratio = usage as f64 / (target as f64 * there);

@@ -81,7 +81,7 @@ fn the_left_failure_wins_in_any_order() {
     }
 }
 
-/// What a failure makes irrelevant is not handed out, while what still decides the answer is.
+/// Tasks that a failure makes irrelevant are not handed out; those that can still decide the answer are.
 #[test]
 fn tasks_that_no_longer_matter_are_not_dispatched() {
     let mut frontier = frontier("((1/0)+((2*3)*4)) + 1");
@@ -105,7 +105,7 @@ fn tasks_that_no_longer_matter_are_not_dispatched() {
     );
 }
 
-/// An outcome known beforehand saves the task and those that only it needed.
+/// A task that is completed in advance is skipped, and so are the tasks that only it needed.
 #[test]
 fn an_early_completion_saves_what_it_needed() {
     let mut frontier = frontier("(1+2)*3");
@@ -113,7 +113,7 @@ fn an_early_completion_saves_what_it_needed() {
     assert_eq!((frontier.ready(), frontier.answer()), (vec![], Some(value("9"))));
 }
 
-/// A failure that is not of the arithmetic, a deadline, propagates like any other; negation leaves it as it is.
+/// A failure of the platform, here a deadline, propagates like any other; negation leaves it unchanged.
 #[test]
 fn platform_failures_propagate_through_negation() {
     let mut frontier = frontier("-(-(1+2)*4)");

@@ -28,8 +28,8 @@ fn ours(text: &str) -> String {
         .to_string()
 }
 
-/// 2,000 seeded expressions have the value that a recursive evaluator over unbounded rationals gives them; and the
-/// sample is worth something: it holds values, both failures, fractions and numbers beyond a machine word.
+/// 2,000 seeded expressions have the value that a recursive evaluator over unbounded rationals gives them; and the sample is
+/// varied: it holds values, both failures, fractions and numbers beyond a machine word.
 #[test]
 fn the_naive_evaluator_agrees() {
     let mut seen = [0_u32; 4];
@@ -76,7 +76,7 @@ for line in sys.stdin:
     except Failed as failure: print("error:%s" % failure)
 "#;
 
-/// The same 2,000 expressions have the value that Python gives them. Without Python this says so and claims nothing.
+/// The same 2,000 expressions have the value that Python gives them. Without Python the test says so and is skipped.
 #[test]
 fn python_fractions_agree() {
     let spawned = Command::new("python3")

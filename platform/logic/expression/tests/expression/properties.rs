@@ -16,7 +16,7 @@ fn generated() -> impl Strategy<Value = String> {
     (any::<u64>(), 0_u64..40).prop_map(|(seed, size)| expression(&mut Random(seed), size))
 }
 
-/// Texts of the grammar's own characters and their lookalikes reach deeper than arbitrary ones.
+/// Texts made of the grammar's characters and their lookalikes get further into the parser than arbitrary ones.
 fn almost_expressions() -> impl Strategy<Value = String> {
     prop_oneof![
         "[0-9.()+*/ -]{0,40}",
@@ -53,7 +53,7 @@ fn fold(frontier: &mut Frontier, seed: u64) -> Option<Outcome> {
     }
 }
 
-/// As one task that carries the text, computed at once.
+/// Computes the expression as a single task that carries its text.
 fn whole(text: &str) -> Option<Outcome> {
     let tree = parse(text).unwrap();
     let last = tree.dag().tasks.last().map(|task| task.operation);
@@ -77,7 +77,7 @@ fn whole(text: &str) -> Option<Outcome> {
 }
 
 proptest! {
-    /// An expression comes to the same, value or failure, whether its operations are tasks or it is one task as a whole.
+    /// An expression has the same outcome, value or failure, whether it is split into tasks or computed whole.
     #[test]
     fn whole_and_in_parts_come_to_the_same(text in generated(), order in any::<u64>()) {
         let parts = fold(&mut Frontier::new(parse(&text).unwrap().dag()), order);
@@ -106,7 +106,7 @@ proptest! {
         }
     }
 
-    /// Tasks stand in dependency order, with levels one above their operands, places in the text and one parent.
+    /// Tasks are in dependency order, each with a level one above its operands, a span in the text and one parent.
     #[test]
     fn a_dag_is_in_dependency_order(text in generated()) {
         let dag = parse(&text).unwrap().dag();

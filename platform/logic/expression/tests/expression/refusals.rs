@@ -163,7 +163,7 @@ const CHARACTERS: &[Row] = &[
     ("\u{bd}", "syntax", "F0414", "\u{bd}", "write a fraction with '/'"),
 ];
 
-/// The tables hold: one failure, the code, the exact place, the words.
+/// Every row of the tables gives its failure, code, exact span and wording.
 #[test]
 fn every_refusal_names_place_and_remedy() {
     for &(text, failure, code, place, words) in GRAMMAR.iter().chain(CHARACTERS) {
@@ -229,7 +229,7 @@ fn several_foreign_characters_are_reported_at_once() {
     );
 }
 
-/// A limit marks what is beyond it, on a character boundary even where the limit cuts one in two.
+/// The span marks the text beyond the limit, and starts on a character boundary even if the limit splits a character.
 #[test]
 fn a_text_too_long_is_marked_where_it_begins_to_be() {
     let text = format!("{}\u{2212}{}", "1".repeat(65_535), "1".repeat(10));

@@ -191,7 +191,7 @@ fn limits_are_exact() {
     }
 }
 
-/// What a worker answers: operands, result. Only canonical operands are operands.
+/// Operands and the result that a worker gives for them. Only canonical operands are accepted.
 #[test]
 fn apply_takes_canonical_operands_and_gives_a_canonical_outcome() {
     let huge = "9".repeat(1_235);

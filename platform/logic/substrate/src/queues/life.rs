@@ -55,7 +55,7 @@ impl Queues {
         }
     }
 
-    /// Leases a message that was just taken out of the line.
+    /// Leases a message that was just removed from the visible ones.
     pub(super) fn lease(&mut self, id: MessageId, until: Instant) -> Option<Delivery> {
         let serial = self.next_receipt;
         self.next_receipt += 1;

@@ -26,7 +26,7 @@ struct Wanted {
     text: String,
 }
 
-/// What came out.
+/// The model's result for a row.
 #[derive(Debug, Default)]
 pub(super) struct Got {
     pub(super) replicas: Option<i32>,
@@ -34,7 +34,7 @@ pub(super) struct Got {
     pub(super) usage: Option<i64>,
     pub(super) error: Option<String>,
     pub(super) conditions: Conditions,
-    /// The reason that a bare reason is compared with.
+    /// Compared with an expected reason that names no condition.
     pub(super) reason: Option<Reason>,
     pub(super) log_len: Option<usize>,
 }
@@ -138,7 +138,7 @@ fn compare<T: PartialEq + ToString>(
 }
 
 impl Wanted {
-    /// The same condition, in the same form, as it came out.
+    /// The model's result for this condition, in the same form as the expectation.
     fn as_found(&self, got: &Got) -> String {
         match self.condition {
             Some(condition) => got.conditions.describe(condition),

@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 
 use super::Problem;
 
-/// All problems so far, and the fields of the row being read that mean nothing.
+/// All problems so far, and the unknown fields of the current row.
 #[derive(Debug, Default)]
 pub(super) struct Sink {
     problems: RefCell<Vec<Problem>>,
@@ -23,7 +23,7 @@ impl Sink {
         self.problems.into_inner()
     }
 
-    /// What [`Fields::finish`] has found since this was last asked.
+    /// Takes the unknown fields that [`Fields::finish`] has found since the last call.
     pub(super) fn take_ignored(&self) -> Vec<String> {
         self.ignored.take()
     }
@@ -40,7 +40,7 @@ impl Sink {
 /// The fields of one object of a row.
 #[derive(Debug)]
 pub(super) struct Fields<'a> {
-    /// As people call the row.
+    /// The row's name in messages.
     pub(super) row: String,
     /// Where the object is in its row: empty, or `pods[2].`.
     path: String,
@@ -49,7 +49,7 @@ pub(super) struct Fields<'a> {
     sink: &'a Sink,
 }
 
-/// Fields for people.
+/// Descriptive fields, which are not evaluated.
 const PROSE: [&str; 3] = ["id", "src", "note"];
 
 /// Longest time that a field may give, in seconds: some thirty years.
@@ -85,7 +85,7 @@ impl<'a> Fields<'a> {
             .report(&self.row, format!("{}{name}", self.path), message.into());
     }
 
-    /// Everything of this object has been read: names the fields that nobody asked for.
+    /// Called when the object has been read: records the fields that were never read.
     pub(super) fn finish(&self) {
         let used = self.used.borrow();
         let unused = |name: &&String| !used.contains(name.as_str()) && !PROSE.contains(&name.as_str());
@@ -100,7 +100,7 @@ impl<'a> Fields<'a> {
         self.map.get(name).filter(|value| !value.is_null())
     }
 
-    /// True if the field is there, be it null.
+    /// True if the field is present, even if it is null.
     pub(super) fn has(&self, name: &'static str) -> bool {
         self.used.borrow_mut().insert(name);
         self.map.contains_key(name)
@@ -122,7 +122,7 @@ impl<'a> Fields<'a> {
         self.whole(name, self.value(name)?, low, high)
     }
 
-    /// `value` as a whole number; a problem with field `name` if it is none.
+    /// `value` as a whole number; otherwise reports a problem with field `name`.
     pub(super) fn whole(&self, name: &str, value: &Value, low: i64, high: i64) -> Option<i64> {
         // `1e3` and `1000.0` are whole numbers too.
         let whole = |number: f64| number.fract() == 0.0 && number.abs() < 9e15;
@@ -189,7 +189,7 @@ impl<'a> Fields<'a> {
         seconds.map(Duration::from_secs_f64)
     }
 
-    /// A fraction of at least 0; a problem with field `name` if it is none.
+    /// A fraction of at least 0; otherwise reports a problem with field `name`.
     pub(super) fn fraction(&self, name: &str, value: &Value) -> Option<f64> {
         let number = value
             .as_f64()
@@ -278,7 +278,7 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// A value for a message; long ones by their type.
+/// Describes a value for a message; long values by their type only.
 pub(super) fn kind_of(value: &Value) -> String {
     match value {
         Value::Array(_) => "an array".to_owned(),

@@ -1,4 +1,4 @@
-//! Rows about what is remembered: stabilisation and rates.
+//! Rows about an autoscaler's history: stabilisation and rate limits.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::hpa::{
     Spec, rate, stabilize,
 };
 
-/// Now, for rows that say how old things are: later than any age.
+/// The current time for rows that give ages: large enough to subtract any age.
 pub(super) fn now() -> Instant {
     Instant::ZERO + Duration::from_secs(2_000_000_000)
 }

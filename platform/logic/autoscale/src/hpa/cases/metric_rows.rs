@@ -22,7 +22,7 @@ pub(super) enum MetricKind {
     ExternalAverage,
 }
 
-/// As rows call them.
+/// The names of the metric kinds in rows.
 pub(super) const KINDS: &[(&str, MetricKind)] = &[
     ("resource", MetricKind::Resource),
     ("resource_avg", MetricKind::ResourceAverage),
@@ -72,7 +72,7 @@ impl MetricRow {
     }
 }
 
-/// `cur` replicas, of which `ready` are ready and `status` are there; all of them if the row does not say.
+/// `cur` replicas, of which `ready` are ready and `status` exist; both default to all.
 pub(super) fn scale(fields: &Fields<'_>, current: i32) -> Scale {
     let status = fields.optional_replicas("status").unwrap_or(current);
     Scale {
@@ -100,7 +100,7 @@ pub(super) fn tolerance(fields: &Fields<'_>) -> Tolerance {
     }
 }
 
-/// The metric of an object that says its kind; a problem if there is none. Replicas that the object gives go to `scale`.
+/// Reads a metric from an object that names its kind, or reports a problem. Replica counts in the object go to `scale`.
 pub(super) fn metric(fields: &Fields<'_>, scale: &mut Scale) -> Option<Metric> {
     let kind = fields.choice("kind", KINDS)?;
     let metric = metric_of(fields, kind);
