@@ -1,7 +1,7 @@
-//! What the embedded store costs: one durable write, messages, and the whole journey of a request.
+//! Benchmarks of the embedded store: one durable write, messages, and all store operations of a request (its journey).
 //!
-//! Before the measurements it prints one line about the journey with the CPU it took, because the store shares the
-//! machine with everything it serves.
+//! Before the measurements it prints one line with the CPU time of a journey, because the store shares the machine with the
+//! processes that it serves.
 
 #![allow(clippy::print_stdout, reason = "a benchmark reports on standard output")]
 #![allow(clippy::unwrap_used, reason = "a benchmark that fails must stop")]
@@ -50,7 +50,7 @@ async fn hop(store: &Embedded, queue: QueueName, body: String) {
     }
 }
 
-/// What the store sees of a request with one task.
+/// The store operations of a request with one task.
 async fn journey(store: &Embedded, id: usize) {
     let body = "x".repeat(BODY);
     store

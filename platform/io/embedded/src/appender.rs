@@ -32,7 +32,7 @@ impl Appender {
         while !self.log.append(&changes)? {
             self.finish_checkpoint()?;
             if !self.log.switch() {
-                // Larger than a segment. The tables have everything before it by now.
+                // The record is larger than a segment, so it goes straight to the tables, which have all earlier ones by now.
                 return self.storage.checkpoint(&changes, Some(self.log.salt()));
             }
             self.start_checkpoint()?;
@@ -41,7 +41,7 @@ impl Appender {
         Ok(())
     }
 
-    /// Leaves tables that are complete without the log.
+    /// Checkpoints everything, so that the tables are complete without the log.
     pub(crate) fn close(mut self) -> Result<(), redb::Error> {
         self.finish_checkpoint()?;
         self.storage.checkpoint(&self.storage.seal(), None)
@@ -71,7 +71,7 @@ impl Appender {
 }
 
 impl Drop for Appender {
-    /// A checkpoint keeps the file locked.
+    /// Waits for a running checkpoint, which keeps the file locked.
     fn drop(&mut self) {
         drop(self.finish_checkpoint());
     }

@@ -30,8 +30,8 @@ pub(crate) struct Broker {
 #[derive(Debug)]
 struct State {
     queues: Queues,
-    /// Notified when a message becomes visible, or when the next one will earlier than receivers expect. One for each queue
-    /// that was ever waited for.
+    /// Notified when a message becomes visible, or when the next one will become visible earlier than receivers expect. One for
+    /// each queue that was ever waited for.
     arrivals: BTreeMap<QueueId, Arc<Notify>>,
 }
 
@@ -58,7 +58,7 @@ impl Broker {
     pub(crate) fn configure(&self, queue: QueueId, policy: Policy) {
         let mut state = self.lock();
         state.queues.configure(queue, policy);
-        // Another policy may move a deadline to any queue.
+        // A new policy may change the next deadline of any queue.
         for arrival in state.arrivals.values() {
             arrival.notify_waiters();
         }
@@ -185,7 +185,7 @@ impl Broker {
         self.lock().queues.bytes()
     }
 
-    /// Bytes of those that are held in memory.
+    /// Bytes of the bodies that are held in memory.
     pub(crate) fn held_bytes(&self) -> usize {
         self.lock().queues.held_bytes()
     }

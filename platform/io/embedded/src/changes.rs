@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// The newest state of every row that changed. As JSON it is a record of the log, so its fields are part of the layout.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Changes {
-    /// Of the metadata, after these changes.
+    /// The revision of the metadata after these changes.
     pub(crate) revision: u64,
     /// Key -> version and value; none if it was deleted.
     pub(crate) metadata: BTreeMap<String, Option<(u64, String)>>,
@@ -18,7 +18,7 @@ pub(crate) struct Changes {
 }
 
 impl Changes {
-    /// No changes since this revision.
+    /// An empty set of changes at this revision.
     pub(crate) fn after(revision: u64) -> Self {
         Self {
             revision,

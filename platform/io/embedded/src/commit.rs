@@ -13,7 +13,7 @@ use crate::feed::Committed;
 use crate::storage::Storage;
 use crate::tables::versioned;
 
-/// Something to write, and the caller to notify when it is durable. If it is dropped without that, it failed.
+/// Something to write, and the caller to notify when it is durable. Dropping it without a reply signals failure.
 #[derive(Debug)]
 pub(crate) enum Work {
     /// Compare and put.
@@ -45,7 +45,7 @@ pub(crate) enum Work {
         patient: bool,
         done: oneshot::Sender<()>,
     },
-    /// Nothing new, durably.
+    /// A commit without changes, to prove that the disk works.
     Prove { done: oneshot::Sender<()> },
     /// Only the changes of the queues.
     Flush,
@@ -71,16 +71,16 @@ pub(crate) struct Outcome {
     /// Changes for watches.
     pub(crate) changes: Vec<Committed>,
     replies: Vec<Reply>,
-    /// Messages that can be received as soon as only a failure of the store can prevent their being written.
+    /// Messages that become receivable as soon as only a failure of the store can prevent their write.
     admitted: Vec<Admitted>,
     /// Messages that were written.
     pub(crate) sent: Vec<MessageId>,
-    /// Somebody waits for a commit although nothing changes.
+    /// A caller waits for a commit although nothing changes.
     proves: bool,
 }
 
 impl Outcome {
-    /// Tells everybody who waited. Somebody who no longer waits is no failure.
+    /// Replies to all waiting callers. A caller that stopped waiting is ignored.
     pub(crate) fn reply(self) {
         for reply in self.replies {
             match reply {
@@ -125,7 +125,7 @@ pub(crate) fn commit(
     Ok(outcome)
 }
 
-/// A batch while it is decided. Each write sees those before it.
+/// A batch while its preconditions are checked. Each write sees those before it.
 struct Transaction<'a> {
     storage: &'a Storage,
     changes: Changes,

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use held::Held;
 
-/// Bytes that are held back at most before the power goes, however long the disk's cache was told to last.
+/// Most bytes that are held back before the power fails, however long the disk's cache is set to last.
 const HELD: u64 = 256 << 20;
 /// "No space left on device" and "Input/output error", see errno(3).
 const NO_SPACE: i32 = 28;
@@ -29,20 +29,20 @@ const IO: i32 = 5;
 pub enum DiskFault {
     /// It refuses writes for lack of space.
     Full,
-    /// Every sync takes so much longer.
+    /// Every sync takes this much longer.
     Slow(Duration),
     /// Every sync fails.
     Fail,
-    /// Its power goes during a sync, and with it a part of what was not synced, drawn by the seed.
+    /// The power fails during a sync, and a random part of the unsynced data is lost.
     PowerLoss {
-        /// How long it says before that something is synced which is only in its own cache; 0 for a disk that tells the truth.
+        /// For how long before the outage the disk confirms syncs of data that is only in its cache; 0 for an honest disk.
         cache: Duration,
-        /// Draws what survives.
+        /// Seed that selects the surviving data.
         seed: u64,
     },
 }
 
-/// What a fault did, told while it happens.
+/// An effect of a fault, reported when it happens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DiskSign {
@@ -52,7 +52,7 @@ pub enum DiskSign {
     Failed,
     /// A sync was late.
     Delayed,
-    /// The power went, and so many bytes that were written and not synced are lost. From now on nothing is read or written.
+    /// The power failed, and this many unsynced bytes are lost. From now on nothing is read or written.
     Outage(u64),
 }
 
@@ -63,7 +63,7 @@ type Tell = dyn Fn(DiskSign) + Send + Sync;
 pub struct Disk(Arc<Shared>);
 
 struct Shared {
-    /// Whether there is a fault, so that nobody has to ask for the lock while there is none.
+    /// Whether there is a fault, so that fault-free calls need not take the lock.
     is_faulty: AtomicBool,
     fault: Mutex<Option<(DiskFault, Instant)>>,
     pages: Mutex<Pages>,
@@ -77,7 +77,7 @@ pub(crate) enum Part {
     Log,
 }
 
-/// What is held back of each file.
+/// The held-back writes of each file.
 #[derive(Debug, Default)]
 struct HeldFiles(BTreeMap<Part, Held>);
 
@@ -97,7 +97,7 @@ enum Pages {
     /// In the file.
     #[default]
     File,
-    /// Some are held back, until then at least.
+    /// Some are held back, at least until this instant.
     Held(HeldFiles, Instant),
     /// Lost.
     Off,
@@ -128,13 +128,13 @@ impl Disk {
         }))
     }
 
-    /// Fails in this way from now on until then, in place of any other way. A loss of power has no end.
+    /// Injects `fault` until `until`, replacing any other fault. A loss of power has no end.
     pub fn suffer(&self, fault: DiskFault, until: Instant) {
         *self.0.fault.lock().unwrap_or_else(PoisonError::into_inner) = Some((fault, until));
         self.0.is_faulty.store(true, Ordering::Release);
     }
 
-    /// Takes the power now, whatever is going on.
+    /// Cuts the power now, even in the middle of a write.
     pub fn cut(&self) {
         let mut pages = self.pages();
         let lost = match &*pages {
@@ -162,7 +162,7 @@ impl Disk {
         Ok(())
     }
 
-    /// The fault that is on.
+    /// The active fault.
     fn fault(&self) -> Option<DiskFault> {
         if !self.is_faulty() {
             return None;
@@ -173,7 +173,7 @@ impl Disk {
     }
 }
 
-/// A file on such a disk.
+/// A file on a disk that can fail.
 #[derive(Debug)]
 pub(crate) struct OnDisk {
     file: FileBackend,
@@ -190,12 +190,12 @@ impl OnDisk {
         })
     }
 
-    /// A sync while the power is about to go.
+    /// A sync during a power-loss fault.
     fn sync_before_outage(&self, cache: Duration, seed: u64) -> IoResult<()> {
         let mut pages = self.disk.pages();
         match &mut *pages {
             Pages::Off => Err(off()),
-            // From here on the files are as they were synced last.
+            // From here on the files stay as of this sync; later writes are held back.
             Pages::File if !cache.is_zero() => {
                 self.file.sync_data()?;
                 *pages = Pages::Held(HeldFiles::default(), Instant::now() + cache);

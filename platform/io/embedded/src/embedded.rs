@@ -68,7 +68,7 @@ impl Embedded {
         self.check().is_err()
     }
 
-    /// Writes a record that says nothing new, and returns once it is durable: proof that the disk works.
+    /// Commits a record without changes, and returns once it is durable: proof that the disk works.
     ///
     /// # Errors
     /// [`Error::Broken`].

@@ -1,4 +1,4 @@
-//! What can go wrong, with the place and the remedy.
+//! Errors of the store, with their place and remedy.
 
 use std::path::PathBuf;
 
@@ -21,7 +21,7 @@ pub enum Error {
     Corrupt {
         /// The file.
         path: PathBuf,
-        /// What was found.
+        /// The damage that was found.
         detail: String,
     },
     /// The operating system refused.
@@ -29,7 +29,7 @@ pub enum Error {
     Io {
         /// The file or directory.
         path: PathBuf,
-        /// What it said.
+        /// The operating system's message.
         detail: String,
     },
     /// A write failed after the store was opened. What was not acknowledged may or may not be there after reopening;
@@ -50,15 +50,15 @@ pub enum Error {
     TooLarge {
         /// `key`, `value` or `body`.
         what: &'static str,
-        /// How large it is.
+        /// Its size in bytes.
         bytes: usize,
-        /// How large it may be.
+        /// The limit in bytes.
         limit: usize,
     },
 }
 
 impl Failure for Error {
-    /// Never: the disk of a process that runs does not come back by itself.
+    /// Never: a failed disk does not recover while the process runs.
     fn is_transient(&self) -> bool {
         false
     }

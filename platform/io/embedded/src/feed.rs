@@ -36,7 +36,7 @@ impl Feed {
         self.pending.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What is pending, at least one change, or `None` if there were too many. Cancel safe.
+    /// Waits for pending changes and takes them; `None` if there were too many. Cancel safe.
     pub(crate) async fn take(&self) -> Option<Pending> {
         loop {
             let changed = self.changed.notified();
@@ -101,7 +101,7 @@ impl Feeds {
         self.lock().retain(|other| !Arc::ptr_eq(other, feed));
     }
 
-    /// Tells durable changes, in the order in which they were committed.
+    /// Passes durable changes to the feeds, in commit order.
     pub(crate) fn tell(&self, changes: &[Committed]) {
         for feed in self.lock().iter() {
             feed.tell(changes);

@@ -1,4 +1,4 @@
-//! Whether writes can still be trusted. Once they cannot, they never can again.
+//! Whether writes can still be trusted. A broken store stays broken.
 
 use std::sync::OnceLock;
 
@@ -6,7 +6,7 @@ use tokio::sync::Notify;
 
 use crate::Error;
 
-/// Broken or not.
+/// Whether the store is broken.
 #[derive(Debug, Default)]
 pub(crate) struct Health {
     detail: OnceLock<String>,

@@ -1,4 +1,4 @@
-//! [`Embedded`] as a queue and a store that are one: a key and a message in one commit.
+//! [`Embedded`] as a joint queue and store: a key and a message in one commit.
 
 use tally_model::Entry;
 use tally_ports::{Failure, Joint, JointPut};

@@ -29,8 +29,8 @@ pub(crate) const UNITS: usize = 16 * 1024;
 /// with another write. Much less than a lease, because what is lost in a crash is received once more. The delay also keeps
 /// the writer free for answers: three operations on two levels take 1.4 ms instead of 1.9 ms.
 pub(crate) const LINGER: Duration = Duration::from_millis(3);
-/// With at most so many rows the whole file is checked after a crash (1.4 s at 100,000 rows of 1.5 kB). With more, every
-/// checkpoint also writes the data that makes the check unnecessary, which takes up to 40 % more time for 64 writes.
+/// Up to this many rows, the whole file is checked after a crash (1.4 s at 100,000 rows of 1.5 kB). With more, every checkpoint
+/// also writes the data that makes the check unnecessary, which takes up to 40 % more time for 64 writes.
 pub(crate) const CHECKED_ROWS: u64 = 20_000;
 /// Keys with unreported changes that a watch remembers; with more it lists again.
 pub(crate) const FEED: usize = 4096;

@@ -1,7 +1,7 @@
 //! The write-ahead log: a file of fixed size in which a commit is one write and one sync.
 //!
-//! It has two segments; one takes records while a checkpoint stores what the other has. Each use of a segment has a salt,
-//! one more than the last, and the tables name the first salt that they lack. So old records need not be erased.
+//! It has two segments; one takes records while the other is checkpointed. Each use of a segment has a salt, one more than the
+//! last, and the tables store the first salt that is not checkpointed. So old records need not be erased.
 //!
 //! A record begins at a sector, so that a torn write damages no earlier one. It is the salt, the length of its JSON (both
 //! 8 bytes, little-endian), the BLAKE3 hash of that, and the JSON: the record's number and its [`Changes`].
@@ -57,7 +57,7 @@ impl Log {
         self.salt
     }
 
-    /// Goes on in the other segment, whose records must be in the tables; false if the current one is still empty.
+    /// Switches to the other segment, whose records must be in the tables; false if the current one is still empty.
     pub(crate) const fn switch(&mut self) -> bool {
         let is_used = self.end > 0;
         if is_used {

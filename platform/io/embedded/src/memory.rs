@@ -24,7 +24,7 @@ impl Shared {
     }
 }
 
-/// Queues and metadata that end with the last clone. Follows tokio's clock, a paused one too.
+/// Queues and metadata that live until the last clone is dropped. Uses tokio's clock, also when that is paused.
 #[derive(Clone, Debug)]
 pub struct Memory(Arc<Shared>);
 

@@ -67,7 +67,7 @@ fn open_part(path: &Path, part: Part, disk: &Disk) -> Result<OnDisk, DatabaseErr
     let mut options = File::options();
     options.read(true).write(true).create(true).truncate(false);
     if part == Part::Log {
-        // It has the same data as the tables, which their owner may have made private.
+        // The log has the same data as the tables, which their owner may have made private.
         options.mode(0o600);
     }
     OnDisk::new(options.open(path)?, part, disk.clone())
@@ -96,7 +96,7 @@ fn create(path: &Path, disk: &Disk) -> Result<Database, Error> {
         })
 }
 
-/// A disk that does not work says nothing about the file.
+/// Classifies an error of opening; a failing disk does not mean that the file is corrupt.
 fn unusable(file: &Path, error: &redb::Error) -> Error {
     match error {
         redb::Error::Io(_) | redb::Error::PreviousIo => Error::Io {
@@ -143,7 +143,8 @@ fn load(database: Database, mut log: Log, settings: Settings) -> Result<(Storage
     Ok((Storage::new(database)?, log, queues))
 }
 
-/// The number of this opening. Refuses another layout before any other table is opened, because it may have other types.
+/// Increments and returns the count of openings. Refuses an unknown layout before any other table is opened, because its tables
+/// may have other types.
 fn count_opening(transaction: &WriteTransaction) -> Result<u64, redb::Error> {
     let counters = transaction.open_table(COUNTERS)?;
     let counter = |key| Ok::<_, redb::Error>(counters.get(key)?.map_or(0, |value| value.value()));

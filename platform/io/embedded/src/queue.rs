@@ -1,7 +1,7 @@
 //! [`Embedded`] as a queue. Sends wait for the disk; everything else happens in memory and is written later.
 //!
-//! A message can be received before its send is durable. If the process dies in between, the message is lost. That is
-//! allowed: its sender was not told that it is safe, and its receiver died as well.
+//! A message can be received before its send is durable. If the process dies in between, the message is lost. That is allowed:
+//! the send was not acknowledged, and the receiver died as well.
 //!
 //! The platform's queues always exist. Others are made by [`Embedded::configure`]; their owner has to remember their names.
 
@@ -129,7 +129,7 @@ impl Embedded {
         let mut bodies = bodies.into_iter();
         let filled = deliveries.into_iter().zip(kept).filter_map(|(mut delivery, id)| {
             if id.is_some() {
-                // One that was received without a lease may have been deleted by now.
+                // A message that was received without a lease may have been deleted by now.
                 delivery.body = bodies.next()??;
             }
             Some(delivery)
@@ -180,7 +180,7 @@ impl Embedded {
         self.0.parts.broker.bytes()
     }
 
-    /// Bytes of those that are held in memory.
+    /// Bytes of the messages that are held in memory.
     pub fn held_bytes(&self) -> usize {
         self.0.parts.broker.held_bytes()
     }
@@ -191,8 +191,8 @@ impl Embedded {
     }
 }
 
-/// Whether somebody waits for a message to be durable: the client of a request waits for its 202. What the scheduler sends can
-/// be received at once, and all that its durability sets free is an earlier message.
+/// Whether a caller waits for sends to this queue: the client of a request waits for its 202. The scheduler's messages can be
+/// received at once, and their durability only allows an earlier message to be deleted.
 const fn is_awaited(queue: QueueName) -> bool {
     matches!(queue, QueueName::Inbound)
 }
@@ -235,7 +235,7 @@ impl Queue for Embedded {
 mod tests {
     use super::*;
 
-    /// A client waits for its 202, and nobody for anything else.
+    /// Only inbound requests are awaited, because their clients wait for a 202.
     #[test]
     fn only_requests_are_awaited() {
         let awaited: Vec<QueueName> = QueueName::ALL

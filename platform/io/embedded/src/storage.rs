@@ -1,4 +1,4 @@
-//! What is durable: the tables as of the last checkpoint, and the commits in the log since then.
+//! The durable state: the tables as of the last checkpoint, and the commits in the log since then.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -23,9 +23,9 @@ pub(crate) struct Storage {
 #[derive(Debug)]
 struct View {
     tables: Arc<Snapshot>,
-    /// Of the full segment, until its checkpoint is durable.
+    /// Changes of the full segment, until its checkpoint is durable.
     sealed: Arc<Changes>,
-    /// Of the current segment.
+    /// Changes of the current segment.
     logged: Changes,
 }
 
@@ -36,7 +36,7 @@ impl View {
 }
 
 impl Storage {
-    /// Of a database whose log is empty.
+    /// Wraps a database whose log is empty.
     pub(crate) fn new(database: Database) -> Result<Self, redb::Error> {
         let tables = Arc::new(Snapshot::of(&database)?);
         let view = RwLock::new(View {
@@ -60,7 +60,7 @@ impl Storage {
         }
     }
 
-    /// The first `limit` keys with a prefix, and the revision they are of.
+    /// The first `limit` keys with a prefix, and the revision at which they were read.
     pub(crate) fn list(
         &self,
         prefix: &str,
@@ -108,12 +108,12 @@ impl Storage {
         tables.body(id)
     }
 
-    /// Shows changes that are durable in the log.
+    /// Makes changes visible to readers once they are durable in the log.
     pub(crate) fn publish(&self, changes: Changes) {
         self.view_mut().logged.merge(changes);
     }
 
-    /// The changes of the current segment, for a checkpoint. The one before must be over.
+    /// Seals the changes of the current segment for a checkpoint. The previous checkpoint must have finished.
     pub(crate) fn seal(&self) -> Arc<Changes> {
         let mut view = self.view_mut();
         let next = Changes::after(view.logged.revision);

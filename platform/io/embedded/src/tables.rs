@@ -1,7 +1,7 @@
-//! What stands in the file.
+//! The tables of the file.
 //!
-//! A body is written once. Where its message is and how often it was received stands in a row of its own, written only
-//! once the message was received, so that receiving 64 KiB does not write 64 KiB.
+//! A body is written once. Its queue and receive count are in a separate row, written only once the message was received, so
+//! that receiving 64 KiB does not write 64 KiB.
 
 use redb::{
     Database, ReadOnlyTable, ReadableDatabase, ReadableTable, ReadableTableMetadata, Table, TableDefinition,
@@ -22,11 +22,11 @@ pub(crate) const METADATA: TableDefinition<&str, (u64, &str)> = TableDefinition:
 /// The numbers named below.
 pub(crate) const COUNTERS: TableDefinition<&str, u64> = TableDefinition::new("counters");
 
-/// Layout of a file whose tables have everything.
+/// Layout of a file whose tables are complete without the log.
 pub(crate) const CLOSED: u64 = 2;
 /// Layout of a file whose last commits are in the log. The tables are the same, but a program that knows no log must refuse it.
 pub(crate) const LOGGED: u64 = 3;
-/// Counter: marks the records of the log that follow these tables.
+/// Counter: the salt of the log records that follow these tables.
 pub(crate) const SALT_KEY: &str = "salt";
 /// Counter: the layout the file has.
 pub(crate) const FORMAT_KEY: &str = "format";
@@ -63,7 +63,7 @@ impl<'t> Tables<'t> {
         Ok(self.messages.len()? + self.metadata.len()? > CHECKED_ROWS)
     }
 
-    /// Says which records of the log follow these tables, or that none do.
+    /// Stores the salt of the log records that follow these tables; `None` if none do.
     pub(crate) fn set_salt(&mut self, salt: Option<u64>) -> Result<(), redb::Error> {
         self.counters
             .insert(FORMAT_KEY, salt.map_or(CLOSED, |_| LOGGED))?;
@@ -93,7 +93,7 @@ impl<'t> Tables<'t> {
         Ok(())
     }
 
-    /// Shows every message with the length of its body, in order.
+    /// Calls `show` for every message with the length of its body, in order.
     pub(crate) fn load(&self, mut show: impl FnMut(MessageId, Placement, usize)) -> Result<(), redb::Error> {
         for row in self.messages.iter()? {
             let (id, message) = row?;

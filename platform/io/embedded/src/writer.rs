@@ -19,7 +19,7 @@ use crate::limits::{LINGER, UNIT, UNITS};
 use crate::log::Log;
 use crate::storage::Storage;
 
-/// Work for the thread. The permit limits what waits; it is returned when the work is done or dropped.
+/// Work for the thread. The permit limits the queued work; it is returned when the work is done or dropped.
 struct Request {
     work: Work,
     permit: Option<OwnedSemaphorePermit>,
@@ -96,7 +96,7 @@ impl Writer {
         }
     }
 
-    /// Has the changes of the queues written soon.
+    /// Schedules a write of the changes of the queues.
     pub(crate) fn flush_soon(&self) {
         if !self.flushing.swap(true, Ordering::AcqRel) {
             self.hand_over(Request {
@@ -139,7 +139,7 @@ impl Thread {
         while let Ok(first) = self.receiver.recv() {
             let mut batch = vec![first];
             gather(&self.receiver, &mut batch);
-            // Before the changes are taken, so that a later change asks again.
+            // Cleared before the changes are taken, so that a later change requests another flush.
             self.flushing.store(false, Ordering::Release);
             // Taken before the rest of the batch. A message can be deleted as soon as it was handed over, so these changes
             // only concern messages that are written already or wait here.
@@ -176,7 +176,7 @@ impl Thread {
                 true
             }
             Err(error) => {
-                // First of all, so that nobody is told that something is safe.
+                // Mark the store as broken first, so that no write is acknowledged.
                 self.parts.health.fail(error.to_string());
                 tracing::error!(%error, "a commit failed; the store is broken");
                 false
@@ -185,7 +185,7 @@ impl Thread {
     }
 }
 
-/// Waits a little for a write that has a caller.
+/// Waits a little for a write that a caller waits for.
 fn gather(receiver: &Receiver<Request>, batch: &mut Vec<Request>) {
     let end = Instant::now() + LINGER;
     while batch.iter().all(|request| request.work.is_patient()) {
@@ -227,7 +227,7 @@ mod tests {
         })
     }
 
-    /// Of these what is gathered to the first.
+    /// The size of the batch that is gathered from `first` and the `waiting` requests.
     fn gathered(first: Request, waiting: impl IntoIterator<Item = Request>) -> usize {
         let (sender, receiver) = sync_channel(8);
         for request in waiting {
@@ -238,7 +238,7 @@ mod tests {
         batch.len()
     }
 
-    /// A write without a caller waits for one with a caller, which is not delayed.
+    /// A write that nobody waits for is delayed until an awaited one, which is not delayed.
     #[test]
     fn a_patient_write_rides_on_an_awaited_one() {
         assert_eq!(gathered(send(true), [send(true), send(false), send(true)]), 3);

@@ -1,4 +1,4 @@
-//! A key and a message in one write: both or neither, and the message soon.
+//! A key and a message in one write: both or neither are stored, and the message is receivable soon.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot set up its stage must fail")]
 
@@ -26,8 +26,7 @@ async fn enter(store: &Embedded, value: &str) -> Put {
         .unwrap()
 }
 
-/// The first writes key and message, which both outlive the process; whoever comes second is shown what is there, and its message
-/// was never sent.
+/// The first call writes key and message durably; a second one gets the existing value, and its message is not sent.
 #[tokio::test]
 async fn only_the_first_is_written_and_sent() {
     let directory = tempfile::tempdir().unwrap();
@@ -45,7 +44,7 @@ async fn only_the_first_is_written_and_sent() {
     assert_eq!(bodies, ["body of first"]);
 }
 
-/// What was put before refuses the message as well, and a deleted message does not come back.
+/// A key written by an earlier `put` also prevents the send, and a deleted message does not come back.
 #[tokio::test]
 async fn a_message_of_a_refused_key_is_never_there() {
     let directory = tempfile::tempdir().unwrap();
@@ -68,7 +67,7 @@ async fn a_message_of_a_refused_key_is_never_there() {
     assert_eq!(again.depth(INBOUND).await.unwrap().visible, 0);
 }
 
-/// What is larger than its limit is refused by name, and nothing of it is written.
+/// An oversized part is named in the error, and nothing is written.
 #[tokio::test]
 async fn what_is_too_large_is_refused_as_a_whole() {
     let directory = tempfile::tempdir().unwrap();

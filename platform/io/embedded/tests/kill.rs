@@ -24,7 +24,7 @@ const CHILD: &str = "TALLY_KILL_TEST_FILE";
 const ROUNDS: u64 = 10;
 
 fn say(line: &str) {
-    // One write per line, so that a line is there or not.
+    // One write per line, so that a kill does not tear a line.
     std::io::stdout()
         .write_all(format!("{line}\n").as_bytes())
         .unwrap();
@@ -80,12 +80,12 @@ async fn write_forever(file: &Path, round: &str) {
     }
 }
 
-/// What the children said that they were told.
+/// The acknowledgements that the children printed.
 #[derive(Default)]
 struct Said {
     /// Acknowledged and nobody asked to delete it.
     kept: BTreeSet<String>,
-    /// Somebody may have deleted it; it may be back.
+    /// A delete may have been requested, so these may or may not be there.
     deleted: BTreeSet<String>,
     /// Acknowledged entries, each a key and a message.
     entered: BTreeSet<String>,
@@ -122,7 +122,7 @@ impl Said {
         }
     }
 
-    /// Runs a child, kills it after it was told `acks` things, and listens to the end.
+    /// Runs a child, kills it after `acks` acknowledgements, and reads the rest of its output.
     fn run_child(&mut self, file: &Path, round: u64, acks: u64) {
         let mut child = Command::new(std::env::current_exe().unwrap())
             .args(["--exact", "acknowledged_writes_survive_kill_9", "--nocapture"])
@@ -205,7 +205,7 @@ fn acknowledged_writes_survive_kill_9() {
     let file = directory.path().join("tally.redb");
     let mut said = Said::default();
     for round in 0..ROUNDS {
-        // Anywhere between the first commit and some thousand writes; the exact moment is the scheduler's.
+        // Anywhere between the first commit and some thousand writes; the OS scheduler decides the exact moment.
         said.run_child(&file, round, 1 + round * round * 37);
         runtime.block_on(said.compare(&file));
     }

@@ -1,4 +1,4 @@
-//! The write-ahead log: what a crash leaves opens whole, or is refused.
+//! The write-ahead log: after a crash the store opens with all its data, or is refused.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot set up its stage must fail")]
 
@@ -30,7 +30,7 @@ async fn keys(folder: &TempDir) -> Result<String, Error> {
     Ok(listed.into_iter().map(|(key, _)| key).collect())
 }
 
-/// What a crash leaves after the keys a, b and c were written, each in one sector of the log.
+/// The files after a crash that followed writes of the keys a, b and c, each in one sector of the log.
 async fn crashed() -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     let (store, disk) = open(&folder).unwrap();
@@ -41,7 +41,7 @@ async fn crashed() -> TempDir {
     folder
 }
 
-/// Random writes, among checkpoints and crashes, read like those to a map.
+/// After random writes, checkpoints and crashes, the store reads like a map with the same writes.
 #[tokio::test]
 async fn log_and_tables_read_as_one() {
     let mut random = ChaCha8Rng::seed_from_u64(1);
@@ -135,7 +135,7 @@ async fn both_segments_are_read_and_a_gap_between_them_is_refused() {
     );
 }
 
-/// Only the last record can be torn by a crash. The bytes are of the salt, the length, the hash and the changes.
+/// Only the last record can be torn by a crash. The damaged bytes are in the salt, the length, the hash and the changes.
 #[tokio::test]
 async fn a_damaged_record_is_refused_unless_it_is_the_last() {
     for byte in [0, 8, 15, 20, 60] {
@@ -175,7 +175,7 @@ async fn a_new_store_ignores_the_log_of_an_old_one() {
     assert_eq!(keys(&folder).await.unwrap(), "");
 }
 
-/// The tables are written here as commit 8a54afd wrote them.
+/// The test writes the tables itself, in layout 2.
 #[tokio::test]
 async fn a_file_of_layout_2_opens_whole() {
     let folder = tempfile::tempdir().unwrap();

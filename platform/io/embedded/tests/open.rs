@@ -1,4 +1,4 @@
-//! Opening: what is there, what is damaged, what is taken.
+//! Tests of opening existing, damaged and locked files.
 
 use std::fs;
 use std::time::Duration;
@@ -137,8 +137,8 @@ async fn a_message_that_kills_its_receivers_is_dead_lettered() {
     );
 }
 
-/// Claim: a file is open once; the second opener learns which file and what to do. (redb locks the file, so that it makes
-/// no difference whether the second opener is another process.)
+/// Claim: a file can be open only once; a second opener gets an error with the file and the remedy. (redb locks the file, so it
+/// makes no difference whether the second opener is another process.)
 #[test]
 fn a_second_opener_is_refused() {
     let directory = tempfile::tempdir().unwrap();
@@ -155,7 +155,7 @@ fn a_second_opener_is_refused() {
     Embedded::open(directory.path(), SETTINGS).unwrap();
 }
 
-/// Claim: no damage to the file is a panic; opening gives an error that names it, or the store works.
+/// Claim: a damaged file never causes a panic; opening gives an error that names the file, or the store works.
 #[tokio::test]
 async fn a_damaged_file_is_an_error() {
     let directory = tempfile::tempdir().unwrap();
@@ -215,7 +215,7 @@ fn an_impossible_place_is_an_error() {
     assert!(matches!(error, Error::Io { .. }), "{error:?}");
 }
 
-/// Claim: what is too large is refused with its limit, and what is as large as allowed is kept.
+/// Claim: oversized data is refused with its limit, and data of exactly the limit is stored.
 #[tokio::test]
 async fn sizes_are_bounded() {
     let directory = tempfile::tempdir().unwrap();
@@ -235,7 +235,7 @@ async fn sizes_are_bounded() {
         .put(&"k".repeat(KEY_LIMIT), String::new(), Precondition::Any)
         .await
         .unwrap();
-    // More than may wait at once.
+    // More bytes than the writer's queue holds at once.
     embedded
         .send(QueueName::Inbound, vec!["x".repeat(BODY_LIMIT); 5])
         .await
@@ -243,8 +243,8 @@ async fn sizes_are_bounded() {
     assert_eq!(embedded.depth(QueueName::Inbound).await.unwrap().visible, 5);
 }
 
-/// Claim: that a message of an earlier life was received is durable before anybody has it, so that one that ends its receiver at once
-/// is counted; and its body is the one that was sent.
+/// Claim: the receive of a message from an earlier process is durable before the message is delivered, so it is counted even if
+/// the message crashes its receiver at once. The body is unchanged.
 #[tokio::test]
 async fn a_receive_of_an_earlier_lifes_message_is_counted_first() {
     let directory = tempfile::tempdir().unwrap();
@@ -258,7 +258,7 @@ async fn a_receive_of_an_earlier_lifes_message_is_counted_first() {
         let received = embedded.receive(QueueName::Inbound, 1, Duration::ZERO).await;
         let received = received.unwrap().remove(0);
         assert_eq!((received.body.as_str(), received.received), ("poison", life + 1));
-        // What a kill leaves at this very moment.
+        // Copy the files as a kill at this moment would leave them.
         for ending in ["", "-wal"] {
             let files = [life, life + 1].map(|life| directory.path().join(format!("{life}{ending}")));
             fs::copy(&files[0], &files[1]).unwrap();
@@ -272,7 +272,8 @@ async fn a_receive_of_an_earlier_lifes_message_is_counted_first() {
     assert_eq!(dead[0].body, "poison");
 }
 
-/// Claim: what waits in large bodies is not held in memory, neither once it is durable nor after opening, and comes out as it was.
+/// Claim: large queued bodies are not held in memory, neither once they are durable nor after opening, and are received
+/// unchanged.
 #[tokio::test]
 async fn large_bodies_wait_in_the_file() {
     let directory = tempfile::tempdir().unwrap();

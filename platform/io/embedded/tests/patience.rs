@@ -1,4 +1,4 @@
-//! What nobody waits for is written together with what somebody waits for.
+//! Writes that nobody waits for share a commit with awaited writes.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot set up its stage must fail")]
 
@@ -11,7 +11,7 @@ use tally_ports::{MetadataStore, Queue};
 
 const LAYER: QueueName = QueueName::Layer(Operation::Add);
 
-/// Whether the future is ready when looked at once.
+/// Polls the future once.
 fn poll_once<F: Future>(future: std::pin::Pin<&mut F>) -> Poll<F::Output> {
     future.poll(&mut Context::from_waker(Waker::noop()))
 }

@@ -68,7 +68,7 @@ async fn acknowledged_writes_survive_a_loss_of_power() {
             assert!(is_there(&store, key).await, "{key} is lost in round {round}");
         }
         let running = tokio::spawn(async move { write_until_broken(&store, round).await });
-        // The moment is the input; nothing waits for it.
+        // The delay is an input of the test; it does not wait for anything.
         tokio::time::sleep(Duration::from_millis(round % 7 * 5)).await;
         let fault = DiskFault::PowerLoss {
             cache: Duration::ZERO,
@@ -81,7 +81,7 @@ async fn acknowledged_writes_survive_a_loss_of_power() {
     assert!(said.len() > 100, "{} writes show nothing", said.len());
 }
 
-/// Claim: a disk that says too early that data is safe loses what was acknowledged, and leaves an older file that opens.
+/// Claim: a disk that confirms syncs too early loses acknowledged writes, and leaves an older file that opens.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_disk_that_lies_loses_acknowledged_writes() {
     let folder = tempfile::tempdir().unwrap();

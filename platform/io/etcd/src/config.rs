@@ -8,16 +8,16 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct EtcdConfig {
-    /// `http://host:port` of each member. Plain: etcd stands behind a network policy, as the queue does.
+    /// `http://host:port` of each member. No TLS: etcd is protected by a network policy, as the queue is.
     pub endpoints: Vec<String>,
-    /// Begins every key at the service, and is no part of a key here: several platforms can share one etcd.
+    /// Prepended to every key in etcd and hidden from callers, so that several platforms can share one etcd.
     pub prefix: String,
-    /// For one call that does not wait for changes.
+    /// Timeout of a call that does not wait for changes.
     pub timeout: Duration,
 }
 
 impl Default for EtcdConfig {
-    /// A member on this machine, its usual port.
+    /// One member on this machine, at the default port.
     fn default() -> Self {
         Self {
             endpoints: vec!["http://127.0.0.1:2379".to_owned()],

@@ -1,9 +1,9 @@
-//! What can go wrong with etcd, and whether trying again is of use.
+//! Errors of etcd, and whether a retry can help.
 
 use tally_ports::Failure;
 use tonic::{Code, Status};
 
-/// gRPC codes that say "later" (gRPC documentation, "Status codes and their use").
+/// gRPC codes of transient failures (gRPC documentation, "Status codes and their use").
 const LATER: &[Code] = &[
     Code::Cancelled, // the connection ended under the call
     Code::Unknown,   // also what a lost connection looks like
@@ -25,21 +25,21 @@ pub enum Error {
         "etcd refuses `{call}`: it has reached its quota. What ended platforms left goes when a platform starts; if one alone needs more, raise --quota-backend-bytes"
     )]
     Full {
-        /// What was asked.
+        /// The name of the call.
         call: &'static str,
     },
     /// A call took too long; whether it had an effect is unknown.
     #[error("etcd did not answer `{call}` in time: check that a majority of its members is up")]
     Timeout {
-        /// What was asked.
+        /// The name of the call.
         call: &'static str,
     },
     /// A call failed.
     #[error("etcd `{call}` failed: {detail}")]
     Call {
-        /// What was asked.
+        /// The name of the call.
         call: &'static str,
-        /// What etcd or the connection says.
+        /// The message from etcd or the connection.
         detail: String,
         /// See [`Failure::is_transient`].
         transient: bool,
@@ -70,7 +70,7 @@ impl Error {
         }
     }
 
-    /// What etcd says that it never says.
+    /// An answer that violates etcd's API; not transient.
     pub(crate) fn odd(call: &'static str, detail: &str) -> Self {
         Self::Call {
             call,

@@ -12,10 +12,10 @@ use crate::api::RangeRequest;
 use crate::api::kv_client::KvClient;
 use crate::{Error, EtcdConfig};
 
-/// How often a silent connection is asked whether it still is one, and how long the answer may take.
+/// Interval of keep-alive pings on an idle connection, and their timeout.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
-/// Calls that one process has at etcd at a time. etcd also carries out writes that nobody waits for any more, so without a limit the
-/// retries of a slow moment keep it overloaded for good.
+/// Most concurrent calls of one process to etcd. etcd also carries out writes that nobody waits for any more, so without a
+/// limit the retries after a slow moment keep it overloaded for good.
 const CALLS: usize = 128;
 
 /// The metadata of one platform in etcd. Clones share the connection, which reconnects by itself.
@@ -35,7 +35,7 @@ impl std::fmt::Debug for Etcd {
 }
 
 impl Etcd {
-    /// Connects, and asks once whether somebody is there.
+    /// Connects, and makes one call to check that etcd answers.
     ///
     /// # Errors
     /// [`Error::Config`], or transient while etcd does not answer.
@@ -71,17 +71,17 @@ impl Etcd {
             .max_encoding_message_size(usize::MAX)
     }
 
-    /// A key at the service.
+    /// The key as stored in etcd, with the platform's prefix.
     pub(crate) fn key(&self, key: &str) -> String {
         format!("{}{key}", self.0.config.prefix)
     }
 
-    /// The key without the platform's prefix; `None` if it has another one or is no text.
+    /// The key without the platform's prefix; `None` if it has another prefix or is not UTF-8.
     pub(crate) fn own<'k>(&self, key: &'k [u8]) -> Option<&'k str> {
         std::str::from_utf8(key).ok()?.strip_prefix(&self.0.config.prefix)
     }
 
-    /// A call that must get its turn within the configured time, and then answer within it.
+    /// Runs a call. The configured timeout applies to the wait for a permit, and again to the call.
     pub(crate) async fn within<T>(
         &self,
         name: &'static str,
@@ -97,7 +97,7 @@ impl Etcd {
     }
 }
 
-/// A member; it is connected to when it is first asked. An address without a scheme is one of HTTP.
+/// The endpoint of a member, connected on first use. An address without a scheme means HTTP.
 pub(crate) fn endpoint(address: &str, timeout: Duration) -> Result<Endpoint, Error> {
     let refused = |why: String| Error::Config(format!("endpoint {address:?}: {why}"));
     if address.starts_with("https://") {
@@ -106,7 +106,7 @@ pub(crate) fn endpoint(address: &str, timeout: Duration) -> Result<Endpoint, Err
     let scheme = if address.contains("://") { "" } else { "http://" };
     let endpoint =
         Endpoint::from_shared(format!("{scheme}{address}")).map_err(|error| refused(error.to_string()))?;
-    // No time-out for calls: it would also cut those that wait.
+    // No timeout for calls here: it would also end long-running ones, such as watches.
     Ok(endpoint
         .connect_timeout(timeout)
         .http2_keep_alive_interval(KEEP_ALIVE)
@@ -117,7 +117,7 @@ pub(crate) fn endpoint(address: &str, timeout: Duration) -> Result<Endpoint, Err
 /// A stream with one request. The call ends when the sender is dropped.
 pub(crate) fn held<T>(request: T) -> (mpsc::Sender<T>, ReceiverStream<T>) {
     let (sender, requests) = mpsc::channel(1);
-    // There is room for one, and the other end is still here.
+    // Cannot fail: the channel has room, and the receiver is alive.
     let _ = sender.try_send(request);
     (sender, ReceiverStream::new(requests))
 }
@@ -126,7 +126,8 @@ pub(crate) fn held<T>(request: T) -> (mpsc::Sender<T>, ReceiverStream<T>) {
 mod tests {
     use super::*;
 
-    /// Claim: addresses are taken as `host:port` and with http; what cannot work is refused by name before anything is sent.
+    /// Claim: addresses are accepted as `host:port` and with http; an unusable one is named in an error before anything is
+    /// sent.
     #[test]
     fn addresses_are_judged() {
         for good in ["http://127.0.0.1:2379", "127.0.0.1:2379", "etcd:2379"] {

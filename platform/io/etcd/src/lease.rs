@@ -1,4 +1,4 @@
-//! Leases: keys that live as long as somebody keeps them alive.
+//! Leases: keys that live as long as their lease is renewed.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::api::{LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest};
 use crate::etcd::held;
 use crate::{Error, Etcd};
 
-/// A lease that keeps itself alive until it is dropped; then it ends by itself within its time to live.
+/// A lease that renews itself until it is dropped; then it expires within its time to live.
 #[derive(Debug)]
 pub struct Lease {
     id: i64,
@@ -25,7 +25,7 @@ impl Etcd {
     /// A new lease. Times to live are whole seconds, at least 1, rounded up.
     ///
     /// # Errors
-    /// Those of a call.
+    /// If the call to etcd fails.
     pub async fn lease(&self, ttl: Duration) -> Result<Lease, Error> {
         let seconds = (ttl.as_secs() + u64::from(ttl.subsec_nanos() > 0)).max(1);
         let mut client = LeaseClient::new(self.0.channel.clone());
@@ -33,11 +33,11 @@ impl Etcd {
         let granted = self.within("lease grant", client.lease_grant(request)).await?;
         let (tell, lost) = watch::channel(false);
         let id = granted.id;
-        // etcd grants no less than it takes it to elect a leader.
+        // etcd grants at least the time that it needs to elect a leader.
         let ttl = Duration::from_secs(granted.ttl.max(1) as u64);
         let keeper = tokio::spawn(async move {
             keep(client, id, ttl).await;
-            // Nobody may be listening.
+            // There may be no receiver.
             let _ = tell.send(true);
         });
         Ok(Lease {
@@ -58,14 +58,14 @@ impl Lease {
     /// Returns when the lease has ended, or may have: it could not be kept alive for its time to live.
     pub async fn lost(&self) {
         let mut lost = self.lost.clone();
-        // An error means that the keeper is gone, and with it the lease.
+        // An error means that the renewing task is gone, and with it the lease.
         let _ = lost.wait_for(|lost| *lost).await;
     }
 
     /// Ends it now, and deletes its keys.
     ///
     /// # Errors
-    /// Those of a call; then it ends by itself.
+    /// If the call to etcd fails; then the lease expires by itself.
     pub async fn revoke(self) -> Result<(), Error> {
         self.keeper.abort();
         let mut client = LeaseClient::new(self.store.0.channel.clone());
@@ -90,7 +90,7 @@ async fn keep(mut client: LeaseClient<Channel>, id: i64, ttl: Duration) {
     while Instant::now() < end {
         tokio::time::sleep(third).await;
         let asked = Instant::now();
-        // A call for each renewal: it ends with `_open`, and a new one finds its way around a lost connection.
+        // One call per renewal: it ends when `_open` is dropped, and a new call reconnects after a lost connection.
         let (_open, requests) = held(LeaseKeepAliveRequest { id });
         let renewal = async {
             client

@@ -6,10 +6,10 @@ use crate::api::range_request::SortOrder;
 use crate::api::{KeyValue, RangeRequest};
 use crate::{Error, Etcd};
 
-/// Keys of one answer; values are small, so an answer is too.
+/// Keys per page; values are small, so a page is too.
 const PAGE: usize = 500;
 
-/// What was there at a revision.
+/// The keys and values at one revision.
 #[derive(Debug)]
 pub(crate) struct Snapshot {
     pub(crate) revision: i64,
@@ -55,7 +55,7 @@ impl Etcd {
         }
     }
 
-    /// A key of ours and its value; what is no text was not written by us.
+    /// A key of this platform and its value; data that is not UTF-8 was not written by us.
     pub(crate) fn entry(&self, kv: &KeyValue) -> Option<(String, Versioned)> {
         Some((self.own(&kv.key)?.to_owned(), versioned(kv)?))
     }
@@ -85,7 +85,7 @@ pub(crate) fn after_prefix(prefix: &[u8]) -> Vec<u8> {
 mod tests {
     use super::*;
 
-    /// Claim: the table; the end is above every key with the prefix and at most the next other one.
+    /// Claim: the end of a range is above every key with the prefix, and at most the first key without it.
     #[test]
     fn ends_follow_their_prefix() {
         for (prefix, end) in [

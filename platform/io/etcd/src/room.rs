@@ -14,14 +14,14 @@ use crate::etcd::endpoint;
 use crate::range::after_prefix;
 use crate::{Error, Etcd};
 
-/// For a call that goes through all that etcd holds.
+/// Timeout of a call that goes through all of etcd's data.
 const LONG: Duration = Duration::from_mins(1);
 /// Keys that are deleted at a time. etcd 3.4 keeps the writes since its last commit in a buffer that never shrinks, and copies all of it
 /// for each read and transaction (`bucketBuffer.Copy` in its backend). One large deletion would slow down every later platform.
 const PAGE: i64 = 700;
-/// Longer than the 100 ms between two such commits.
+/// Longer than the 100 ms between two commits of etcd's backend.
 const COMMIT: Duration = Duration::from_millis(120);
-/// After so many the rest goes at once, because the gateway has to answer its liveness probe within 25 s.
+/// After this many pages the rest is deleted at once, because the gateway has to answer its liveness probe within 25 s.
 const PAGES: usize = 100;
 
 impl Etcd {
@@ -29,7 +29,7 @@ impl Etcd {
     /// its space is freed and the alarm ended (etcd documentation, "Maintenance", "Space quota").
     ///
     /// # Errors
-    /// Those of a call.
+    /// If a call to etcd fails.
     pub async fn make_room(&self, root: &str) -> Result<(), Error> {
         let own = self.0.config.prefix.as_bytes();
         let (root, own_end) = (root.as_bytes(), after_prefix(own));
@@ -95,7 +95,7 @@ impl Etcd {
             physical: true,
         };
         match patiently("compact", self.kv().compact(history)).await {
-            // Somebody else did it already.
+            // Another client has done it already.
             Ok(_) | Err(Error::Call { .. }) => {}
             Err(error) => return Err(error),
         }
@@ -112,7 +112,7 @@ impl Etcd {
         Ok(())
     }
 
-    /// Member 0 stands for all where alarms are asked for, and for none where one is ended.
+    /// Member 0 means all members when alarms are listed, and none when an alarm is deactivated.
     async fn alarm(
         &self,
         action: AlarmAction,

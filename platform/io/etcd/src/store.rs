@@ -62,7 +62,7 @@ impl Etcd {
     /// Like `put`; the key is deleted when the lease ends.
     ///
     /// # Errors
-    /// Those of a call; not transient if the lease has ended.
+    /// If the call to etcd fails; not transient if the lease has ended.
     pub async fn put_leased(
         &self,
         key: &str,
@@ -114,7 +114,7 @@ impl Etcd {
         Ok(Put::Refused(current.flatten()))
     }
 
-    /// The question for one key.
+    /// The range request for one key.
     fn only(&self, key: &str) -> RangeRequest {
         RangeRequest {
             key: self.key(key).into_bytes(),
@@ -124,7 +124,7 @@ impl Etcd {
 
     /// The condition that a key has a version; 0 for none.
     fn has(&self, key: &str, version: u64) -> Compare {
-        // No revision is that large; a version that etcd never gave out is one that no key has.
+        // No revision is that large, so a version that etcd never gave out matches no key.
         let revision = i64::try_from(version).unwrap_or(i64::MAX);
         Compare {
             result: CompareResult::Equal.into(),
@@ -142,7 +142,7 @@ fn operation(request: Request) -> RequestOp {
     }
 }
 
-/// The revision of an answer is that of its own write.
+/// The revision in the response header is the revision of this write.
 fn written(header: Option<ResponseHeader>) -> Result<Put, Error> {
     match header {
         Some(header) => Ok(Put::Written(header.revision as u64)),

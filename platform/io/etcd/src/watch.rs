@@ -24,17 +24,17 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// See [`PAUSE`].
 const LONGEST: Duration = Duration::from_secs(2);
 
-/// Where a watch is.
+/// The state of a watch.
 enum State {
     /// It must list: at the start, and when changes were missed.
     List,
-    /// It follows from this revision on, not connected.
+    /// Disconnected; it resumes at this revision.
     Lost(i64),
-    /// It follows from this revision on.
+    /// Connected, and following from this revision.
     Open(i64, Box<Stream>),
 }
 
-/// What etcd tells, and the end of the call that lives as long.
+/// The responses of a watch call, and the sender that keeps the call open.
 struct Stream {
     answers: Streaming<WatchResponse>,
     _open: mpsc::Sender<WatchRequest>,
@@ -62,7 +62,7 @@ impl std::fmt::Debug for EtcdWatch {
 impl Watch for EtcdWatch {
     type Error = Error;
 
-    /// Ends with an error only if etcd refuses, never because it is away. Cancel safe.
+    /// Fails only if etcd refuses, never because it is unreachable. Cancel safe.
     async fn next(&mut self) -> Result<Vec<Change>, Error> {
         loop {
             let step = self.step().await;
@@ -98,7 +98,7 @@ impl EtcdWatch {
         }
     }
 
-    /// One step towards changes; `None` if it gave none.
+    /// Advances the watch by one step; `None` if that gave no changes.
     async fn step(&mut self) -> Result<Option<Vec<Change>>, Error> {
         match &mut self.state {
             State::List => {
@@ -191,7 +191,7 @@ impl EtcdWatch {
             newest.insert(key.to_owned(), value);
         }
         if message.events.is_empty() && !message.created {
-            // A progress report: everything up to there was told.
+            // A progress report: all changes up to this revision were delivered.
             *from = (*from).max(revision + 1);
         }
         for (key, value) in &newest {
@@ -208,7 +208,7 @@ impl EtcdWatch {
     }
 }
 
-/// The stream is over, for whatever reason.
+/// The error for a stream that ended, for whatever reason.
 fn lost() -> Error {
     Error::Call {
         call: "watch",

@@ -24,10 +24,10 @@ pub struct ClusterClient {
 }
 
 impl ClusterClient {
-    /// For the service at `address` (host and port); connects with the first call.
+    /// A client of the service at `address` (host and port); connects with the first call.
     ///
     /// # Errors
-    /// If the address is not one.
+    /// If the address is invalid.
     pub fn new(address: &str) -> Result<Self, Error> {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|source| Error::Connect {

@@ -11,7 +11,7 @@ const fn phase_name(phase: PodPhase) -> &'static str {
     }
 }
 
-/// A pod as the wire carries it; `ended` says how its process ended, for people.
+/// A pod as the wire carries it; `ended` is a readable description of how its process ended.
 pub fn pod_to_wire(pod: &Pod, ended: String) -> wire::Pod {
     wire::Pod {
         name: pod.name.clone(),
@@ -27,7 +27,7 @@ pub fn pod_to_wire(pod: &Pod, ended: String) -> wire::Pod {
 /// A pod from the wire.
 ///
 /// # Errors
-/// Names the field that has no meaning.
+/// Names the invalid field.
 pub fn pod_from_wire(pod: wire::Pod) -> Result<Pod, String> {
     let phase = [PodPhase::Starting, PodPhase::Running, PodPhase::Gone]
         .into_iter()

@@ -1,4 +1,4 @@
-//! Harm to this node's own network, in an experiment that wants it. Messages that are late wait here.
+//! Network faults that a node injects into its own messages during an experiment. Delayed messages wait here.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -14,15 +14,15 @@ use tonic::Status;
 use crate::Streams;
 use crate::streams::Shared;
 
-/// Messages that may be late at the same time; further ones are lost, as the port allows.
+/// Most messages that are delayed at the same time; further ones are dropped, as the port allows.
 const LATE_MAX: usize = 8_192;
-/// Longest harm.
+/// Longest duration of a fault.
 const LENGTH_MAX: Duration = Duration::from_mins(10);
 
 /// A packet on its way.
 #[derive(Clone, Debug)]
 pub(crate) struct Message {
-    /// Whether this node is sent it; otherwise it sends it.
+    /// Whether this node is the receiver rather than the sender.
     pub(crate) inward: bool,
     /// The node at the other end.
     pub(crate) other: NodeId,
@@ -33,11 +33,11 @@ pub(crate) struct Message {
 struct State {
     harms: Harms,
     random: ChaCha8Rng,
-    /// Messages that are late now. None may be overtaken by one that is not hurt.
+    /// Number of messages that are being delayed. Unaffected messages must not overtake them.
     waiting: usize,
 }
 
-/// See the module.
+/// The network faults of one node, and its delayed messages.
 #[derive(Debug)]
 pub(crate) struct Disturbance {
     state: Mutex<State>,
@@ -55,7 +55,7 @@ impl Disturbance {
         act(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// The message if it passes now. Otherwise it is lost, or waits.
+    /// Returns the message if it passes now. Otherwise it is dropped or delayed.
     pub(crate) fn pass(&self, message: Message) -> Option<Message> {
         let now = self.now();
         self.with(|state| {
@@ -112,7 +112,7 @@ impl State {
 }
 
 impl Streams {
-    /// Lets an experiment hurt the messages of this node from now on.
+    /// Allows an experiment to inject faults into the messages of this node.
     pub fn breakable(self) -> Self {
         let (sender, late) = mpsc::channel(LATE_MAX);
         let disturbance = Disturbance {
@@ -132,7 +132,7 @@ impl Streams {
         self
     }
 
-    /// Begins a harm that is over after `length`.
+    /// Starts a network fault that ends after `length`.
     pub(crate) fn hurt(&self, name: &str, harm: Harm, length: Duration, seed: u64) -> Result<(), Status> {
         let disturbance = self.shared.disturbance.get().ok_or_else(|| {
             Status::failed_precondition("it was not started as one whose network can be broken")
@@ -152,7 +152,7 @@ impl Streams {
             .ok_or_else(|| Status::resource_exhausted("too many harms are on at once"))
     }
 
-    /// What each harm did so far.
+    /// The effects of each fault so far.
     pub(crate) fn harms(&self) -> Vec<HarmCount> {
         let Some(disturbance) = self.shared.disturbance.get() else {
             return Vec::new();
@@ -170,8 +170,7 @@ impl Streams {
         })
     }
 
-    /// Waits as long as a question of the control plane and its answer are on their way because of a harm: for ever, if one of them is
-    /// lost.
+    /// Waits for the delay that faults add to a call from the control plane and its response; for ever if either is lost.
     pub(crate) async fn question(&self) {
         let Some(disturbance) = self.shared.disturbance.get() else {
             return;

@@ -8,23 +8,23 @@ pub enum Error {
     /// No connection.
     #[error("no connection to {address}: {source}")]
     Connect {
-        /// Whom.
+        /// The peer's address.
         address: String,
-        /// Why.
+        /// The cause.
         source: tonic::transport::Error,
     },
     /// The peer answered with an error, or the connection broke.
     #[error("{call} failed: {status}")]
     Call {
-        /// Which call.
+        /// The name of the call.
         call: &'static str,
-        /// How.
+        /// The gRPC status.
         status: Box<tonic::Status>,
     },
-    /// The peer answered something that has no meaning here.
+    /// The peer's answer is invalid.
     #[error("{call} answered {what}")]
     Answer {
-        /// Which call.
+        /// The name of the call.
         call: &'static str,
         /// What is wrong with the answer.
         what: String,
@@ -32,7 +32,7 @@ pub enum Error {
     /// The call took too long.
     #[error("{call} took too long")]
     Late {
-        /// Which call.
+        /// The name of the call.
         call: &'static str,
     },
 }

@@ -1,4 +1,4 @@
-//! Answers to questions about a node's health (grpc.health.v1).
+//! The health service of a node (grpc.health.v1).
 
 use tonic::{Request, Response, Status};
 use tonic_health::pb::health_server::{Health, HealthServer};

@@ -10,7 +10,7 @@ use tonic::transport::server::TcpIncoming;
 /// connection can wait for an acknowledgement for up to 40 ms (Nagle's algorithm, RFC 896, with delayed acknowledgements,
 /// RFC 1122, section 4.2.3.2).
 pub fn incoming(listener: TcpListener) -> TcpIncoming {
-    // Listening again only changes the length of the queue; with the old one it works too.
+    // Listening again only changes the length of the queue; if that fails, the old length works too.
     let _best_effort = rustix::net::listen(&listener, i32::MAX);
     TcpIncoming::from(listener).with_nodelay(Some(true))
 }

@@ -2,10 +2,10 @@
 //!
 //! * [`Streams`]: the [`tally_ports::Transport`], one long-lived bidirectional stream per pair of nodes;
 //! * [`NodeServer`]: what every worker and replica serves;
-//! * [`health()`]: the answers to questions about a node's health;
+//! * [`health()`]: the health service of a node;
 //! * [`Probe`]: asks a node for its health and its identity;
 //! * [`ClusterClient`] and [`ClusterServer`]: the report's eight calls on both sides of the wire;
-//! * [`incoming()`]: the connections that any server of ours takes, and [`incoming_of_owner`]: those of one's own processes.
+//! * [`incoming()`]: accepts connections for all our servers; [`incoming_of_owner`]: only those of the same user's processes.
 
 mod cluster_client;
 mod cluster_server;

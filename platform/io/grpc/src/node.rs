@@ -16,7 +16,7 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::Streams;
 use crate::streams::{FRAME_BYTES, request_of_member};
 
-/// What an answer about harm may take.
+/// Timeout of a call that injects or queries faults.
 const HARM_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Who this node is.
@@ -24,7 +24,7 @@ const HARM_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct Identity {
     /// Its place.
     pub node: NodeId,
-    /// Which occupant.
+    /// Tells it from earlier members in the same place.
     pub incarnation: u32,
     /// Its public key, hexadecimal.
     pub public_key: String,
@@ -32,12 +32,12 @@ pub struct Identity {
     pub rss: fn() -> u64,
 }
 
-/// What makes a node lie, in an experiment that wants it.
+/// Makes a node lie during an experiment.
 pub trait Deceit: std::fmt::Debug + Send + Sync {
-    /// Begins a lie, of which `what` is the description.
+    /// Starts the lie that `what` describes.
     ///
     /// # Errors
-    /// If it is not known, or the node cannot be told now.
+    /// If the lie is unknown, or the node cannot take the order now.
     fn begin(&self, harm: &Harm, what: &str) -> Result<(), Status>;
 
     /// What the lies did so far.
@@ -122,10 +122,11 @@ impl Node for NodeServer {
     }
 }
 
-/// Hurts the member at `address`, or only asks what earlier harms did. `secret` is that of its platform, if it has one.
+/// Injects faults into the member at `address`, or only queries the effects of earlier ones. `secret` is that of its platform,
+/// if it has one.
 ///
 /// # Errors
-/// What the member says, or that there is no connection.
+/// If the member refuses, or there is no connection.
 pub async fn order_harm(
     address: &str,
     secret: Option<&str>,

@@ -11,14 +11,12 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::incoming;
 
-/// The kernel's tables of connections (proc_net_tcp.txt): 4 is for sockets of version 4 of the protocol, 6 for the others, which may
-/// reach an address of version 4 too.
+/// The kernel's tables of connections (proc_net_tcp.txt), for IPv4 and IPv6. An IPv6 socket may connect to an IPv4 address too.
 const TABLES: [&str; 2] = ["/proc/net/tcp", "/proc/net/tcp6"];
-/// The state of an open connection. For closed ones the tables name user 0, as if the administrator owned them.
+/// The state of an open connection. For closed ones the tables name user 0, as if root owned them.
 const ESTABLISHED: &str = "01";
 
-/// Like [`incoming()`], but only what processes of the same user, or of the administrator, open from this machine. All others are closed
-/// without a word.
+/// Like [`incoming()`], but only connections from local processes of the same user or of root. All others are closed silently.
 pub fn incoming_of_owner(listener: TcpListener) -> impl Stream<Item = Result<TcpStream>> {
     incoming(listener).filter_map(async |accepted| {
         let stream = match accepted {
@@ -38,7 +36,7 @@ pub fn incoming_of_owner(listener: TcpListener) -> impl Stream<Item = Result<Tcp
     })
 }
 
-/// Who holds the other end, at `peer`, of a connection to `here`; none if nobody on this machine does.
+/// The user who owns the socket at `peer` that is connected to `here`; none if that socket is not on this machine.
 fn owner(peer: SocketAddr, here: SocketAddr) -> Option<Uid> {
     TABLES
         .iter()
@@ -61,7 +59,7 @@ fn owner_in(table: &str, peer: SocketAddr, here: SocketAddr) -> Option<Uid> {
     })
 }
 
-/// Whether a table means this address: its words in hexadecimal digits as the processor keeps them, a colon, the port.
+/// Whether `text` is this address as the tables write it: hexadecimal words in native byte order, a colon, the port.
 fn is_written(text: &str, address: SocketAddr) -> bool {
     let Some((ip, port)) = text.split_once(':') else {
         return false;
@@ -70,7 +68,7 @@ fn is_written(text: &str, address: SocketAddr) -> bool {
         let mut text = String::with_capacity(2 * bytes.len());
         for word in bytes.chunks(4) {
             let word = word.try_into().map(u32::from_ne_bytes).unwrap_or_default();
-            // A string takes everything.
+            // Writing to a String cannot fail.
             let _ = write!(text, "{word:08X}");
         }
         text
@@ -89,7 +87,7 @@ mod tests {
 
     use super::*;
 
-    /// Claim: the table is read as the kernel writes it, and a closed connection is nobody's.
+    /// Claim: the table is parsed in the kernel's format, and a closed connection has no owner.
     #[cfg(target_endian = "little")]
     #[test]
     fn owners_are_found_in_the_kernels_table() {
@@ -106,7 +104,8 @@ mod tests {
         );
     }
 
-    /// Claim: a connection of our own comes through, and one of another user is closed. Only the administrator can be somebody else.
+    /// Claim: a connection of the same user is accepted, and one of another user is closed. Only root can switch users to test
+    /// that.
     #[tokio::test]
     async fn only_the_owner_comes_in() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -1,4 +1,4 @@
-//! Who can be reached over which stream.
+//! The streams over which each peer can be reached.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -17,9 +17,9 @@ pub(crate) type Outgoing = mpsc::Sender<Vec<u8>>;
 struct Peer {
     /// The stream we opened.
     dialed: Option<Outgoing>,
-    /// The stream the peer opened, by number, newest last.
+    /// The newest stream that the peer opened, with its serial number.
     accepted: Option<(u64, Outgoing)>,
-    /// Ends our attempts to reach it.
+    /// The peer's address, and the token that stops dialing it.
     route: Option<(String, CancellationToken)>,
 }
 
@@ -29,7 +29,7 @@ pub(crate) struct Peers {
     table: Mutex<BTreeMap<NodeId, Peer>>,
 }
 
-/// A bounded line of packets.
+/// A bounded channel of packets.
 pub(crate) fn line() -> (Outgoing, mpsc::Receiver<Vec<u8>>) {
     mpsc::channel(BACKLOG)
 }

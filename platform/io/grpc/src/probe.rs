@@ -1,4 +1,4 @@
-//! Asks nodes whether they are well (grpc.health.v1) and who they are.
+//! Asks nodes for their health (grpc.health.v1) and their identity.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -17,12 +17,12 @@ use crate::Error;
 /// Connections kept for probing; the oldest address goes first.
 const CHANNELS_MAX: usize = 1_024;
 
-/// Who a node says it is.
+/// The identity that a node reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Description {
     /// Its place.
     pub node: NodeId,
-    /// Which occupant.
+    /// Tells it from earlier members in the same place.
     pub incarnation: u32,
     /// Its public key, hexadecimal.
     pub public_key: String,

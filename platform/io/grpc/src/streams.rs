@@ -31,12 +31,12 @@ const SECRET: &str = "tally-member";
 /// Largest frame.
 pub(crate) const FRAME_BYTES: usize = 8 * 1024 * 1024;
 
-/// What the transport tells.
+/// Events of the transport.
 #[derive(Debug)]
 pub enum StreamEvent {
     /// A packet arrived.
     Packet {
-        /// Who sent it, by its own word.
+        /// The sender, as claimed by itself.
         from: NodeId,
         /// The encoded packet.
         payload: Vec<u8>,
@@ -53,9 +53,9 @@ pub(crate) struct Shared {
     peers: Peers,
     events: mpsc::Sender<StreamEvent>,
     numbers: AtomicU64,
-    /// What opens a stream, if that takes more than an address.
+    /// The secret that is needed to open a stream, if there is one.
     secret: OnceLock<AsciiMetadataValue>,
-    /// What hurts messages, if the experiment has such a fault.
+    /// The injector of network faults, if the experiment has any.
     pub(crate) disturbance: OnceLock<Disturbance>,
     pub(crate) tasks: TaskTracker,
     pub(crate) shutdown: CancellationToken,
@@ -68,7 +68,7 @@ pub struct Streams {
 }
 
 impl Streams {
-    /// For the node `me`; what arrives goes into `events`.
+    /// The transport of the node `me`; incoming packets and stream events go to `events`.
     pub fn new(
         me: NodeId,
         events: mpsc::Sender<StreamEvent>,
@@ -100,7 +100,7 @@ impl Streams {
         self
     }
 
-    /// Whether whoever opens a stream may.
+    /// Whether the caller may open a stream: it has the secret, or none is set.
     pub(crate) fn is_among(&self, told: &MetadataMap) -> bool {
         self.shared
             .secret
@@ -198,7 +198,7 @@ impl Transport for Streams {
 }
 
 impl Shared {
-    /// The message, unless a fault of the experiment keeps or loses it.
+    /// Returns the message, unless a fault of the experiment delays or drops it.
     fn passes(&self, message: Message) -> Option<Message> {
         match self.disturbance.get() {
             Some(disturbance) => disturbance.pass(message),
@@ -214,7 +214,7 @@ impl Shared {
         }
     }
 
-    /// Tells of a packet that arrived; false if nobody listens any more.
+    /// Reports a received packet; false if the receiver of events is gone.
     pub(crate) async fn tell(&self, message: Message) -> bool {
         let packet = StreamEvent::Packet {
             from: message.other,
@@ -224,14 +224,14 @@ impl Shared {
     }
 }
 
-/// The secret as a header, if it can be one.
+/// The secret as a header value, if it is valid as one.
 fn sealed(secret: &str) -> Option<AsciiMetadataValue> {
     let mut secret = AsciiMetadataValue::try_from(secret).ok()?;
     secret.set_sensitive(true);
     Some(secret)
 }
 
-/// A call to a member, from somebody who knows its platform's secret.
+/// A request to a member that carries the platform's secret.
 pub(crate) fn request_of_member<T>(message: T, secret: Option<&str>) -> Request<T> {
     let mut request = Request::new(message);
     if let Some(secret) = secret.and_then(sealed) {
@@ -300,7 +300,7 @@ async fn deliver(frame: Frame, from: NodeId, shared: &Shared) -> bool {
     true
 }
 
-/// Frames of whatever waits; the first one introduces the sender.
+/// Packs waiting packets into frames; the first frame identifies the sender.
 fn frames<T: FromFrame>(
     me: NodeId,
     packets: mpsc::Receiver<Vec<u8>>,

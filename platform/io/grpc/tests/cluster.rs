@@ -1,4 +1,4 @@
-//! The report's eight calls, over a real connection, against a cluster that remembers.
+//! The report's eight calls, over a real connection, against an in-memory cluster.
 
 #![allow(
     clippy::unwrap_used,
@@ -19,7 +19,7 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::TcpListenerStream;
 
-/// Pods and services in a map; every change is told to one watcher.
+/// Pods and services in a map; every change is sent to one watcher.
 struct Remembering {
     pods: Mutex<BTreeMap<String, Pod>>,
     services: Mutex<BTreeMap<String, Service>>,
@@ -173,7 +173,7 @@ async fn services_are_created_found_listed_and_deleted() {
     assert_eq!(client.get_service("div").await.unwrap(), None);
 }
 
-/// A watcher hears of what is created and of what is gone.
+/// A watcher gets the creation and the deletion of pods.
 #[tokio::test]
 async fn changes_of_pods_are_told() {
     let client = served().await;
@@ -187,7 +187,7 @@ async fn changes_of_pods_are_told() {
     assert_eq!(phases, [PodPhase::Running, PodPhase::Gone]);
 }
 
-/// The one question about a failure, whether to try again, survives the wire.
+/// Whether a failure is transient is preserved over the wire.
 #[tokio::test]
 async fn a_transient_failure_stays_transient() {
     let client = served().await;

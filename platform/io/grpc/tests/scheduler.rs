@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
-/// A served scheduler before which `room` calls may wait.
+/// Serves a scheduler with a queue for `room` calls.
 async fn served(room: usize) -> (SchedulerClient<Channel>, mpsc::Receiver<TriggerParsing>) {
     let (calls, waiting) = mpsc::channel(room);
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
@@ -44,7 +44,7 @@ async fn a_call_is_answered_with_what_the_scheduler_holds() {
     }
 }
 
-/// A call above those that may wait is refused at once, and one whose scheduler stops is told so: both may be tried again.
+/// A call is refused at once if the queue is full, and fails if the scheduler stops; both may be retried.
 #[tokio::test]
 async fn a_busy_or_stopping_scheduler_refuses() {
     let (client, mut waiting) = served(1).await;

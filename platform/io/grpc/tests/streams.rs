@@ -27,7 +27,7 @@ const SET: SetId = SetId {
 };
 const WORKER: NodeId = NodeId::Worker(SET);
 
-/// One node: its transport, what it hears, and how to end it.
+/// One node: its transport, its events, and a way to stop it.
 struct Node {
     streams: Streams,
     events: mpsc::Receiver<StreamEvent>,
@@ -104,7 +104,7 @@ async fn connected() -> (Node, Node) {
     (control, worker)
 }
 
-/// Whoever has a route opens the stream; both ends use it, and packets keep their order.
+/// The node with a route opens the stream; both ends use it, and packets keep their order.
 #[tokio::test]
 async fn one_stream_carries_both_ways() {
     let (mut control, mut worker) = connected().await;
@@ -118,7 +118,7 @@ async fn one_stream_carries_both_ways() {
     assert_eq!(control.packet().await, (WORKER, b"back".to_vec()));
 }
 
-/// A peer that went away is reported, and one that comes back at the same address is found again without being asked for.
+/// A peer that went away is reported, and is reconnected automatically when it comes back at the same address.
 #[tokio::test]
 async fn a_lost_peer_is_reported_and_found_again() {
     let (mut control, worker) = connected().await;
@@ -161,7 +161,7 @@ async fn health_and_identity_are_asked_of_the_node_itself() {
     assert!(probe.describe(&address, Duration::from_secs(2)).await.is_err());
 }
 
-/// Where members share a secret, who does not know it speaks as nobody, and who does is heard.
+/// If members share a secret, only packets from nodes that know it are delivered.
 #[tokio::test]
 async fn strangers_are_not_heard() {
     let mut worker = Node::start(WORKER, anywhere()).await;
@@ -186,7 +186,7 @@ async fn strangers_are_not_heard() {
     }
 }
 
-/// Ten minutes of this.
+/// A fault that lasts ten minutes.
 fn long(does: Breach, flow: Flow) -> HarmRequest {
     let harm = Harm {
         flow,
@@ -203,7 +203,7 @@ fn long(does: Breach, flow: Flow) -> HarmRequest {
     }
 }
 
-/// A node that hears nothing still sends, but its health is not known. What was done to it is told.
+/// A node whose incoming messages are cut off still sends, but health probes get no answer. The fault's effects are reported.
 #[tokio::test]
 async fn a_node_can_be_cut_off_in_one_direction() {
     let (mut control, mut worker) = connected().await;
@@ -237,7 +237,7 @@ async fn a_node_can_be_cut_off_in_one_direction() {
     assert!(tokio::time::timeout(shortly, worker.packet()).await.is_err());
 }
 
-/// Late messages arrive, doubled as they were, and in their order.
+/// Delayed messages arrive in order, including their duplicates.
 #[tokio::test]
 async fn late_messages_keep_their_order() {
     let (mut control, worker) = connected().await;
@@ -260,7 +260,7 @@ async fn late_messages_keep_their_order() {
     }
 }
 
-/// Only an experiment can break the network of a node, and only who knows the secret of its platform.
+/// A node accepts network faults only in an experiment, and only from a caller that knows the secret of its platform.
 #[tokio::test]
 async fn a_node_is_not_hurt_unless_it_is_there_for_that() {
     let worker = Node::start(WORKER, anywhere()).await;

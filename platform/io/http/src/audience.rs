@@ -12,14 +12,14 @@ const BUFFER: usize = 4096;
 const BUFFER_BYTES: usize = 8 << 20;
 /// Bytes of answers that may wait for all subscribers together.
 const ALL_BYTES: usize = 64 * BUFFER_BYTES;
-/// Bytes that every subscriber can always use, so that one who reads in time loses nothing because others do not.
+/// Bytes that every subscriber can always use, so that a fast one loses nothing because of slow ones.
 const OWN_BYTES: usize = 64 << 10;
 
 /// All subscribers. Their number is limited by the number of connections. A slow one uses memory but keeps no other out.
 #[derive(Debug, Default)]
 pub(crate) struct Audience {
     subscribers: Mutex<Vec<Subscriber>>,
-    /// Bytes that wait for all of them.
+    /// Bytes buffered for all subscribers together.
     waiting: Arc<AtomicUsize>,
 }
 
@@ -40,7 +40,7 @@ struct Backlog {
 }
 
 impl Backlog {
-    /// Takes room for a body unless there is none.
+    /// Reserves room for a body; false if there is none.
     fn take(&self, bytes: usize) -> bool {
         let own = self.bytes.fetch_add(bytes, Ordering::AcqRel);
         let all = self.all.fetch_add(bytes, Ordering::AcqRel);
@@ -81,12 +81,12 @@ pub(crate) struct Subscription {
 pub(crate) enum Item {
     /// An answer, JSON.
     Answer(Arc<str>),
-    /// So many answers did not fit in the buffer since the last time.
+    /// This many answers did not fit in the buffer since the last such item.
     Lost(u64),
 }
 
 impl Audience {
-    /// Listens from now on.
+    /// Subscribes to the answers of `tag` from now on.
     pub(crate) fn subscribe(&self, tag: String) -> Subscription {
         let mut subscribers = self.subscribers.lock().unwrap_or_else(PoisonError::into_inner);
         subscribers.retain(|subscriber| !subscriber.sender.is_closed());
@@ -104,7 +104,7 @@ impl Audience {
         Subscription { receiver, backlog }
     }
 
-    /// Hands an answer to who listens to its tag; never waits.
+    /// Passes an answer to the subscribers of its tag; never waits.
     pub(crate) fn publish(&self, answer: &AnswerMessage) {
         let Some(tag) = &answer.tag else {
             return;
@@ -170,7 +170,7 @@ mod tests {
         }
     }
 
-    /// What a slow subscriber received and what it was told it lost add up to what was published for its tag.
+    /// For a slow subscriber, the received answers and the reported losses add up to all answers of its tag.
     #[tokio::test]
     async fn nothing_is_lost_without_being_counted() {
         let audience = Audience::default();
@@ -187,7 +187,7 @@ mod tests {
         assert!(matches!(subscription.next().await, Some(Item::Answer(_))));
     }
 
-    /// Whoever does not read keeps nobody out: a new listener is let in and gets its answers, within the same memory.
+    /// Subscribers that do not read block no others: a new one is accepted and gets its answers, within the same memory limit.
     #[tokio::test]
     async fn unread_streams_keep_nobody_out() {
         let audience = Audience::default();

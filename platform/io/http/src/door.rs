@@ -57,7 +57,7 @@ pub(crate) struct Deaf;
 
 impl Door {
     /// The handle, and the receiver that the gateway's driver reads. At most `limits.connections` events wait in between;
-    /// beyond that clients are told 503.
+    /// beyond that clients get 503.
     pub fn new(limits: Limits, now: Now, source: Arc<dyn StatusSource>) -> (Self, mpsc::Receiver<DoorEvent>) {
         let (events, receiver) = mpsc::channel(limits.connections.max(1));
         let inner = Inner {
@@ -90,18 +90,18 @@ impl Door {
         None
     }
 
-    /// Tells everybody who waits, and who comes until [`Door::open`], 503 with this reason.
+    /// Answers all waiting calls, and all new ones until [`Door::open`], with 503 and this reason.
     pub fn close(&self, reason: String) {
         *self.inner.closed.write().unwrap_or_else(PoisonError::into_inner) = Some(reason);
         self.calls().clear();
     }
 
-    /// Asks the gateway again.
+    /// Passes calls to the gateway again.
     pub fn open(&self) {
         *self.inner.closed.write().unwrap_or_else(PoisonError::into_inner) = None;
     }
 
-    /// Why nobody is let in.
+    /// Why the door is closed, if it is.
     pub(crate) fn closed(&self) -> Option<String> {
         let closed = self.inner.closed.read();
         closed.unwrap_or_else(PoisonError::into_inner).clone()
@@ -127,12 +127,12 @@ impl Door {
         self.inner.journal.append(observation);
     }
 
-    /// Takes the gateway's newest levels.
+    /// Stores the gateway's newest gauge values.
     pub fn report(&self, gauge: Gauge) {
         *self.inner.gauge.write().unwrap_or_else(PoisonError::into_inner) = gauge;
     }
 
-    /// The gateway's newest levels.
+    /// The gateway's newest gauge values.
     pub fn gauge(&self) -> Gauge {
         *self.inner.gauge.read().unwrap_or_else(PoisonError::into_inner)
     }
@@ -172,7 +172,7 @@ impl Door {
         self.ask(|call| DoorEvent::Lookup { call, id }).await
     }
 
-    /// Its answer, if it comes before `until`.
+    /// The answer to a request, if it comes before `until`.
     pub(crate) async fn wait(&self, id: RequestId, until: Instant) -> Result<Response, Deaf> {
         self.ask(|call| DoorEvent::Wait { call, id, until }).await
     }

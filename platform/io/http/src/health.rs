@@ -1,4 +1,4 @@
-//! The pages that a kubelet asks for: is this process alive, is it ready.
+//! The liveness and readiness endpoints for the kubelet.
 //!
 //! Kubernetes before 1.24 has no gRPC probes, and an open port says nothing about a process that hangs.
 
@@ -14,15 +14,15 @@ use tally_model::Limits;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-/// What a connection above the cap is told.
+/// The response to a connection above the cap.
 const REFUSAL: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\ncontent-type: text/plain\r\nretry-after: 1\r\n\
 connection: close\r\ncontent-length: 30\r\n\r\nthe connection cap is reached\n";
 
 /// Whether the process can do its work now.
 pub type Readiness = Arc<dyn Fn() -> bool + Send + Sync>;
 
-/// Serves `GET /livez` (and `/healthz`): 200 whenever the runtime turns; `GET /readyz`: 200 while `ready`, else 503. Of `limits` those of
-/// connections and heads hold. Ends with `shutdown`, at most five seconds after it.
+/// Serves `GET /livez` (and `/healthz`): 200 while the async runtime runs; `GET /readyz`: 200 while `ready`, else 503. Applies
+/// the `limits` on connections and request heads. Ends at most five seconds after `shutdown`.
 pub async fn serve_health(
     listener: TcpListener,
     limits: Limits,
@@ -110,7 +110,7 @@ mod tests {
         assert_eq!(status(address, "/other").await, "404");
     }
 
-    /// One connection above the cap is told when to come back, and one that ends makes room.
+    /// A connection above the cap gets `retry-after`, and a closed connection frees a slot.
     #[tokio::test]
     async fn connections_are_capped() {
         let limits = Limits {
@@ -143,7 +143,7 @@ mod tests {
         }
     }
 
-    /// One that never speaks, one that does not end its head and one that rests are closed, each by its own limit.
+    /// Connections that send nothing, never finish their head, or are idle are closed, each by its own timeout.
     #[tokio::test]
     async fn silent_connections_are_closed() {
         let far = Duration::from_hours(1);
@@ -166,7 +166,7 @@ mod tests {
         assert!(rested.starts_with("HTTP/1.1 200 "), "{rested}");
     }
 
-    /// A head above the limit is refused, and one whose length is ambiguous is, with nothing behind it served.
+    /// A head above the limit or with an ambiguous length is refused, and no later request on the connection is served.
     #[tokio::test]
     async fn heads_are_bounded_and_clear() {
         let address = served(Limits::default(), &Arc::default()).await;

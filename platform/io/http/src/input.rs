@@ -1,4 +1,4 @@
-//! What clients send, read strictly: bodies, headers, query strings.
+//! Strict parsing of client input: bodies, headers, query strings.
 
 use std::time::Duration;
 

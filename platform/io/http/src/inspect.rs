@@ -1,4 +1,4 @@
-//! What operators and tools look at.
+//! Endpoints for operators and tools.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::metrics;
 use crate::problem::Problem;
 use crate::routes::App;
 
-/// How long gateway and store may take to say that they are there.
+/// Timeout of the readiness check of gateway and store.
 const PATIENCE: Duration = Duration::from_secs(1);
 /// An id that no request has.
 const NOBODYS: RequestId = RequestId(0);
@@ -62,7 +62,7 @@ pub(crate) async fn metrics(State(app): State<App>, headers: HeaderMap) -> impl 
 pub(crate) async fn status(State(app): State<App>) -> Json<Value> {
     let gauge = app.door.gauge();
     let status = app.door.inner.source.status();
-    // All of it but the plan that some policies are told, which is as long as the experiment.
+    // Leave out the forecast that some policies get: it is as long as the experiment.
     let config = status.config.map(|mut config| {
         config.scaling.forecast = None;
         config

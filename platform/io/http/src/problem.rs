@@ -1,4 +1,4 @@
-//! Refusals, in one JSON shape: what is wrong, where, and when to try again.
+//! Error responses, in one JSON shape: what is wrong, where, and when to try again.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ pub(crate) struct Problem {
 }
 
 impl Problem {
-    /// A problem with a stable code and a line for people.
+    /// A problem with a stable code and a readable message.
     pub(crate) fn new(status: StatusCode, code: &'static str, message: impl Into<String>) -> Self {
         Self {
             status,
@@ -41,7 +41,7 @@ impl Problem {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "unavailable", message).retry(Duration::from_secs(1))
     }
 
-    /// With the time after which another try is welcome.
+    /// Sets the time after which the client may retry.
     pub(crate) const fn retry(mut self, after: Duration) -> Self {
         self.retry_after = Some(after);
         self
@@ -53,7 +53,7 @@ impl Problem {
         self
     }
 
-    /// With places in `text`; lines and columns count from 1, columns in characters.
+    /// Adds positions in `text`; lines and columns count from 1, columns in characters.
     pub(crate) fn diagnose(mut self, text: &str, diagnostics: &[Diagnostic]) -> Self {
         self.diagnostics = diagnostics.iter().map(|d| render(text, d)).collect();
         self
@@ -69,7 +69,7 @@ impl IntoResponse for Problem {
         let mut response = (self.status, axum::Json(json!({ "error": error }))).into_response();
         let headers = response.headers_mut();
         if let Some(after) = self.retry_after {
-            // Whole seconds, rounded up, so that who obeys is never early.
+            // Whole seconds, rounded up, so that a client never retries too early.
             let seconds = after.as_secs() + u64::from(after.subsec_nanos() > 0);
             headers.insert(header::RETRY_AFTER, HeaderValue::from(seconds.max(1)));
         }
@@ -97,8 +97,7 @@ fn render(text: &str, diagnostic: &Diagnostic) -> Value {
     value
 }
 
-/// Spells out control characters and the invisible ones that reorder or join text, so that no message can lie about
-/// what it quotes.
+/// Escapes control characters and invisible ones that reorder or join text, so that quoted input cannot disguise itself.
 pub(crate) fn visible(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for c in text.chars() {
@@ -124,7 +123,7 @@ mod tests {
         assert_eq!(visible("plain \u{2212}"), "plain \u{2212}");
     }
 
-    /// Places are given as people count: from 1, in characters, line by line.
+    /// Lines and columns count from 1, columns in characters.
     #[test]
     fn places_have_line_and_column() {
         let text = "1+\n\u{e4}+?";

@@ -1,4 +1,4 @@
-//! Reading what became of a request.
+//! Reading the status and answer of a request.
 
 use std::time::Duration;
 
@@ -75,12 +75,12 @@ pub(crate) fn deaf(door: &Door) -> Problem {
     Problem::unavailable(format!("{reason}; try again with the same Idempotency-Key"))
 }
 
-/// A bound was reached, of which the message tells.
+/// A limit was reached; `message` says which.
 pub(crate) fn busy(message: &str, retry_after: Duration) -> Problem {
     Problem::new(StatusCode::TOO_MANY_REQUESTS, "refused_busy", message).retry(retry_after)
 }
 
-/// What the gateway said, as a response to a question.
+/// Turns the gateway's response to a lookup into an HTTP response.
 pub(crate) fn render(response: Response, certificate: bool) -> Result<HttpResponse, Problem> {
     match response {
         Response::Answered { answer } => Ok(Json(done(&answer, certificate)).into_response()),
@@ -141,7 +141,7 @@ pub(crate) fn done(answer: &AnswerMessage, certificate: bool) -> Value {
 mod tests {
     use super::*;
 
-    /// 429 to a question says nothing of the request that is asked about: that one may be accepted.
+    /// A 429 for a lookup does not say that the request was refused: it may have been accepted.
     #[test]
     fn a_question_too_many_is_not_told_that_its_request_is_refused() {
         let retry_after = Duration::from_secs(1);

@@ -41,7 +41,7 @@ pub(crate) fn table() -> Vec<(&'static str, &'static str, MethodRouter<App>)> {
     ]
 }
 
-/// A path without parameters. If a request has some, it is refused, because its author expects an effect.
+/// Wraps a path without query parameters. A request that has some is refused, because its author expects an effect.
 fn plain(handler: MethodRouter<App>) -> MethodRouter<App> {
     async fn refuse(request: Request, next: Next) -> Response {
         match read::query(request.uri()) {
@@ -83,7 +83,7 @@ pub(crate) fn router(app: App) -> Router {
         .with_state(app)
 }
 
-/// Ends the count of an active request also when its client went away.
+/// Counts an active request until it is dropped, also when the client went away.
 struct Active<'a>(&'a Door);
 
 impl Drop for Active<'_> {

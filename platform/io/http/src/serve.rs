@@ -13,7 +13,7 @@ use crate::door::Door;
 use crate::problem::Problem;
 use crate::routes::{App, router};
 
-/// What a connection above the cap is told.
+/// The response to a connection above the cap.
 const REFUSAL: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\ncontent-type: application/json\r\nretry-after: 1\r\n\
 connection: close\r\ncontent-length: 122\r\n\r\n\
 {\"error\":{\"code\":\"too_many_connections\",\"message\":\"the connection cap is reached\",\"diagnostics\":[],\"retry_after_ms\":1000}}";

@@ -19,10 +19,10 @@ use crate::read;
 use crate::routes::App;
 use crate::submit::MOST_TAG;
 
-/// How often a silent stream says that it is alive.
+/// Interval of keep-alives on an idle stream.
 const ALIVE: Duration = Duration::from_secs(10);
 
-/// A stream of events that begins with a comment, so that the client sees at once that it listens.
+/// A stream of events that begins with a comment, so that the client sees at once that it is subscribed.
 fn sse(events: impl Stream<Item = Event> + Send + 'static) -> HttpResponse {
     let hello = stream::once(async { Event::default().comment("listening") });
     let events = hello.chain(events).map(Ok::<Event, Infallible>);

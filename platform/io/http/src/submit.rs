@@ -1,4 +1,4 @@
-//! Submitting an expression, and looking at what it would become.
+//! Submitting an expression, and previewing its tasks.
 
 use axum::Json;
 use axum::body::Body;
@@ -33,7 +33,7 @@ pub(crate) async fn submit(
     let tag = input::token(&headers, &TAG, MOST_TAG)?;
     let work_key = input::number(&headers, &WORK_KEY)?;
     let expression = input::expression(&app.door.inner.limits, &headers, body).await?;
-    // Kept to show the places of a refusal; the gateway gets the other copy.
+    // Kept to show error positions; the gateway gets the other copy.
     let text = expression.clone();
     let response = app.door.submit(expression, key, tag, work_key).await;
     match response.map_err(|_| read::deaf(&app.door))? {
@@ -89,7 +89,7 @@ fn operand(operand: &Operand) -> Value {
     }
 }
 
-/// The status a text that is not an expression is refused with.
+/// The error response for a text that is not a valid expression.
 fn refusal(text: &str, failure: Failure, diagnostics: &[Diagnostic]) -> Problem {
     let status = match failure {
         Failure::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,

@@ -1,4 +1,5 @@
-//! Tells a client that its connection ends, because what it sent was not read: the rest of a body would be taken for the next request.
+//! Closes the connection if a request's body was not read, and tells the client so: the rest of the body would be taken for the
+//! next request.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

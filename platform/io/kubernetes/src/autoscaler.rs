@@ -25,7 +25,7 @@ use crate::watch::{Change, Objects, watch_objects};
 
 /// Versions with metrics other than CPU, newest first.
 const VERSIONS: [&str; 2] = ["v2", "v2beta2"];
-/// Who applies (server-side apply).
+/// The field manager for server-side apply.
 const MANAGER: &str = "tally";
 
 /// An autoscaler object as the server has it.
@@ -43,7 +43,7 @@ pub enum Metric {
     External {
         /// Its name.
         name: String,
-        /// Which series of it.
+        /// Labels that select the series.
         labels: BTreeMap<String, String>,
         /// The target per pod.
         average: u32,
@@ -59,16 +59,16 @@ pub struct Autoscaler {
     pub operation: Operation,
     /// The Deployment it scales.
     pub deployment: String,
-    /// Never fewer pods; at least 1.
+    /// Minimum number of pods; at least 1.
     pub min: u32,
-    /// Never more.
+    /// Maximum number of pods.
     pub max: u32,
-    /// What it looks at.
+    /// The metric that it scales on.
     pub metric: Metric,
 }
 
 impl Autoscaler {
-    /// The object's spec in `autoscaling/v2`. Behaviour is left to the server's defaults: they are what a user gets.
+    /// The object's spec in `autoscaling/v2`. Scaling behaviour is left to the server's defaults, as for an ordinary user.
     pub fn spec(&self) -> HorizontalPodAutoscalerSpec {
         HorizontalPodAutoscalerSpec {
             scale_target_ref: CrossVersionObjectReference {
@@ -134,7 +134,7 @@ pub struct ConditionFact {
     pub status: String,
     /// The reason's name.
     pub reason: String,
-    /// For people.
+    /// A readable message.
     pub message: String,
 }
 
@@ -145,21 +145,21 @@ pub struct AutoscalerFact {
     pub name: String,
     /// What the Deployment it scales computes: `add`.
     pub operation: Option<String>,
-    /// How many pods it wants; 0 before its first look.
+    /// How many pods it wants; 0 before its first sync.
     pub desired: u32,
     /// How many it saw.
     pub current: u32,
     /// Its `spec`, as the server has it.
     pub spec: Value,
-    /// Its `currentMetrics`, as the server has them; null before its first look.
+    /// Its `currentMetrics`, as the server has them; null before its first sync.
     pub metrics: Value,
     /// Its conditions.
     pub conditions: Vec<ConditionFact>,
     /// When it last changed the number of pods, as the server writes it.
     pub last_scale: Option<String>,
-    /// Its condition `ScalingActive`: whether it reads its metric; before its first look that is unknown.
+    /// Its condition `ScalingActive`: whether it can read its metric; unknown before its first sync.
     pub active: Option<bool>,
-    /// What it says about that, with the reason's name: `FailedGetExternalMetric: ...`.
+    /// Reason and message of that condition: `FailedGetExternalMetric: ...`.
     pub why: String,
 }
 
@@ -195,7 +195,7 @@ impl AutoscalerFact {
         }
     }
 
-    /// Mean use of the processor over what the pods request, in percent, as it last read it; none if that is not its metric.
+    /// Mean CPU use in percent of the pods' requests, as last read; none if CPU is not its metric.
     pub fn utilization(&self) -> Option<i64> {
         let current = |metric: &Value| metric["resource"]["current"]["averageUtilization"].as_i64();
         self.metrics.as_array()?.iter().find_map(current)
@@ -270,10 +270,10 @@ impl Autoscalers {
         self.version
     }
 
-    /// Makes it so (server-side apply).
+    /// Creates or updates the autoscaler (server-side apply).
     ///
     /// # Errors
-    /// The server's.
+    /// If the API call fails.
     pub async fn apply(&self, autoscaler: &Autoscaler) -> Result<Live, Error> {
         let name = &autoscaler.name;
         let object = json!({
@@ -290,7 +290,7 @@ impl Autoscalers {
     /// One autoscaler with its status.
     ///
     /// # Errors
-    /// The server's.
+    /// If the API call fails.
     pub async fn get(&self, name: &str) -> Result<Option<Live>, Error> {
         in_time(format!("get autoscaler {name}"), self.api.get_opt(name)).await
     }
@@ -300,16 +300,16 @@ impl Autoscalers {
         AutoscalerFacts(watch_objects(self.api.clone(), &format!("{PART_OF}={PLATFORM}")))
     }
 
-    /// When the oldest of the newest samples was taken of the use of the processor by a Deployment's pods, as the server of
-    /// `metrics.k8s.io` writes it (RFC 3339, to the second); none without samples. An autoscaler that looks now reads these.
+    /// The oldest timestamp among the latest CPU samples of a Deployment's pods, as `metrics.k8s.io` writes it (RFC 3339, to
+    /// the second); none without samples. An autoscaler that syncs now reads these samples.
     ///
     /// # Errors
-    /// The server's.
+    /// If the API call fails.
     pub async fn sampled(&self, operation: Operation) -> Result<Option<String>, Error> {
         let labels = format!("{PART_OF}={PLATFORM},{OPERATION}={}", operation.name());
         let list = ListParams::default().labels(&labels);
         let pods = in_time("list pod metrics".into(), self.samples.list(&list)).await?;
-        // Times of one form and zone, so that the first in the alphabet is the oldest.
+        // All times have the same format and zone, so the smallest string is the oldest.
         let taken = |pod: &DynamicObject| pod.data["timestamp"].as_str().map(str::to_owned);
         Ok(pods.items.iter().filter_map(taken).min())
     }
@@ -317,7 +317,7 @@ impl Autoscalers {
     /// Removes the platform's autoscalers; removing nothing is success.
     ///
     /// # Errors
-    /// The server's.
+    /// If the API call fails.
     pub async fn delete_all(&self) -> Result<(), Error> {
         let ours = ListParams::default().labels(&format!("{PART_OF}={PLATFORM}"));
         let parameters = DeleteParams::default();
@@ -349,7 +349,7 @@ mod tests {
         }
     }
 
-    /// Both metrics say on the wire what Kubernetes' documentation writes.
+    /// The specs of both metrics serialize as in Kubernetes' documentation.
     #[test]
     fn specs_are_what_the_documentation_writes() {
         let autoscaler = |metric| Autoscaler {

@@ -32,14 +32,14 @@ const STARTING: usize = 6;
 /// After this time a pod no longer counts as starting, and the next one may start.
 const STARTED: Duration = Duration::from_secs(15);
 
-/// What pods and services are made of.
+/// Settings for the created pods and services.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// Where they are.
+    /// Their namespace.
     pub namespace: String,
-    /// What pods are made after.
+    /// The pod template.
     pub template: Template,
-    /// The ConfigMap of that namespace that owns them: with it they all go. None for no owner.
+    /// The ConfigMap in that namespace that owns them: deleting it deletes them all. None for no owner.
     pub owner: Option<String>,
     /// Where the gRPC server of every pod listens.
     pub port: u16,
@@ -63,7 +63,7 @@ impl Debug for Kubernetes {
 }
 
 impl Kubernetes {
-    /// Over `client`.
+    /// A cluster port that uses `client`.
     pub fn new(client: Client, settings: Settings) -> Self {
         Self {
             client,
@@ -73,7 +73,7 @@ impl Kubernetes {
         }
     }
 
-    /// Gives the place back when the pod runs, or does not come.
+    /// Releases the start permit when the pod runs, or after a timeout.
     fn until_started(&self, name: String, place: Option<OwnedSemaphorePermit>) {
         let api = self.api::<KubePod>();
         tokio::spawn(async move {
@@ -92,7 +92,7 @@ impl Kubernetes {
         Api::namespaced(self.client.clone(), &self.settings.namespace)
     }
 
-    /// The owner of everything this makes; asked for once.
+    /// The owner reference for all created objects; fetched once.
     async fn owner(&self) -> Result<Option<OwnerReference>, Error> {
         let Some(name) = &self.settings.owner else {
             return Ok(None);
@@ -151,10 +151,10 @@ impl Kubernetes {
     }
 }
 
-/// Gives an API call its time limit and its name.
+/// Runs an API call with a timeout, and names the call in errors.
 ///
 /// # Errors
-/// The server's, or that it did not answer in time.
+/// If the call fails or times out.
 pub async fn in_time<T>(
     call: String,
     work: impl Future<Output = Result<T, kube::Error>>,
@@ -165,7 +165,7 @@ pub async fn in_time<T>(
     }
 }
 
-/// The pods that have a place in the platform.
+/// The label selector of the platform's workers and replicas.
 fn ours() -> String {
     format!("{PART_OF}={PLATFORM},{COMPONENT} in (worker,replica)")
 }
@@ -175,7 +175,7 @@ impl Cluster for Kubernetes {
 
     async fn create_pod(&self, spec: &PodSpec) -> Result<Pod, Error> {
         let wanted = self.settings.template.fill(spec, self.owner().await?);
-        // Never closed, so there is always a place some time.
+        // The semaphore is never closed, so a permit comes eventually.
         let place = Arc::clone(&self.starting).acquire_owned().await.ok();
         let made = self.create("pod", &spec.name(), &wanted).await?;
         self.until_started(spec.name(), place);
@@ -230,8 +230,8 @@ impl Cluster for Kubernetes {
         let Some(mut service) = found.as_ref().and_then(service::from_kube) else {
             return Ok(None);
         };
-        // The service's pods tell its endpoints on every Kubernetes, and the fleet may read them. Endpoints are deprecated
-        // since 1.33, and EndpointSlices of the same version do not exist before 1.21.
+        // Derive the endpoints from the service's pods: this works on every Kubernetes, and the fleet may read pods. Endpoints
+        // are deprecated since 1.33, and EndpointSlices of the same version do not exist before 1.21.
         let behind = ListParams::default().labels(&service::selector(service.operation));
         let pods = in_time(call("pods of service"), self.api::<KubePod>().list(&behind)).await?;
         service.endpoints = service::addresses(&pods.items, self.settings.port);

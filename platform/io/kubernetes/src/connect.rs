@@ -1,4 +1,4 @@
-//! The way to an API server.
+//! Connecting to an API server.
 
 use std::time::Duration;
 

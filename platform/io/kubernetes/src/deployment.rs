@@ -14,7 +14,7 @@ pub struct DeploymentFact {
     pub operation: Option<String>,
     /// Pods asked for (`spec.replicas`; one, if it does not say).
     pub wanted: u32,
-    /// Pods there are (`status.replicas`), as its scale tells them to an autoscaler.
+    /// Existing pods (`status.replicas`), as the scale subresource reports them to an autoscaler.
     pub there: u32,
     /// Pods that are ready.
     pub ready: u32,
@@ -54,7 +54,7 @@ mod tests {
 
     use super::*;
 
-    /// What is there follows what was asked for, and a new object has neither a status nor pods.
+    /// The number of existing pods lags behind the requested one, and a new object has neither a status nor pods.
     #[test]
     fn what_is_asked_for_is_not_yet_there() {
         let read = |value| DeploymentFact::read(&serde_json::from_value(value).unwrap());

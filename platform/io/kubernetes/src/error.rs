@@ -7,7 +7,7 @@ use tally_ports::Failure;
 /// A failed call.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// There is no way to an API server.
+    /// No client for an API server could be configured.
     #[error("no Kubernetes cluster can be reached: {0}")]
     Access(String),
     /// The API server refused, or the connection broke.
@@ -15,7 +15,7 @@ pub enum Error {
     Call {
         /// What was tried, with the object's name.
         call: String,
-        /// Why not.
+        /// The reason.
         reason: String,
         /// The HTTP status; none if no answer came.
         code: Option<u16>,
@@ -31,7 +31,7 @@ pub enum Error {
     Late {
         /// What was tried.
         call: String,
-        /// For how long.
+        /// The timeout.
         after: Duration,
     },
     /// The pod template cannot be used.
@@ -41,13 +41,13 @@ pub enum Error {
 
 impl Error {
     pub(crate) fn call(call: impl Into<String>, error: &kube::Error) -> Self {
-        // Of the 409s only this one says so; others are lost races, such as for the numbers of a quota.
+        // Only this kind of 409 means that the object exists; others are lost races, such as for the counters of a quota.
         if matches!(error, kube::Error::Api(status) if status.is_already_exists()) {
             return Self::Exists { call: call.into() };
         }
         let (reason, code) = match error {
             kube::Error::Api(status) => (status.message.clone(), Some(status.code)),
-            // The outer text of the others says only which layer failed.
+            // The top-level message of other errors says only which layer failed, so include the causes.
             other => (chain(other), None),
         };
         Self::Call {
@@ -87,7 +87,7 @@ impl Failure for Error {
         match self {
             Self::Late { .. } | Self::Exists { .. } => true,
             Self::Access(_) | Self::Template(_) => false,
-            // Throttled, failing, a lost race; 403 is what a full quota answers, and pods that go make room.
+            // Transient: throttling, server errors, lost races, and 403, which a full quota gives until pods are deleted.
             Self::Call { code, .. } => code.is_none_or(|code| matches!(code, 403 | 408 | 409 | 429 | 500..)),
         }
     }
@@ -113,7 +113,7 @@ mod tests {
         assert!(conflict.is_transient());
     }
 
-    /// Trying again is of use exactly where the answer can change by itself.
+    /// An error is transient exactly if the answer can change by itself.
     #[test]
     fn a_refusal_for_good_is_not_transient() {
         let answer = |code| Error::Call {

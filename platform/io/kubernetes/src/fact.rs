@@ -1,4 +1,4 @@
-//! Pods as an operator sees them: enough to choose, break and confirm.
+//! Pods as an operator sees them: enough to choose a victim, inject a fault and confirm it.
 
 use k8s_openapi::api::core::v1::{ContainerState, ContainerStatus, Pod as KubePod};
 use tally_model::NodeId;
@@ -74,7 +74,7 @@ impl PodFact {
     }
 }
 
-/// The newest end that the status tells of.
+/// The latest termination in a container's status.
 fn how_ended(container: &ContainerStatus) -> String {
     let ended = |state: &Option<ContainerState>| state.as_ref().and_then(|state| state.terminated.clone());
     let end = ended(&container.state).or_else(|| ended(&container.last_state));
@@ -115,7 +115,7 @@ mod tests {
         assert_eq!(fact.component, "scheduler");
     }
 
-    /// A pod that has just been made tells nothing that is not so.
+    /// A pod that was just created is neither running nor gone.
     #[test]
     fn an_empty_pod_is_neither_running_nor_gone() {
         let fact = PodFact::read(&KubePod::default());

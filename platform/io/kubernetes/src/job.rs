@@ -1,4 +1,4 @@
-//! Jobs of one pod each: what an operator has run on the cluster beside the platform.
+//! Single-pod Jobs that an operator runs on the cluster beside the platform.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::{Error, Operate, Template};
 const KEPT: i32 = 60;
 
 impl Template {
-    /// A Job of one pod of this template, which is not tried again, and ended after `longest`.
+    /// A Job with one pod of this template, which is not retried and is stopped after `longest`.
     fn job(&self, name: &str, longest: Duration) -> Job {
         let pod = self.pod();
         Job {
@@ -45,10 +45,10 @@ impl Template {
 }
 
 impl Operate {
-    /// Has one pod of `template` run to its end, at most for `longest`.
+    /// Starts a Job that runs one pod of `template` to completion, for at most `longest`.
     ///
     /// # Errors
-    /// The server's; one of that name is an error.
+    /// If the API call fails, or a Job of that name exists.
     pub async fn run_job(
         &self,
         namespace: &str,
@@ -67,7 +67,7 @@ impl Operate {
     /// Deletes every Job that `labels` chooses; its pods follow.
     ///
     /// # Errors
-    /// The server's.
+    /// If the API call fails.
     pub async fn delete_jobs(&self, namespace: &str, labels: &str) -> Result<(), Error> {
         let api: Api<Job> = Api::namespaced(self.client.clone(), namespace);
         let (parameters, chosen) = (DeleteParams::background(), ListParams::default().labels(labels));
@@ -80,7 +80,7 @@ impl Operate {
     /// A key of a config map; none if there is no such key.
     ///
     /// # Errors
-    /// The server's; also if there is no such map.
+    /// If the API call fails, or there is no such map.
     pub async fn setting(&self, namespace: &str, map: &str, key: &str) -> Result<Option<String>, Error> {
         let api: Api<ConfigMap> = Api::namespaced(self.client.clone(), namespace);
         let found = in_time(format!("read config map {namespace}/{map}"), api.get(map)).await?;
@@ -90,7 +90,7 @@ impl Operate {
     /// The image of a Deployment's first container.
     ///
     /// # Errors
-    /// The server's; also if there is no such Deployment.
+    /// If the API call fails, or there is no such Deployment.
     pub async fn image(&self, namespace: &str, deployment: &str) -> Result<Option<String>, Error> {
         let api: Api<Deployment> = Api::namespaced(self.client.clone(), namespace);
         let call = format!("read deployment {namespace}/{deployment}");
@@ -103,7 +103,7 @@ impl Operate {
     /// Where pods reach the port `port` of a service; none if it has no address of its own, or no such port.
     ///
     /// # Errors
-    /// The server's; also if there is no such service.
+    /// If the API call fails, or there is no such service.
     pub async fn service(
         &self,
         namespace: &str,

@@ -23,7 +23,7 @@ pub struct Machine {
     pub name: String,
     /// Its address inside the cluster's network.
     pub address: Option<String>,
-    /// Whether its kubelet is heard.
+    /// Whether its kubelet reports it as ready.
     pub ready: bool,
 }
 
@@ -53,7 +53,7 @@ impl PodFacts {
 }
 
 impl Operate {
-    /// Over `client`.
+    /// An operator's calls through `client`.
     pub const fn new(client: Client) -> Self {
         Self { client }
     }
@@ -61,7 +61,7 @@ impl Operate {
     /// Replaces keys of a config map; other keys stay.
     ///
     /// # Errors
-    /// The server's.
+    /// If the API call fails.
     pub async fn configure(
         &self,
         namespace: &str,
@@ -80,7 +80,7 @@ impl Operate {
     /// Sets the number of pods of every Deployment that `labels` chooses; returns their names.
     ///
     /// # Errors
-    /// The server's.
+    /// If the API call fails.
     pub async fn scale(&self, namespace: &str, labels: &str, pods: u32) -> Result<Vec<String>, Error> {
         let api: Api<Deployment> = Api::namespaced(self.client.clone(), namespace);
         let chosen = ListParams::default().labels(labels);
@@ -100,7 +100,7 @@ impl Operate {
     /// Deletes a pod; `grace` in seconds, 0 kills at once, none is the pod's own. Deleting nothing is success.
     ///
     /// # Errors
-    /// The server's.
+    /// If the API call fails.
     pub async fn delete_pod(&self, namespace: &str, name: &str, grace: Option<u32>) -> Result<(), Error> {
         let api: Api<KubePod> = Api::namespaced(self.client.clone(), namespace);
         let parameters = DeleteParams {
@@ -122,7 +122,7 @@ impl Operate {
     /// Deletes every pod that `labels` chooses, at once.
     ///
     /// # Errors
-    /// The server's.
+    /// If the API call fails.
     pub async fn delete_pods(&self, namespace: &str, labels: &str) -> Result<(), Error> {
         let api: Api<KubePod> = Api::namespaced(self.client.clone(), namespace);
         let parameters = DeleteParams::default().grace_period(0);
@@ -136,7 +136,7 @@ impl Operate {
     /// The pods that `labels` chooses now, in all namespaces.
     ///
     /// # Errors
-    /// The server's.
+    /// If the API call fails.
     pub async fn pods(&self, labels: &str) -> Result<Vec<PodFact>, Error> {
         let api: Api<KubePod> = Api::all(self.client.clone());
         let list = in_time(
@@ -171,7 +171,7 @@ impl Operate {
     /// The version of the API server, and so of its controllers if they are of one release: `v1.20.2`.
     ///
     /// # Errors
-    /// The server's.
+    /// If the API call fails.
     pub async fn version(&self) -> Result<String, Error> {
         let told = in_time("ask for the version".into(), self.client.apiserver_version()).await?;
         Ok(told.git_version)
@@ -180,17 +180,17 @@ impl Operate {
     /// The machines of the cluster.
     ///
     /// # Errors
-    /// The server's.
+    /// If the API call fails.
     pub async fn machines(&self) -> Result<Vec<Machine>, Error> {
         let api: Api<Node> = Api::all(self.client.clone());
         let list = in_time("list nodes".into(), api.list(&ListParams::default())).await?;
         Ok(list.items.iter().map(machine).collect())
     }
 
-    /// Shows `line` every line that the pod's running container writes, from its beginning until it ends.
+    /// Calls `line` for every line in the log of the pod's running container, from its beginning until it ends.
     ///
     /// # Errors
-    /// The server's, when it starts or breaks.
+    /// If the log cannot be opened, or its stream breaks.
     pub async fn follow_log(
         &self,
         namespace: &str,

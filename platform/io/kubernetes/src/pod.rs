@@ -1,4 +1,4 @@
-//! Pods between the port's type and Kubernetes'.
+//! Converts pods between the port's type and Kubernetes'.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use tally_model::{NodeId, Pod, PodPhase, PodSpec};
 use crate::Error;
 use crate::labels::{COMPONENT, INCARNATION, NODE, OPERATION, PART_OF, PLATFORM, SET};
 
-/// The pod that workers and replicas are made after: one container, everything but name, labels, arguments and place.
+/// The pod template of workers and replicas: one container, everything but name, labels, arguments and place.
 #[derive(Clone, Debug)]
 pub struct Template(KubePod);
 
@@ -35,7 +35,7 @@ impl Template {
         Ok(Self(pod))
     }
 
-    /// The pod as it stands.
+    /// The unfilled template.
     pub(crate) const fn pod(&self) -> &KubePod {
         &self.0
     }
@@ -115,7 +115,7 @@ pub fn read_pod(pod: &KubePod, port: u16) -> Option<Pod> {
     })
 }
 
-/// Host and port of an address; one of IPv6 needs brackets before its port.
+/// Joins host and port; an IPv6 address needs brackets.
 pub fn with_port(ip: &str, port: u16) -> String {
     if ip.contains(':') {
         format!("[{ip}]:{port}")
@@ -204,7 +204,7 @@ mod tests {
         }
     }
 
-    /// Every phase of Kubernetes has its place in the port's three, and only what runs has an address.
+    /// Every phase of Kubernetes maps to one of the port's three, and only a running pod has an address.
     #[test]
     fn phases_are_read_as_the_port_has_them() {
         let node = NodeId::Worker(SET_ID);

@@ -1,4 +1,4 @@
-//! Services between the port's type and Kubernetes'.
+//! Converts services between the port's type and Kubernetes'.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Watches that survive: lost connections are opened again with backoff, and what went meanwhile is told afterwards.
+//! Watches that reconnect with backoff, and then report the objects that were deleted meanwhile.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -22,12 +22,12 @@ use crate::pod::read_pod;
 pub enum Change<K> {
     /// It is new, or changed; also every object that exists when the watch begins.
     Applied(K),
-    /// It is gone; this is how it last was.
+    /// It was deleted; this is its last state.
     Deleted(K),
 }
 
 impl<K> Change<K> {
-    /// The same change, of what `read` makes of the object.
+    /// The same change, with its object converted by `read`.
     pub fn map<T>(self, read: impl FnOnce(K) -> T) -> Change<T> {
         match self {
             Self::Applied(object) => Change::Applied(read(object)),
@@ -42,7 +42,7 @@ type Events<K> = BoxStream<'static, Result<Event<K>, watcher::Error>>;
 pub struct Objects<K> {
     events: Events<K>,
     known: BTreeMap<String, K>,
-    /// What a list that is under way has brought so far.
+    /// The objects of a list in progress.
     listed: BTreeMap<String, K>,
 }
 
@@ -54,8 +54,8 @@ impl<K> Debug for Objects<K> {
     }
 }
 
-/// Watches what `labels` (a label selector; empty for everything) chooses. Lists are not streamed: API servers before 1.27
-/// refuse that for ever.
+/// Watches what `labels` (a label selector; empty for everything) selects. Lists are not streamed: API servers before 1.27
+/// always refuse that.
 pub fn watch_objects<K>(api: Api<K>, labels: &str) -> Objects<K>
 where
     K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
@@ -190,7 +190,7 @@ mod tests {
         told.collect()
     }
 
-    /// A pod that went while the watch was broken is told as gone when it is back, and a lost watch goes on by itself.
+    /// A broken watch resumes by itself, and reports a pod that was deleted meanwhile as gone.
     #[tokio::test]
     async fn what_went_meanwhile_is_told_after_a_new_list() {
         let events = vec![
@@ -216,7 +216,7 @@ mod tests {
         );
     }
 
-    /// A deleted pod is gone for the port whatever its last phase, and a cluster without pods is told as such.
+    /// A deleted pod is gone for the port whatever its last phase, and an empty cluster is reported as empty.
     #[tokio::test]
     async fn a_deleted_pod_is_gone() {
         let events = vec![

@@ -1,7 +1,7 @@
-//! The adapter against a real API server. Skipped, loudly, where there is none.
+//! The adapter against a real API server. Skipped with a note if there is none.
 //!
-//! Uses the context that `TALLY_TEST_CONTEXT` names (`kind-tally-dev` by default) and only if it is one of kind's. Everything is made in
-//! a namespace of its own, which goes at the end, whatever happens.
+//! Uses the context that `TALLY_TEST_CONTEXT` names (`kind-tally-dev` by default) and only if it is one of kind's. Everything
+//! is created in a separate namespace, which is always deleted at the end.
 
 #![allow(
     clippy::unwrap_used,
@@ -64,7 +64,7 @@ impl Ground {
 impl Drop for Ground {
     fn drop(&mut self) {
         let (client, name) = (self.client.clone(), self.name.clone());
-        // Dropping may happen while a runtime unwinds; another thread with another runtime is always there.
+        // The drop may happen while a runtime unwinds, so use a new thread with its own runtime.
         let removal = std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_all()
@@ -123,7 +123,7 @@ fn spec(incarnation: u32) -> PodSpec {
     }
 }
 
-/// Reads the watch until it tells `phase` of the pod.
+/// Reads the watch until it reports `phase` for the pod.
 async fn told(watch: &mut tally_ports::BoxSource<tally_model::PodEvent>, name: &str, phase: PodPhase) -> Pod {
     let look = async {
         loop {
@@ -141,7 +141,7 @@ async fn told(watch: &mut tally_ports::BoxSource<tally_model::PodEvent>, name: &
         .expect("the watch tells what happened")
 }
 
-/// The eight calls and the watch: create and delete are idempotent, what exists is listed, what goes is told.
+/// The eight calls and the watch: create and delete are idempotent, existing objects are listed, deletions are reported.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_eight_calls_and_the_watch() {
     let ground = live!();
@@ -170,7 +170,7 @@ async fn the_eight_calls_and_the_watch() {
     };
     cluster.create_service(&service).await.unwrap();
     cluster.create_service(&service).await.unwrap();
-    // Who is behind it, Kubernetes finds out by itself, sooner or later.
+    // Ignore the endpoints: Kubernetes fills them in later.
     let bare = |found: Service| Service {
         endpoints: Vec::new(),
         ..found
@@ -184,7 +184,7 @@ async fn the_eight_calls_and_the_watch() {
     assert_eq!(cluster.get_service("add").await.unwrap(), None);
 }
 
-/// An owner that goes takes its pods along (Kubernetes' garbage collector).
+/// Deleting the owner deletes its pods (Kubernetes' garbage collector).
 #[tokio::test(flavor = "multi_thread")]
 async fn pods_go_with_their_owner() {
     let ground = live!();

@@ -26,7 +26,7 @@ pub fn exposition(headers: &HeaderMap, page: String) -> (&'static str, String) {
     }
 }
 
-/// How much a media type is wanted, from 0 to 1 (RFC 9110, 12.5.1): a range that names it counts before one that only includes it.
+/// The client's preference for a media type, from 0 to 1 (RFC 9110, 12.5.1): an exact match takes precedence over a wildcard.
 fn quality(accepted: &str, wanted: &str) -> f64 {
     let family = wanted.split('/').next().unwrap_or(wanted);
     let mut best = (0, 0.0);
@@ -49,7 +49,7 @@ fn quality(accepted: &str, wanted: &str) -> f64 {
     best.1
 }
 
-/// The same page for readers of the older text: there a counter is described under the name of its samples, and nothing marks the end.
+/// Converts a page to the older text format, which describes a counter under the name of its samples and has no end marker.
 fn plain(page: &str) -> String {
     let counters: HashSet<&str> = page
         .lines()
@@ -84,7 +84,7 @@ mod tests {
         exposition(&headers, PAGE.to_owned())
     }
 
-    /// A scraper gets the format it asks for; who does not care gets OpenMetrics.
+    /// A scraper gets the format it asks for, and OpenMetrics if it has no preference.
     #[test]
     fn the_format_is_the_one_asked_for() {
         let newest = "application/openmetrics-text;version=1.0.0;q=0.5,application/openmetrics-text;version=0.0.1;q=0.4,\

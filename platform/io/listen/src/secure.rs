@@ -1,4 +1,4 @@
-//! Pages over TLS with a certificate of our own making, for an API server that asks us.
+//! Serves pages to a Kubernetes API server over TLS, with a self-signed certificate.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -28,7 +28,7 @@ pub type Page = (u16, String);
 /// Makes the page for a path and its query (without `?`).
 pub type Pages = Arc<dyn Fn(String, String) -> Pin<Box<dyn Future<Output = Page> + Send>> + Send + Sync>;
 
-/// A key and a certificate that nobody else vouches for.
+/// A key and a self-signed certificate.
 #[derive(Clone)]
 pub struct Certificate(TlsAcceptor);
 
@@ -39,10 +39,10 @@ impl std::fmt::Debug for Certificate {
 }
 
 impl Certificate {
-    /// A new one for these DNS names.
+    /// Generates a certificate for these DNS names.
     ///
     /// # Errors
-    /// A name that is none.
+    /// If a name is invalid.
     pub fn generate(names: &[&str]) -> Result<Self, String> {
         let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
         let made = rcgen::generate_simple_self_signed(names).map_err(|error| error.to_string())?;
@@ -74,7 +74,7 @@ pub async fn serve_pages(
             accepted = listener.accept() => accepted,
         };
         let Ok((socket, _)) = accepted else {
-            // Out of descriptors, or a connection that died in the backlog: both pass.
+            // Out of descriptors, or a connection that died in the backlog: both are temporary.
             tokio::time::sleep(Duration::from_millis(50)).await;
             continue;
         };
@@ -164,7 +164,7 @@ mod tests {
         let request = b"GET /apis/x?a=b HTTP/1.1\r\nhost: metrics\r\nconnection: close\r\n\r\n";
         stream.write_all(request).await.unwrap();
         let mut reply = String::new();
-        // A server that closes without a TLS goodbye is a matter of taste, not of the page.
+        // An error for a missing TLS close_notify says nothing about the page.
         let _read = stream.read_to_string(&mut reply).await;
         assert!(
             reply.starts_with("HTTP/1.1 200") && reply.ends_with("/apis/x a=b"),
@@ -172,7 +172,7 @@ mod tests {
         );
     }
 
-    /// What is no name gets no certificate that pretends to be for it.
+    /// An invalid DNS name gets no certificate.
     #[test]
     fn a_certificate_is_made_for_names() {
         assert!(Certificate::generate(&["metrics.tally-system.svc"]).is_ok());

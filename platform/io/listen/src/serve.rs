@@ -44,7 +44,7 @@ pub struct Connections {
 pub struct Listen<S, B> {
     /// Answers requests; cloned for each connection.
     pub service: S,
-    /// Connections, header bytes and time-outs of the head and of resting connections.
+    /// Limits on connections and header bytes, and timeouts for request heads and idle connections.
     pub limits: Limits,
     /// Where connections are counted.
     pub connections: Arc<Connections>,
@@ -72,7 +72,7 @@ impl<S: Clone, B> Clone for Listen<S, B> {
 /// Makes the accept queue as long as the kernel allows (`net.core.somaxconn`). The standard library asks for 128; clients
 /// that find the queue full are dropped and try again a second later.
 pub(crate) fn widen(listener: &TcpListener) {
-    // Listening again only changes the length; with the old one it works too.
+    // Listening again only changes the length; if that fails, the old length works too.
     let _best_effort = rustix::net::listen(listener, i32::MAX);
 }
 
@@ -98,7 +98,7 @@ where
             accepted = listener.accept() => match accepted {
                 Ok((socket, _)) => socket,
                 Err(error) => {
-                    // Out of descriptors, or a connection that died in the backlog: both pass.
+                    // Out of descriptors, or a connection that died in the backlog: both are temporary.
                     tracing::warn!(%error, "accept failed");
                     tokio::time::sleep(Duration::from_millis(50)).await;
                     continue;
@@ -153,7 +153,7 @@ async fn refuse(mut socket: TcpStream, refusal: &[u8]) {
         }
         Ok::<(), io::Error>(())
     };
-    // Whether it was heard makes no difference.
+    // It does not matter whether the client got the response.
     let _heard = tokio::time::timeout(Duration::from_secs(1), talk).await;
 }
 

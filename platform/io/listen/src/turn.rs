@@ -30,7 +30,7 @@ struct State {
     fresh: bool,
     /// When the client's turn, or the head, began.
     since: Instant,
-    /// What was read since the client's turn began: the head of the next request, as it came.
+    /// The raw bytes read since the client's turn began: the head of the next request.
     head: Vec<u8>,
 }
 
@@ -86,7 +86,7 @@ impl Turn {
         state.head.extend_from_slice(&bytes[..bytes.len().min(room)]);
     }
 
-    /// Until when the client must say something.
+    /// The deadline for the client's next bytes.
     fn deadline(&self) -> Option<Instant> {
         let state = self.state();
         if state.busy {
@@ -151,7 +151,7 @@ impl<S> Paced<S> {
         }
     }
 
-    /// A write made no progress: for how long already?
+    /// Fails a write that has made no progress for the idle timeout.
     fn stall<T>(&mut self, cx: &mut Context<'_>, result: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if result.is_ready() {
             self.stalled = false;

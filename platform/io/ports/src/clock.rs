@@ -6,7 +6,7 @@ use tally_model::Instant;
 
 /// The passage of time. Promises: monotonic; `sleep_until` never returns early.
 pub trait Clock: Send + Sync + 'static {
-    /// Now.
+    /// The current time.
     fn now(&self) -> Instant;
     /// Returns at or after `at`.
     fn sleep_until(&self, at: Instant) -> impl Future<Output = ()> + Send;

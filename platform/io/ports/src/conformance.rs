@@ -20,7 +20,7 @@ pub struct Settings {
     pub run: String,
     /// The configured visibility lease. The suite waits for it to end a few times.
     pub visibility: Duration,
-    /// The configured receives before a message is dead-lettered.
+    /// The configured number of receives before a message is dead-lettered.
     pub receives: u32,
     /// How long "eventually" may take before it counts as never.
     pub patience: Duration,

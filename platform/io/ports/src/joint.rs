@@ -7,12 +7,12 @@ use tally_model::{Entry, Put};
 
 use crate::Failure;
 
-/// The answer to [`Joint::put_and_send`], once it is there.
+/// The future of [`Joint::put_and_send`].
 pub type JointPut<'a> = Pin<Box<dyn Future<Output = Result<Put, Box<dyn Failure>>> + Send + 'a>>;
 
-/// A store of keys and a queue that are one, so that a key and a message are written with one write.
+/// A combined key store and queue, which writes a key and a message atomically.
 pub trait Joint: Send + Sync + 'static {
-    /// Writes a key if it does not exist and, if it was written, sends a message: both or neither. Durable when it returns.
-    /// The message may be received earlier, but then its receiver does not outlive a failed write.
+    /// Writes a key if it does not exist and, if it was written, sends a message: both or neither. Durable when it returns. The
+    /// message may be received earlier, but only by a receiver that dies if the write fails.
     fn put_and_send(&self, entry: Entry) -> JointPut<'_>;
 }

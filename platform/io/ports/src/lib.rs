@@ -21,7 +21,7 @@ pub use queue::Queue;
 pub use source::{BoxSource, Source};
 pub use transport::{Envelope, Transport};
 
-/// The one question a caller may ask of a failed port: is trying again of use?
+/// An error of a port. Callers only need to know whether a retry can help.
 pub trait Failure: std::error::Error + Send + Sync + 'static {
     /// True for time-outs, lost connections, throttling.
     fn is_transient(&self) -> bool;

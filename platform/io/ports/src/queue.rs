@@ -7,9 +7,9 @@ use tally_model::{Delivery, Depth, QueueName, Receipt};
 
 use crate::Failure;
 
-/// Seven queues and a dead-letter queue. Promises: what `send` returned for is delivered at least once unless deleted, in
-/// any order, by any receiver; depth is approximate. After the configured number of receives without a delete a
-/// message moves to [`QueueName::Dead`] (bodies there are the bodies that were sent).
+/// Seven queues and a dead-letter queue. Promises: once `send` has returned, a message is delivered at least once unless
+/// deleted, in any order, to any receiver; depth is approximate. After the configured number of receives without a delete a
+/// message moves to [`QueueName::Dead`], with its body unchanged.
 pub trait Queue: Send + Sync + 'static {
     /// What can go wrong.
     type Error: Failure;
@@ -45,6 +45,6 @@ pub trait Queue: Send + Sync + 'static {
         lease: Duration,
     ) -> impl Future<Output = Result<usize, Self::Error>> + Send;
 
-    /// How full it is.
+    /// The approximate number of messages in a queue.
     fn depth(&self, queue: QueueName) -> impl Future<Output = Result<Depth, Self::Error>> + Send;
 }

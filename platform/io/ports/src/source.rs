@@ -1,4 +1,4 @@
-//! A stream of items that names no runtime.
+//! A stream of items that is independent of any async runtime.
 
 use std::future::Future;
 use std::pin::Pin;

@@ -2,19 +2,19 @@
 
 use tally_model::NodeId;
 
-/// One message between two nodes. The payload is encoded by `tally-wire`; what must be believed in it is signed.
+/// One message between two nodes. The payload is encoded by `tally-wire`; the parts that must be trusted are signed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Envelope {
-    /// Who says it sent it.
+    /// The claimed sender.
     pub from: NodeId,
     /// Encoded message.
     pub payload: Vec<u8>,
 }
 
-/// Carries envelopes as well as it can: it may drop, delay, duplicate and reorder them.
+/// Best-effort delivery: it may drop, delay, duplicate and reorder envelopes.
 pub trait Transport: Send + Sync + 'static {
     /// Sends without waiting; drops when the peer's bounded buffer is full or the peer is unknown.
     fn send(&self, to: NodeId, payload: Vec<u8>);
-    /// Tells where a node is (host and port), or that it is gone.
+    /// Sets the address of a node (host and port), or removes it.
     fn route(&self, to: NodeId, address: Option<String>);
 }

@@ -6,7 +6,7 @@ use std::io::{Result, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::PathBuf;
 
-/// Bytes of a log.
+/// Size limit of a log file, in bytes.
 const LOG: u64 = 16 << 20;
 
 /// The newest lines of a process that may run for days.
@@ -15,7 +15,7 @@ pub struct BoundedFile {
     path: PathBuf,
     most: u64,
     file: Option<File>,
-    /// Part of a line may stand at its end.
+    /// The file may end in an incomplete line.
     torn: bool,
 }
 
@@ -31,15 +31,15 @@ impl BoundedFile {
         }
     }
 
-    /// Of log lines.
+    /// A file with the size limit for logs.
     pub const fn log(path: PathBuf) -> Self {
         Self::new(path, LOG)
     }
 
-    /// Appends a line, which has its end, in one write, so that lines of several processes stay whole.
+    /// Appends a line, including its newline, in one write, so that lines of several processes stay whole.
     ///
     /// # Errors
-    /// The operating system's. The line is lost; later ones are written once that is possible again.
+    /// If the write fails. The line is lost; later ones are written once that is possible again.
     pub fn append(&mut self, line: &[u8]) -> Result<()> {
         let mut file = self.handle()?;
         let written = if self.torn {
@@ -55,7 +55,7 @@ impl BoundedFile {
     /// The open file with room in it, for a caller that writes to it directly.
     ///
     /// # Errors
-    /// The operating system's.
+    /// If a file system call fails.
     pub fn handle(&mut self) -> Result<File> {
         let file = match self.file.take() {
             Some(file) => file,
@@ -130,7 +130,7 @@ mod tests {
         assert_eq!(newest, 4_999);
     }
 
-    /// A disk without room costs lines, and nothing else.
+    /// A full disk only loses lines.
     #[test]
     fn a_full_disk_costs_lines_only() {
         let mut file = BoundedFile::new("/dev/full".into(), 10_000);

@@ -19,7 +19,7 @@ impl SystemClock {
         Self::ahead(0)
     }
 
-    /// The same on a machine whose wall clock is so many milliseconds ahead; behind, if negative.
+    /// Starts a clock that is `millis` ahead of the wall clock; behind, if negative.
     pub fn ahead(millis: i64) -> Self {
         let epoch = SystemTime::now()
             .duration_since(SystemTime::UNIX_EPOCH)
@@ -30,7 +30,7 @@ impl SystemClock {
         }
     }
 
-    /// Our instant as the standard library's.
+    /// Converts to the standard library's instant.
     pub fn to_std(&self, at: Instant) -> std::time::Instant {
         self.origin + at.since(Instant::from_nanos(self.epoch))
     }

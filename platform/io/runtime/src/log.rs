@@ -19,8 +19,8 @@ fn log() -> MutexGuard<'static, Option<Log>> {
     LOG.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Writes the log lines of this process to the file at `path` from now on, each after the name `speaker`. The file stays
-/// small, and other processes may write to it too.
+/// Writes the log lines of this process to the file at `path` from now on, each prefixed with `speaker`. The file stays small,
+/// and other processes may write to it too.
 pub fn log_into(path: PathBuf, speaker: &str) {
     *log() = Some(Log {
         file: BoundedFile::log(path),

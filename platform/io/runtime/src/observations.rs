@@ -8,10 +8,11 @@ use tally_model::Observation;
 
 use crate::BoundedFile;
 
-/// Bytes of a file of observations; one before it is kept as well. A run of an hour with all its faults writes a tenth.
+/// Size limit of a file of observations; the previous file is kept as well. A run of an hour with all its faults writes a tenth
+/// of it.
 const MOST: u64 = 64 << 20;
 
-/// Appends observations; clones share where. A full disk loses observations, never answers.
+/// Appends observations; clones share the destination. A full disk loses observations, never answers.
 #[derive(Clone, Debug)]
 pub struct ObservationLog {
     lines: Arc<Mutex<Lines>>,
@@ -20,7 +21,7 @@ pub struct ObservationLog {
 #[derive(Debug)]
 struct Lines {
     to: To,
-    /// Whether the last one was lost, which was told.
+    /// Whether the last observation was lost; that loss has been logged.
     lost: bool,
 }
 
@@ -40,12 +41,12 @@ impl To {
 }
 
 impl ObservationLog {
-    /// On standard output, which in a pod is the log that the cluster keeps.
+    /// Writes to standard output, which in a pod is the log that the cluster keeps.
     pub fn standard_output() -> Self {
         Self::to(To::Output(std::io::stdout()))
     }
 
-    /// In a file, where it goes on; other processes may write to the same.
+    /// Appends to a file; other processes may write to it too.
     pub fn in_file(path: PathBuf) -> Self {
         Self::to(To::File(BoundedFile::new(path, MOST)))
     }

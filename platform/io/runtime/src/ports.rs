@@ -22,7 +22,7 @@ pub struct Ports<Q, M, C> {
     pub queue: Arc<Q>,
     /// Metadata.
     pub metadata: Arc<M>,
-    /// Queues and metadata, where they are one.
+    /// Queues and metadata together, if one service provides both.
     pub joint: Option<Arc<dyn Joint>>,
     /// Pods and services.
     pub cluster: Arc<C>,
@@ -83,7 +83,7 @@ impl<Q: Queue, M: MetadataStore, C: Cluster, E: Send + 'static> PortRunner<Q, M,
         self.tasks.spawn(async move {
             let answer = async {
                 if let Some(event) = work.await {
-                    // A closed inbox means that the machine is gone; so is the interest in the answer.
+                    // A closed inbox means that the machine is gone, so nobody needs the answer.
                     let _ = inbox.send(wrap(event)).await;
                 }
             };
@@ -208,7 +208,7 @@ impl<Q: Queue, M: MetadataStore, C: Cluster, E: Send + 'static> PortRunner<Q, M,
         }
     }
 
-    /// Keeps a watch open for ever, and tells of deletions that happened while it was not.
+    /// Keeps a watch open for ever; after reopening it, reports the keys that were deleted meanwhile.
     fn watch(&self, prefix: String) {
         let store = Arc::clone(&self.ports.metadata);
         let (inbox, wrap) = (self.inbox.clone(), self.wrap);
@@ -272,7 +272,7 @@ impl<Q: Queue, M: MetadataStore, C: Cluster, E: Send + 'static> PortRunner<Q, M,
     }
 }
 
-/// One write where store and queue are one. Elsewhere the key is written first, because a message sent before it might
+/// One write if store and queue are one service. Otherwise the key is written first, because a message sent before it might
 /// belong to a request that is then refused.
 async fn put_and_send<Q: Queue, M: MetadataStore, C>(
     ports: &Ports<Q, M, C>,

@@ -1,4 +1,4 @@
-//! The user's own scaling policy as a child process: a question a line on its standard input, an answer a line on its
+//! The user's own scaling policy as a child process: one line per question on its standard input, one line per answer on its
 //! standard output.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -23,10 +23,10 @@ pub struct Program {
 }
 
 impl Program {
-    /// Finds `./mine.py --headroom 2`, seen from `folder`.
+    /// Resolves a command line such as `./mine.py --headroom 2` relative to `folder`.
     ///
     /// # Errors
-    /// There is no such file, or nobody may run it.
+    /// There is no such file, or it is not executable.
     pub fn find(text: &str, folder: &Path) -> Result<Self, String> {
         use std::os::unix::fs::PermissionsExt as _;
         let mut words = text.split_whitespace();
@@ -42,7 +42,7 @@ impl Program {
         })
     }
 
-    /// As it is written in settings, from any folder. A path with spaces cannot be written.
+    /// The command line for settings, valid from any folder. A path with spaces cannot be written.
     pub fn line(&self) -> String {
         let file = self.file.display().to_string();
         std::iter::once(&file)
@@ -79,7 +79,7 @@ struct Running {
 enum State {
     New,
     Up(Talk),
-    /// Why it is gone. It is not started again: what it had learned is gone too.
+    /// Why the program ended. It is not restarted, because its learned state is lost.
     Over(String),
 }
 
@@ -90,7 +90,7 @@ struct Talk {
     answers: Receiver<String>,
     /// What it wrote last to its standard error.
     last_words: Arc<Mutex<String>>,
-    /// When the question was asked that has no answer yet.
+    /// When the unanswered question was asked.
     asked: Option<Instant>,
 }
 
@@ -115,7 +115,7 @@ impl Talk {
         else {
             return Err("it has no standard streams".to_owned());
         };
-        // One answer is taken at a time; a program that says more waits.
+        // One answer is taken at a time; a program that writes more blocks.
         let (sender, receiver) = sync_channel(1);
         std::thread::spawn(move || {
             for line in lines(answers) {
@@ -169,7 +169,7 @@ impl Talk {
     }
 
     fn epitaph(&mut self) -> String {
-        // Its streams are closed, so it has ended or does nothing that anybody would see.
+        // Its streams are closed, so it has ended or can no longer answer.
         let _gone = self.child.kill();
         let how = self
             .child
@@ -243,7 +243,7 @@ mod tests {
         program.advisers(SILENCE).of(Operation::Add)
     }
 
-    /// Claim: a question gets its answer, and the end of the program is told with its last words, again and again.
+    /// Claim: a question gets its answer; after the program has ended, every question reports that, with its last error output.
     #[test]
     fn a_program_is_asked_until_it_ends() {
         let folder = tempfile::tempdir().unwrap();
@@ -258,7 +258,7 @@ mod tests {
         }
     }
 
-    /// Claim: what is not there, or cannot be run, is refused by name.
+    /// Claim: a missing or non-executable program is refused by name.
     #[test]
     fn only_programs_are_found() {
         let folder = tempfile::tempdir().unwrap();

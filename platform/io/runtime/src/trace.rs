@@ -21,7 +21,7 @@ pub fn init_tracing() {
     init_tracing_at("warn", LogLines::Plain);
 }
 
-/// Like [`init_tracing`], with another default and look.
+/// Like [`init_tracing`], with another default filter and format.
 pub fn init_tracing_at(default: &str, lines: LogLines) {
     let filter = EnvFilter::try_from_env("TALLY_LOG").unwrap_or_else(|_| EnvFilter::new(default));
     let log = tracing_subscriber::fmt()

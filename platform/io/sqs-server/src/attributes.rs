@@ -7,11 +7,11 @@ use serde_json::Value;
 
 use crate::fault::{Fault, Kind};
 
-/// What is set and what is not is told apart, because `CreateQueue` compares only what it is given.
+/// Only the attributes that were set, without defaults, because `CreateQueue` compares only those that it is given.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Attributes(BTreeMap<String, String>);
 
-/// Name, least, most, default. `MaximumMessageSize` is bounded by the server.
+/// Name, minimum, maximum, default. `MaximumMessageSize` is bounded by the server.
 const NUMBERS: &[(&str, u64, u64, u64)] = &[
     ("DelaySeconds", 0, 900, 0),
     ("MaximumMessageSize", 1024, u64::MAX, u64::MAX),
@@ -54,7 +54,7 @@ impl Attributes {
         self.0.retain(|name, value| name != REDRIVE || !value.is_empty());
     }
 
-    /// The first attribute that is given here with another value than a queue has.
+    /// The first attribute here whose value differs from that of `queue`.
     pub(crate) fn differs_from(&self, queue: &Self, largest: usize) -> Option<&str> {
         let differs = |(name, value): &(&String, &String)| {
             let has = queue.text(name, largest);
@@ -78,7 +78,7 @@ impl Attributes {
         NUMBERS.iter().map(|row| row.0).chain(redrive)
     }
 
-    /// A number; 0 for a name that is none.
+    /// The value of a numeric attribute; 0 for any other name.
     pub(crate) fn number(&self, name: &str, largest: usize) -> u64 {
         let text = self.text(name, largest);
         text.and_then(|text| text.parse().ok()).unwrap_or(0)
@@ -149,7 +149,7 @@ mod tests {
         Attributes::read(BTreeMap::from([(name.to_owned(), value.to_owned())]), LARGEST)
     }
 
-    /// Claim: the count of a redrive policy may be a number or a text, as at Amazon; the rest of the table is refused.
+    /// Claim: the count of a redrive policy may be a number or a string, as at Amazon; the other cases are refused.
     #[test]
     fn redrive_policies_are_read_as_amazon_does() {
         for (count, expected) in [
@@ -191,7 +191,8 @@ mod tests {
         assert_eq!(defaults.number("MaximumMessageSize", LARGEST), 1 << 20);
     }
 
-    /// Claim: only what is given is compared, a default counts as what is set, and no policy equals an empty one.
+    /// Claim: only given attributes are compared, a default equals the same value set explicitly, and a missing policy equals
+    /// an empty one.
     #[test]
     fn comparison_is_of_what_is_given() {
         let Ok(queue) = read("VisibilityTimeout", "7") else {

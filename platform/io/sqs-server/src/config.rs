@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tally_model::Limits;
 
-/// What a server is told when it starts.
+/// The settings of a server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServerConfig {
     /// Where it listens; port 0 for any.
@@ -21,7 +21,7 @@ pub struct ServerConfig {
     pub message_bytes: usize,
     /// Bytes of all messages together, which are kept in memory; above it sends are throttled.
     pub stored_bytes: usize,
-    /// Queues; above it no more can be created.
+    /// Most queues; beyond that no more can be created.
     pub queues: usize,
     /// Messages of a queue that may be in flight at once.
     pub in_flight: u64,
@@ -32,10 +32,10 @@ pub struct ServerConfig {
 }
 
 impl ServerConfig {
-    /// The most that [`ServerConfig::message_bytes`] may be: what the store takes, less room for attributes.
+    /// The upper limit of [`ServerConfig::message_bytes`]: the store's limit, minus room for attributes.
     pub const LARGEST: usize = tally_embedded::BODY_LIMIT - (1 << 20);
 
-    /// The limits of Amazon on this address and file.
+    /// A configuration with Amazon's limits, for this address and file.
     pub fn new(listen: SocketAddr, data: impl Into<PathBuf>) -> Self {
         Self {
             listen,
@@ -49,14 +49,15 @@ impl ServerConfig {
             in_flight: 120_000,
             request_bytes: 128 << 20,
             limits: Limits {
-                // A client that keeps long polls open rests between them for longer than a browser would.
+                // A long-polling client may be idle between polls for longer than a browser.
                 idle_timeout: Duration::from_mins(2),
                 ..Limits::default()
             },
         }
     }
 
-    /// Bytes of one request: JSON may write any character as an escape of six bytes, and there is something around it.
+    /// Most bytes of one request: JSON may write any character as an escape of six bytes, and other fields surround the
+    /// message.
     pub(crate) fn largest_request(&self) -> usize {
         6 * self.message_bytes + (64 << 10)
     }

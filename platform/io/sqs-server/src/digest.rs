@@ -7,18 +7,18 @@ use md5::{Digest, Md5};
 
 use crate::envelope::Attribute;
 
-/// How a value is transported.
+/// The transport type of a value in the digest.
 const TEXT: u8 = 1;
 /// See [`TEXT`].
 const BINARY: u8 = 2;
 
-/// Of a text, as hexadecimal digits.
+/// The digest of a text, as hexadecimal digits.
 pub(crate) fn of_text(text: &str) -> String {
     hex(&Md5::digest(text.as_bytes()))
 }
 
-/// Of message attributes: by name, each part with its length (developer guide, "Calculating the MD5 message digest for
-/// message attributes").
+/// The digest of message attributes: sorted by name, each part with its length (developer guide, "Calculating the MD5 message
+/// digest for message attributes").
 pub(crate) fn of_attributes(attributes: &BTreeMap<String, Attribute>) -> Option<String> {
     if attributes.is_empty() {
         return None;

@@ -12,7 +12,7 @@ use tally_embedded::QueueId;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct Attribute {
-    /// `String`, `Number` or `Binary`, and a suffix of the sender's.
+    /// `String`, `Number` or `Binary`, with an optional suffix chosen by the sender.
     pub(crate) data_type: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) string_value: Option<String>,
@@ -34,14 +34,14 @@ impl Attribute {
     }
 }
 
-/// See the module.
+/// The stored metadata of a message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Envelope {
     /// The message's id, a UUID.
     pub(crate) id: String,
     /// When it was sent, milliseconds of Unix time.
     pub(crate) sent: u64,
-    /// The queue it was sent to, which is another than the one it is received from once it is a dead letter; none in older files.
+    /// The queue it was sent to, which differs from the current one for a dead letter; none in older files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) queue: Option<u32>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -68,7 +68,7 @@ impl Envelope {
         Ok(text)
     }
 
-    /// The envelope and the body of a stored form; `None` if it is none.
+    /// Splits a stored form into envelope and body; `None` if it is malformed.
     pub(crate) fn open(stored: &str) -> Option<(Self, &str)> {
         let (line, body) = stored.split_once('\n')?;
         Some((serde_json::from_str(line).ok()?, body))
@@ -92,7 +92,7 @@ pub(crate) fn uuid(bits: u128) -> String {
 mod tests {
     use super::*;
 
-    /// Claim: whatever the body is, what is stored opens to what was sent.
+    /// Claim: any body survives the round trip through the stored form.
     #[test]
     fn envelopes_open_to_what_was_sent() {
         let attribute = Attribute {

@@ -5,7 +5,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tally_model::Receipt;
 
-/// Messages that are remembered; of more, the oldest are forgotten.
+/// Most messages that are remembered; beyond that the oldest are forgotten.
 const MOST: usize = 1 << 18;
 
 /// Message -> milliseconds of Unix time.
@@ -13,7 +13,7 @@ const MOST: usize = 1 << 18;
 pub(crate) struct FirstReceives(Mutex<BTreeMap<u64, u64>>);
 
 impl FirstReceives {
-    /// A message was received at `now`; returns when it first was.
+    /// Records a receive at `now`; returns the time of the message's first receive.
     pub(crate) fn note(&self, receipt: &Receipt, now: u64) -> u64 {
         let Some(message) = message_of(receipt) else {
             return now;

@@ -1,4 +1,4 @@
-//! HTTP in, HTTP out: which action, how many bytes, and the two probes and the metrics beside them.
+//! The HTTP layer: dispatches actions, limits request sizes, and serves the two probes and the metrics.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -33,7 +33,7 @@ pub(crate) type Answer = Response<Full<Bytes>>;
 #[derive(Clone, Debug)]
 pub(crate) struct App {
     pub(crate) service: Arc<Service>,
-    /// Requests whose body is in memory, in units.
+    /// The memory budget for request bodies, in units.
     budget: Arc<Semaphore>,
     /// Whether it answers actions, or probes and metrics alone.
     actions: bool,
@@ -49,7 +49,7 @@ impl App {
         }
     }
 
-    /// The same without actions.
+    /// A copy that serves only probes and metrics.
     pub(crate) fn probes(&self) -> Self {
         Self {
             actions: false,
@@ -124,7 +124,7 @@ impl App {
         }
     }
 
-    /// The announced length of a body. It must be announced, so that there is room before it is read.
+    /// The announced length of a body. It is required, so that memory can be reserved before the body is read.
     fn length(&self, headers: &HeaderMap) -> Result<usize, Box<Answer>> {
         let largest = self.service.config.largest_request();
         let refusal = |status, text: String| Err(Box::new(closing(respond(status, "text/plain", text))));

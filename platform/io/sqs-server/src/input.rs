@@ -36,7 +36,7 @@ pub(crate) fn within(name: &str, value: i64, range: RangeInclusive<i64>) -> Resu
     }
 }
 
-/// A whole number, also written as a text: Amazon takes both.
+/// An integer, as a JSON number or a string: Amazon takes both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Whole(pub(crate) i64);
 
@@ -59,7 +59,7 @@ impl<'de> Deserialize<'de> for Whole {
 mod tests {
     use super::*;
 
-    /// Claim: a number is a number in either form, and nothing else is.
+    /// Claim: an integer is accepted as a JSON number or a string, and nothing else is.
     #[test]
     fn numbers_come_in_two_forms() {
         for (text, expected) in [

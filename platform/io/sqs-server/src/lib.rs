@@ -1,8 +1,8 @@
 //! A durable queue server that speaks the JSON protocol of SQS, over the embedded queues.
 //!
-//! It answers what the AWS SDKs and the AWS command line ask of standard queues: what was acknowledged survives `kill -9`,
-//! leases and delays end with the process. It checks no signature and keeps no policy, so it belongs on a network where
-//! everybody is trusted. What it does not offer (FIFO queues, encryption, policies, tags) it refuses by name.
+//! It implements what the AWS SDKs and the AWS command line need of standard queues. Acknowledged messages survive `kill -9`;
+//! leases and delays end with the process. It checks no signatures and has no access policies, so it belongs on a trusted
+//! network. Unsupported features (FIFO queues, encryption, policies, tags) are refused by name.
 //!
 //! Source of every name, limit and error: the Amazon SQS API reference, version 2012-11-05, and the AWS JSON 1.0 protocol
 //! with query-compatible errors (Smithy 2.0, `aws.protocols#awsQueryCompatible`).

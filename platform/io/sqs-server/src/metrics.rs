@@ -25,7 +25,7 @@ pub(crate) struct Metrics {
 }
 
 impl Metrics {
-    /// Counts an action by its end; an unknown one is not counted, because anybody may make up names.
+    /// Counts an action by its result. Unknown actions are not counted, because clients can make up any number of names.
     pub(crate) fn performed(&self, action: &str, fault: Option<&Fault>) {
         let end = fault.map_or(0, |fault| if fault.by_sender() { 1 } else { 2 });
         if let Some(index) = ACTIONS.iter().position(|known| *known == action) {
@@ -55,7 +55,7 @@ impl Metrics {
     }
 }
 
-/// A receive under way, also one whose client goes away.
+/// Counts a receive until it is dropped, also when the client goes away.
 #[derive(Debug)]
 pub(crate) struct Poll<'a>(&'a AtomicU64);
 

@@ -1,6 +1,6 @@
 //! What an attribute of the type `Number` may hold (developer guide, "Message attribute data types").
 
-/// Digits that may count.
+/// The limit on significant digits.
 const DIGITS: usize = 38;
 /// Powers of ten that a number may lie between.
 const RANGE: std::ops::RangeInclusive<i64> = -128..=126;
@@ -25,7 +25,7 @@ pub(crate) fn is_number(text: &str) -> bool {
         return true;
     }
     let zeros = digits.len() - counted.len();
-    // The power of ten of the first digit that counts.
+    // The power of ten of the first significant digit.
     let first = whole.len() as i64 - 1 - zeros as i64 + exponent;
     counted.trim_end_matches('0').len() <= DIGITS && RANGE.contains(&first)
 }

@@ -10,14 +10,14 @@ use crate::{Error, Server, ServerConfig};
 /// Must not be called inside a runtime.
 ///
 /// # Errors
-/// What [`Server::bind`] and [`Server::run`] say, and what the operating system refuses.
+/// Those of [`Server::bind`] and [`Server::run`], and failures of the operating system.
 pub fn serve(config: ServerConfig) -> Result<(), Error> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
         .map_err(system("cannot start a runtime"))?;
     runtime.block_on(async {
-        // Before anybody can know the address, so that no signal ends the process in the middle.
+        // Install the handlers before the address is announced, so that no signal ends the process abruptly.
         let mut terminate = signal(SignalKind::terminate()).map_err(system("cannot handle SIGTERM"))?;
         let mut interrupt = signal(SignalKind::interrupt()).map_err(system("cannot handle SIGINT"))?;
         let server = Server::bind(config).await?;

@@ -13,7 +13,7 @@ use crate::attributes::Attributes;
 use crate::envelope::now;
 use crate::fault::{Fault, Kind};
 
-/// Begins the key of every queue.
+/// The prefix of every queue's key.
 const PREFIX: &str = "sqs/queue/";
 /// Key of the id that the next queue gets; ids are never used twice.
 const NEXT: &str = "sqs/next";
@@ -38,7 +38,7 @@ impl Entry {
     }
 }
 
-/// See the module.
+/// All queues, by name.
 #[derive(Debug)]
 pub(crate) struct Registry {
     queues: RwLock<BTreeMap<String, Entry>>,
@@ -105,8 +105,8 @@ impl Registry {
         })
     }
 
-    /// How a dead letter came here from the queue it was sent to: the name of the last queue before this one, and how often
-    /// it was received by then. None if no redrive policy leads here any more.
+    /// Follows the redrive policies from the queue that a dead letter was sent to. Returns the name of the last queue before
+    /// `to`, and the receives up to then. None if no redrive policy leads to `to` any more.
     pub(crate) fn way(&self, from: QueueId, to: QueueId) -> Option<(String, u32)> {
         self.read(|queues| {
             let (mut here, mut received) = (from, 0);

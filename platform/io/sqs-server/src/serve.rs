@@ -15,14 +15,14 @@ use crate::metrics::Metrics;
 use crate::registry::Registry;
 use crate::service::Service;
 
-/// What a connection above the cap is told.
+/// The response to a connection above the cap.
 const REFUSAL: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\ncontent-type: text/plain\r\nretry-after: 1\r\n\
 connection: close\r\ncontent-length: 30\r\n\r\nthe connection cap is reached\n";
 
 /// Why the server cannot start, or had to stop.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A bound makes no sense.
+    /// A limit is invalid.
     #[error("{0}")]
     Config(String),
     /// The operating system refused something.
@@ -34,9 +34,9 @@ pub enum Error {
     /// An address cannot be listened on.
     #[error("cannot listen on {address}: {source}; choose another address, or port 0 for any")]
     Listen {
-        /// Which one.
+        /// The address.
         address: SocketAddr,
-        /// Why not.
+        /// The cause.
         source: std::io::Error,
     },
 }

@@ -28,7 +28,7 @@ pub(crate) struct Service {
     pub(crate) stop: CancellationToken,
 }
 
-/// One request: where the client believes that this server is, and what it sent.
+/// One request, with the address under which the client reached this server.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Call<'a> {
     pub(crate) service: &'a Service,

@@ -25,7 +25,7 @@ use tally_ports::Queue;
 use tally_sqs::{Credentials, Sqs, SqsConfig};
 use tally_sqs_server::ServerConfig;
 
-/// Tells the program that it is the server, and where its file is.
+/// Environment variable that makes this program the server, and names its file.
 const SERVER: &str = "TALLY_BENCH_QUEUE";
 /// About the size of a task in JSON.
 const BODY: usize = 300;
@@ -36,7 +36,7 @@ const BATCH: usize = 10;
 const CROWD: QueueName = QueueName::Inbound;
 const PAIR: QueueName = QueueName::Layer(Operation::Add);
 
-/// Our server; killed with this value.
+/// Our server; killed on drop.
 struct Ours {
     child: Child,
     endpoint: String,
@@ -137,7 +137,7 @@ async fn throughput(queues: &Sqs, messages: usize) -> f64 {
     for sender in join_all(senders).await {
         sender.unwrap();
     }
-    // The receiver that deletes the last message ends first; the others are still waiting for nothing.
+    // The receiver that deletes the last message ends first; the others still wait in empty polls.
     let ends = join_all(receivers).await.into_iter().map(Result::unwrap);
     let end = ends.min().unwrap();
     messages as f64 / (end - begin).as_secs_f64()

@@ -1,4 +1,4 @@
-//! Batch calls: cutting a list into what one call takes, and trying again what failed alone.
+//! Batch calls: splitting a list into batches, and retrying the entries that failed.
 
 use std::ops::Range;
 
@@ -10,7 +10,7 @@ use crate::pacing::{ROUNDS, pause};
 
 /// Entries of one batch call.
 pub(crate) const ENTRIES: usize = 10;
-/// Batches of one list under way at once.
+/// Concurrent batches of one list.
 pub(crate) const ABREAST: usize = 8;
 
 /// Consecutive ranges of at most [`ENTRIES`] items and at most `limit` bytes together. An item above the limit gets a range
@@ -39,11 +39,11 @@ pub(crate) struct Failed {
     pub(crate) index: usize,
     pub(crate) code: String,
     pub(crate) detail: String,
-    /// Whether the same may succeed later.
+    /// Whether a retry may succeed.
     pub(crate) later: bool,
 }
 
-/// What failed of the entries that were asked for. An entry that the service says nothing about failed too.
+/// The entries that failed. An entry that is missing from the response counts as failed.
 pub(crate) fn failures<'a>(
     asked: &[usize],
     succeeded: impl IntoIterator<Item = &'a str>,
@@ -139,7 +139,7 @@ mod tests {
         }
     }
 
-    /// Claim: only the entries that may succeed later are tried again, and those that cannot are told.
+    /// Claim: only transient failures are retried, and permanent ones are reported.
     #[tokio::test]
     async fn failed_entries_are_tried_again_alone() {
         let mut asked = Vec::new();
@@ -168,7 +168,8 @@ mod tests {
         assert_eq!(rounds, ROUNDS);
     }
 
-    /// Claim: what the service does not mention has failed and may succeed later; its own fault too; the sender's not.
+    /// Claim: entries missing from the response and faults of the service are transient failures; faults of the sender are
+    /// permanent.
     #[test]
     fn failures_are_what_did_not_succeed() {
         let entry = |id: &str, code: &str, sender: bool| {
@@ -197,7 +198,7 @@ mod tests {
         );
     }
 
-    /// Claim: the table; no batch has more than ten entries or more than the limit, unless one entry alone has.
+    /// Claim: no batch has more than ten entries or exceeds the size limit, unless a single entry does.
     #[test]
     fn batches_follow_both_limits() {
         for (sizes, limit, expected) in [

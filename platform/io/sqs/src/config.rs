@@ -13,7 +13,7 @@ const NAME: usize = 80;
 /// The longest visibility lease SQS takes.
 const LONGEST_LEASE: Duration = Duration::from_hours(12);
 
-/// Who calls.
+/// The source of credentials.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Credentials {
@@ -37,7 +37,7 @@ pub struct SqsConfig {
     pub endpoint: Option<String>,
     /// Region of the queues and of every signature.
     pub region: String,
-    /// Begins the name of every queue: letters, digits, `-` and `_`.
+    /// The prefix of every queue's name: letters, digits, `-` and `_`.
     pub prefix: String,
     /// See [`Credentials`].
     pub credentials: Credentials,
@@ -49,7 +49,7 @@ pub struct SqsConfig {
     pub create: bool,
     /// Bytes of one message; 1 MiB at Amazon, 256 KiB at servers that are older.
     pub message_bytes: usize,
-    /// Bytes of the messages of one call together; the same numbers.
+    /// Bytes of the messages of one call together; the same limits as for one message.
     pub batch_bytes: usize,
     /// PEM file of the authorities to trust for `https`; `None` for those of the operating system.
     pub ca_bundle: Option<PathBuf>,
@@ -79,7 +79,7 @@ impl SqsConfig {
         format!("{}{}", self.prefix, queue.name())
     }
 
-    /// Everything that is wrong with it, in one error.
+    /// Validates the configuration; all problems are reported in one error.
     pub(crate) fn check(&self) -> Result<(), Error> {
         let mut wrong = Vec::new();
         if let Some(endpoint) = &self.endpoint

@@ -18,14 +18,14 @@ use aws_smithy_http_client::tls::{Provider, TlsContext, TrustStore};
 use crate::config::Credentials;
 use crate::{Error, SqsConfig};
 
-/// For a connection.
+/// Timeout of connecting.
 const CONNECT: Duration = Duration::from_secs(3);
-/// For one attempt of a call that does not wait for messages.
+/// Timeout of one attempt of a call that does not wait for messages.
 pub(crate) const ATTEMPT: Duration = Duration::from_secs(10);
 /// Attempts of one call, the first included.
 const ATTEMPTS: u32 = 3;
 
-/// A client; speaks to nobody yet.
+/// Builds a client without connecting.
 pub(crate) fn client(config: &SqsConfig) -> Result<Client, Error> {
     let region = Region::new(config.region.clone());
     let http = connector(config)?;
@@ -48,7 +48,7 @@ pub(crate) fn timeouts(attempt: Duration) -> TimeoutConfig {
         .build()
 }
 
-/// Plain where the endpoint is plain; otherwise TLS by ring, the one provider in the tree.
+/// Plain HTTP for an `http` endpoint; otherwise TLS by ring, the only crypto provider among the dependencies.
 fn connector(config: &SqsConfig) -> Result<SharedHttpClient, Error> {
     if config
         .endpoint
@@ -76,7 +76,7 @@ fn encrypted(config: &SqsConfig) -> Result<SharedHttpClient, Error> {
     Ok(builder.tls_context(context).build_https())
 }
 
-/// Whoever gives credentials; the SDK asks when it needs them, keeps them, and asks again before they expire.
+/// The credentials provider; the SDK calls it on demand, caches the result, and refreshes it before it expires.
 fn credentials(config: &SqsConfig, region: Region) -> Result<SharedCredentialsProvider, Error> {
     Ok(match config.credentials {
         Credentials::Unchecked => {
@@ -88,7 +88,7 @@ fn credentials(config: &SqsConfig, region: Region) -> Result<SharedCredentialsPr
         }
         Credentials::WebIdentity => {
             demand(&["AWS_ROLE_ARN", "AWS_WEB_IDENTITY_TOKEN_FILE"])?;
-            // The token service is Amazon's, also where the queue is not: always by TLS.
+            // The token service is Amazon's even if the queue is not, so it always needs TLS.
             let provider = ProviderConfig::without_region()
                 .with_region(Some(region))
                 .with_http_client(encrypted(config)?);

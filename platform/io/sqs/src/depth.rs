@@ -11,10 +11,10 @@ use tokio::time::Instant;
 use crate::sqs::Inner;
 use crate::{Error, setup};
 
-/// How old a depth of Amazon's may be: each question is a request that costs, and the counters take up to a minute to settle.
+/// How long a depth from Amazon is cached: each query is billed, and the counters take up to a minute to settle.
 pub(crate) const AGE: Duration = Duration::from_secs(10);
 
-/// What was said last of each queue, by [`QueueName::index`].
+/// The cached depth of each queue, by [`QueueName::index`].
 #[derive(Debug, Default)]
 pub(crate) struct Depths([Mutex<Option<(Instant, Depth)>>; QueueName::ALL.len()]);
 
@@ -70,7 +70,7 @@ mod tests {
 
     use super::*;
 
-    /// Claim: within its age a depth is told again without a question, each queue has its own, and a failure is not kept.
+    /// Claim: a depth is cached for its maximum age, separately for each queue, and a failure is not cached.
     #[tokio::test(start_paused = true)]
     async fn a_depth_is_asked_for_once_in_its_age() {
         let (depths, asked) = (Depths::default(), Cell::new(0));

@@ -1,10 +1,10 @@
-//! What can go wrong with a queue service, and whether trying again is of use.
+//! Errors of a queue service, and whether a retry can help.
 
 use aws_sdk_sqs::config::http::HttpResponse;
 use aws_sdk_sqs::error::{DisplayErrorContext, ProvideErrorMetadata, SdkError};
 use tally_ports::Failure;
 
-/// Codes that say "later", whatever the status: throttling, quotas of messages in flight, and the service's own failures.
+/// Codes that are transient whatever the status: throttling, quotas of messages in flight, and the service's own failures.
 const LATER: &[&str] = &[
     "InternalError",
     "InternalFailure",
@@ -48,11 +48,11 @@ pub enum Error {
         call: &'static str,
         /// The queue's name at the service.
         queue: String,
-        /// How many.
+        /// The number of failed entries.
         count: usize,
-        /// The code of the first.
+        /// The code of the first failed entry.
         code: String,
-        /// What the service says about the first.
+        /// The service's message for the first failed entry.
         detail: String,
         /// See [`Failure::is_transient`].
         transient: bool,
@@ -64,9 +64,9 @@ pub enum Error {
     TooLarge {
         /// The queue's name at the service.
         queue: String,
-        /// How large it is.
+        /// Its size in bytes.
         bytes: usize,
-        /// How large it may be.
+        /// The limit in bytes.
         limit: usize,
     },
 }
@@ -96,7 +96,7 @@ impl Error {
         code.is_some_and(|code| ["NonExistentQueue", "QueueDoesNotExist"].contains(&code))
     }
 
-    /// The same, but it may succeed later.
+    /// Marks the error as transient.
     pub(crate) fn passing(mut self) -> Self {
         if let Self::Call { transient, .. } | Self::Entries { transient, .. } = &mut self {
             *transient = true;
@@ -114,8 +114,7 @@ impl Error {
         let transient = match error {
             SdkError::ConstructionFailure(_) => false,
             SdkError::TimeoutError(_) | SdkError::ResponseError(_) => true,
-            // A request that cannot be made because there are no credentials is not mended by asking again; a lost
-            // connection is.
+            // A retry cannot fix missing credentials, but it can fix a lost connection.
             SdkError::DispatchFailure(failure) => !failure.is_user(),
             SdkError::ServiceError(service) => {
                 let status = service.raw().status().as_u16();
@@ -133,7 +132,7 @@ impl Error {
     }
 }
 
-/// Whether a code says that the same may succeed later.
+/// Whether a code is transient.
 pub(crate) fn is_later(code: &str) -> bool {
     LATER.contains(&short(code))
 }

@@ -36,7 +36,7 @@ impl Queue for Sqs {
             .queue_url(self.0.url(queue))
             .max_number_of_messages(limit.min(ENTRIES) as i32)
             .wait_time_seconds(seconds as i32)
-            // Said each time: a change of the queue's own lease may take a minute to hold.
+            // Set on every receive: a change of the queue's default lease may take a minute to apply.
             .visibility_timeout(self.0.config.visibility.as_secs() as i32)
             .message_system_attribute_names(MessageSystemAttributeName::ApproximateReceiveCount)
             .customize()

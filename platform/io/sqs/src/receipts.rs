@@ -1,4 +1,4 @@
-//! Deleting and extending by receipt: batches of ten, several abreast; stale receipts are counted as far as SQS tells.
+//! Deleting and extending by receipt, in concurrent batches of ten; stale receipts are counted as far as SQS reports them.
 
 use std::time::Duration;
 
@@ -11,8 +11,8 @@ use crate::batch::{ABREAST, ENTRIES, Failed, entries, failures, persist};
 use crate::error::short;
 use crate::sqs::Inner;
 
-/// Codes by which SQS says that a receipt is good for nothing any more. `InvalidParameterValue` is what it answers for one
-/// whose message was deleted, and the only value in an entry that can be wrong is the receipt.
+/// Codes by which SQS reports a stale receipt. It answers `InvalidParameterValue` for a receipt whose message was deleted, and
+/// the receipt is the only value in an entry that can be wrong.
 const STALE: &[&str] = &[
     "InvalidParameterValue",
     "MessageNotInflight",
@@ -29,7 +29,7 @@ pub(crate) enum Act {
 }
 
 impl Act {
-    /// Leases are whole seconds; a shorter rest counts as one more, so that nobody gets less than asked for.
+    /// Leases are rounded up to whole seconds, so that none is shorter than requested.
     pub(crate) fn extend(lease: Duration) -> Self {
         let seconds = lease.as_secs() + u64::from(lease.subsec_nanos() > 0);
         Self::Extend(seconds.min(12 * 3600) as i32)
@@ -43,7 +43,7 @@ impl Act {
     }
 }
 
-/// Does it to all of them; returns how many receipts SQS called stale.
+/// Applies the action to all receipts; returns how many SQS reported as stale.
 pub(crate) async fn apply(
     sqs: &Inner,
     queue: QueueName,

@@ -1,4 +1,4 @@
-//! Sending: batches under both size limits, several abreast, until every message is stored.
+//! Sending: concurrent batches under both size limits, until every message is stored.
 
 use aws_sdk_sqs::types::SendMessageBatchRequestEntry;
 use futures::future::try_join_all;

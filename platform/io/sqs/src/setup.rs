@@ -13,9 +13,9 @@ use crate::{Error, SqsConfig};
 
 /// Dead letters and requests may wait for somebody to look at them: the longest that SQS keeps messages, 14 days.
 const RETENTION: &str = "1209600";
-/// How long it may take until a new queue, or what was changed of one, holds everywhere (API reference, `SetQueueAttributes`).
+/// How long a new queue or a changed attribute may take to propagate (API reference, `SetQueueAttributes`).
 pub(crate) const SETTLED: Duration = Duration::from_mins(1);
-/// How long a new queue is not to be used (API reference, `CreateQueue`), and the pause before one that is missing is asked for again.
+/// The wait before a new queue may be used (API reference, `CreateQueue`), and between lookups of a missing queue.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// The URL of every queue, by [`QueueName::index`].
@@ -23,7 +23,7 @@ pub(crate) async fn urls(client: &Client, config: &SqsConfig) -> Result<Vec<Stri
     if !config.create {
         return try_join_all(QueueName::ALL.map(|queue| find(client, config.name(queue)))).await;
     }
-    // The others name it as the place for their dead letters, so it comes first.
+    // The other queues name the dead-letter queue, so it is created first.
     let dead = create(client, config, QueueName::Dead, None).await?;
     let arn = patiently(async || arn(client, &config.name(QueueName::Dead), &dead).await).await?;
     let create = QueueName::ALL.map(|queue| {
@@ -89,7 +89,7 @@ async fn create(
     if !exists {
         return Err(error);
     }
-    // It exists, perhaps since a moment ago, when another role made it.
+    // It exists; another role may have created it just now.
     let url = patiently(async || find(client, name.clone()).await).await?;
     patiently(async || {
         let set = client.set_queue_attributes().queue_url(&url);
@@ -149,7 +149,7 @@ pub(crate) async fn remove(client: &Client, name: &str, url: &str) -> Result<(),
     }
 }
 
-/// A service that answers without what was asked for is no SQS.
+/// The error for a response that lacks a requested field, which SQS never omits.
 pub(crate) fn unanswered(call: &'static str, name: &str, what: &str) -> Error {
     Error::Call {
         call,
@@ -174,7 +174,7 @@ mod tests {
         }
     }
 
-    /// Claim: a queue that is new may be missing for a while, but not for ever; every other failure is told at once.
+    /// Claim: a new queue may be missing for a while, but not for ever; every other failure is returned at once.
     #[tokio::test(start_paused = true)]
     async fn a_new_queue_is_given_time() {
         for (missing_for, fails) in [(0, false), (3, false), (1000, true)] {

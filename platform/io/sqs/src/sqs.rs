@@ -1,4 +1,4 @@
-//! The client as its users hold it.
+//! The public client.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ pub(crate) struct Inner {
     /// By [`QueueName::index`].
     urls: Vec<String>,
     names: Vec<String>,
-    /// When they were made or found.
+    /// When the queues were created or found.
     connected: Instant,
     pub(crate) depths: Depths,
 }
@@ -65,12 +65,12 @@ impl Inner {
         &self.urls[queue.index()]
     }
 
-    /// What the service calls it.
+    /// The name of a queue at the service.
     pub(crate) fn name(&self, queue: QueueName) -> &str {
         &self.names[queue.index()]
     }
 
-    /// The error of a call on a queue. A queue that was made a moment ago is not known everywhere yet, so that it is missing then may pass.
+    /// The error of a call on a queue. A new queue takes time to propagate, so a missing queue is transient at first.
     pub(crate) fn failed<E>(
         &self,
         call: &'static str,

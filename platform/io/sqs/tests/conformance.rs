@@ -1,7 +1,7 @@
 //! The conformance suite over the real SDK: on `tally serve queue`, and on two servers that others wrote.
 //!
-//! The others are Python programs. `tests/emulators` installs them into a folder of their own, named by `TALLY_EMULATORS`;
-//! where they are missing their tests say so and pass, because nothing was claimed.
+//! The others are Python programs. `tests/emulators` installs them into a folder of their own, named by `TALLY_EMULATORS`; if
+//! they are missing, their tests print a note and pass without checking anything.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot set up its stage must fail")]
 #![allow(clippy::print_stderr, reason = "what is skipped must be seen")]
@@ -72,7 +72,8 @@ mod on_tally {
         assert!(!gone.is_transient(), "{gone}");
     }
 
-    /// Claim: bodies that are together more than one call may carry arrive whole, in calls that the server takes; it takes no larger one.
+    /// Claim: a list of bodies above the size limit of one call arrives whole, split into calls that the server accepts; it
+    /// refuses larger ones.
     #[tokio::test]
     async fn a_list_above_the_limit_of_a_call_arrives_whole() {
         use std::collections::BTreeSet;
@@ -135,7 +136,7 @@ mod on_tally {
     }
 }
 
-/// Claim: a pod without a web identity is told which variable is missing, and that trying again is of no use.
+/// Claim: without a web identity the error names the missing variable, and is not transient.
 #[tokio::test]
 async fn missing_credentials_are_named() {
     use tally_ports::Failure;

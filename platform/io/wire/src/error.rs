@@ -1,11 +1,11 @@
-//! Why bytes are not a packet.
+//! Errors of decoding a packet.
 
 use crate::MAX_PACKET;
 
 /// Why bytes are not a packet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// More bytes than a packet has.
+    /// The input exceeds the size limit of a packet.
     #[error("a packet of {0} bytes; the limit is {MAX_PACKET}")]
     TooLarge(usize),
     /// Not protobuf of the schema.

@@ -1,4 +1,4 @@
-//! From the schema to a packet, checking every bound.
+//! Converts protobuf messages to packets, checking every limit.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
-//! Protobuf schema and conversions: the only room that knows bytes on the wire.
+//! Protobuf schema and conversions: the only crate that knows the wire format.
 //!
-//! [`encode`] and [`decode`] carry a [`Packet`]; [`services`] is the generated code of the gRPC services. What does not
-//! keep its bounds is an [`Error`] that names the field; no input makes the decoder panic or reserve more than it was given.
+//! [`encode`] and [`decode`] convert a [`Packet`]; [`services`] is the generated code of the gRPC services. A field beyond its
+//! limit gives an [`Error`] that names it; no input makes the decoder panic or allocate more than it was given.
 
 mod error;
 mod inward;
@@ -53,10 +53,10 @@ pub fn encode(packet: &Packet) -> Vec<u8> {
     outward::packet(packet).encode_to_vec()
 }
 
-/// The packet the bytes are.
+/// Decodes a packet.
 ///
 /// # Errors
-/// [`Error`] if they are none, or if something in them is beyond its bound.
+/// [`Error`] if the bytes are not a packet, or a field is beyond its limit.
 pub fn decode(bytes: &[u8]) -> Result<Packet, Error> {
     if bytes.len() > MAX_PACKET {
         return Err(Error::TooLarge(bytes.len()));

@@ -1,4 +1,4 @@
-//! The nouns inside packets, both ways.
+//! Converts the types inside packets to and from protobuf.
 
 use tally_consensus::MAX_OUTCOME;
 use tally_expression::MAX_TEXT_BYTES;
@@ -10,7 +10,7 @@ use tally_model::{
 use crate::error::Error;
 use crate::proto;
 
-/// Bytes of an operand; as long as an outcome, because it was one.
+/// Most bytes of an operand; the same as for an outcome, because outcomes become operands.
 const MAX_OPERAND: usize = MAX_OUTCOME;
 /// Bytes of an address, a key or a remark.
 const MAX_TEXT: usize = 2048;

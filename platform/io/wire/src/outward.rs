@@ -1,4 +1,4 @@
-//! From a packet to its schema.
+//! Converts packets to protobuf messages.
 
 use tally_roles::packet::{Packet, TaskDone};
 

@@ -1,4 +1,4 @@
-//! Messages between the members of a set, both ways.
+//! Converts messages between the members of a set to and from protobuf.
 
 use tally_consensus::{
     Body, Commit, Digest, Health, Item, MAX_BATCH, MAX_SIGNATURE, Message, NoQuorum, PrePrepare, Propose,

@@ -1,4 +1,4 @@
-//! The generated code in the tree is what the schemas say, so that no build has to generate it.
+//! Checks that the committed generated code matches the schemas, so that no build has to generate it.
 //!
 //! After a change of a schema: `TALLY_BLESS=1 cargo test -p tally-wire --test schema`.
 
@@ -7,7 +7,7 @@
 use std::fs;
 use std::path::Path;
 
-/// A crate beside this one, its schemas, and whether it serves them too.
+/// A sibling crate, its schemas, and whether it needs server code too.
 const SCHEMAS: &[(&str, &[&str], bool)] = &[
     ("wire", &["packet.proto", "services.proto"], true),
     ("etcd", &["etcd.proto"], false),

@@ -1,4 +1,4 @@
-//! Writes that are not in the file yet, over what is.
+//! An overlay of writes that are not in the file yet.
 
 use std::collections::BTreeMap;
 use std::io::{Error as IoError, ErrorKind, Result as IoResult};
@@ -7,9 +7,9 @@ use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use redb::StorageBackend;
 
-/// Bytes that are held together; as much as a page.
+/// Bytes of a block of the overlay; one page.
 const BLOCK: usize = 4096;
-/// Bytes that a disk writes as one.
+/// Bytes that a disk writes atomically.
 const SECTOR: usize = 512;
 
 /// Blocks that differ from the file, and the length that it should have.
@@ -17,12 +17,12 @@ const SECTOR: usize = 512;
 pub(super) struct Held {
     blocks: BTreeMap<u64, Vec<u8>>,
     len: u64,
-    /// Bytes of the file that still count: what was cut off once is zero when it comes back.
+    /// Length of the part of the file that is still valid: truncated bytes read as zero if the file grows again.
     counts: u64,
 }
 
 impl Held {
-    /// Over a file of that length.
+    /// An empty overlay for a file of `len` bytes.
     pub(super) const fn new(len: u64) -> Self {
         Self {
             blocks: BTreeMap::new(),
@@ -90,7 +90,7 @@ impl Held {
         Ok(())
     }
 
-    /// Writes about half of the sectors to the file, as a disk may that orders its writes as it likes; returns how many bytes.
+    /// Writes about half of the sectors to the file, like a disk that reorders writes; returns the number of bytes written.
     pub(super) fn survive(&self, file: &impl StorageBackend, seed: u64) -> IoResult<u64> {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let mut survived = 0;
@@ -113,7 +113,7 @@ mod tests {
 
     use super::*;
 
-    /// Random writes, cuts and growths are read back as from a plain file, which stays as it was.
+    /// After random writes, truncations and extensions the overlay reads like a plain file, and the file under it is unchanged.
     #[test]
     fn what_is_held_reads_like_a_file() {
         let mut random = ChaCha8Rng::seed_from_u64(1);

@@ -1,6 +1,6 @@
-//! The conformance suite and what it cannot ask for, on a real etcd that each test starts for itself.
+//! The conformance suite and tests specific to etcd, on a real etcd that each test starts for itself.
 //!
-//! Where `etcd` is not installed (Debian: etcd-server) the tests say so and pass, because nothing was claimed.
+//! Where `etcd` is not installed (Debian: etcd-server) the tests print a note and pass without checking anything.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot set up its stage must fail")]
 #![allow(clippy::print_stderr, reason = "what is skipped must be seen")]
@@ -27,7 +27,7 @@ async fn connect(server: &Server) -> Etcd {
 }
 
 async fn write(store: &Etcd, key: &str, value: &str) {
-    // Sent again while etcd is away; written twice is written.
+    // Retried while etcd is down; writing twice does no harm.
     loop {
         match store.put(key, value.to_owned(), Precondition::Any).await {
             Ok(Put::Written(_)) => return,
@@ -37,7 +37,7 @@ async fn write(store: &Etcd, key: &str, value: &str) {
     }
 }
 
-/// Follows a watch until the keys are these.
+/// Follows a watch until the known keys equal `wanted`.
 async fn reach(watch: &mut EtcdWatch, known: &mut BTreeMap<String, String>, wanted: &[(&str, &str)]) {
     while !known
         .iter()
@@ -120,7 +120,7 @@ async fn a_watch_survives_kill_9() {
     }
 }
 
-/// Claim: a watch that lost its place to a compaction lists again, and tells what was deleted meanwhile.
+/// Claim: a watch that lost its place to a compaction lists again, and reports keys that were deleted meanwhile.
 #[tokio::test]
 async fn a_watch_survives_a_compaction() {
     let Some(mut server) = Server::start().await else {
@@ -134,7 +134,7 @@ async fn a_watch_survives_a_compaction() {
     reach(&mut watch, &mut known, &[("w/gone", "1"), ("w/kept", "1")]).await;
     write(&store, "w/kept", "2").await;
     reach(&mut watch, &mut known, &[("w/gone", "1"), ("w/kept", "2")]).await;
-    // Its stream is open; it is lost, and before it is opened again the history is compacted.
+    // Break the open stream, and compact the history before it is reopened.
     server.kill();
     server.restart().await;
     // Tried again while the connection is not back.
@@ -146,7 +146,7 @@ async fn a_watch_survives_a_compaction() {
     reach(&mut watch, &mut known, &[("w/kept", "2"), ("w/new", "3")]).await;
 }
 
-/// Claim: an etcd that came back empty is noticed: what is gone is told as deleted.
+/// Claim: if etcd comes back empty, the watch reports the lost keys as deleted.
 #[tokio::test]
 async fn a_watch_notices_that_history_was_lost() {
     let Some(mut server) = Server::start().await else {
@@ -166,7 +166,7 @@ async fn a_watch_notices_that_history_was_lost() {
     reach(&mut watch, &mut known, &[("w/new", "1")]).await;
 }
 
-/// Claim: a leased key lives beyond its time to live while its lease is held, and goes with it.
+/// Claim: a leased key outlives its time to live while the lease is held, and is deleted when the lease ends.
 #[tokio::test]
 async fn a_leased_key_lives_with_its_lease() {
     let Some(mut server) = Server::start().await else {
@@ -212,7 +212,7 @@ async fn a_leased_key_lives_with_its_lease() {
     lease.lost().await;
 }
 
-/// Claim: an etcd that is not there is transient.
+/// Claim: an unreachable etcd gives a transient error.
 #[tokio::test]
 async fn absence_is_transient() {
     let Some(mut server) = Server::start().await else {
@@ -224,8 +224,8 @@ async fn absence_is_transient() {
     assert!(error.is_transient(), "{error}");
 }
 
-/// Claim: an etcd that reached its quota says so by an error of its own, and a platform that starts makes room: what others left is gone,
-/// its own keys stay, and writes are taken again.
+/// Claim: an etcd that reached its quota gives a distinct error, and a starting platform frees space: keys of other platforms
+/// are deleted, its own stay, and writes are accepted again.
 #[tokio::test]
 async fn a_full_etcd_is_given_room() {
     let Some(server) = Server::start_with(&["--quota-backend-bytes=16777216"]).await else {
@@ -261,7 +261,7 @@ async fn a_full_etcd_is_given_room() {
     }
 }
 
-/// Claim: what others left goes in small steps, each a revision: one large deletion would make all later calls of etcd dearer.
+/// Claim: keys of other platforms are deleted in pages, one revision each: one large deletion would slow down all later calls.
 #[tokio::test]
 async fn leftovers_are_deleted_in_pages() {
     let Some(server) = Server::start().await else {

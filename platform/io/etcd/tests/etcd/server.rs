@@ -10,7 +10,7 @@ use crate::api::{CompactionRequest, RangeRequest};
 /// Long enough for etcd to elect itself on a busy machine.
 const START: Duration = Duration::from_mins(1);
 
-/// A running etcd with a folder of its own; killed with this value.
+/// A running etcd with a folder of its own; killed on drop.
 pub(crate) struct Server {
     child: Child,
     arguments: &'static [&'static str],
@@ -20,7 +20,7 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// Starts one; `None`, loudly, where it is not installed.
+    /// Starts etcd; prints a note and returns `None` if it is not installed.
     pub(crate) async fn start() -> Option<Self> {
         Self::start_with(&[]).await
     }
@@ -36,7 +36,7 @@ impl Server {
             eprintln!("SKIPPED: etcd is not installed (Debian: etcd-server)");
             return None;
         }
-        // Both at once, so that they differ; free a moment ago.
+        // Bind both at once, so that the ports differ. They are released for etcd to use.
         let sockets = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
         let [client, peer] = sockets
             .each_ref()
@@ -65,13 +65,13 @@ impl Server {
         self.child.wait().unwrap();
     }
 
-    /// The same again, on what is left of its files.
+    /// Starts etcd again on its remaining files.
     pub(crate) async fn restart(&mut self) {
         self.child = spawn(&self.folder, self.client, self.peer, self.arguments);
         self.answers().await;
     }
 
-    /// Loses its files.
+    /// Deletes its files.
     pub(crate) fn forget(&self) {
         std::fs::remove_dir_all(self.folder.path().join("data")).unwrap();
     }
@@ -111,7 +111,7 @@ impl Drop for Server {
     }
 }
 
-/// A question that only a working etcd answers.
+/// A request that only a working etcd answers.
 fn any() -> RangeRequest {
     RangeRequest {
         key: b"any".to_vec(),

@@ -1,4 +1,4 @@
-//! What an attacker does. Deadlines are made short; the tests wait for the server to act, never for a time.
+//! Tests with abusive clients. Deadlines are made short; the tests wait for the server to act, never for a fixed time.
 
 use std::time::Duration;
 
@@ -94,7 +94,7 @@ async fn a_header_flood_is_431() {
     assert!(matches!(world.get(&long).await.status(), 414 | 431));
 }
 
-/// A new connection that never speaks, one that drips, and one that rests after a request are all closed.
+/// A new connection that sends nothing, one that sends byte by byte, and one that is idle after a request are all closed.
 #[tokio::test]
 async fn silent_connections_are_closed() {
     let world = World::start(hasty()).await;
@@ -145,7 +145,7 @@ async fn a_slow_body_is_408() {
     assert_eq!(client.rest().await.status(), 408);
 }
 
-/// Both lengths in one head are refused in either order, whatever the spelling, and nothing behind them is served.
+/// A head with both length headers is refused in either order and any spelling, and no later request is served.
 #[tokio::test]
 async fn two_lengths_are_refused() {
     let world = World::start(Limits::default()).await;
@@ -167,7 +167,7 @@ async fn two_lengths_are_refused() {
     client.until("200 OK").await;
 }
 
-/// Above the cap a connection is told 503; never do more handlers run than the cap allows; a closed one makes room.
+/// A connection above the cap gets 503, no more handlers run than the cap allows, and a closed connection frees a slot.
 #[tokio::test]
 async fn connections_and_handlers_are_capped() {
     let cap = 4;

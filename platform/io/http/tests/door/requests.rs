@@ -1,4 +1,4 @@
-//! What a well-meaning client does, and what a mistaken one is told.
+//! Tests of valid requests, and of the errors for invalid ones.
 
 use serde_json::json;
 use tally_model::{Failure, Limits, Outcome};
@@ -53,7 +53,7 @@ async fn a_failure_is_named() {
     assert_eq!(done["error"]["code"], json!("div_by_zero"));
 }
 
-/// A key is one request: 202 again, then 200 with the answer, 409 for another body.
+/// An idempotency key names one request: 202 again, then 200 with the answer, 409 for another body.
 #[tokio::test]
 async fn a_key_is_one_request() {
     let mut world = World::start(Limits::default()).await;
@@ -93,7 +93,7 @@ async fn the_forms_of_a_body_are_equal() {
     }
 }
 
-/// Every malformed body, header, path and query has its status, in the one shape of problems, and nothing is accepted.
+/// Every malformed body, header, path and query gets its status in the common error format, and nothing is accepted.
 #[tokio::test]
 async fn bad_input_is_named() {
     let mut world = World::start(Limits::default()).await;
@@ -162,8 +162,8 @@ async fn bad_input_is_named() {
     }
 }
 
-/// No path of the interface takes a parameter that it does not know, and each names it. Pages for probes are left alone, whose callers add
-/// what they like.
+/// Every API path refuses an unknown parameter and names it. Probe endpoints are exempt, because their callers add arbitrary
+/// ones.
 #[tokio::test]
 async fn no_parameter_is_ignored() {
     let world = World::start(Limits::default()).await;
@@ -194,7 +194,7 @@ async fn no_parameter_is_ignored() {
     );
 }
 
-/// Above the bound of pending requests: 429 and when to come back, but not for what was accepted before.
+/// Above the limit of pending requests new ones get 429 with `retry-after`; those accepted before do not.
 #[tokio::test]
 async fn a_full_platform_refuses_with_retry_after() {
     let limits = Limits {

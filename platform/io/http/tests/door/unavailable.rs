@@ -1,4 +1,4 @@
-//! What a client is told while the platform cannot do what it asks: 503, when to come back, and that nothing was lost.
+//! Responses while the platform is unavailable: 503, when to retry, and that nothing was lost.
 
 use serde_json::json;
 use tally_model::Limits;
@@ -24,8 +24,8 @@ fn is_503(reply: &Reply, code: &str) {
     );
 }
 
-/// A port that fails is 503 with the time to come back, for those who submit and for those who read. With the same key the same request is
-/// accepted once the port works, and is executed once.
+/// A failing port gives 503 with a retry time, for submissions and lookups. With the same key the same request is accepted once
+/// the port works, and is executed once.
 #[tokio::test]
 async fn a_failed_port_is_503_with_retry_after() {
     for part in [Part::Store, Part::Queue] {
@@ -53,7 +53,7 @@ async fn a_failed_port_is_503_with_retry_after() {
     }
 }
 
-/// A gateway with as many events before it as may wait is not asked: 503 with the time to come back, at once.
+/// If the gateway's inbox is full, the client gets 503 with a retry time at once.
 #[tokio::test]
 async fn a_full_gateway_is_503_with_retry_after() {
     let (world, events) = World::unheard(Limits {
@@ -66,7 +66,7 @@ async fn a_full_gateway_is_503_with_retry_after() {
     while events.is_empty() {
         tokio::task::yield_now().await;
     }
-    // It goes, what it asked stays.
+    // The client disconnects, but its event stays in the inbox.
     drop(first);
     let id = "/v1/expressions/0123456789abcdef0123456789abcdef";
     for request in [
@@ -86,7 +86,7 @@ async fn a_full_gateway_is_503_with_retry_after() {
     }
 }
 
-/// A gateway whose queue has not answered yet is alive and not ready: 503 with the time to come back, until the queue answers.
+/// Until its queue has answered, a gateway is alive but not ready: 503 with a retry time.
 #[tokio::test]
 async fn a_gateway_without_its_queue_is_not_ready() {
     let world = World::start_with(Limits::default(), Some(Part::Queue)).await;
@@ -100,7 +100,7 @@ async fn a_gateway_without_its_queue_is_not_ready() {
     assert_eq!(world.get("/v1/status").await.json()["ready"], json!(true));
 }
 
-/// Readiness is asked of the parts each time: a platform that was ready is not while its store fails.
+/// Readiness is checked on every probe: a platform that was ready is unready while its store fails.
 #[tokio::test]
 async fn readiness_ends_with_the_store() {
     let world = World::start(Limits::default()).await;
@@ -113,7 +113,8 @@ async fn readiness_ends_with_the_store() {
     assert_eq!(world.get("/readyz").await.status(), 200);
 }
 
-/// A door that is closed tells whoever waits and whoever comes why, and asks nobody; opened again, it asks the gateway.
+/// A closed door gives waiting and new clients the reason, without calling the gateway; once reopened, it calls the gateway
+/// again.
 #[tokio::test]
 async fn a_closed_door_says_why() {
     let (world, events) = World::unheard(Limits::default()).await;

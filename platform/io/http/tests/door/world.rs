@@ -49,7 +49,7 @@ impl World {
         Self::start_with(limits, None).await
     }
 
-    /// One of whose ports a part fails from the beginning.
+    /// Starts a door with a port that fails from the beginning.
     pub(crate) async fn start_with(limits: Limits, broken: Option<Part>) -> Self {
         let (world, events, answers, clock) = Self::built(limits, broken).await;
         let fake = Fake {
@@ -63,7 +63,7 @@ impl World {
         world
     }
 
-    /// One that nobody listens behind: what comes through the door stays in the channel.
+    /// Starts a door without a gateway: its events stay in the channel.
     pub(crate) async fn unheard(limits: Limits) -> (Self, mpsc::Receiver<GatewayEvent>) {
         let (world, events, ..) = Self::built(limits, None).await;
         (world, events)
@@ -96,7 +96,7 @@ impl World {
         (world, events, Ends { sent, outbound }, clock)
     }
 
-    /// From now on every call of this part fails, or none.
+    /// From now on every call of this port fails; with `None`, no call does.
     pub(crate) fn fail(&self, part: Option<Part>) {
         *self.broken.lock().unwrap() = part;
     }
@@ -155,7 +155,7 @@ pub(crate) fn post(path: &str, headers: &str, body: &str) -> String {
     )
 }
 
-/// What the gateway's side holds of the queues.
+/// The gateway's ends of the queues.
 struct Ends {
     sent: mpsc::UnboundedSender<RequestMessage>,
     outbound: mpsc::UnboundedReceiver<AnswerMessage>,
@@ -272,7 +272,7 @@ impl Client {
     /// Everything until the server closes.
     pub(crate) async fn rest(&mut self) -> Reply {
         let mut bytes = Vec::new();
-        // A reset after the response is how a server closes on a client that still talks.
+        // A server resets the connection after the response if the client is still sending.
         let _reset = self.socket.read_to_end(&mut bytes).await;
         Reply(String::from_utf8(bytes).unwrap())
     }

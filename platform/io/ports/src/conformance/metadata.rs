@@ -69,7 +69,7 @@ impl<'a, M: MetadataStore> Keys<'a, M> {
     }
 }
 
-/// What somebody knows who only applies what a watch tells.
+/// The state of a client that only applies the changes from a watch.
 struct View<W> {
     watch: W,
     keys: BTreeMap<String, Versioned>,
@@ -94,7 +94,7 @@ impl<W: Watch> View<W> {
         changes
     }
 
-    /// Applies changes until the store's keys are what is known. Hangs if the newest value is never told.
+    /// Applies changes until the known keys equal `wanted`. Hangs if the newest value is never reported.
     async fn reach(&mut self, wanted: &[(String, Versioned)]) {
         while !self
             .keys
@@ -109,7 +109,7 @@ impl<W: Watch> View<W> {
     }
 }
 
-/// `Absent` writes a key that does not exist, and nothing else; who loses learns what is there.
+/// `Absent` writes only a key that does not exist; a refused writer gets the current value.
 pub async fn absent_writes_once<M: MetadataStore>(port: &M, settings: &Settings) {
     let keys = Keys::new(port, settings, "absent");
     assert_eq!(keys.get("key").await, None);
@@ -127,7 +127,7 @@ pub async fn absent_writes_once<M: MetadataStore>(port: &M, settings: &Settings)
     keys.clear().await;
 }
 
-/// A version writes the key that has it; an older one, or a key that does not exist, refuses.
+/// A put with the key's current version succeeds; one with an older version, or for a missing key, is refused.
 pub async fn a_version_writes_until_it_is_old<M: MetadataStore>(port: &M, settings: &Settings) {
     let keys = Keys::new(port, settings, "version");
     assert_eq!(
@@ -303,7 +303,7 @@ pub async fn a_watch_starts_with_what_exists<M: MetadataStore>(port: &M, setting
     keys.clear().await;
 }
 
-/// After that a watch tells writes and deletes of its prefix.
+/// After the first call a watch reports writes and deletes under its prefix.
 pub async fn a_watch_tells_changes<M: MetadataStore>(port: &M, settings: &Settings) {
     let keys = Keys::new(port, settings, "watch-changes");
     keys.write("in/a", "1").await;
@@ -338,7 +338,7 @@ pub async fn a_watch_ends_at_the_newest_value<M: MetadataStore>(port: &M, settin
     keys.clear().await;
 }
 
-/// Two watches each tell everything, and one that is dropped does not stop the other.
+/// Two watches each report everything, and dropping one does not stop the other.
 pub async fn watches_are_independent<M: MetadataStore>(port: &M, settings: &Settings) {
     let keys = Keys::new(port, settings, "watch-two");
     let mut all = keys.watch("").await;
@@ -355,7 +355,7 @@ pub async fn watches_are_independent<M: MetadataStore>(port: &M, settings: &Sett
     keys.clear().await;
 }
 
-/// Every promise in a row.
+/// Runs all tests in a row.
 pub async fn all<M: MetadataStore>(port: &M, settings: &Settings) {
     absent_writes_once(port, settings).await;
     a_version_writes_until_it_is_old(port, settings).await;

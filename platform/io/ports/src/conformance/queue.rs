@@ -128,7 +128,7 @@ impl<'a, Q: Queue> Line<'a, Q> {
     }
 }
 
-/// What is sent is received, and deleted it does not come back.
+/// A sent message is received, and does not come back once it is deleted.
 pub async fn what_is_sent_is_received_until_it_is_deleted<Q: Queue>(port: &Q, settings: &Settings) {
     let line = Line::new(port, QueueName::Inbound, settings, "deleted");
     let body = line.body("one");
@@ -140,7 +140,7 @@ pub async fn what_is_sent_is_received_until_it_is_deleted<Q: Queue>(port: &Q, se
     line.delete([&delivery]).await;
 }
 
-/// A batch larger than any service takes at once arrives whole, and an empty one is nothing.
+/// A batch larger than any service takes at once arrives whole, and an empty one has no effect.
 pub async fn a_batch_arrives_whole<Q: Queue>(port: &Q, settings: &Settings) {
     let line = Line::new(port, QueueName::Outbound, settings, "batch");
     line.send(&[]).await;
@@ -170,7 +170,7 @@ pub async fn queues_are_separate<Q: Queue>(port: &Q, settings: &Settings) {
     join(add.drain(&left), sub.drain(&right)).await;
 }
 
-/// A message whose lease ends is received again, and says so.
+/// A message whose lease ends is received again, with a higher receive count.
 pub async fn an_ended_lease_redelivers<Q: Queue>(port: &Q, settings: &Settings) {
     let line = Line::new(port, QueueName::Layer(Operation::Mul), settings, "redelivers");
     line.send(&[line.body("one")]).await;
@@ -228,7 +228,7 @@ pub async fn a_zero_lease_gives_back<Q: Queue>(port: &Q, settings: &Settings) {
     let line = Line::new(port, QueueName::Outbound, settings, "gives-back");
     line.send(&[line.body("one")]).await;
     let first = line.take().await;
-    // Held for long, so that only giving it back can bring it back in time.
+    // Extend the lease first, so that only giving the message back can redeliver it in time.
     if line.extend(&first, settings.patience * 10).await == 0 {
         assert_eq!(
             line.extend(&first, Duration::ZERO).await,
@@ -256,7 +256,7 @@ pub async fn too_many_receives_dead_letter<Q: Queue>(port: &Q, settings: &Settin
         let delivery = line.take().await;
         line.extend(&delivery, Duration::ZERO).await;
     }
-    // SQS moves a message when somebody asks for it once more.
+    // SQS moves a message only at the next receive.
     let end = Instant::now() + settings.patience;
     loop {
         let more = line.receive(1, Duration::ZERO).await;
@@ -321,7 +321,7 @@ pub async fn receivers_share_a_queue<Q: Queue>(port: &Q, settings: &Settings) {
     join(receiver(), receiver()).await;
 }
 
-/// When nothing happens any more, the depth is right.
+/// Once a queue is idle, its depth becomes exact.
 pub async fn depth_is_eventually_right<Q: Queue>(port: &Q, settings: &Settings) {
     let line = Line::new(port, QueueName::Layer(Operation::Div), settings, "depth");
     let before = must(port.depth(line.queue).await, "depth");
@@ -355,7 +355,7 @@ pub async fn depth_is_eventually_right<Q: Queue>(port: &Q, settings: &Settings) 
 
 async fn eventually<Q: Queue>(line: &Line<'_, Q>, right: impl Fn(u64, u64) -> bool, what: &str) {
     let end = Instant::now() + line.settings.patience;
-    // The suite never leaves anything on this queue, so that waiting for it is how time passes without a runtime.
+    // This queue is always empty here, so a long poll on it serves as a sleep that needs no runtime.
     let idle = line.at(QueueName::Dead);
     loop {
         let depth = must(line.port.depth(line.queue).await, "depth");
@@ -371,7 +371,7 @@ async fn eventually<Q: Queue>(line: &Line<'_, Q>, right: impl Fn(u64, u64) -> bo
     }
 }
 
-/// Every promise in a row.
+/// Runs all tests in a row.
 pub async fn all<Q: Queue>(port: &Q, settings: &Settings) {
     what_is_sent_is_received_until_it_is_deleted(port, settings).await;
     a_batch_arrives_whole(port, settings).await;

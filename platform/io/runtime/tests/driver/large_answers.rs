@@ -1,4 +1,4 @@
-//! A claim about answers that no queue takes, over the queues of the `local` world.
+//! Tests an answer that is too large for the queue, with the queues of the `local` world.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,7 +54,7 @@ async fn store(directory: &std::path::Path) -> Embedded {
     store
 }
 
-/// A balanced sum of so many ones.
+/// A balanced sum of `terms` ones.
 fn sum(terms: usize) -> String {
     if terms == 1 {
         return "1".into();
@@ -62,7 +62,7 @@ fn sum(terms: usize) -> String {
     format!("({}+{})", sum(terms / 2), sum(terms - terms / 2))
 }
 
-/// What a worker says whose values are all as long as values may be: 4,096 bits above and below.
+/// A worker's reply with the longest allowed value: 4,096 bits each in numerator and denominator.
 fn longest(packet: Packet) -> Option<Event> {
     let Packet::Assign(task) = packet else {
         return None;
@@ -83,7 +83,7 @@ fn longest(packet: Packet) -> Option<Event> {
     })
 }
 
-/// A scheduler over `store` and a set whose worker answers at once. Tells when it lets go of its first request.
+/// A scheduler over `store` and a set whose worker answers at once. Signals when it releases its first request.
 fn schedule(store: &Embedded, stop: CancellationToken) -> oneshot::Receiver<()> {
     let clock = SystemClock::start();
     let (inbox, events) = inbox();
@@ -129,8 +129,8 @@ fn schedule(store: &Embedded, stop: CancellationToken) -> oneshot::Receiver<()> 
     deleted
 }
 
-/// The largest legal expression whose numbers are as long as numbers may be: its answer is more than the queue takes. Its client
-/// gets an outcome all the same, and its message is deleted instead of being kept invisible for ever.
+/// The largest legal expression with the longest allowed numbers has an answer that is too large for the queue. Its client
+/// still gets an outcome, and its message is deleted instead of being kept invisible for ever.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_request_whose_answer_no_queue_takes_ends() {
     let directory = tempfile::tempdir().unwrap();

@@ -139,7 +139,7 @@ impl Bench {
     }
 }
 
-/// A receive that was asked for before there was anything is answered when something is sent.
+/// A receive that waits on an empty queue is answered when a message is sent.
 #[tokio::test]
 async fn a_waiting_receive_is_answered_by_a_send() {
     let mut bench = Bench::new();
@@ -186,7 +186,7 @@ async fn a_receive_without_a_wait_is_answered_at_once() {
     assert_eq!(bench.memory.depth(QueueName::Inbound).await.unwrap().visible, 1);
 }
 
-/// Where store and queue are two, the key is written first and decides whether the message is sent.
+/// With separate store and queue, the key is written first and decides whether the message is sent.
 #[tokio::test]
 async fn an_entry_is_sent_if_its_key_is_new() {
     let mut bench = Bench::new();
@@ -232,7 +232,7 @@ async fn a_list_is_a_page_of_keys() {
     assert_eq!(listed, [("answer/a", "answer/a"), ("answer/b", "answer/b")]);
 }
 
-/// A watch tells what exists first and what changes later, deletions included.
+/// A watch reports existing keys first and changes later, deletions included.
 #[tokio::test]
 async fn a_watch_goes_on_telling() {
     let mut bench = Bench::new();
@@ -262,7 +262,7 @@ async fn a_watch_goes_on_telling() {
     );
 }
 
-/// A port that fails is an event with the one thing to know about it.
+/// A failed port call becomes an event that says whether the failure is transient.
 #[tokio::test]
 async fn a_failed_port_is_an_event() {
     let mut bench = Bench::new();

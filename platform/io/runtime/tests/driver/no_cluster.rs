@@ -13,7 +13,7 @@ impl Failure for Nowhere {
     }
 }
 
-/// A cluster that cannot be had.
+/// A cluster that is unavailable.
 pub(crate) struct NoCluster;
 
 impl Cluster for NoCluster {

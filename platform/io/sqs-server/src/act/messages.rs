@@ -18,8 +18,8 @@ use crate::input::{Whole, within};
 use crate::registry::{ACCOUNT, Entry};
 use crate::service::{Call, Texts};
 
-/// System attributes of messages that a client may ask for (API reference, `ReceiveMessage`). Those of FIFO queues, of traces and of
-/// encryption no message has here.
+/// System attributes of messages that a client may ask for (API reference, `ReceiveMessage`). Messages here never have those of
+/// FIFO queues, traces and encryption.
 const SYSTEM: [&str; 11] = [
     "All",
     "ApproximateFirstReceiveTimestamp",
@@ -44,7 +44,7 @@ pub(crate) struct SendOne {
     draft: Draft,
 }
 
-/// What a sender is told of a stored message.
+/// The response for a stored message.
 #[derive(Debug, Serialize)]
 pub(crate) struct Sent {
     #[serde(rename = "MessageId")]
@@ -135,7 +135,7 @@ pub(crate) struct Receive {
     max_number_of_messages: Option<Whole>,
     visibility_timeout: Option<Whole>,
     wait_time_seconds: Option<Whole>,
-    /// The older name of the next.
+    /// The older name of the next field.
     #[serde(default)]
     attribute_names: Vec<String>,
     #[serde(default)]
@@ -211,7 +211,7 @@ pub(crate) async fn receive(call: Call<'_>, input: Receive) -> Result<Received, 
         };
         let ended = deliveries.is_empty();
         let messages = fresh(call, &entry, deliveries, &input)?;
-        // What was all too old was deleted; somebody who waits goes on waiting.
+        // If all received messages had expired and were deleted, a long poll goes on waiting.
         if ended || !messages.is_empty() {
             call.service.metrics.received(messages.len());
             return Ok(Received { messages });
@@ -219,7 +219,7 @@ pub(crate) async fn receive(call: Call<'_>, input: Receive) -> Result<Received, 
     }
 }
 
-/// The messages that are younger than the queue keeps messages; the others are deleted.
+/// Returns the messages within the queue's retention period, and deletes the others.
 fn fresh(
     call: Call<'_>,
     entry: &Entry,

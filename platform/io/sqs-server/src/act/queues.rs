@@ -72,7 +72,7 @@ pub(crate) async fn create(call: Call<'_>, input: Create) -> Result<Url, Fault> 
     })
 }
 
-/// Input of an action on a queue that needs no more.
+/// Input of an action that needs only a queue.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct OfQueue {
@@ -137,7 +137,7 @@ pub(crate) fn list(call: Call<'_>, input: List) -> Result<Listed, Fault> {
     })
 }
 
-/// The one list whose name does not begin with a capital letter.
+/// The only list in the API whose name does not begin with a capital letter.
 #[derive(Debug, Serialize)]
 pub(crate) struct Sources {
     #[serde(rename = "queueUrls")]

@@ -11,14 +11,14 @@ use crate::fault::{Fault, Kind};
 use crate::input::{Whole, required, within};
 use crate::service::Call;
 
-/// An entry of `DeleteMessageBatch`; `DeleteMessage` has a queue beside it.
+/// An entry of `DeleteMessageBatch`; `DeleteMessage` has these fields and a queue URL.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct Held {
     receipt_handle: Option<String>,
 }
 
-/// An entry of `ChangeMessageVisibilityBatch`; `ChangeMessageVisibility` has a queue beside it.
+/// An entry of `ChangeMessageVisibilityBatch`; `ChangeMessageVisibility` has these fields and a queue URL.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct Lease {

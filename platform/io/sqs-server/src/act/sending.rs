@@ -12,7 +12,7 @@ use crate::fault::{Fault, Kind};
 use crate::input::{Whole, required, within};
 use crate::number::is_number;
 
-/// Attributes of one message.
+/// Most attributes of one message.
 const ATTRIBUTES: usize = 10;
 
 /// A message as it is sent; the fields of `SendMessage` without its queue, and of an entry of `SendMessageBatch`.
@@ -33,7 +33,7 @@ pub(crate) struct Ready {
     pub(crate) id: String,
     /// See [`Envelope::close`].
     pub(crate) stored: String,
-    /// Seconds; `None` for the queue's own.
+    /// Seconds; `None` for the queue's default.
     pub(crate) delay: Option<u64>,
     /// What it counts towards the limits.
     pub(crate) bytes: usize,

@@ -1,4 +1,4 @@
-//! A server in the test, and a client that writes bytes.
+//! An in-process server, and a client that writes raw bytes.
 
 use std::net::SocketAddr;
 

@@ -1,4 +1,4 @@
-//! The protocol as bytes: actions, their errors with shape, code and status, and the limits of the door.
+//! Tests the protocol on the wire: actions, the format, code and status of errors, and the server's limits.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot set up its stage must fail")]
 
@@ -24,7 +24,7 @@ async fn refuses(client: &Client, mistakes: Vec<Mistake>) {
     }
 }
 
-/// Claim: each mistake about a queue has the name that JSON clients know it by and the code that command lines know it by.
+/// Claim: each error about a queue has the name that JSON clients expect and the code that command lines expect.
 #[tokio::test]
 async fn mistakes_about_queues_have_their_names() {
     let client = Client::start(|_| {}).await;
@@ -91,7 +91,7 @@ async fn mistakes_about_queues_have_their_names() {
     refuses(&client, mistakes).await;
 }
 
-/// Claim: the same of mistakes in one message.
+/// Claim: errors in a single message have their name and code too.
 #[tokio::test]
 async fn mistakes_in_messages_have_their_names() {
     let client = Client::start(|_| {}).await;
@@ -190,7 +190,7 @@ async fn mistakes_in_messages_have_their_names() {
     refuses(&client, mistakes).await;
 }
 
-/// Claim: the same of a batch as a whole.
+/// Claim: errors in a batch as a whole have their name and code too.
 #[tokio::test]
 async fn mistakes_in_batches_have_their_names() {
     let client = Client::start(|_| {}).await;

@@ -1,11 +1,11 @@
-//! Receiving: what is told of a message, dead letters, and the limit of what is in flight.
+//! Tests of receiving: message attributes, dead letters, and the limit on messages in flight.
 
 use serde_json::{Value, json};
 use tally_sqs_server::ServerConfig;
 
 use crate::client::Client;
 
-/// Claim: a dead-letter queue works whichever way its count is written, and a queue lists those that lead to it.
+/// Claim: a dead-letter queue works with its count as a number or a string, and lists its source queues.
 #[tokio::test]
 async fn dead_letters_follow_the_policy() {
     let client = Client::start(|_| {}).await;
@@ -71,7 +71,7 @@ async fn a_dead_letter_keeps_its_past() {
     }
 }
 
-/// Claim: a queue with all that may be in flight tells short polls so, and leaves long ones without a message.
+/// Claim: at the limit of messages in flight, short polls get an error and long polls an empty answer.
 #[tokio::test]
 async fn long_polls_get_no_error_of_the_limit() {
     let client = Client::start(|config: &mut ServerConfig| config.in_flight = 1).await;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 /// Long enough for a Python program to start on a busy machine.
 const START: Duration = Duration::from_mins(1);
 
-/// Which one.
+/// Which emulator.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Kind {
     /// `moto[server]`, Apache-2.0.
@@ -25,7 +25,7 @@ impl Kind {
         }
     }
 
-    /// Listening on the loopback alone.
+    /// The command that starts it, listening on loopback only.
     fn command(self, program: PathBuf, port: u16) -> Command {
         let mut command = Command::new(program);
         match self {
@@ -38,21 +38,21 @@ impl Kind {
     }
 }
 
-/// A running server; killed with this value.
+/// A running server; killed on drop.
 pub(crate) struct Emulator {
     child: Child,
     port: u16,
 }
 
 impl Emulator {
-    /// Starts one; `None`, loudly, where it is not installed.
+    /// Starts an emulator; prints a note and returns `None` if it is not installed.
     pub(crate) async fn start(kind: Kind) -> Option<Self> {
         let program = kind.program();
         let Some(path) = installed(program) else {
             eprintln!("SKIPPED: {program} is not installed; run tests/emulators and set TALLY_EMULATORS");
             return None;
         };
-        // Free a moment ago; nobody else chooses ports below the ephemeral ones at random.
+        // Find a port that is free now, and release it for the emulator.
         let port = TcpListener::bind("127.0.0.1:0")
             .unwrap()
             .local_addr()

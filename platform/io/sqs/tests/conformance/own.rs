@@ -4,7 +4,7 @@ use tally_sqs_server::{Server, ServerConfig};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-/// A server over a file of its own; ends with this value.
+/// A server with a file of its own; stops on drop.
 pub(crate) struct Own {
     address: std::net::SocketAddr,
     stop: oneshot::Sender<()>,
@@ -24,7 +24,7 @@ impl Own {
         let task = tokio::spawn(async move {
             server
                 .run(async {
-                    // Dropped with the value: that stops it too.
+                    // Dropping the sender stops the server too.
                     let _ = stopped.await;
                 })
                 .await

@@ -1,4 +1,4 @@
-//! Messages of `pbft`, both ways.
+//! Converts messages of `pbft` to and from protobuf.
 
 use tally_consensus::pbft::{
     Batch, Body, Checkpoint, CheckpointProof, Commit, MAX_PROVEN, MISSING, NewView, Order, PrePrepare,

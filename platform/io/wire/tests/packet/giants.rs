@@ -56,7 +56,7 @@ fn batches(batches: usize, requests: usize) -> Body {
     Body::Batches(vec![batch; batches])
 }
 
-/// A vote that proves so many places, each with so many votes.
+/// A view change with proofs for `places` sequence numbers, each with `votes` votes.
 fn change(places: usize, votes: usize) -> ViewChange {
     let vote = Vote {
         member: 0,
@@ -93,7 +93,7 @@ fn opening(changes: usize) -> Body {
     })
 }
 
-/// Giant votes: what is at its bound passes, one more is refused by the name of its field.
+/// A field at its limit is accepted; one element more is refused with the name of the field.
 #[test]
 fn a_giant_is_refused_by_the_name_of_its_field() {
     for body in [
@@ -127,12 +127,12 @@ fn a_giant_is_refused_by_the_name_of_its_field() {
     assert_eq!(decode(&oversize), Err(Error::TooLarge(oversize.len())));
 }
 
-/// Of a packet whose own fields are fine, what is said beside them.
+/// A valid packet with `unknown` bytes appended.
 fn beside(unknown: &[u8]) -> Vec<u8> {
     [&encode(&packet(status(1)))[..], unknown].concat()
 }
 
-/// Why bytes are no packet, in the decoder's words.
+/// The decoder's error message for these bytes.
 fn refusal(bytes: &[u8]) -> String {
     match decode(bytes) {
         Err(Error::Schema(problem)) => problem.to_string(),
@@ -140,8 +140,8 @@ fn refusal(bytes: &[u8]) -> String {
     }
 }
 
-/// Deep votes: no message holds its own kind, so depth can only be in fields that nobody knows. They are passed over as long as they
-/// are shallow, and refused for their depth before the stack ends.
+/// No message type is recursive, so only unknown fields can nest deeply. Shallow ones are skipped, and deep ones are refused
+/// before the stack overflows.
 #[test]
 fn depth_is_refused() {
     // Field 15 as a group, opened and closed again.
@@ -154,7 +154,7 @@ fn depth_is_refused() {
     }
 }
 
-/// Who announces more than it sends is refused for the length alone, wherever it says so: in the packet, or in a field of it.
+/// A declared length beyond the actual data is refused, at the top level of the packet and inside a field.
 #[test]
 fn a_length_beyond_the_packet_is_refused() {
     let lengths = [
@@ -165,12 +165,12 @@ fn a_length_beyond_the_packet_is_refused() {
     ];
     for length in lengths {
         let too_long = |key: &[u8]| [key, length, &[1]].concat();
-        // 8 to 15 are fields that nobody knows.
+        // Fields 8 to 15 are unknown.
         for field in 1..=15 {
             let problem = refusal(&too_long(&[field << 3 | 2]));
             assert!(problem.contains("underflow"), "field {field}: {problem}");
         }
-        // A message of a set (6), and in it field 30, which nobody knows.
+        // A message of a set (6) that contains the unknown field 30.
         let inner = too_long(&[0xf2, 0x01]);
         let outer = [&[6 << 3 | 2, inner.len() as u8][..], &inner].concat();
         assert!(refusal(&outer).contains("underflow"));

@@ -1,4 +1,4 @@
-//! Messages of `pbft`, drawn.
+//! Proptest strategies for messages of `pbft`.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
