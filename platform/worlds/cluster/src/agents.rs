@@ -10,13 +10,13 @@ use tally_process::Error;
 use crate::operator::{Operator, ours};
 use crate::platform::SYSTEM;
 
-/// Where load agents are.
+/// The namespace of load agents.
 pub const LOAD: &str = "tally-load";
 /// The config map with their pod template (deploy/base/load/pod.json).
 const POD: &str = "agent-pod";
-/// How long their pods may take to run.
+/// How long their pods may take to start.
 const START: Duration = Duration::from_mins(2);
-/// How long their pods may take to go.
+/// How long their pods may take to be deleted.
 const GONE: Duration = Duration::from_mins(1);
 
 /// Agents whose pods run; removed when this is dropped.
@@ -33,7 +33,7 @@ impl Agents {
     /// after `longest`.
     ///
     /// # Errors
-    /// If the objects of deploy/ are not there, or a pod does not come to run.
+    /// If the objects of deploy/ are missing, or a pod does not start.
     pub fn start(operator: &Arc<Operator>, agents: u32, longest: Duration) -> Result<Self, Error> {
         clear(operator)?;
         let (pod, image, gateway) = operator.call(async |operate| {
@@ -70,7 +70,7 @@ impl Agents {
         self.gateway
     }
 
-    /// Their pods, in their order.
+    /// The names of their pods, in the order of the agents.
     pub fn pods(&self) -> &[String] {
         &self.pods
     }
@@ -78,7 +78,7 @@ impl Agents {
     /// Removes them.
     ///
     /// # Errors
-    /// If they do not go.
+    /// If their pods are not deleted in time.
     pub fn stop(mut self) -> Result<(), Error> {
         self.here = false;
         clear(&self.operator)
@@ -99,7 +99,7 @@ impl Drop for Agents {
 fn standing(pods: &[PodFact], agents: u32) -> Option<Result<Vec<String>, String>> {
     let mut running = Vec::new();
     for index in 0..agents {
-        // Pods of a Job are called after it, with five letters of their own.
+        // A Job's pods are named after it, with a suffix of five characters.
         let prefix = format!("agent-{index}-");
         let mut own = pods
             .iter()
@@ -139,7 +139,8 @@ mod tests {
         }
     }
 
-    /// Agents stand when each has a running pod, in the order of the agents; one that ended already is told by name.
+    /// Agents are ready when each has a running pod, listed in the order of the agents; a pod that has ended is named in the
+    /// error.
     #[test]
     fn agents_stand_when_all_of_them_run() {
         let (zero, one, ten) = (

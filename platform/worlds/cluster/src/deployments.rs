@@ -1,4 +1,4 @@
-//! Workers that Kubernetes makes: Deployments, and the live autoscalers that scale them.
+//! Workers that Kubernetes creates: Deployments, and the live autoscalers that scale them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,12 +10,12 @@ use tally_process::Error;
 use crate::operator::{Operator, ours};
 use crate::platform::{Options, Sets, WORKERS};
 
-/// How long an autoscaler may take until it reads its metric. It looks every 15 s, an API that did not answer is tried again
+/// How long an autoscaler may take until it reads its metric. It syncs every 15 s, an API that did not answer is tried again
 /// after up to 30 s, and metrics of new pods come after a minute.
 const ACTIVE: Duration = Duration::from_mins(3);
-/// Between two looks of an autoscaler (`--horizontal-pod-autoscaler-sync-period`).
+/// The sync period of an autoscaler (`--horizontal-pod-autoscaler-sync-period`).
 const PERIOD: Duration = Duration::from_secs(15);
-/// Hexadecimal digits of the platform's name in an autoscaler's.
+/// How many hexadecimal digits of the platform's name go into an autoscaler's name.
 const DIGITS: usize = 8;
 
 /// Sets the Deployments of workers and their autoscalers to what the experiment asks for.
@@ -53,7 +53,7 @@ pub(crate) fn deploy(operator: &Operator, options: &Options, cluster: &str) -> R
     Ok(())
 }
 
-/// What a live autoscaler looks at; none where there is none.
+/// The metric of the live autoscaler; none if there is no such autoscaler.
 fn metric(sets: Sets, operation: Operation) -> Option<Metric> {
     match sets {
         Sets::ScaledByCpu(percent) => Some(Metric::Cpu { percent }),
@@ -71,7 +71,7 @@ fn metric(sets: Sets, operation: Operation) -> Option<Metric> {
 /// right after the autoscaler has looked.
 ///
 /// # Errors
-/// If one does not in three minutes, with what it says.
+/// If an autoscaler does not read its metric within three minutes; the error quotes its status.
 pub(crate) fn await_autoscalers(operator: &Operator, sets: Sets, cluster: &str) -> Result<(), Error> {
     if !matches!(sets, Sets::ScaledByCpu(_) | Sets::ScaledByDepth(_)) {
         return Ok(());

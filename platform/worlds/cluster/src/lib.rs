@@ -1,7 +1,7 @@
 //! The cluster world: one role per pod, on SQS, etcd and Kubernetes.
 //!
-//! What steers a cluster from outside is always here: [`Operator`], [`Platform`], [`Agents`]. What runs inside its pods
-//! (`tally serve ROLE`) needs the feature `roles`, because the SDKs of SQS and etcd take minutes to build.
+//! The types that control a cluster from outside are always built: [`Operator`], [`Platform`], [`Agents`]. The code that runs
+//! inside pods (`tally serve ROLE`) needs the feature `roles`, because the SDKs of SQS and etcd take minutes to build.
 
 mod agents;
 mod deployments;

@@ -12,19 +12,19 @@ use tally_runtime::SystemClock;
 use crate::operator::{Shared, ours};
 use crate::platform::WORKERS;
 
-/// Facts kept: days of four autoscalers that decide every 15 s.
+/// Most facts kept: enough for days of four autoscalers that decide every 15 s.
 const FACTS_MAX: usize = 200_000;
 
 /// A change of an autoscaler or of its Deployment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LiveFact {
-    /// A HorizontalPodAutoscaler as it was from then on.
+    /// The new state of a HorizontalPodAutoscaler.
     Autoscaler(AutoscalerFact),
-    /// A Deployment as it was from then on.
+    /// The new state of a Deployment.
     Deployment(DeploymentFact),
 }
 
-/// What was heard, and when, in the order of time.
+/// The observed changes with their times, oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct Heard(Vec<(Instant, LiveFact)>);
 
@@ -35,7 +35,7 @@ impl Heard {
         }
     }
 
-    /// An autoscaler that is gone belonged to an earlier platform.
+    /// Drops the facts of a deleted autoscaler: it belonged to an earlier platform.
     fn forget(&mut self, name: &str) {
         self.0
             .retain(|(_, fact)| !matches!(fact, LiveFact::Autoscaler(one) if one.name == name));
@@ -46,7 +46,7 @@ impl Heard {
     }
 }
 
-/// Hears of the sizes of Deployments.
+/// Records the sizes of Deployments.
 pub(crate) async fn watch_deployments(operate: Operate, shared: Arc<Shared>) {
     let clock = SystemClock::start();
     let mut facts = operate.watch_deployments(WORKERS, &ours());
@@ -95,7 +95,7 @@ fn read_processor(seen: &[Observation]) -> Option<Operation> {
     visible.operation
 }
 
-/// How old the sample was on which an autoscaler acted at `now`; none if nobody says.
+/// The age of the sample on which an autoscaler acted at `now`; none if it is unknown.
 async fn sample(autoscalers: &Autoscalers, operation: Operation, now: Instant) -> Option<Observation> {
     let taken = autoscalers
         .sampled(operation)
@@ -150,7 +150,7 @@ impl Noticed {
     }
 }
 
-/// The percentage of the processor that an autoscaler aims at.
+/// The CPU target of an autoscaler, in percent.
 fn target(fact: &AutoscalerFact) -> Option<i64> {
     let target = |metric: &Value| metric["resource"]["target"]["averageUtilization"].as_i64();
     fact.spec["metrics"].as_array()?.iter().find_map(target)
@@ -178,7 +178,7 @@ mod tests {
         }
     }
 
-    /// The age of a sample is that of its time on the clock of the cluster; one of a clock that is ahead is new.
+    /// A sample's age follows from its timestamp; a timestamp in the future gives age 0.
     #[test]
     fn a_sample_is_as_old_as_its_time() {
         let now = Instant::from_nanos(1_795_843_310_250_000_000);
@@ -187,7 +187,7 @@ mod tests {
         assert_eq!(age("yesterday", now), None);
     }
 
-    /// A percentage above the target is noticed once until it was below again, and before what was decided by it.
+    /// CPU use above the target is reported once until it has fallen below again, and before the decision that it causes.
     #[test]
     fn a_busy_processor_is_noticed_before_the_decision() {
         let mut noticed = Noticed::default();
@@ -207,7 +207,7 @@ mod tests {
         assert_eq!(steps(3, Some(51)), [(Step::MetricVisible, Some(51.0))]);
     }
 
-    /// What an earlier platform's autoscaler decided is not what this one's did.
+    /// Decisions of an earlier platform's autoscaler are not attributed to this platform.
     #[test]
     fn an_autoscaler_that_is_gone_is_forgotten() {
         let mut heard = Heard::default();

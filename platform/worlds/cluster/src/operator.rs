@@ -25,7 +25,7 @@ const LOG_PAUSE: Duration = Duration::from_millis(200);
 /// Tries to read a log; a container that starts has none yet.
 const LOG_TRIES: u32 = 10;
 
-/// Names a pod that is there now.
+/// Identifies a pod that currently exists.
 type Key = (String, String);
 /// One run of a container: its pod's uid and its number of restarts.
 type Life = (String, u32);
@@ -171,7 +171,7 @@ impl Operator {
     /// Waits for events until `seen` finds what it looks for among the pods.
     ///
     /// # Errors
-    /// If that takes longer than `limit`; names `what` was waited for.
+    /// If that takes longer than `limit`; the error names `what`.
     pub fn wait<T>(
         &self,
         limit: Duration,
@@ -197,7 +197,7 @@ impl Operator {
     /// Waits for events until `seen` accepts the state of the live autoscalers.
     ///
     /// # Errors
-    /// The autoscalers as they are, if that takes longer than `limit`.
+    /// If that takes longer than `limit`; the error has the current state of the autoscalers.
     pub(crate) fn wait_autoscalers(
         &self,
         limit: Duration,
@@ -213,7 +213,7 @@ impl Operator {
         self.shared.with(|view| view.observations.clone())
     }
 
-    /// What was heard of the live autoscalers that there are, and of what they scale, in the order of time by the wall clock.
+    /// The observed changes of the existing live autoscalers and their Deployments, ordered by wall-clock time.
     pub fn live(&self) -> Vec<(tally_model::Instant, LiveFact)> {
         self.shared.with(|view| view.heard.all())
     }
@@ -221,7 +221,7 @@ impl Operator {
     /// The version of the API server: `v1.20.2`.
     ///
     /// # Errors
-    /// The API server's.
+    /// If the API call fails.
     pub fn version(&self) -> Result<String, Error> {
         self.runtime.block_on(self.operate.version()).map_err(failed)
     }
@@ -229,7 +229,7 @@ impl Operator {
     /// The machines of the cluster.
     ///
     /// # Errors
-    /// The API server's.
+    /// If the API call fails.
     pub fn machines(&self) -> Result<Vec<Machine>, Error> {
         self.runtime.block_on(self.operate.machines()).map_err(failed)
     }
@@ -237,7 +237,7 @@ impl Operator {
     /// Deletes a pod; see [`Operate::delete_pod`].
     ///
     /// # Errors
-    /// The API server's.
+    /// If the API call fails.
     pub fn delete(&self, pod: &PodFact, grace: Option<u32>) -> Result<(), Error> {
         let work = self.operate.delete_pod(&pod.namespace, &pod.name, grace);
         self.runtime.block_on(work).map_err(failed)
@@ -314,7 +314,7 @@ mod tests {
         }
     }
 
-    /// Every life of a container is followed once, also after a restart; one that does not run is not.
+    /// The log of each run of a container is followed once, also after a restart; that of a stopped container is not.
     #[test]
     fn each_life_of_a_container_is_followed_once() {
         let shared = Shared::default();
@@ -339,7 +339,7 @@ mod tests {
         assert!(shared.unfollowed().is_empty());
     }
 
-    /// A line that is no observation is not taken for one.
+    /// Log lines that are not observations are ignored.
     #[test]
     fn only_observations_are_kept_of_a_log() {
         let shared = Shared::default();

@@ -12,19 +12,19 @@ use tally_process::Error;
 use crate::deployments::{await_autoscalers, deploy};
 use crate::operator::{Operator, ours};
 
-/// Where the roles of the control plane are.
+/// The namespace of the control plane.
 pub const SYSTEM: &str = "tally-system";
-/// Where workers and replicas are.
+/// The namespace of workers and replicas.
 pub const WORKERS: &str = "tally-workers";
 /// The config map that pods read (in both namespaces).
 const CONFIG: &str = "tally-config";
-/// The gateway on every machine of the cluster (deploy/kind/base/gateway-port.yaml).
+/// The gateway's port on every machine of the cluster (deploy/kind/base/gateway-port.yaml).
 const NODE_PORT: u16 = 30_080;
 /// How long the roles may take to end by themselves; more than the grace period in deploy/.
 const ENDED: Duration = Duration::from_secs(15);
-/// How long pods may take to go.
+/// How long pods may take to be deleted.
 const GONE: Duration = Duration::from_mins(1);
-/// How often members are deleted that were made after a deletion.
+/// Most rounds of deleting members that were created after the previous deletion.
 const CLEARED_MAX: u32 = 20;
 /// The Deployments of the control plane.
 const ROLES: &str = "gateway,scheduler,fleet,admin,autoscaler,metrics";
@@ -53,7 +53,7 @@ pub struct Options {
     pub sets: Sets,
     /// Where its gateway answers; none to look for it on the cluster's machines.
     pub http: Option<SocketAddr>,
-    /// How long the control plane may take to run.
+    /// How long the control plane may take to start.
     pub timeout: Duration,
 }
 
@@ -121,7 +121,7 @@ impl Platform {
     /// Stops every role, worker and replica; the cluster, its stores and the objects of deploy/ stay.
     ///
     /// # Errors
-    /// If pods do not go.
+    /// If pods are not deleted in time.
     pub fn stop(self) -> Result<(), Error> {
         halt(&self.operator)
     }
@@ -150,8 +150,8 @@ fn halt(operator: &Operator) -> Result<(), Error> {
     clear(operator, &members)
 }
 
-/// Whether a pod is one of the control plane's whose process runs or may still start. The kubelet lets the object of one that has ended
-/// stay for ten seconds and more.
+/// Whether a pod belongs to the control plane and its process runs or may still start. The kubelet keeps the object of an ended
+/// pod for ten seconds and more.
 fn is_role_at_work(pod: &PodFact) -> bool {
     let is_role = pod.namespace == SYSTEM && ROLES.split(',').any(|role| role == pod.component);
     is_role && (pod.running || !pod.gone)
@@ -239,7 +239,8 @@ mod tests {
         }
     }
 
-    /// A member made after the deletion, as by a cluster service that had not yet ended, is told from one that is on its way out.
+    /// A member created after the deletion, as by a cluster service that still ran, is distinguished from one that is
+    /// terminating.
     #[test]
     fn what_was_made_since_a_deletion_is_seen() {
         let doomed = BTreeSet::from(["1".to_owned(), "2".to_owned()]);

@@ -5,9 +5,9 @@ use tally_process::Error;
 /// Roles that have a pod of their own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// The public door and the collector of answers.
+    /// Serves the public API and collects answers.
     Gateway,
-    /// Splits, dispatches, folds.
+    /// Splits expressions into tasks, dispatches them, and combines their results.
     Scheduler,
     /// The cluster service.
     Fleet,
@@ -17,9 +17,9 @@ pub enum Role {
     Autoscaler,
     /// Serves the layers' metrics to Kubernetes' autoscaler.
     Metrics,
-    /// Computes.
+    /// Computes tasks.
     Worker,
-    /// Votes.
+    /// Recomputes tasks and votes on their results.
     Replica,
 }
 

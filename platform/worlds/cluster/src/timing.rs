@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use tally_model::Timing;
 
-/// A pod takes seconds to start where a process takes milliseconds, and one that was given up too early is made again.
+/// A pod takes seconds to start where a process takes milliseconds, and a pod that times out too early is created again.
 const START: Duration = Duration::from_mins(1);
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
-/// A backup leaves the view after an eighth of it.
+/// A backup leaves the view after an eighth of this timeout.
 const QUORUM: Duration = Duration::from_secs(10);
 const TASK: Duration = Duration::from_secs(10);
 
@@ -56,7 +56,7 @@ pub fn waits_of_pods(timing: Timing) -> (Timing, Vec<(&'static str, Duration)>) 
 mod tests {
     use super::*;
 
-    /// What the experiment says is kept, but for a start that pods cannot make.
+    /// The experiment's own timeouts are kept, except a start timeout that is too short for pods.
     #[test]
     fn an_experiment_s_own_waits_are_kept() {
         let second = Duration::from_secs(1);
@@ -76,7 +76,7 @@ mod tests {
         assert_eq!(waits_of_pods(patient).0.start_timeout, START * 2);
     }
 
-    /// What is changed is said, and all of it is longer than for processes.
+    /// Every changed timeout is reported, and is longer than for processes.
     #[test]
     fn every_default_is_longer_for_pods() {
         let (plain, (waits, changed)) = (Timing::default(), waits_of_pods(Timing::default()));

@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tally_process::Error;
 
-/// What a child says once it listens.
+/// The line that a child prints once it listens.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Announcement {
     /// Its gRPC server.
@@ -32,12 +32,12 @@ pub(crate) fn read_config<T: DeserializeOwned>() -> Result<T, Error> {
     serde_json::from_str(&line).map_err(|error| unusable(error.to_string()))
 }
 
-/// Says where this process listens.
+/// Prints the addresses on which this process listens.
 pub(crate) fn announce(announcement: &Announcement) -> Result<(), Error> {
     write(announcement).map_err(Error::system("cannot say where this process listens"))
 }
 
-/// Says something else, if anybody still listens.
+/// Prints a further message to the parent, if it still reads.
 pub(crate) fn say(message: &impl Serialize) {
     if let Err(error) = write(message) {
         tracing::warn!(%error, "nobody can be told");

@@ -31,7 +31,7 @@ impl std::fmt::Debug for Secret {
     }
 }
 
-/// For the supervisor.
+/// The configuration of the supervisor.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SupervisorConfig {
@@ -43,11 +43,11 @@ pub struct SupervisorConfig {
     pub http: SocketAddr,
     /// Where the supervisor's own services listen; port 0 for any.
     pub grpc: SocketAddr,
-    /// The process that started it and that it ends with; none for a daemon.
+    /// Its parent process, with which it ends; none for a daemon.
     pub parent: Option<u32>,
 }
 
-/// For the control plane.
+/// The configuration of the control plane.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ControlPlaneConfig {
@@ -67,7 +67,7 @@ pub struct ControlPlaneConfig {
     pub secret: Secret,
     /// The supervisor, which it ends with.
     pub parent: u32,
-    /// A fault of its disk that is on when it starts.
+    /// A disk fault that is active when it starts.
     #[serde(default)]
     pub(crate) disk: Option<DiskOrder>,
     /// How many milliseconds its wall clock is ahead; behind, if negative.
@@ -89,15 +89,15 @@ pub struct PodConfig {
     pub data: PathBuf,
 }
 
-/// For a worker or a replica.
+/// The configuration of a worker or a replica.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NodeConfig {
     /// Its place.
     pub node: NodeId,
-    /// Which occupant.
+    /// Tells it from earlier members in the same place.
     pub incarnation: u32,
-    /// What all pods are told.
+    /// The configuration that all pods share.
     pub pod: PodConfig,
     /// The supervisor, which it ends with.
     pub parent: u32,

@@ -31,9 +31,9 @@ const STREAM_EVENTS: usize = 16_384;
 /// TriggerParsing calls that may wait.
 const TRIGGERS: usize = 64;
 
-/// Between two tries to open a store whose disk refuses.
+/// Pause between attempts to open a store whose disk fails.
 const TRY_AGAIN: Duration = Duration::from_millis(100);
-/// How long clients may take to read why they get no answer.
+/// How long clients get to read the error response before the process ends.
 const LAST_WORDS: Duration = Duration::from_millis(500);
 
 /// The ports of the local world.
@@ -75,7 +75,7 @@ async fn run(config: ControlPlaneConfig) -> Result<(), Error> {
     let ground = Ground::listen(config.disk)?;
     let front = front(&config, clock)?;
     let store = Arc::new(open_store(&config, &ground.disk, &front.door).await?);
-    // Opening a damaged file may panic, which is caught there.
+    // Only after the store is open: opening a damaged file may panic, which the store catches.
     end_with_a_panic();
     tokio::spawn(ground.prove(Arc::clone(&store)));
     let context = context(&config, clock, &store, &front)?;
@@ -135,7 +135,7 @@ fn context(
         },
         clock,
         observer: Arc::new(move |observation| {
-            // In the record all clocks are right.
+            // Remove the injected clock offset, so that the record has true times.
             let right = (ahead != 0).then(|| Observation {
                 at: without(observation.at, ahead),
                 ..observation.clone()
@@ -150,12 +150,12 @@ fn context(
     })
 }
 
-/// A time by a clock that is so many milliseconds ahead, as it is in truth.
+/// The true time of an instant read from a clock that is `ahead` milliseconds ahead.
 fn without(at: Instant, ahead: i64) -> Instant {
     Instant::from_nanos(at.as_nanos().saturating_add_signed(-ahead * 1_000_000))
 }
 
-/// A full inbox means that the role is busy and will look by itself.
+/// The scheduler's hints to other roles. They are dropped if an inbox is full: that role is busy and finds out by itself.
 fn hints(
     autoscaler: Inbox<tally_roles::autoscaler::Event>,
     admin: Inbox<tally_roles::admin::Event>,
@@ -170,7 +170,7 @@ fn hints(
     }
 }
 
-/// Opens the store. While the disk refuses, clients that know the gateway from before are told so.
+/// Opens the store. While the disk fails, clients that know the gateway's address from before get an error that says so.
 async fn open_store(config: &ControlPlaneConfig, disk: &Disk, door: &Door) -> Result<Embedded, Error> {
     let settings = Settings {
         visibility: config.platform.timing.visibility,
@@ -197,7 +197,7 @@ async fn open_store(config: &ControlPlaneConfig, disk: &Disk, door: &Door) -> Re
     ));
     let store = loop {
         door.close(no_store(&refusal));
-        // A disk tells nobody that it works again.
+        // There is no event for the recovery of a disk, so poll.
         tokio::time::sleep(TRY_AGAIN).await;
         match open() {
             Ok(store) => break store,
@@ -212,12 +212,12 @@ async fn open_store(config: &ControlPlaneConfig, disk: &Disk, door: &Door) -> Re
     Ok(store)
 }
 
-/// What clients are told.
+/// The error message for clients.
 fn no_store(detail: &str) -> String {
     format!("nothing can be stored ({detail})")
 }
 
-/// Listens on an address; returns the one that it became.
+/// Listens on an address; also returns the address that was actually bound.
 async fn bind(address: SocketAddr) -> Result<(TcpListener, SocketAddr), Error> {
     let listener = TcpListener::bind(address).await;
     let listener = listener.map_err(Error::system(format!("cannot listen on {address}")))?;
@@ -298,7 +298,7 @@ async fn until_over(
     };
     door.close(no_store(&detail));
     shutdown.cancel();
-    // Whoever does not take an answer by then gets none.
+    // Clients that have not read their response by then get none.
     drop(tokio::time::timeout(LAST_WORDS, served).await);
     Err(Error::Start(format!(
         "the store failed, so this process ends: {error}"

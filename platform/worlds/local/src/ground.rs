@@ -1,5 +1,5 @@
-//! What the control plane stands on, a disk and a clock, and how both can fail. The supervisor orders faults by lines on its standard
-//! input; what they do is told by lines on its standard output.
+//! Faults of the control plane's disk and clock. The supervisor orders them by lines on the control plane's standard input;
+//! their effects are reported by lines on its standard output.
 
 use std::io::BufRead;
 use std::sync::Arc;
@@ -13,22 +13,22 @@ use tokio::sync::mpsc;
 
 use crate::announce::say;
 
-/// After so long without a sync the power goes anyway.
+/// After this long without a sync the power is cut anyway.
 const IDLE: Duration = Duration::from_secs(1);
-/// Ends of faults that may wait until the store is open.
+/// Most end-of-fault notices that wait until the store is open.
 const ENDS: usize = 64;
 
-/// A fault of what the control plane stands on.
+/// A fault of the control plane's disk or clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum GroundFault {
     /// Its store's disk fails.
     Disk(DiskFault),
-    /// It is started again, with a wall clock that is so many milliseconds ahead; behind, if negative.
+    /// It is restarted with a wall clock that is this many milliseconds ahead; behind, if negative.
     Clock(i64),
 }
 
-/// A fault of the disk, and what is left of its time.
+/// A fault of the disk, and its remaining duration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DiskOrder {
     pub(crate) fault: DiskFault,
@@ -36,7 +36,7 @@ pub(crate) struct DiskOrder {
 }
 
 impl DiskOrder {
-    /// None if it is over.
+    /// The order for a fault that lasts until `until`; none if that has passed.
     pub(crate) fn until(fault: DiskFault, until: Instant) -> Option<Self> {
         let left = until.saturating_duration_since(Instant::now());
         (!left.is_zero()).then_some(Self {
@@ -46,13 +46,13 @@ impl DiskOrder {
     }
 }
 
-/// What a control plane tells beside its announcement.
+/// What a control plane reports besides its announcement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Told {
-    /// A fault of its disk did something.
+    /// A disk fault had an effect.
     Disk(DiskSign),
-    /// A fault of its disk is over, and a commit is durable since.
+    /// A disk fault has ended, and a commit has become durable since.
     Durable,
     /// The time that its wall clock shows, in nanoseconds since 1970.
     Clock(u64),
@@ -72,7 +72,7 @@ pub(crate) struct Ground {
 }
 
 impl Ground {
-    /// `order` is a fault that is on already.
+    /// Starts to read orders; `order` is a fault that is already active.
     pub(crate) fn listen(order: Option<DiskOrder>) -> Result<Self, Error> {
         let disk = Disk::new(tell);
         let (sender, ends) = mpsc::channel(ENDS);
@@ -90,7 +90,7 @@ impl Ground {
         Ok(Self { disk, ends })
     }
 
-    /// Writes to the store once each fault is over, and tells that it is durable.
+    /// Writes to the store after each fault has ended, and reports when that write is durable.
     pub(crate) async fn prove(mut self, store: Arc<Embedded>) {
         while let Some(end) = self.ends.recv().await {
             tokio::time::sleep_until(end.into()).await;
@@ -133,7 +133,7 @@ impl Orders {
     }
 }
 
-/// Tells what a fault does. Without power this process is gone at once.
+/// Reports an effect of a fault. After a loss of power this process ends at once.
 fn tell(sign: DiskSign) {
     say(&Told::Disk(sign));
     if matches!(sign, DiskSign::Outage(_))

@@ -41,7 +41,7 @@ impl std::fmt::Display for MadeWith {
 }
 
 impl MadeWith {
-    /// Of this platform.
+    /// The settings of this platform.
     pub const fn of(platform: &PlatformConfig) -> Self {
         Self {
             protocol: platform.protocol,
@@ -106,7 +106,7 @@ mod tests {
         })
     }
 
-    /// An empty directory takes any platform; from then on it takes the same protocol, suite and size and no other.
+    /// An empty directory accepts any platform; from then on only one with the same protocol, suite and size.
     #[test]
     fn a_directory_belongs_to_what_it_was_made_with() {
         let pbft = of(Protocol::Pbft, Suite::Modern, 4);
@@ -129,13 +129,13 @@ mod tests {
             );
         }
         pbft.claim(&data).unwrap();
-        // Without replicas their number says nothing.
+        // Without replicas, the configured number of replicas is ignored.
         let elsewhere = folder.path().join("elsewhere");
         none.claim(&elsewhere).unwrap();
         of(Protocol::None, Suite::Modern, 7).claim(&elsewhere).unwrap();
     }
 
-    /// Files of a platform beside which nothing, or nothing legible, says what they were made with are nobody's.
+    /// A platform's files are refused if the note of their settings is missing or unreadable.
     #[test]
     fn files_of_unknown_make_are_refused() {
         let wanted = of(Protocol::Pbft, Suite::Modern, 4);

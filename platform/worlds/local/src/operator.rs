@@ -1,4 +1,4 @@
-//! What whoever operates the machine can ask of a supervisor; blocking, for the harness's threads.
+//! An operator's calls to a supervisor; blocking, for the harness's threads.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -16,18 +16,18 @@ use crate::GroundFault;
 /// Longest any call may take.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Why the supervisor did not do it.
+/// Why a call to the supervisor failed.
 #[derive(Debug, thiserror::Error)]
 pub enum OperatorError {
     /// It cannot be reached.
     #[error("the supervisor at {address} cannot be reached: {reason}")]
     Unreachable {
-        /// Where it was looked for.
+        /// The address that was tried.
         address: SocketAddr,
-        /// Why not.
+        /// The cause.
         reason: String,
     },
-    /// It said no.
+    /// It refused the call.
     #[error("the supervisor refused: {0}")]
     Refused(String),
 }
@@ -48,13 +48,14 @@ pub struct MachineStatus {
     pub pods: Vec<Occupant>,
     /// The control plane; its incarnation counts its starts.
     pub control_plane: Occupant,
-    /// Faults that are on, as `kind pod`.
+    /// Active faults, as `kind pod`.
     pub faults: Vec<String>,
-    /// What the control plane told of its disk and clock so far.
+    /// What the control plane has reported about its disk and clock.
     pub vitals: Vitals,
 }
 
-/// Hurts the messages of the member that serves gRPC at `address`, where members have no secret, as [`Operator::harm`] does.
+/// Injects faults into the messages of the member that serves gRPC at `address`, as [`Operator::harm`] does. Only for platforms
+/// whose members have no secret.
 ///
 /// # Errors
 /// If it cannot be reached, or refuses.
@@ -81,7 +82,7 @@ impl Operator {
     /// For the supervisor at `address`; connects with the first call.
     ///
     /// # Errors
-    /// If no runtime can be had.
+    /// If no async runtime can be created.
     pub fn new(address: SocketAddr) -> Result<Self, OperatorError> {
         let failed = |reason: String| OperatorError::Unreachable { address, reason };
         let runtime = tokio::runtime::Builder::new_current_thread()
@@ -127,7 +128,7 @@ impl Operator {
     /// fault is called in [`MachineStatus::faults`].
     ///
     /// # Errors
-    /// As of [`Operator::inject`].
+    /// As for [`Operator::inject`].
     pub fn shake(
         &mut self,
         kind: &str,
@@ -158,7 +159,8 @@ impl Operator {
             .map_err(|status| self.refused(&status))
     }
 
-    /// Hurts a worker or a replica, and tells what each harm did to it so far; without any, only tells.
+    /// Injects faults into a worker or a replica, and returns the effects of each fault so far; with no `harms` it only
+    /// queries.
     ///
     /// # Errors
     /// If it does not run or refuses, or the supervisor is gone.
@@ -173,10 +175,10 @@ impl Operator {
             .map_err(|status| self.refused(&status))
     }
 
-    /// What runs.
+    /// The processes and active faults.
     ///
     /// # Errors
-    /// If the supervisor is gone or talks nonsense.
+    /// If the supervisor is gone, or its answer is invalid.
     pub fn status(&mut self) -> Result<MachineStatus, OperatorError> {
         let reply = self.runtime.block_on(self.client.status(ListRequest {}));
         let reply = reply.map_err(|status| self.refused(&status))?.into_inner();

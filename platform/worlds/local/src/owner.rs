@@ -1,4 +1,4 @@
-//! Whose a file is, for messages about platforms of other users.
+//! Finds the owner of a file, for messages about platforms of other users.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::path::Path;
 /// Names and numbers of the users of this machine (passwd(5)).
 const USERS: &str = "/etc/passwd";
 
-/// The user whom a file belongs to, or the nearest folder above it that can be seen; none if that is this user.
+/// The owner of a file, or of the nearest accessible folder above it; none if that is this user.
 pub(crate) fn somebody_else(file: &Path) -> Option<String> {
     let seen = file.ancestors().find_map(|place| place.symlink_metadata().ok())?;
     (seen.uid() != rustix::process::geteuid().as_raw()).then(|| name(seen.uid()))
@@ -27,7 +27,7 @@ fn name(user: u32) -> String {
 mod tests {
     use super::*;
 
-    /// The administrator has a name everywhere, a number that nobody has stays one, and what is one's own is nobody else's.
+    /// Root has a name everywhere, an unknown user id stays a number, and one's own files have no other owner.
     #[test]
     fn users_are_called_by_their_names() {
         assert_eq!(name(0), "root");

@@ -37,7 +37,7 @@ pub struct Options {
     pub timeout: Duration,
 }
 
-/// Why there is no platform.
+/// Why a platform could not be started or stopped.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The operating system refused something.
@@ -45,13 +45,13 @@ pub enum Error {
     System {
         /// What was tried.
         what: String,
-        /// Why not.
+        /// The cause.
         source: std::io::Error,
     },
     /// It did not come up.
     #[error("the platform did not come up: {reason}; its logs are in {logs}", logs = .logs.display())]
     Start {
-        /// Why not, as far as is known.
+        /// The cause, as far as it is known.
         reason: String,
         /// Where its logs are.
         logs: PathBuf,
@@ -66,7 +66,7 @@ pub enum Error {
         /// What was asked for.
         wanted: MadeWith,
     },
-    /// It did not go away.
+    /// It did not stop in time.
     #[error("the platform did not stop within {0:?}; it was killed")]
     Stop(Duration),
 }
@@ -127,7 +127,7 @@ impl Platform {
         Ok(Some(ended))
     }
 
-    /// Where it is.
+    /// Its addresses, process and folder.
     pub fn state(&self) -> &State {
         &self.state
     }
@@ -153,7 +153,7 @@ impl Platform {
                 Err(error) => return Err(system("cannot wait for the supervisor")(error)),
             }
         }
-        // Its children follow it: the kernel kills them.
+        // The kernel then kills its children too.
         let _ = child.kill();
         let _ = child.wait();
         Err(Error::Stop(STOP_TIMEOUT))
@@ -170,7 +170,7 @@ impl Drop for Platform {
     }
 }
 
-/// One supervisor with its platform, up.
+/// Starts a supervisor and waits until its platform is up.
 fn launch(options: &Options, http: SocketAddr, grpc: SocketAddr) -> Result<(Child, State), Error> {
     MadeWith::of(&options.platform).claim(&options.data)?;
     take_folder(&options.data).map_err(system(format!("cannot keep {}", options.data.display())))?;

@@ -5,10 +5,10 @@ use std::io::Result;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
-/// What the processes of a platform say, in its folder `logs`.
+/// The names of the log files in a platform's folder `logs`.
 pub(crate) const SUPERVISOR_LOG: &str = "supervisor.log";
 pub(crate) const CONTROL_PLANE_LOG: &str = "control-plane.log";
-/// All workers and replicas: there may be thousands of them, one after the other.
+/// One log for all workers and replicas: there may be thousands of them over time.
 pub(crate) const MEMBERS_LOG: &str = "members.log";
 
 /// Permissions for the owner only.
@@ -18,7 +18,7 @@ const FOLDER: u32 = 0o700;
 /// purpose.
 ///
 /// # Errors
-/// The operating system's.
+/// If a file system call fails.
 pub fn create_folder(path: &Path) -> Result<()> {
     DirBuilder::new().recursive(true).mode(FOLDER).create(path)
 }

@@ -84,7 +84,7 @@ impl StateFile {
     /// Writes the state, replacing an old one at once.
     ///
     /// # Errors
-    /// The operating system's.
+    /// If a file system call fails.
     pub fn write(&self, state: &State) -> std::io::Result<()> {
         if let Some(folder) = self.path.parent() {
             create_folder(folder)?;
@@ -99,7 +99,7 @@ impl StateFile {
     /// Removes the state; nothing to remove is success.
     ///
     /// # Errors
-    /// The operating system's.
+    /// If a file system call fails.
     pub fn remove(&self) -> std::io::Result<()> {
         match std::fs::remove_file(&self.path) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),

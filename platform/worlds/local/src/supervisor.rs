@@ -26,7 +26,7 @@ use calls::Calls;
 use keeper::Keeper;
 use processes::Processes;
 
-/// Runs the supervisor until it is told to stop. Must be called on the main thread: its children follow that thread.
+/// Runs the supervisor until it is told to stop. Must be called on the main thread: its children die with the calling thread.
 ///
 /// # Errors
 /// Anything that keeps the platform from starting.

@@ -1,4 +1,4 @@
-//! Glue of the admin: probes over the health service.
+//! Runs the admin, with probes over the gRPC health service.
 
 use tally_grpc::{Health, Probe};
 use tally_roles::admin::{Admin, Command, Event};

@@ -1,4 +1,4 @@
-//! Glue of the autoscaler.
+//! Runs the autoscaler.
 
 use std::path::Path;
 use std::time::Duration;
@@ -9,11 +9,11 @@ use tally_runtime::{Inbox, Program, inbox};
 
 use crate::{RoleContext, World};
 
-/// How long a look at a layer may wait for the user's program. Other roles run on the same threads; a later answer counts at the
-/// next look.
+/// How long an evaluation of a layer may wait for the user's program. Other roles run on the same threads; a later answer is
+/// used in the next evaluation.
 const PATIENCE: Duration = Duration::from_millis(5);
 
-/// The user's program, which whoever made the settings has found.
+/// The user's program, whose path was resolved when the settings were made.
 fn advisers(config: &PlatformConfig) -> Advisers {
     let Some(line) = &config.scaling.program else {
         return Advisers::default();

@@ -39,9 +39,9 @@ pub struct RoleContext<W: World> {
     pub clock: SystemClock,
     /// Where observations go.
     pub observer: Observer,
-    /// Everything that runs.
+    /// Tracks all spawned tasks.
     pub tasks: TaskTracker,
-    /// Ends it.
+    /// Stops all tasks.
     pub shutdown: CancellationToken,
 }
 
@@ -82,7 +82,7 @@ impl<W: World> RoleContext<W> {
         )
     }
 
-    /// For the record.
+    /// Records an observation.
     pub fn observe(&self, observation: &Observation) {
         (self.observer)(observation);
     }
@@ -107,7 +107,7 @@ impl<W: World> RoleContext<W> {
 /// Waits for SIGTERM.
 ///
 /// # Errors
-/// If it cannot be listened for.
+/// If the signal handler cannot be installed.
 pub async fn until_terminated() -> Result<(), Error> {
     let mut terminate = signal(SignalKind::terminate()).map_err(Error::system("cannot handle SIGTERM"))?;
     terminate.recv().await;

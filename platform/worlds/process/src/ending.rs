@@ -39,7 +39,7 @@ pub fn keep(
 mod tests {
     use super::*;
 
-    /// The end of a part is that of its process, unless that is ending already.
+    /// A part that ends shuts down its process, unless the process is ending already.
     #[tokio::test]
     async fn the_end_of_a_part_is_the_end_of_all() {
         let (tasks, shutdown) = (TaskTracker::new(), CancellationToken::new());

@@ -3,7 +3,7 @@
 /// A process that cannot go on.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// What it was told is of no use.
+    /// Its configuration is invalid.
     #[error("{0}")]
     Config(String),
     /// The operating system refused something.
@@ -11,7 +11,7 @@ pub enum Error {
     System {
         /// What was tried.
         what: String,
-        /// Why not.
+        /// The cause.
         source: std::io::Error,
     },
     /// Part of the platform could not be opened, or broke.

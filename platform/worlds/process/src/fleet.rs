@@ -1,4 +1,4 @@
-//! Glue of the cluster service: asks new pods who they are.
+//! Runs the cluster service, and asks new pods for their identity.
 
 use std::time::Duration;
 
@@ -10,12 +10,12 @@ use tally_runtime::{Inbox, inbox};
 
 use crate::{RoleContext, World};
 
-/// How long one question may take, and how often it is asked.
+/// The timeout of one identity query, and the number of attempts.
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 const ASK_TIMES: u32 = 5;
 const ASK_PAUSE: Duration = Duration::from_millis(20);
 
-/// Starts the cluster service; `pod_config` is what every pod is told, and `keep` is shown every record before it is stored.
+/// Starts the cluster service. Every pod gets `pod_config`, and `keep` is called with every record before it is stored.
 pub fn start<W: World>(context: &RoleContext<W>, pod_config: String, keep: impl Fn(&str) + Send + 'static) {
     let (sender, receiver) = inbox();
     let machine = Fleet::new(&context.platform, pod_config);

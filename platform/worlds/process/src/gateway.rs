@@ -1,4 +1,4 @@
-//! Glue of the gateway: the HTTP door on one side, ports on the other.
+//! Runs the gateway between the HTTP door and the ports.
 
 use tally_http::{Door, DoorEvent};
 use tally_roles::gateway::{Gateway, GatewayCommand, GatewayEvent};

@@ -28,7 +28,7 @@ struct Lines {
     path: PathBuf,
     file: File,
     count: usize,
-    /// Part of a line stands at its end.
+    /// The file ends in an incomplete line.
     torn: bool,
 }
 
@@ -41,7 +41,7 @@ impl Lines {
         written
     }
 
-    /// Begins the file anew with these records.
+    /// Rewrites the file with these records.
     fn replace(&mut self, records: &VecDeque<SetRecord>) -> std::io::Result<()> {
         let fresh = self.path.with_extension("new");
         let mut file = OpenOptions::new()
@@ -66,7 +66,7 @@ impl History {
     /// ignored.
     ///
     /// # Errors
-    /// The operating system's.
+    /// If a file system call fails.
     pub fn open(path: &Path) -> std::io::Result<Self> {
         let file = OpenOptions::new()
             .create(true)
@@ -100,9 +100,8 @@ impl History {
         }))
     }
 
-    /// Adds a record that is about to be stored. It is in the hands of the kernel before anybody can act on it, so no
-    /// certificate can be of an unknown epoch, whatever kills this process. A watch would not do, because it may skip
-    /// versions.
+    /// Adds a record that is about to be stored. It is written to the kernel before any role can act on it, so the epoch of
+    /// every certificate is known, whatever kills this process. A watch would not do, because it may skip versions.
     pub fn keep(&self, text: &str) {
         let Ok(record) = serde_json::from_str::<SetRecord>(text) else {
             return;
@@ -158,7 +157,7 @@ mod tests {
         history.records().iter().map(|record| record.epoch.0).collect()
     }
 
-    /// A process that is killed in the middle of a line costs that line and none before or after it.
+    /// A kill in the middle of a line loses only that line.
     #[test]
     fn a_torn_line_costs_itself_alone() {
         let folder = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! Passes an experiment's orders to lie on to a replica, and keeps what came of them.
+//! Passes an experiment's orders to lie on to a replica, and keeps the replica's reports about them.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -9,14 +9,14 @@ use tally_wire::services::{Harm, HarmCount};
 use tokio::sync::mpsc;
 use tonic::Status;
 
-/// Longest lie.
+/// Longest duration of a lie.
 const LENGTH_MAX: Duration = Duration::from_mins(10);
 /// Orders that may wait for the replica.
 const ORDERS: usize = 16;
 /// Faults whose reports are kept; the oldest one is forgotten first.
 const REPORTS: usize = 64;
 
-/// See the module.
+/// The sender of orders to lie, and the reports about them.
 #[derive(Debug)]
 pub(crate) struct Lies {
     orders: mpsc::Sender<Order>,
@@ -24,7 +24,7 @@ pub(crate) struct Lies {
 }
 
 impl Lies {
-    /// With the orders that the replica has to get.
+    /// Also returns the receiver from which the replica gets its orders.
     pub(crate) fn new() -> (Self, mpsc::Receiver<Order>) {
         let (orders, receiver) = mpsc::channel(ORDERS);
         let reports = Mutex::default();

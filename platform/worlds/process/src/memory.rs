@@ -1,6 +1,6 @@
 //! How much memory a process holds.
 
-/// Resident bytes of this process; 0 where the kernel does not tell.
+/// Resident bytes of this process; 0 if the kernel does not report them.
 pub fn resident_bytes() -> u64 {
     read("self", "VmRSS:")
 }

@@ -27,11 +27,11 @@ pub const CORRUPT_NAME: &std::ffi::CStr = c"tally-corrupt";
 /// Stream events that may wait.
 const EVENTS: usize = 4_096;
 
-/// What a node is.
+/// The settings of a node.
 pub struct Settings {
     /// Its place.
     pub node: NodeId,
-    /// Which occupant.
+    /// Tells it from earlier members in the same place.
     pub incarnation: u32,
     /// The platform.
     pub platform: PlatformConfig,
@@ -39,7 +39,7 @@ pub struct Settings {
     pub cluster: [u8; 16],
     /// The secret by which members recognise each other, where strangers can reach them; see [`Streams::among`].
     pub secret: Option<String>,
-    /// For the record.
+    /// Records observations.
     pub observer: Observer,
 }
 
@@ -52,7 +52,7 @@ impl std::fmt::Debug for Settings {
     }
 }
 
-/// What the glue around a machine needs.
+/// What is needed to run a node's state machine.
 struct Node {
     me: NodeId,
     /// Whether the supervisor may make it answer wrongly.

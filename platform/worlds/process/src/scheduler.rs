@@ -1,4 +1,4 @@
-//! Glue of the scheduler: streams in and out.
+//! Runs the scheduler, connected to the streams of the workers.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -14,7 +14,7 @@ use crate::{RoleContext, World};
 
 /// Hints of the scheduler to other roles. If one is lost, the role finds out by itself, later.
 pub struct Hints {
-    /// For the autoscaler: so many tasks were enqueued on a layer.
+    /// For the autoscaler: this many tasks were enqueued on a layer.
     pub enqueued: Box<dyn FnMut(Operation, u64) + Send>,
     /// For the admin: the stream to a node broke.
     pub lost: Box<dyn FnMut(NodeId) + Send>,
@@ -26,7 +26,7 @@ impl std::fmt::Debug for Hints {
     }
 }
 
-/// Starts the scheduler. Packets and news of `streams` come by `events`.
+/// Starts the scheduler. Packets and other events of `streams` arrive in `events`.
 pub fn start<W: World>(
     context: &RoleContext<W>,
     streams: Streams,

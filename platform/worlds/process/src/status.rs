@@ -14,7 +14,7 @@ use crate::history::History;
 use crate::memory::resident_bytes;
 use crate::{RoleContext, World};
 
-/// How often depths are looked at.
+/// How often queue depths are polled.
 const LOOK: Duration = Duration::from_millis(50);
 /// Pause before a lost watch is opened again.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -36,7 +36,7 @@ pub struct Status {
 }
 
 impl Status {
-    /// Of this platform; `history` goes on where it ended.
+    /// The status of this platform; new records are appended to `history`.
     pub fn new(platform: PlatformConfig, history: History) -> Self {
         Self {
             platform,
@@ -108,7 +108,7 @@ impl StatusSource for Status {
     }
 
     fn sets(&self) -> Vec<SetRecord> {
-        // What is stored now comes last: of several records of a set the last one counts.
+        // Current records come last, because the last record of a set counts.
         let mut records = self.history.records();
         self.with(|seen| records.extend(seen.current.values().cloned()));
         records

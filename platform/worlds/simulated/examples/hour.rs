@@ -16,14 +16,14 @@ use tally_model::{
 };
 use tally_simulated::{Options, Shot, Timeline, World};
 
-/// As in the program.
+/// The same allocator as in the `tally` program.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Requests per second.
 const RATE: f64 = 100.0;
 const SEED: u64 = 7;
-/// A stretch of the plan, as policies that know it are told it.
+/// The time step of the forecast for policies that know the plan.
 const BUCKET: Duration = Duration::from_millis(500);
 
 /// When each request comes, as a Poisson process.

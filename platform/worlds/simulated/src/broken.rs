@@ -1,4 +1,4 @@
-//! Harm to the network of single pods, as processes do it to themselves.
+//! Network faults of single pods, like those that real processes inject into their own messages.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use crate::faults::Missed;
 use crate::world::World;
 
 impl World {
-    /// Breaks the network of a pod for a while. It is over when the pod is.
+    /// Breaks the network of a pod for a while. The fault ends with the pod at the latest.
     ///
     /// # Errors
     /// [`Missed`] if there is no such pod.
@@ -26,7 +26,7 @@ impl World {
         Ok(())
     }
 
-    /// What a harm did to the messages of a pod so far; none if the pod is gone.
+    /// The effects of a fault on the messages of a pod so far; none if the pod is gone.
     pub fn harm_to(&self, pod: &str, name: &str) -> Option<Count> {
         let harms = self.broken.get(&self.find(pod).ok()?)?;
         let mut counts = harms.counts(self.now);
@@ -35,7 +35,7 @@ impl World {
             .map(|(_, count, _)| count)
     }
 
-    /// How much later than usual each copy of a message arrives that leaves then; none does if it is lost.
+    /// The extra delay of each copy of a message that is sent at `leaves`; empty if the message is lost.
     pub(crate) fn detours(
         &mut self,
         (from, sender): (NodeId, Option<PodIndex>),
@@ -59,7 +59,7 @@ impl World {
         copies
     }
 
-    /// How much later a question of the control plane is answered by a pod; none if question or answer is lost.
+    /// The extra delay of a call from the control plane to a pod; none if the call or its response is lost.
     pub(crate) fn answers_late(&mut self, node: NodeId, pod: Option<PodIndex>) -> Option<Duration> {
         if self.broken.is_empty() {
             return Some(Duration::ZERO);

@@ -11,15 +11,15 @@ use crate::timeline::{Request, Sight};
 /// A packet at the moment it is sent.
 #[derive(Debug)]
 pub struct Sent<'a> {
-    /// When.
+    /// The time of sending.
     pub at: Instant,
     /// Which pod; none for the control plane.
     pub pod: Option<PodIndex>,
-    /// Its place.
+    /// The sending node.
     pub from: NodeId,
-    /// To which place.
+    /// The receiving node.
     pub to: NodeId,
-    /// What.
+    /// The packet.
     pub packet: &'a Packet,
     /// Packets sent in this second, up to this one.
     pub said: u32,
@@ -33,10 +33,10 @@ pub trait Invariant: std::fmt::Debug + Send {
     /// A short name, for reports and commands.
     fn name(&self) -> &'static str;
 
-    /// Where it is demanded.
+    /// The source that requires it.
     fn source(&self) -> &'static str;
 
-    /// An honest pod, or the control plane, says something.
+    /// An honest pod, or the control plane, sends a packet.
     ///
     /// # Errors
     /// How the invariant is broken.
@@ -116,9 +116,9 @@ pub struct Last<'a> {
 pub struct Violation {
     /// Name of the invariant.
     pub invariant: &'static str,
-    /// Where it is demanded.
+    /// The source that requires it.
     pub source: &'static str,
-    /// When.
+    /// The time of the violation.
     pub at: Instant,
     /// How it was broken.
     pub how: String,
@@ -146,7 +146,7 @@ struct PacketRate {
 }
 
 impl PacketRate {
-    /// One more; how many there are in its second.
+    /// Counts a packet; returns the count of its second so far.
     fn count(&mut self, at: Instant) -> u32 {
         let second = at.as_nanos() / 1_000_000_000;
         if std::mem::replace(&mut self.second, second) != second {
@@ -158,7 +158,7 @@ impl PacketRate {
     }
 }
 
-/// All invariants, what was violated first, and what happened at least once.
+/// All invariants, the first violation, and the coverage counters.
 #[derive(Debug)]
 pub(crate) struct Checker {
     invariants: Vec<Box<dyn Invariant>>,
@@ -197,7 +197,7 @@ impl Checker {
         }
     }
 
-    /// An honest pod says something to a place; none is the control plane.
+    /// An honest pod sends a packet to a node; no pod means the control plane.
     pub(crate) fn sent(
         &mut self,
         at: Instant,
@@ -217,7 +217,7 @@ impl Checker {
         self.each(at, |invariant| invariant.sent(&sent));
     }
 
-    /// The most that was said within one second of the world.
+    /// The most packets sent within one second of virtual time.
     pub(crate) const fn busiest(&self) -> u32 {
         self.packet_rate.busiest
     }

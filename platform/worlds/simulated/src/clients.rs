@@ -27,7 +27,7 @@ pub(crate) const REREAD: Duration = Duration::from_secs(1);
 pub(crate) enum ClientEvent {
     /// The next request with a due time is due.
     Due,
-    /// A user of a group has thought.
+    /// The think time of a user of this group is over.
     Thought(usize),
     /// A request is tried again.
     Retry(u64),
@@ -57,7 +57,7 @@ pub(crate) struct Group {
 pub(crate) struct Open {
     pub(crate) request: Request,
     pub(crate) work_key: u64,
-    /// Which group of users it is of.
+    /// The group of users that it belongs to.
     pub(crate) group: Option<usize>,
     pub(crate) reached: bool,
 }
@@ -129,7 +129,7 @@ impl Clients {
         self.next.is_some()
     }
 
-    /// Takes everything that is open, as it stands.
+    /// Takes all open requests in their current state.
     pub(crate) fn take_open(&mut self) -> Vec<Request> {
         let left = std::mem::take(&mut self.open).into_values();
         left.map(|open| open.request).collect()

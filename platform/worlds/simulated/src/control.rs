@@ -13,7 +13,7 @@ use tally_substrate::{PodIndex, WatchId};
 
 use crate::world_event::{Life, Role, RoleEvent, WorldEvent};
 
-/// What any role wants done.
+/// A command of any role.
 #[derive(Debug)]
 pub(crate) enum Wish {
     Port(PortCommand),
@@ -108,7 +108,7 @@ pub(crate) struct Watching {
     pub(crate) role: Role,
     pub(crate) prefix: String,
     pub(crate) id: WatchId,
-    /// It will be told soon.
+    /// Its notification is already scheduled.
     pub(crate) noted: bool,
 }
 
@@ -118,11 +118,11 @@ pub(crate) struct Control {
     pub(crate) life: Life,
     pub(crate) up: bool,
     pub(crate) paused: bool,
-    /// How far its clock is ahead of the world's: by the wall clock at its start, and by jumps since.
+    /// How far its clock is ahead of the world's: the wall clock's offset at its start, plus jumps since.
     pub(crate) ahead: Duration,
     /// How far ahead the wall clock was when it started.
     wall: Duration,
-    /// When it looked at its clock last.
+    /// When it last read its clock.
     looked: Instant,
     /// Events that came while it was paused.
     pub(crate) held: Vec<WorldEvent>,
@@ -147,7 +147,7 @@ pub(crate) struct Control {
 }
 
 impl Control {
-    /// The `life`-th process, which starts when the wall clock is so far ahead.
+    /// The `life`-th process, which starts with the given offset of the wall clock.
     pub(crate) fn new(
         life: Life,
         wall: Duration,
@@ -184,7 +184,7 @@ impl Control {
         }
     }
 
-    /// What the scheduler wants at its start. Requests enter with one write if store and queue are `joint`.
+    /// Collects the scheduler's initial commands. Requests enter with one write if store and queue are `joint`.
     pub(crate) fn start(&mut self, now: Instant, joint: bool, wishes: &mut Vec<Wish>) {
         if joint {
             self.gateway.enter_at_once();

@@ -66,7 +66,7 @@ pub enum Sometimes {
     LieTwin,
     /// An old message was repeated, to members of the same set or of another.
     LieReplay,
-    /// A signature that does not hold, or is missing, or a number under a signature made for another.
+    /// A signature was invalid or missing, or was made for another number.
     LieForge,
     /// A message was sent in the name of another member.
     LieImpersonate,
@@ -84,15 +84,15 @@ pub enum Sometimes {
     LieFlood,
     /// A message had the largest allowed size, or more.
     LieGiant,
-    /// Type I: a worker asked its replicas for something else than it was told to, or told another outcome than they certified.
+    /// Type I: a worker gave its replicas another task than it was assigned, or reported another outcome than they certified.
     LieTamper,
-    /// A process went on after a stop.
+    /// A paused process was resumed.
     Resumed,
     /// A port call failed.
     PortTrouble,
     /// A queue had a message twice.
     QueueTwice,
-    /// A queue showed a message late.
+    /// A queue delivered a message late.
     QueueLate,
     /// A queue confirmed a delete that did not happen.
     DeleteLost,
@@ -250,7 +250,7 @@ pub struct Coverage {
 }
 
 impl Coverage {
-    /// It happened.
+    /// Counts one occurrence.
     pub fn hit(&mut self, what: Sometimes) {
         *self.counts.entry(what).or_insert(0) += 1;
     }
@@ -260,12 +260,12 @@ impl Coverage {
         self.counts.get(&what).copied().unwrap_or(0)
     }
 
-    /// In how many of the runs that were added it happened.
+    /// The number of added runs in which it happened.
     pub fn runs(&self, what: Sometimes) -> u64 {
         self.runs.get(&what).copied().unwrap_or(0)
     }
 
-    /// Adds that of one run.
+    /// Adds the coverage of one run.
     pub fn add(&mut self, run: &Self) {
         for (what, count) in &run.counts {
             *self.counts.entry(*what).or_insert(0) += count;

@@ -7,7 +7,7 @@ use tally_model::Instant;
 /// The writer of the embedded store.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Disk {
-    /// The commit that was begun or is next: from, to.
+    /// Start and end of the running or next commit.
     last: (Instant, Instant),
 }
 
@@ -16,7 +16,7 @@ impl Disk {
     pub(crate) fn write(&mut self, now: Instant, commit: Duration) -> Instant {
         let (from, to) = self.last;
         if now < from {
-            // The next commit is waiting for the running one; this write still gets on.
+            // The next commit is waiting for the running one; this write can still join it.
             return to;
         }
         let from = now.max(to);
@@ -24,7 +24,7 @@ impl Disk {
         self.last.1
     }
 
-    /// When the commit ends that waits for the running one; none if none waits.
+    /// The end of the commit that waits for the running one; none if none waits.
     pub(crate) fn waiting(&self, now: Instant) -> Option<Instant> {
         let (from, to) = self.last;
         (now < from).then_some(to)

@@ -108,7 +108,7 @@ impl World {
         self.agenda.push(at, WorldEvent::ControlUp(self.control.life));
     }
 
-    /// The next control plane, over the same files.
+    /// Starts the next control plane on the same files.
     pub(crate) fn control_up(&mut self, of: Life) {
         if self.control.up || of != self.control.life {
             return;
@@ -138,7 +138,7 @@ impl World {
         }
     }
 
-    /// Lets it go on.
+    /// Resumes the control plane.
     pub fn resume_control(&mut self) {
         if !self.control.paused {
             return;

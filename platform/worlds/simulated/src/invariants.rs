@@ -57,7 +57,7 @@ pub(crate) fn all(config: &PlatformConfig, oracle: Oracle) -> Vec<Box<dyn Invari
     all
 }
 
-/// A message of a set, if that is what is sent.
+/// The message of a set in this packet, if it has one.
 fn of_set<'a>(sent: &Sent<'a>) -> Option<&'a Message> {
     match sent.packet {
         Packet::Set(message) => Some(message),
@@ -65,7 +65,7 @@ fn of_set<'a>(sent: &Sent<'a>) -> Option<&'a Message> {
     }
 }
 
-/// A message of `pbft`, if that is what is sent.
+/// The `pbft` message in this packet, if it has one.
 fn of_pbft<'a>(sent: &Sent<'a>) -> Option<(SetId, Epoch, u32, &'a pbft::Body)> {
     let message = of_set(sent)?;
     match &message.body {

@@ -62,7 +62,7 @@ impl World {
         }
     }
 
-    /// What a pod said since it began to lie, until that was over or the pod gone.
+    /// The counts of a pod's lies, from their start until they ended or the pod was gone.
     pub fn lies_of(&self, pod: PodIndex) -> Count {
         let life = &self.pods[pod.0 as usize];
         let lying = life.liar.as_deref();
@@ -127,7 +127,7 @@ impl World {
         told
     }
 
-    /// A member of another set, by word, if there is one.
+    /// A member of another set, selected by the random `word`, if there is one.
     fn stranger(&self, set: usize, word: u64) -> Option<NodeId> {
         let sets = self.places.len();
         let other = (set + 1 + word as usize % sets.saturating_sub(1).max(1)) % sets;
@@ -135,7 +135,7 @@ impl World {
         (other != set).then(|| self.pods[member.0 as usize].node)
     }
 
-    /// What a lying worker makes of a task it is told to compute.
+    /// Lets a lying worker alter the task that it is assigned.
     pub(crate) fn tamper(&mut self, pod: PodIndex, packet: &mut Packet) {
         let lying = self.pods[pod.0 as usize].liar.as_deref();
         let tampers = lying.is_some_and(|lying| lying.liar.lie() == Lie::Tamper);

@@ -12,7 +12,7 @@ use tally_roles::worker::{WorkerCommand, WorkerEvent, WorkerRole};
 use crate::lies::Lying;
 use crate::world_event::WorldEvent;
 
-/// What a pod wants done.
+/// A command of a pod.
 #[derive(Debug)]
 pub(crate) enum PodWish {
     Send(NodeId, Packet),
@@ -39,14 +39,14 @@ impl From<ReplicaCommand> for PodWish {
     }
 }
 
-/// What runs in a pod.
+/// The state machine in a pod.
 #[derive(Debug)]
 pub(crate) enum Tenant {
     Worker(Box<WorkerRole>),
     Replica(Box<ReplicaRole>),
 }
 
-/// What happens to a pod.
+/// An event for a pod.
 #[derive(Debug)]
 pub(crate) enum PodEvent {
     Packet(NodeId, Packet),
@@ -59,7 +59,7 @@ pub(crate) enum PodEvent {
 }
 
 impl PodEvent {
-    /// The same once more, for a second machine.
+    /// A copy of the event, for a twin machine.
     pub(crate) fn again(&self) -> Self {
         match self {
             Self::Packet(from, packet) => Self::Packet(*from, packet.clone()),
@@ -72,7 +72,7 @@ impl PodEvent {
 }
 
 impl Tenant {
-    /// Moves in.
+    /// Creates the state machine of a node.
     pub(crate) fn new(
         config: &PlatformConfig,
         cluster: [u8; 16],
@@ -99,7 +99,7 @@ impl Tenant {
         })
     }
 
-    /// One turn; `wishes` gets what follows.
+    /// Handles one event; the resulting commands go into `wishes`.
     pub(crate) fn turn(&mut self, now: Instant, event: PodEvent, out: &mut Out, wishes: &mut Vec<PodWish>) {
         match self {
             Self::Worker(worker) => {
@@ -171,7 +171,7 @@ pub(crate) struct Out {
 pub(crate) struct PodLife {
     pub(crate) node: NodeId,
     pub(crate) incarnation: u32,
-    /// Which set it belongs to, by its place among all sets there ever were.
+    /// The index of its set among all sets that ever existed.
     pub(crate) set: usize,
     /// None before it listens and after it is gone.
     pub(crate) tenant: Option<Tenant>,
@@ -190,14 +190,14 @@ pub(crate) struct PodLife {
     pub(crate) keys: Option<Keys>,
     /// How it lies, if it does.
     pub(crate) liar: Option<Box<Lying>>,
-    /// What it said while it lied the last time, once that is over.
+    /// The counts of its last lie, once that has ended.
     pub(crate) lied: Count,
     /// How far its clock is ahead.
     pub(crate) ahead: Duration,
 }
 
 impl PodLife {
-    /// When a machine of it wants to be woken, by the world's clock.
+    /// The next deadline of its machines, by the world's clock.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let twin = self.liar.as_deref().and_then(|lying| lying.twin.as_ref());
         let deadlines = self.tenant.iter().chain(twin).filter_map(Tenant::deadline);
@@ -233,10 +233,10 @@ impl PodLife {
     }
 }
 
-/// Checks that the configured protocol has replicas.
+/// Checks that a worker can be created for the configured protocol.
 ///
 /// # Errors
-/// [`Unsupported`] if it is not.
+/// [`Unsupported`] if it cannot.
 pub(crate) fn supported(config: &PlatformConfig) -> Result<(), Unsupported> {
     let set = SetId {
         operation: Operation::Add,
@@ -254,7 +254,7 @@ pub(crate) struct Places {
 }
 
 impl Places {
-    /// Everybody who fills a place.
+    /// The pods of all members.
     pub(crate) fn all(&self) -> impl Iterator<Item = tally_substrate::PodIndex> + '_ {
         self.replicas.iter().flatten().copied().chain(self.worker)
     }

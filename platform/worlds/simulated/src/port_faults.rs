@@ -36,7 +36,7 @@ pub(crate) struct HeldLinks {
 }
 
 impl HeldLinks {
-    /// Whether something sent on this way is held at one of its ends.
+    /// The end of this link at which messages are held back, if any.
     pub(crate) fn at(&self, from: NodeId, to: NodeId) -> Option<NodeId> {
         if self.nodes.is_empty() {
             return None;

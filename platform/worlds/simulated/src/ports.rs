@@ -22,7 +22,7 @@ pub(crate) fn wrap(role: Role, event: PortEvent) -> RoleEvent {
 }
 
 impl World {
-    /// A role asks; notes when it takes effect.
+    /// Schedules a role's port command for the time at which it takes effect.
     pub(crate) fn ask(&mut self, role: Role, command: PortCommand) {
         let at = match &command {
             PortCommand::Put { .. } | PortCommand::DeleteKey { .. } => self.commit(),
@@ -40,7 +40,7 @@ impl World {
             .push(at, WorldEvent::Port(self.control.life, role, command));
     }
 
-    /// The question takes effect.
+    /// Carries out a port command.
     pub(crate) fn perform(&mut self, role: Role, command: PortCommand) {
         let (effective, fails) = match command {
             PortCommand::Watch { .. } | PortCommand::WatchPods | PortCommand::CreateService(_) => {
@@ -189,7 +189,7 @@ impl World {
         }
     }
 
-    /// Keeps the view of the sets.
+    /// Updates the view of the sets.
     fn record_changed(&mut self, name: &str, key: &str) {
         let Ok(id) = name.parse() else { return };
         let record = self
@@ -212,7 +212,7 @@ impl World {
         }
     }
 
-    /// Tells a watcher what changed since it was told last.
+    /// Delivers a watch's changes since its last delivery.
     pub(crate) fn feed(&mut self, life: Life, place: usize) {
         if life != self.control.life || !self.control.up {
             return;

@@ -1,7 +1,7 @@
-//! Processors that threads share: each that computes gets a part of them by its weight, and at most a whole one (processor sharing).
+//! Processor sharing: each running thread gets a share of the processors by its weight, and at most one whole processor.
 //!
-//! Nothing ticks. What a thread that always computed would have got grows at the rate of everybody's part, so the end of a job
-//! is a fixed point of it, whoever comes and goes meanwhile.
+//! There are no ticks. A virtual clock counts the processor time of a thread that always runs. The end of a job is a fixed
+//! value of that clock, however many threads come and go meanwhile.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -13,7 +13,7 @@ const PARTS: u64 = 1_024;
 /// Roles request 100m of a processor and workers 10m (deploy/base), and the kernel shares by that.
 const WEIGHT: u128 = 10;
 
-/// What a thread has to do, one job after the other.
+/// The job queue of a thread.
 #[derive(Debug)]
 struct Line<J> {
     /// The end of the first job, as a value of [`Processors::given`].
@@ -27,18 +27,18 @@ struct Line<J> {
 pub(crate) struct Processors<T, J> {
     count: u32,
     now: Instant,
-    /// Processor time that a thread got which has computed since the beginning: a usual one, and a light one.
+    /// The virtual clocks: the processor time of a thread that has run since the beginning, for normal and for light threads.
     given: [u64; 2],
     light: fn(T) -> bool,
     lines: BTreeMap<T, Line<J>>,
     /// The ends of all first jobs.
     ends: [BTreeSet<(u64, T)>; 2],
-    /// Threads that compute until a moment comes, however little they get.
+    /// Threads that spin until a point in time, however little processor time they get.
     spinning: BTreeSet<T>,
 }
 
 impl<T: Copy + Ord, J> Processors<T, J> {
-    /// So many idle processors; at least one.
+    /// `count` idle processors; at least one.
     pub(crate) fn new(count: u32) -> Self {
         Self {
             count: count.max(1),
@@ -86,7 +86,7 @@ impl<T: Copy + Ord, J> Processors<T, J> {
         self.now = now;
     }
 
-    /// Gives a thread a job that takes so much processor time, after those that it has.
+    /// Appends a job that needs `takes` of processor time to a thread's queue.
     pub(crate) fn add(&mut self, now: Instant, thread: T, takes: Duration, job: J) {
         self.pass(now);
         let takes = nanos(takes).saturating_mul(PARTS);
@@ -100,7 +100,7 @@ impl<T: Copy + Ord, J> Processors<T, J> {
         self.ends[self.class(thread)].insert((end, thread));
     }
 
-    /// The same before those that it has.
+    /// Puts a job at the front of a thread's queue.
     pub(crate) fn interject(&mut self, now: Instant, thread: T, takes: Duration, job: J) {
         let Some(mut line) = self.leave(now, thread) else {
             self.add(now, thread, takes, job);
@@ -123,7 +123,7 @@ impl<T: Copy + Ord, J> Processors<T, J> {
         Some(line)
     }
 
-    /// A thread is gone, with all that it had to do.
+    /// Removes a thread and all its jobs.
     pub(crate) fn end(&mut self, now: Instant, thread: T) {
         self.leave(now, thread);
         self.spinning.remove(&thread);
@@ -135,7 +135,7 @@ impl<T: Copy + Ord, J> Processors<T, J> {
         self.spinning.insert(thread);
     }
 
-    /// When the next job is done if nobody comes or goes.
+    /// When the next job ends, if no thread starts or stops before.
     pub(crate) fn next(&self) -> Option<Instant> {
         let each = self
             .shares()
@@ -173,7 +173,7 @@ mod tests {
         Instant::from_nanos(millis * 1_000_000)
     }
 
-    /// Which job ends in which millisecond, if so many processors get these jobs: their threads, beginnings and lengths.
+    /// The millisecond in which each job ends on `count` processors. A job is given as thread, start and length.
     fn ends(count: u32, jobs: &[(u8, u64, u64)]) -> Vec<(usize, u64)> {
         let mut processors = Processors::new(count);
         let mut ended = Vec::new();
@@ -193,7 +193,8 @@ mod tests {
         }
     }
 
-    /// Alone as fast as asked; three on two processors at two thirds; one that comes later slows the others from then on.
+    /// A single thread runs at full speed, three on two processors at two thirds, and a new thread slows the others from then
+    /// on.
     #[test]
     fn everybody_gets_an_equal_part_and_at_most_a_processor() {
         assert_eq!(ends(2, &[(0, 5, 10), (1, 5, 10)]), [(0, 15), (1, 15)]);
@@ -235,7 +236,7 @@ mod tests {
         assert_eq!(processors.take(at(13)), Some("long"));
     }
 
-    /// Who only waits for a moment to come takes its part from the others until it ends; who is gone takes nothing.
+    /// A spinning thread takes its share from the others until it ends; an ended thread takes nothing.
     #[test]
     fn spinning_threads_take_their_part() {
         let mut processors = Processors::new(1);

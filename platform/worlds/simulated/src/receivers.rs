@@ -19,7 +19,7 @@ struct Waiter {
     until: Instant,
 }
 
-/// Who waits at each queue.
+/// The waiting receives of each queue.
 #[derive(Debug, Default)]
 pub(crate) struct Receivers {
     waiters: [Vec<Waiter>; QueueName::ALL.len()],
@@ -39,7 +39,7 @@ impl Receivers {
         counts
     }
 
-    /// Nobody waits any more.
+    /// Drops all waiting receives.
     pub(crate) fn clear(&mut self) {
         self.waiters.iter_mut().for_each(Vec::clear);
     }
@@ -99,7 +99,7 @@ impl World {
         }
     }
 
-    /// A lease may have ended, or a wait.
+    /// A lease or a long poll may have ended.
     pub(crate) fn queue_due(&mut self, queue: QueueName) {
         let now = self.now;
         self.queues.expire(now);

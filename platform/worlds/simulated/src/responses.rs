@@ -90,7 +90,7 @@ impl World {
         self.clients.sights.push(sight);
     }
 
-    /// A request is over; its user thinks.
+    /// A request is over; its user's think time begins.
     pub(crate) fn over(&mut self, n: u64) {
         let Some(open) = self.clients.open.remove(&n) else {
             return;
@@ -148,7 +148,7 @@ impl World {
         }
     }
 
-    /// Reads some answers once more; the results are among the sights.
+    /// Reads some answers once more; the results are recorded as sights.
     pub fn read_again(&mut self, requests: impl IntoIterator<Item = (u64, RequestId)>) {
         for (n, id) in requests {
             let call = self.clients.call(n, Purpose::Sample);

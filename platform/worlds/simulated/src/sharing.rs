@@ -1,4 +1,4 @@
-//! One machine for all processes: who has something to do waits for its part of the processors.
+//! All processes on one machine: threads with work compete for its processors.
 //!
 //! Only in a world with [`Costs::machine`](crate::Costs::machine); everywhere else state machines take no time.
 
@@ -14,12 +14,12 @@ use crate::processors::Processors;
 use crate::world::World;
 use crate::world_event::{Role, RoleEvent, Station, WorldEvent};
 
-/// Who computes.
+/// A thread that uses the processors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Thread {
-    /// A role of the control plane, with what queue and store do for it.
+    /// A role of the control plane, including the work of queue and store for it.
     Role(Role),
-    /// Whatever starts a pod.
+    /// The work of starting a pod.
     Start(PodIndex),
     /// The state machine of a pod.
     Pod(PodIndex),
@@ -27,7 +27,7 @@ pub(crate) enum Thread {
     Spin(PodIndex),
 }
 
-/// What follows when somebody has computed.
+/// What happens when a thread finishes a job.
 #[derive(Debug)]
 pub(crate) enum Job {
     /// A role gets an event.
@@ -36,7 +36,7 @@ pub(crate) enum Job {
     Wake(Role),
     /// A pod gets an event.
     Turn(PodIndex, PodEvent),
-    /// A pod has signed what it says; it may be the second machine of a liar.
+    /// A pod has signed its messages; the flag is set for the twin machine of a liar.
     Say(PodIndex, Vec<PodWish>, bool),
     /// A pod was started, and comes up.
     Start(PodIndex),
@@ -48,7 +48,7 @@ pub(crate) struct Shared {
     pub(crate) costs: Machine,
     processors: Processors<Thread, Job>,
     armed: Option<Instant>,
-    /// Pods that start, and those that wait for their turn to.
+    /// Pods that are starting, and those that wait to start.
     starting: BTreeSet<PodIndex>,
     waiting: VecDeque<PodIndex>,
 }
@@ -92,7 +92,7 @@ impl World {
         self.start_next();
     }
 
-    /// A pod is gone, with all that it had to do.
+    /// Removes the threads and jobs of a pod that is gone.
     pub(crate) fn stops_computing(&mut self, pod: PodIndex) {
         self.threads_end([Thread::Start(pod), Thread::Pod(pod), Thread::Spin(pod)]);
         self.started(pod);
@@ -120,7 +120,7 @@ impl World {
             .push(self.now + self.costs.pod_start, WorldEvent::PodRuns(pod));
     }
 
-    /// A pod signs what it says, for so long, before it does anything else.
+    /// A pod spends `takes` on signing its messages before it does anything else.
     pub(crate) fn sign(&mut self, pod: PodIndex, takes: Duration, wishes: Vec<PodWish>, of_twin: bool) {
         let Some(shared) = &mut self.shared else { return };
         let job = Job::Say(pod, wishes, of_twin);
@@ -130,7 +130,7 @@ impl World {
         self.arm_processors();
     }
 
-    /// A pod burns processor time from now on, or no longer. It looks at the clock, so it needs no longer where it gets less.
+    /// Starts or stops a pod's busy loop. The loop runs until a point in time, so a smaller share does not prolong it.
     pub(crate) fn spins(&mut self, pod: PodIndex, spins: bool) {
         let Some(shared) = &mut self.shared else { return };
         if spins {
@@ -141,7 +141,7 @@ impl World {
         self.arm_processors();
     }
 
-    /// Threads are gone, with all that they had to do.
+    /// Removes threads and all their jobs.
     pub(crate) fn threads_end(&mut self, threads: impl IntoIterator<Item = Thread>) {
         let Some(shared) = &mut self.shared else { return };
         for thread in threads {
@@ -161,7 +161,7 @@ impl World {
         }
     }
 
-    /// Somebody may have computed enough.
+    /// Handles the jobs that have finished.
     pub(crate) fn computed(&mut self) {
         let now = self.now;
         let Some(shared) = self.shared.as_mut().filter(|shared| shared.armed == Some(now)) else {

@@ -10,7 +10,7 @@ use tally_model::{AnswerMessage, Instant, Outcome, RequestId};
 pub struct Shot {
     /// Its number, which names it in everything that is recorded; never used twice.
     pub n: u64,
-    /// When it is due, since the start of the timeline. Of a request of [`Users`] it is ignored.
+    /// When it is due, since the start of the timeline. Ignored for requests of [`Users`].
     pub due: Duration,
     /// What is sent.
     pub expression: String,
@@ -23,11 +23,11 @@ pub type Shots = Box<dyn Iterator<Item = Shot> + Send>;
 
 /// Users that think, ask, wait for their answer, and begin again.
 pub struct Users {
-    /// How many.
+    /// The number of users.
     pub users: u32,
     /// From an answer to the next request of the same user, and before the first.
     pub think: Duration,
-    /// What they ask, one after the other whoever is next.
+    /// Their requests; each user takes the next one when it is ready.
     pub requests: Shots,
 }
 
@@ -86,7 +86,7 @@ pub struct Request {
     pub first_byte: Option<Instant>,
     /// When its answer arrived.
     pub done: Option<Instant>,
-    /// Status of the last response, as of HTTP; 0 if there was none.
+    /// The HTTP status of the last response; 0 if there was none.
     pub status: u16,
     /// Why there is no status.
     pub missing: Option<Missing>,
@@ -109,18 +109,18 @@ pub struct Request {
 pub struct Stray {
     /// The id it came under.
     pub id: RequestId,
-    /// When.
+    /// When it arrived.
     pub at: Instant,
     /// What was answered.
     pub outcome: Outcome,
 }
 
-/// A further sight of the outcome of a request that was answered.
+/// A repeated observation of the outcome of an answered request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sight {
     /// Which request.
     pub n: u64,
-    /// When.
+    /// When it was seen.
     pub at: Instant,
     /// Whether it was delivered on the stream, rather than read.
     pub delivered: bool,

@@ -7,7 +7,7 @@ use tally_model::{Instant, Observation};
 use crate::timeline::Request;
 use crate::world_event::{RoleEvent, Station, WorldEvent};
 
-/// Receivers that wait to be taken at most; later ones are lost.
+/// Most lines that wait to be taken; later ones are lost.
 const LINES_MAX: usize = 2_000_000;
 
 /// The fingerprint so far.
@@ -81,7 +81,7 @@ impl Trace {
     }
 }
 
-/// A word that tells entries apart.
+/// A number that distinguishes events in the hash.
 fn kind(event: &WorldEvent) -> u64 {
     match event {
         WorldEvent::Role(life, event) => 0x01 | u64::from(*life) << 8 | (event.role() as u64) << 40,

@@ -20,9 +20,9 @@ use crate::world_event::{Describe, Life, Probe, RoleEvent, WorldEvent};
 /// Pause before a broken stream is dialed again; doubles up to the longest (as the transport over gRPC).
 const REDIAL: Duration = Duration::from_millis(20);
 const REDIAL_MAX: Duration = Duration::from_millis(500);
-/// A dial nobody answers.
+/// Timeout of a dial that gets no answer.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(1);
-/// How a new pod is asked who it is (as the glue of the cluster service).
+/// Attempts to ask a new pod for its identity (as in the real cluster service).
 const ASK_TIMES: u32 = 5;
 const ASK_PAUSE: Duration = Duration::from_millis(20);
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -107,7 +107,7 @@ impl World {
         self.carry((NodeId::Control, None), (to, Some(pod)), self.now, arrive, packet);
     }
 
-    /// Each end is a node, and its pod if it is one.
+    /// Carries a packet over a link. Each end is a node, with its pod unless it is the control plane.
     fn carry(
         &mut self,
         from: (NodeId, Option<PodIndex>),
@@ -230,7 +230,7 @@ impl World {
         self.reach_control(RoleEvent::Scheduler(scheduler::Event::PeerLost(node)));
     }
 
-    /// An event for the control plane as it is now.
+    /// Sends an event to the current control plane.
     fn reach_control(&mut self, event: RoleEvent) {
         let life = self.control.life;
         self.agenda.push(self.now, WorldEvent::Role(life, event));
@@ -263,7 +263,7 @@ impl World {
         self.agenda.push(at, WorldEvent::Probe(self.control.life, probe));
     }
 
-    /// A question about health reaches its pod, or nobody.
+    /// A health probe reaches its pod, or fails.
     pub(crate) fn probed(&mut self, life: Life, probe: Probe) {
         let Probe {
             node,
@@ -303,7 +303,7 @@ impl World {
             .push(at, WorldEvent::Describe(self.control.life, describe));
     }
 
-    /// A question about identity reaches its pod, or nobody.
+    /// An identity query reaches its pod, or fails.
     pub(crate) fn describe(&mut self, life: Life, mut describe: Describe) {
         let pod = PodIndex::at(&describe.address).and_then(|pod| self.pods.get(pod.0 as usize));
         let listens = pod.is_some_and(|pod| pod.tenant.is_some());
@@ -371,7 +371,7 @@ impl World {
         }
     }
 
-    /// A pod ends, whoever wants it.
+    /// Ends a pod, for whatever reason.
     pub(crate) fn end_pod(&mut self, index: PodIndex) {
         if !self.cluster.end(index) {
             return;

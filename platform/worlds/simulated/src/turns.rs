@@ -78,7 +78,7 @@ impl World {
         }
     }
 
-    /// The same for a pod.
+    /// Wakes a pod if its deadline has not moved.
     pub(crate) fn wake_pod(&mut self, pod: PodIndex) {
         let now = self.now;
         let life = &mut self.pods[pod.0 as usize];
@@ -94,7 +94,7 @@ impl World {
         }
     }
 
-    /// A machine is really woken.
+    /// Counts and traces a wake-up that takes place.
     pub(crate) fn count(&mut self, station: Station) {
         self.work.events += 1;
         if matches!(station, Station::Role(_)) {
@@ -154,7 +154,7 @@ impl World {
         }
     }
 
-    /// Schedules the roles' wake-ups after a time in which there were none.
+    /// Schedules the roles' wake-ups again after a time without any.
     pub(crate) fn rearm_control(&mut self) {
         self.control.armed = Default::default();
         for role in Role::ALL {
@@ -265,7 +265,7 @@ impl World {
         self.pod_wishes = wishes;
     }
 
-    /// Carries out what a pod wants; its messages leave at `leaves`.
+    /// Carries out a pod's commands; its messages leave at `leaves`.
     pub(crate) fn grant(
         &mut self,
         pod: PodIndex,

@@ -21,23 +21,23 @@ use tally_substrate::PodIndex;
 
 use crate::checker::{Checker, Oracle, Violation};
 
-/// Rounds that there are: 16 splits, 4 numbers of timeouts.
+/// The number of distinct rounds: 16 splits times 4 numbers of timeouts.
 pub const ROUNDS: u64 = 64;
 const MACHINES: usize = 5;
-/// The machine that is replica 0 a second time.
+/// The index of replica 0's twin.
 const TWIN: usize = 4;
 const CLUSTER: [u8; 16] = [7; 16];
-/// One timeout, with what it sets off.
+/// The length of one timeout and the messages that it triggers.
 const TIMEOUT: Duration = Duration::from_millis(1_200);
-/// Within this everything is certified after all hear each other again.
+/// Everything must be certified within this time after the partition has healed.
 const HEALED: Duration = Duration::from_mins(2);
 /// Messages of one scenario at most; more is a storm.
 const STORM: u64 = 200_000;
 
-/// What came of one scenario.
+/// The result of one scenario.
 #[derive(Clone, Debug)]
 pub struct Played {
-    /// What must not be, if it was.
+    /// The violated invariant, if any.
     pub violation: Option<Violation>,
     /// Messages delivered.
     pub messages: u64,
@@ -53,7 +53,7 @@ pub const fn scenarios(rounds: u32) -> u64 {
 /// Plays scenario `number` of `rounds` rounds: its digits to base 64 are the rounds.
 ///
 /// # Errors
-/// [`Unsupported`] if PBFT is not built.
+/// [`Unsupported`] if the machines of PBFT cannot be created.
 pub fn play(number: u64, rounds: u32, oracle: Oracle) -> Result<Played, Unsupported> {
     let mut scene = Scene::new(oracle)?;
     let mut left = number;
@@ -183,7 +183,7 @@ impl Scene {
         Ok(scene)
     }
 
-    /// A request comes, under a split; then timeouts pass.
+    /// Submits a request under a partition; then lets timeouts pass.
     fn round(&mut self, round: u32, split: u8, timeouts: u32) {
         // Machine 4 is always in the second group, so that each split is counted once.
         self.groups = std::array::from_fn(|machine| split >> machine & 1 != 0);
@@ -199,7 +199,7 @@ impl Scene {
         self.pass(TIMEOUT * timeouts, false);
     }
 
-    /// All hear each other, and time passes until everything is certified.
+    /// Heals the partition, and lets time pass until everything is certified.
     fn heal(&mut self) {
         self.groups = [false; MACHINES];
         let all = self.asked;
@@ -324,7 +324,7 @@ impl Scene {
         self.certified.insert(job.task, outcome);
     }
 
-    /// Delivers until nobody has anything to say.
+    /// Delivers messages until none is left.
     fn deliver(&mut self) {
         while let Some((to, from, message)) = self.line.pop_front() {
             self.messages += 1;

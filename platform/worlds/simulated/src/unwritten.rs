@@ -21,7 +21,7 @@ use crate::world_event::{Role, WorldEvent};
 /// One send that is on its way to the disk.
 #[derive(Debug)]
 struct Sent {
-    /// Who is told when it is durable; nobody if the call failed for its sender.
+    /// The role to notify when it is durable; none if the sender saw the call fail.
     sender: Option<(Role, Token)>,
     messages: Vec<MessageId>,
     /// The key and value that are written with it, if it is not only a send.
@@ -116,7 +116,7 @@ impl World {
         }
     }
 
-    /// A send has waited without a commit to share.
+    /// Starts a commit for a send that found none to share in time.
     pub(crate) fn flush(&mut self, serial: u64) {
         if self.unwritten.riding.first() == Some(&serial) {
             self.commit();

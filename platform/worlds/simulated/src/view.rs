@@ -33,7 +33,7 @@ pub struct Usage {
 pub struct Work {
     /// Events that were passed to a machine: a role, a pod, or a model of an external service.
     pub events: u64,
-    /// Of these, to the platform's own machines.
+    /// The events that went to the platform's own machines.
     pub turns: u64,
     /// Packets that were put on links, whether they arrive or not.
     pub packets: u64,
@@ -85,7 +85,7 @@ impl World {
         &self.history
     }
 
-    /// Accepted requests without an outcome, as the gateway counts them; 0 while there is none.
+    /// Accepted requests without an outcome, as the gateway counts them; 0 while the control plane is down.
     pub fn pending(&self) -> u64 {
         if self.control.up {
             self.control.pending()
@@ -104,7 +104,7 @@ impl World {
         self.clients.has_more()
     }
 
-    /// Whether a user had nothing more to ask although its time was not over.
+    /// Whether a user ran out of requests before its time was over.
     pub const fn ran_dry(&self) -> bool {
         self.clients.ran_dry
     }
@@ -114,7 +114,7 @@ impl World {
         std::mem::take(&mut self.clients.finished)
     }
 
-    /// Takes the further sights of outcomes since the last call.
+    /// Takes the repeated observations of outcomes since the last call.
     pub fn take_sights(&mut self) -> Vec<Sight> {
         std::mem::take(&mut self.clients.sights)
     }
@@ -185,7 +185,7 @@ impl World {
         self.trouble.as_deref()
     }
 
-    /// The first invariant that was violated, if any is watched and was.
+    /// The first violation, if invariants are checked and one was violated.
     pub fn violation(&self) -> Option<&Violation> {
         self.checker
             .as_ref()
@@ -197,7 +197,7 @@ impl World {
         self.checker.as_ref().map_or(0, |checker| checker.busiest())
     }
 
-    /// How often what happened, if it is watched.
+    /// The coverage counters, if invariants are checked.
     pub fn coverage(&self) -> Option<&crate::Coverage> {
         self.checker.as_ref().map(|checker| &checker.coverage)
     }

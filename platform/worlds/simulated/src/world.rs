@@ -36,7 +36,7 @@ pub struct Options {
     pub seed: u64,
     /// Policies that see every signal and decide nothing.
     pub shadows: Vec<Scaler>,
-    /// Who starts the user's program if that is the policy. Its answers take no virtual time.
+    /// Starts the user's program if that is the policy. Its answers take no virtual time.
     pub advisers: Advisers,
     /// Whether store and queue are one, as in the embedded store, so that a request enters with one write.
     pub joint: bool,
@@ -95,7 +95,7 @@ pub struct World {
     pub(crate) store: Store,
     pub(crate) cluster: Cluster,
     pub(crate) link: Link,
-    /// What is wrong with the network of single pods.
+    /// The network faults of single pods.
     pub(crate) broken: BTreeMap<PodIndex, Harms>,
     pub(crate) pods: Vec<PodLife>,
     pub(crate) set_index: BTreeMap<SetId, usize>,
@@ -113,7 +113,7 @@ pub struct World {
     pub(crate) wall: Duration,
     pub(crate) held_links: HeldLinks,
     pub(crate) port_faults: PortFaults,
-    /// Messages that were sent and do not show yet.
+    /// Messages that were sent and are not visible yet.
     pub(crate) late: usize,
     pub(crate) wishes: Vec<Wish>,
     pub(crate) pod_wishes: Vec<PodWish>,
@@ -126,7 +126,7 @@ impl World {
     /// A world in which the control plane has just been started.
     ///
     /// # Errors
-    /// [`Unsupported`] if the protocol has no replicas.
+    /// [`Unsupported`] if no worker can be created for the protocol.
     pub fn new(options: Options) -> Result<Self, Unsupported> {
         let Options {
             config,
@@ -226,7 +226,7 @@ impl World {
         self.now = until;
     }
 
-    /// Lets the next entry happen if it is due by `until`.
+    /// Runs the next event if it is due by `until`.
     fn step(&mut self, until: Instant) -> bool {
         let Some((at, event)) = self.agenda.pop(until) else {
             return false;

@@ -61,20 +61,20 @@ impl RoleEvent {
     }
 }
 
-/// Who can want to be woken.
+/// Anything that can have a wake-up scheduled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Station {
     Role(Role),
     Queue(QueueName),
     Pod(PodIndex),
-    /// Who shares the processors of one machine.
+    /// The shared processors of one machine.
     Processors,
 }
 
 /// Counts the starts of the control plane. Events for an earlier one are dropped.
 pub(crate) type Life = u32;
 
-/// An entry of the agenda.
+/// An entry of the event queue.
 #[derive(Debug)]
 pub(crate) enum WorldEvent {
     /// An event reaches a role of the control plane.
@@ -89,7 +89,7 @@ pub(crate) enum WorldEvent {
     },
     /// A member of a set finds that its connection to another one broke.
     Hangup { to: PodIndex, of: NodeId },
-    /// Somebody may be due.
+    /// A deadline may be due.
     Wake(Station),
     /// A command to queue, store or cluster takes effect.
     Port(Life, Role, PortCommand),
@@ -103,7 +103,7 @@ pub(crate) enum WorldEvent {
     Late(QueueName, String),
     /// A watch of the store has changes; its index among the watches of this control plane.
     Feed(Life, usize),
-    /// The pod watch has news.
+    /// The pod watch has changes.
     PodFeed(Life),
     /// A pod listens.
     PodRuns(PodIndex),
@@ -113,7 +113,7 @@ pub(crate) enum WorldEvent {
     Lost(Life, NodeId, u64),
     /// A health probe reaches a pod.
     Probe(Life, Probe),
-    /// A question about identity reaches a pod.
+    /// An identity query reaches a pod.
     Describe(Life, Describe),
     /// A worker has finished computing.
     SpinDone(PodIndex, TaskId),

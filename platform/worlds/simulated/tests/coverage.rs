@@ -1,4 +1,4 @@
-//! What is counted has happened: events that a swarm must meet are not met by what only looks like them.
+//! Tests that coverage counters count only the real events, not similar ones.
 
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 
@@ -24,8 +24,8 @@ fn settled() -> World {
     world
 }
 
-/// Ends a pod and then the control plane, with time for others to take their places; how often each began by a clock that was set
-/// back.
+/// Kills a pod and then the control plane, with time for their replacements; returns how often each kind started with a clock
+/// that was set back.
 fn begun_again(world: &mut World) -> [u64; 2] {
     let victim = world.pods().find(|pod| pod.node != NodeId::Control).unwrap();
     let name = victim.name.clone();
@@ -37,8 +37,8 @@ fn begun_again(world: &mut World) -> [u64; 2] {
     [Sometimes::SetBack, Sometimes::ControlSetBack].map(|what| coverage.count(what))
 }
 
-/// A clock was set back for whoever reads less than was read before, and for nobody else: not after a jump of the predecessor's own
-/// clock, nor where less was taken back than has passed.
+/// A clock counts as set back only if a process reads an earlier time than was read before: not after a jump of the
+/// predecessor's own clock, nor if it was set back by less than the time that has passed.
 #[test]
 fn a_clock_is_set_back_if_it_reads_less_than_before() {
     let mut world = settled();

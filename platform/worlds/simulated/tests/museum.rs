@@ -1,4 +1,4 @@
-//! The bug museum: every bug on purpose is found within a thousand seeds, or by twins. Build with `--features mutants`.
+//! The bug museum: every planted bug is found within a thousand seeds, or by twins. Build with `--features mutants`.
 
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 #![allow(clippy::print_stdout, reason = "the rows of docs/simulation.md")]
@@ -8,7 +8,7 @@ use tally_model::{Outcome, Protocol};
 use tally_simulated::swarm::{Draw, run};
 use tally_simulated::twins;
 
-/// The swarm finds each within so many seeds.
+/// The swarm finds each bug within this many seeds.
 const SEEDS: u64 = 1_000;
 /// Rounds of twins.
 const ROUNDS: u32 = 2;
@@ -73,10 +73,10 @@ fn by_twins(mutant: Mutant) -> Option<(String, String)> {
     ))
 }
 
-/// The bug does not survive; prints its row of docs/simulation.md.
+/// Asserts that the bug is found; prints its row of docs/simulation.md.
 fn is_found(mutant: Mutant) {
-    // Most are found by the first seeds; twins find what only liars bring to light; what takes several views in a row at one place is
-    // rare even where every seed has them.
+    // The first seeds find most bugs, and twins find those that need a liar. Bugs that need several views in a row at one
+    // sequence number are rare even if every seed uses `pbft`.
     let found = by_swarm(mutant, &PROTOCOLS, 0..100)
         .or_else(|| by_twins(mutant))
         .or_else(|| by_swarm(mutant, &PROTOCOLS, 100..SEEDS))

@@ -1,4 +1,4 @@
-//! A request is not given up because those who receive it die.
+//! A request is not given up because the processes that receive it die.
 
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 

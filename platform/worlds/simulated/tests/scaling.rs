@@ -1,4 +1,4 @@
-//! Sets that come and go lose nothing: to zero and back, and away while there is work.
+//! Scaling loses no request: to zero and back, and down while there is work.
 
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 
@@ -53,7 +53,7 @@ fn world(config: PlatformConfig, due: Vec<Duration>) -> World {
     world
 }
 
-/// Ends when everything is answered: once, and rightly.
+/// Runs until every request is answered, once and correctly.
 fn answered(world: &mut World, scaler: Scaler) -> (Vec<Request>, Vec<Observation>) {
     let mut observations = Vec::new();
     for _ in 0..600 {
@@ -82,7 +82,7 @@ fn sets(world: &World) -> u32 {
     layers.iter().map(|layer| layer.ready + layer.starting).sum()
 }
 
-/// Every policy that may go to zero does, once there is no work; what comes then brings the sets back, and is answered.
+/// Every policy that may scale to zero does so without work; new requests then bring the sets back, and are answered.
 #[test]
 fn a_layer_goes_to_zero_and_back_and_loses_nothing() {
     let gap = Duration::from_mins(20);
@@ -111,7 +111,7 @@ fn a_layer_goes_to_zero_and_back_and_loses_nothing() {
     }
 }
 
-/// Sets are let go while they work: what they have is finished first. Nothing is done twice, and nothing waits for a lease to end.
+/// Sets that are removed while they work finish their tasks first. Nothing is done twice, and nothing waits for a lease to end.
 #[test]
 fn a_set_that_has_to_go_finishes_its_work_first() {
     let mut config = config(

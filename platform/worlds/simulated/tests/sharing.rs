@@ -1,4 +1,4 @@
-//! Processes that share the processors of one machine: slower together, and as right as ever.
+//! Processes that share the processors of one machine are slower, but still correct.
 
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 
@@ -97,7 +97,8 @@ fn pods_that_start_together_share_the_processors() {
     );
 }
 
-/// What takes longer is still answered, once and rightly, also by replicas whose signatures wait for a processor.
+/// On a busy machine requests take longer but are answered once and correctly, also by replicas that wait for a processor to
+/// sign.
 #[test]
 fn a_full_machine_answers_later_and_as_rightly() {
     for protocol in [Protocol::None, Protocol::Pbft, Protocol::Collect] {

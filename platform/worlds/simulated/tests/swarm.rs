@@ -25,8 +25,8 @@ fn no_seed_violates_an_invariant() {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-/// A worker that tells wrong answers, while what is on the fault bus is received by nobody: it is blamed again, and what was accepted
-/// is answered. The seed is one that finds it if a worker is blamed once only (`blame` of `tally-roles`).
+/// A worker answers wrongly while messages on the fault bus get lost: it is blamed again, and accepted requests are answered.
+/// This seed fails if a worker is blamed only once (`blame` of `tally-roles`).
 #[test]
 fn a_liar_is_blamed_until_it_is_replaced() {
     let all = [Protocol::None, Protocol::Pbft, Protocol::Vote, Protocol::Collect];

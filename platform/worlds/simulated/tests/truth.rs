@@ -1,4 +1,4 @@
-//! The truth of the simulated world: its queueing against closed forms.
+//! Validates the queueing of the simulated world against closed-form results.
 //!
 //! With nothing but the service time costing time, protocol `none`, and one task at a time per worker, a layer is a queue with c
 //! servers and one line: M/M/c with exponential service times, M/D/1 with fixed ones.
@@ -16,7 +16,7 @@ use tally_simulated::{Costs, Options, Shot, Timeline, World};
 
 const MEAN: f64 = 0.05;
 const REQUESTS: u64 = 12_000;
-/// Not counted: the line begins empty.
+/// Requests that are not counted, because the queue begins empty.
 const WARMUP: usize = 2_000;
 const BATCHES: usize = 20;
 
@@ -125,12 +125,12 @@ fn mmc(servers: u32, load: f64) -> f64 {
     MEAN + erlang_c(servers, load) * MEAN / (f64::from(servers) * (1.0 - load))
 }
 
-/// Pollaczek and Khinchine, without variance.
+/// The mean sojourn time of M/D/1: the Pollaczek-Khinchine formula without variance.
 fn md1(load: f64) -> f64 {
     MEAN * (1.0 + load / (2.0 * (1.0 - load)))
 }
 
-/// Mean sojourn times of M/M/c cells lie where Erlang says.
+/// Mean sojourn times of M/M/c cells agree with Erlang's formula.
 #[test]
 fn mmc_cells_agree_with_erlang() {
     for (seed, (servers, load)) in [(1, 0.5), (1, 0.8), (2, 0.7), (4, 0.6), (4, 0.85)]
@@ -147,7 +147,7 @@ fn mmc_cells_agree_with_erlang() {
     }
 }
 
-/// Mean sojourn times of M/D/1 cells lie where Pollaczek and Khinchine say.
+/// Mean sojourn times of M/D/1 cells agree with the Pollaczek-Khinchine formula.
 #[test]
 fn md1_cells_agree_with_pollaczek_and_khinchine() {
     for (seed, load) in [0.3, 0.6, 0.85].into_iter().enumerate() {

@@ -1,4 +1,4 @@
-//! The platform in virtual time: it answers, it survives what the local world survives, and it does so twice alike.
+//! The platform in virtual time: it answers, survives the same faults as the local world, and is deterministic.
 
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 
@@ -212,7 +212,7 @@ fn quick(protocol: Protocol) -> PlatformConfig {
     }
 }
 
-/// A replica that signs wrong results is outvoted, and a worker that tells them is found out; neither makes an answer wrong.
+/// A replica that signs wrong results is outvoted, and a worker that reports them is detected; neither makes an answer wrong.
 #[test]
 fn members_that_answer_wrongly_are_outvoted_or_found_out() {
     for protocol in [Protocol::Pbft, Protocol::Vote, Protocol::Collect] {
@@ -220,7 +220,7 @@ fn members_that_answer_wrongly_are_outvoted_or_found_out() {
         let (mut world, _) = played_on(quick(protocol), 6, |world, tick| match tick {
             3 | 12 => {
                 for pod in pods {
-                    // One that was replaced meanwhile cannot be told anything.
+                    // The call fails for a pod that was replaced meanwhile.
                     let told = world.answer_wrongly(pod, tick == 3);
                     assert!(told.is_ok() || tick == 12, "{told:?}");
                 }
@@ -238,8 +238,8 @@ fn members_that_answer_wrongly_are_outvoted_or_found_out() {
     }
 }
 
-/// The members of a set hear that their primary's connections broke, and open the next view long before a request has waited for
-/// its timeout; nobody is told when it is only stopped.
+/// The members of a set notice that their primary's connections broke, and open the next view long before a request times out.
+/// A primary that is only paused gives no such signal.
 #[test]
 fn a_primary_that_dies_is_left_at_once() {
     let entered = |kill: bool| {
@@ -304,8 +304,8 @@ fn longest_gap(config: PlatformConfig, after: u8, kill: bool) -> Duration {
     gaps.max().unwrap()
 }
 
-/// What the report leaves open about its set can be chosen, and what was chosen is what happens (C2, C5, M76, M77). With the leader's vote
-/// in the quorum of 3 of 4 a follower that stands still is masked; without it that follower stops the set (the literal reading).
+/// Each reading of what the report leaves open about its set can be configured, and takes effect (C2, C5, M76, M77). If the
+/// leader's vote counts in the quorum of 3 of 4, a paused follower is masked; otherwise it stops the set (the literal reading).
 /// A lost leader stops the set until it is replaced, whether its successor leads, another is drawn, or a lock is handed on; in
 /// `pbft` the others go on at once.
 #[test]
@@ -335,8 +335,8 @@ fn readings_of_the_report_are_chosen_and_pbft_is_quicker_than_all() {
     assert!(elected < locked, "{told}");
 }
 
-/// Two of four replicas that sign the same wrong result are more than f: their answers are certified, and what compares answers with
-/// the arithmetic says so (Z10). In `collect` 3 of 4 must agree, so two of them only withhold.
+/// Two of four replicas that sign the same wrong result are more than f: their answers are certified, and the comparison with
+/// the correct result detects that (Z10). In `collect` 3 of 4 must agree, so two liars can only withhold answers.
 #[test]
 fn two_colluding_replicas_are_found_out() {
     for protocol in [Protocol::Pbft, Protocol::Collect] {
@@ -359,7 +359,7 @@ fn two_colluding_replicas_are_found_out() {
     }
 }
 
-/// Users that have nothing more to ask before their time is over have run dry; those whose time ends first have not.
+/// `ran_dry` is set if users run out of requests before their time is over, and not if their time ends first.
 #[test]
 fn users_without_requests_are_told() {
     for (requests, dry) in [(5, true), (100_000, false)] {

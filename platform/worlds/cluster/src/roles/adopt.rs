@@ -45,7 +45,7 @@ pub(crate) fn start<W: World>(context: &RoleContext<W>, operate: Operate, namesp
     });
 }
 
-/// What an earlier life stored.
+/// Loads the records that an earlier process stored.
 async fn load<W: World>(context: &RoleContext<W>, register: &mut Register) {
     loop {
         match context.ports.metadata.list(SETS_PREFIX, SETS_MAX).await {
@@ -64,7 +64,7 @@ async fn load<W: World>(context: &RoleContext<W>, register: &mut Register) {
     }
 }
 
-/// Writes until what is stored is what should be.
+/// Writes until the stored records equal the desired ones.
 async fn store<W: World>(context: &RoleContext<W>, register: &mut Register) {
     while let Some((id, wanted)) = register.next_write() {
         let key = record_key(id);
@@ -100,7 +100,7 @@ async fn store<W: World>(context: &RoleContext<W>, register: &mut Register) {
     }
 }
 
-/// What should be stored, and what is.
+/// The desired set records and the stored ones.
 #[derive(Debug)]
 struct Register {
     port: u16,
@@ -128,7 +128,7 @@ impl Register {
         }
     }
 
-    /// Takes news of pods; returns what is to be observed.
+    /// Applies changes of pods; returns the observations to report.
     fn take(&mut self, now: Instant, changes: Vec<Change<PodFact>>) -> Vec<Observation> {
         let mut steps = Vec::new();
         for change in changes {
@@ -314,7 +314,7 @@ mod tests {
         assert_eq!(flush(&mut register), [(None, 0)]);
     }
 
-    /// A worker is reached at its pod's address, of whichever family.
+    /// A worker is reached at its pod's address, IPv4 or IPv6.
     #[test]
     fn a_set_is_where_its_pod_is() {
         for (ip, address) in [("10.0.0.7", "10.0.0.7:7000"), ("fd00::7", "[fd00::7]:7000")] {
@@ -329,7 +329,7 @@ mod tests {
         }
     }
 
-    /// A restarted register leaves what is still so alone and deletes what went meanwhile.
+    /// A restarted register keeps records that are still right, and deletes those of pods that disappeared meanwhile.
     #[test]
     fn a_restart_changes_nothing_that_is_so() {
         let mut first = Register::new(7000);

@@ -12,7 +12,7 @@ use crate::Role;
 pub(crate) struct StoreConfig {
     /// Our own queue server; none for Amazon's, by region.
     pub queue: Option<String>,
-    /// Before every queue's name.
+    /// The prefix of every queue's name.
     pub queue_prefix: String,
     /// Amazon's region.
     pub region: String,
@@ -35,7 +35,7 @@ pub(crate) struct FleetConfig {
     pub adopt: bool,
 }
 
-/// What one pod is told.
+/// The settings of one pod.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Config {
     /// The platform.
@@ -46,7 +46,7 @@ pub(crate) struct Config {
     pub grpc: SocketAddr,
     /// Where the gateway is served.
     pub http: SocketAddr,
-    /// Where the kubelet asks.
+    /// Where the kubelet's probes are served.
     pub health: SocketAddr,
     /// Where external metrics are served.
     pub metrics: SocketAddr,
@@ -63,7 +63,7 @@ pub(crate) struct Config {
 /// The path of the platform's configuration if the environment names no other.
 const PLATFORM_FILE: &str = "/etc/tally/platform.json";
 
-/// Reads variables and keeps what is wrong with them.
+/// Reads variables and collects their errors.
 struct Reader<'a> {
     env: &'a dyn Fn(&str) -> Option<String>,
     problems: Vec<String>,
@@ -126,7 +126,7 @@ impl Reader<'_> {
         sets == "adopt"
     }
 
-    /// A place that the cluster service gave, or one that a pod of a Deployment gives itself.
+    /// The node that the cluster service assigned, or the one that a pod of a Deployment derives for itself.
     fn node(&mut self) -> Option<(NodeId, u32)> {
         if let Some(operation) = self.optional("TALLY_OPERATION") {
             let Some(operation) = Operation::from_name(&operation) else {
@@ -262,7 +262,7 @@ mod tests {
         assert_eq!(config.node, None);
     }
 
-    /// All problems are told at once, each with its variable.
+    /// All problems are reported at once, each with its variable.
     #[test]
     fn every_problem_is_told_at_once() {
         let env = environment(&[

@@ -50,7 +50,7 @@ pub(crate) async fn run(role: Role, config: Config) -> Result<(), Error> {
 }
 
 async fn start(role: Role, config: &Config, shutdown: &CancellationToken) -> Result<(), Error> {
-    // One role does this for all; every platform has a gateway.
+    // Only one role cleans up etcd: the gateway, which every platform has.
     let makes_room = role == Role::Gateway;
     let stores = Stores::connect(&config.stores, &config.platform, config.cluster, makes_room).await?;
     let control_plane = ControlPlane {
@@ -210,7 +210,7 @@ fn to_standard_output() -> Observer {
     Arc::new(move |observation| log.record(observation))
 }
 
-/// Keeps the set records at hand for auditors.
+/// Collects the set records for auditors.
 async fn collect_history<W: World>(context: RoleContext<W>, status: Arc<Status>) {
     let work = async {
         let mut seen = 0;

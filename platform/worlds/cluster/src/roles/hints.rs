@@ -27,7 +27,7 @@ const LOST: &str = "lost/";
 const PAUSE: Duration = Duration::from_millis(200);
 /// The least time between two rounds of arrivals. Each hint is a durable write, and costs the store as much as accepting a request.
 const APART: Duration = Duration::from_millis(100);
-/// Broken streams that may wait to be told; more are found by probes.
+/// Most broken streams that wait to be reported; further ones are found by probes.
 const LOST_MAX: usize = 1_024;
 
 /// The value of an `arrivals/` key.
@@ -45,7 +45,7 @@ struct Counters {
     changed: Notify,
 }
 
-/// The scheduler's side.
+/// The scheduler's side: writes the hints.
 pub(crate) fn tell<W: World>(context: &RoleContext<W>) -> Hints {
     let counters = Arc::new(Counters::default());
     let (lost, broken) = mpsc::channel(LOST_MAX);
@@ -64,7 +64,7 @@ pub(crate) fn tell<W: World>(context: &RoleContext<W>) -> Hints {
     }
 }
 
-/// One write at a time: what is counted meanwhile goes with the next.
+/// One write at a time: tasks counted meanwhile go into the next write.
 async fn publish<W: World>(context: RoleContext<W>, counters: Arc<Counters>) {
     let life = rand::random();
     let mut told = [0; 4];
@@ -110,13 +110,13 @@ async fn put<W: World>(context: &RoleContext<W>, key: &str, value: &impl Seriali
     }
 }
 
-/// The autoscaler's side.
+/// The autoscaler's side: reads the hints about arrivals.
 pub(crate) fn hear_arrivals<W: World>(context: &RoleContext<W>, inbox: Inbox<autoscaler::Event>) {
     let mut heard = Heard::default();
     let read = move |first, changes: Vec<Change>| {
         for change in changes {
             if let Some(event) = heard.read(first, &change) {
-                // A full inbox means that it has plenty to look at already.
+                // A full inbox means that the autoscaler has enough events already.
                 let _ = inbox.try_send(event);
             }
         }
@@ -125,7 +125,7 @@ pub(crate) fn hear_arrivals<W: World>(context: &RoleContext<W>, inbox: Inbox<aut
     context.tasks.spawn(follow(context.clone(), ARRIVALS, read));
 }
 
-/// What was heard of arrivals so far.
+/// The last value read from each `arrivals/` key.
 #[derive(Debug, Default)]
 struct Heard(BTreeMap<Operation, Arrivals>);
 
@@ -144,7 +144,7 @@ impl Heard {
     }
 }
 
-/// The admin's side.
+/// The admin's side: reads the hints about broken streams.
 pub(crate) fn hear_lost<W: World>(context: &RoleContext<W>, inbox: Inbox<admin::Event>) {
     let read = move |_, changes: Vec<Change>| {
         let told = changes.into_iter().filter(|change| change.value.is_some());
@@ -157,7 +157,7 @@ pub(crate) fn hear_lost<W: World>(context: &RoleContext<W>, inbox: Inbox<admin::
     context.tasks.spawn(follow(context.clone(), LOST, read));
 }
 
-/// Shows `read` every change of keys with the prefix; deletes the keys it returns.
+/// Calls `read` for every change of keys with the prefix; deletes the keys it returns.
 async fn follow<W: World>(
     context: RoleContext<W>,
     prefix: &'static str,
@@ -196,7 +196,7 @@ mod tests {
         }
     }
 
-    /// Skipped values do no harm, a restarted scheduler counts from 0, and what was there before is not new.
+    /// Skipped values do no harm, a restarted scheduler counts from 0, and values from before the watch are not new arrivals.
     #[test]
     fn arrivals_are_the_differences() {
         let mut heard = Heard::default();

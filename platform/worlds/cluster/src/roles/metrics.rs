@@ -112,7 +112,7 @@ impl<W: World> Adapter<W> {
         Ok(depth.to_string())
     }
 
-    /// Every answer is recorded: together with the scale it is all that a live autoscaler decides by.
+    /// Records every answer: these and the current scale are the only inputs of a live autoscaler.
     fn answered(&self, metric: &str, operation: Operation, answer: &Result<String, String>) {
         let step = Observation::new(self.context.clock.now(), Step::MetricServed)
             .with_operation(operation)
@@ -126,7 +126,7 @@ impl<W: World> Adapter<W> {
         });
     }
 
-    /// The first value above the threshold that was served is when the metric became visible.
+    /// The metric counts as visible when its first value above the threshold is served.
     fn served(&self, operation: Operation, depth: u64) {
         let is_over = depth > u64::from(self.context.platform.threshold);
         let was_over = {
@@ -187,7 +187,7 @@ fn request(path: &str, query: &str) -> Result<(&'static str, Vec<Operation>), Re
     Ok((metric, Operation::ALL.into_iter().filter(wanted).collect()))
 }
 
-/// The number of a quantity of ours: whole, or in thousandths.
+/// Parses a quantity that this adapter wrote: whole, or in thousandths.
 fn number(quantity: &str) -> Option<f64> {
     match quantity.strip_suffix('m') {
         Some(milli) => milli.parse::<f64>().ok().map(|milli| milli / 1000.0),

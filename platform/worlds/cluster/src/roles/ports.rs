@@ -15,11 +15,11 @@ use super::recording::Recording;
 
 /// Pause before a store that is not there yet is tried again: pods start in any order.
 const PAUSE: Duration = Duration::from_millis(250);
-/// After this long the process ends, so that the kubelet's backoff and its events tell that something is wrong.
+/// After this long the process exits, so that the kubelet's backoff and events show that something is wrong.
 const PATIENCE: Duration = Duration::from_mins(2);
 /// Longest any call to etcd may take.
 const ETCD_CALL: Duration = Duration::from_secs(5);
-/// Begins the keys of every platform.
+/// The prefix of the keys of all platforms.
 const ROOT: &str = "tally/";
 /// Largest message, and largest batch, in bytes: Amazon's limit, and the default of `tally serve queue`. The certificates
 /// of 1,600 tasks fit, at 640 bytes each in `pbft` with four replicas and short numbers; an answer with more ends in
@@ -50,7 +50,7 @@ impl Stores {
     /// platforms are removed from etcd, which they would fill in the end; there is only one platform at a time.
     ///
     /// # Errors
-    /// If one refuses, or does not come.
+    /// If a service refuses, or stays unreachable.
     pub(crate) async fn connect(
         config: &StoreConfig,
         platform: &PlatformConfig,
@@ -63,7 +63,7 @@ impl Stores {
             patiently("etcd", || Etcd::connect(etcd(config, &name))),
         )?;
         if makes_room && let Err(error) = metadata.make_room(ROOT).await {
-            // There may be room all the same; if not, the first write says so.
+            // There may be enough space anyway; if not, the first write fails.
             tracing::warn!(%error, "what earlier platforms left in etcd was not removed");
         }
         Ok(Self {
@@ -106,7 +106,7 @@ fn etcd(config: &StoreConfig, name: &str) -> EtcdConfig {
     }
 }
 
-/// Tries again while trying again is of use.
+/// Retries while the error is transient.
 async fn patiently<T, E: Failure>(
     what: &str,
     mut connect: impl AsyncFnMut() -> Result<T, E>,

@@ -1,7 +1,7 @@
 //! A metadata store that keeps every version of every set record, for auditors.
 //!
-//! A certificate names the epoch of a record and outlives it, and a watch may skip versions. So each record is first
-//! written under a key of its own; then no certificate can be of an unknown epoch, whatever crashes.
+//! A certificate names the epoch of a record and outlives it, and a watch may skip versions. So each record is first written
+//! under a key of its own; then the epoch of every certificate is known, whatever crashes.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -15,7 +15,7 @@ pub(crate) const HISTORY_PREFIX: &str = "history/";
 /// Versions kept; the oldest are written over.
 const KEPT: u64 = 16_384;
 
-/// See the module.
+/// Wraps a store, and copies every version of a set record into the history.
 #[derive(Debug)]
 pub(crate) struct Recording<M> {
     store: M,
@@ -23,7 +23,7 @@ pub(crate) struct Recording<M> {
 }
 
 impl<M: MetadataStore> Recording<M> {
-    /// Over `store`.
+    /// Wraps `store`.
     pub(crate) const fn new(store: M) -> Self {
         Self {
             store,

@@ -8,11 +8,11 @@ struct Requirement {
     key: String,
     /// The values it may have; none for any.
     values: Option<BTreeSet<String>>,
-    /// Whether the opposite is meant. A label that is missing then fits too.
+    /// Whether the requirement is negated. A missing label then matches too.
     negated: bool,
 }
 
-/// All of them must hold.
+/// Requirements that must all hold.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Selector(Vec<Requirement>);
 
@@ -20,7 +20,7 @@ impl Selector {
     /// Reads the parameter `labelSelector` of a query; without one, everything fits.
     ///
     /// # Errors
-    /// Says what is not understood. To ignore it would choose more than was asked for.
+    /// Names the part that is not understood. Ignoring it would select too much.
     pub(crate) fn of_query(query: &str) -> Result<Self, String> {
         let mut pairs = form_urlencoded::parse(query.as_bytes());
         let text = pairs.find_map(|(name, value)| (name == "labelSelector").then_some(value));
@@ -103,7 +103,7 @@ fn unknown(text: &str) -> String {
 mod tests {
     use super::*;
 
-    /// What Kubernetes writes for equalities and expressions chooses what it means, and nothing is passed over.
+    /// Equality and set-based selectors match as in Kubernetes, and no part is ignored.
     #[test]
     fn selectors_choose_what_they_mean() {
         for (query, fitting) in [

@@ -1,4 +1,4 @@
-//! The supervisor's own calls: inject a fault, tell the state, shut down.
+//! The supervisor's own calls: inject a fault, report the state, shut down.
 
 use std::time::{Duration, Instant};
 
@@ -21,7 +21,7 @@ use crate::ground::GroundFault;
 
 /// How long a process may take to obey a signal.
 const OBEY: Duration = Duration::from_secs(2);
-/// Between two looks.
+/// The polling interval.
 const LOOK: Duration = Duration::from_millis(1);
 
 /// The service.
@@ -68,7 +68,7 @@ impl Calls {
         Ok(())
     }
 
-    /// Takes the ground from under the control plane.
+    /// Injects a fault into the control plane's disk or clock.
     fn ground(
         &self,
         request: &InjectRequest,

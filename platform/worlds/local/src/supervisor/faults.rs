@@ -41,14 +41,14 @@ struct Active {
     until: Instant,
 }
 
-/// Faults that are on.
+/// The active faults.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Faults {
     active: Arc<Mutex<Vec<Active>>>,
 }
 
 impl Faults {
-    /// Lists a fault that somebody else begins and ends.
+    /// Lists a fault that is started and ended elsewhere.
     pub(super) fn list_until(&self, kind: &str, pod: &str, process: u32, until: Instant) {
         let mut active = self.active.lock().unwrap_or_else(PoisonError::into_inner);
         active.retain(|fault| fault.until > Instant::now());
@@ -60,7 +60,7 @@ impl Faults {
         });
     }
 
-    /// Does it now; it is over after `duration`.
+    /// Injects a fault now; it ends after `duration`.
     pub(super) fn inject(&self, kind: Kind, pod: &str, process: u32, duration: Duration) {
         match kind {
             Kind::Kill => signal(process, Signal::KILL),
@@ -101,7 +101,7 @@ impl Faults {
         });
     }
 
-    /// The faults that are on now.
+    /// The faults that are active now.
     pub(super) fn list(&self) -> Vec<ActiveFault> {
         let now = Instant::now();
         let active = self.active.lock().unwrap_or_else(PoisonError::into_inner);

@@ -92,7 +92,7 @@ impl Keeper {
         self.shared.view.borrow().process
     }
 
-    /// It as a pod, and how the last one ended. The incarnation counts its starts from 0.
+    /// The control plane as a pod, and how its last process ended. The incarnation counts its starts from 0.
     pub(super) fn pod(&self) -> (Pod, String) {
         let view = self.shared.view.borrow().clone();
         let phase = match (&view.process, &view.announcement) {
@@ -123,7 +123,7 @@ impl Keeper {
         self.shared.disk.send_replace(Some((fault, until)));
     }
 
-    /// Starts it again with a clock that is so many milliseconds ahead, and once more with the right one after `until`.
+    /// Restarts it with a clock that is `millis` ahead, and again with the right clock after `until`.
     pub(super) fn clock(&self, millis: i64, until: Instant) {
         *lock(&self.shared.clock) = Some((millis, until));
         self.kill();
@@ -140,7 +140,7 @@ impl Keeper {
         }
     }
 
-    /// What it told of its disk and clock so far.
+    /// What it has reported about its disk and clock.
     pub(super) fn vitals(&self) -> Vitals {
         *lock(&self.shared.vitals)
     }
@@ -154,7 +154,7 @@ impl Keeper {
             Ok(Told::Disk(DiskSign::Outage(lost))) => {
                 vitals.outages += 1;
                 vitals.lost += lost;
-                // The next one has power.
+                // The power loss is over for the next process.
                 self.shared.disk.send_replace(None);
             }
             Ok(Told::Durable) => vitals.durable += 1,
@@ -184,7 +184,7 @@ impl Keeper {
             let clock = *lock(&self.shared.clock);
             config.clock = clock.map_or(0, |(millis, until)| if until > started { millis } else { 0 });
             if let Some(announcement) = self.run_once(&config, &mut disk, &log).await {
-                // Clients come back to where they found it.
+                // Keep the addresses, so that clients can reconnect.
                 config.grpc = announcement.grpc;
                 config.http = announcement.http.unwrap_or(config.http);
             }
@@ -202,7 +202,7 @@ impl Keeper {
         }
     }
 
-    /// One life of the control plane.
+    /// Runs the control plane once, until it exits.
     async fn run_once(
         &self,
         config: &ControlPlaneConfig,
@@ -255,7 +255,7 @@ impl Keeper {
         let Some(order) = disk.and_then(|(fault, until)| DiskOrder::until(fault, until)) else {
             return;
         };
-        // One that is gone is told when it starts again.
+        // A process that has died gets the fault when it is restarted.
         if let Err(error) = process.tell(&order).await {
             tracing::debug!(%error, "the control plane did not take an order");
         }

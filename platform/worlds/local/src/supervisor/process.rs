@@ -1,4 +1,4 @@
-//! One child process: started with a configuration line, heard once, waited for.
+//! One child process: started with a configuration line; its output is read, and its exit awaited.
 
 use std::path::Path;
 use std::process::{ExitStatus, Stdio};
@@ -52,12 +52,12 @@ impl Process {
         })
     }
 
-    /// Waits until it says where it listens; none if it ended without.
+    /// Waits for its announcement; none if it exited without one.
     pub(super) async fn announced(&mut self) -> Option<Announcement> {
         serde_json::from_str(&self.line().await?).ok()
     }
 
-    /// The next line that it says; none when it is gone. No line is lost if this is cancelled.
+    /// Its next line of output; none when it has exited. No line is lost if this is cancelled.
     pub(super) async fn line(&mut self) -> Option<String> {
         self.output.next_line().await.ok().flatten()
     }
@@ -69,7 +69,7 @@ impl Process {
         self.input.write_all(&line).await
     }
 
-    /// Waits for its end and says how it came.
+    /// Waits for it to exit, and describes how it did.
     pub(super) async fn ended(&mut self) -> String {
         match self.child.wait().await {
             Ok(status) => describe(status),

@@ -19,7 +19,7 @@ const CHANGES: usize = 4_096;
 /// Processes at most; a runaway scaler stops here.
 const PODS_MAX: usize = 512;
 
-/// Why a pod cannot be had.
+/// Why a pod cannot be created.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
     #[error("{pods} pods exist, which is the bound of this machine; lower `max` sets or `replicas`")]
@@ -67,7 +67,7 @@ struct Shared {
 pub(crate) struct Processes(Arc<Shared>);
 
 impl Processes {
-    /// They speak into one log.
+    /// All pods write to the one file `log`.
     pub(super) fn new(log: PathBuf) -> Self {
         let (changes, _) = broadcast::channel(CHANGES);
         Self(Arc::new(Shared {
@@ -351,7 +351,7 @@ mod tests {
         };
         let asked = pin!(processes.create_pod(&spec)).poll(&mut Context::from_waker(Waker::noop()));
         assert!(asked.is_pending(), "{asked:?}");
-        // The child is this test program, which may end before it has read its line. Then the pod is taken back.
+        // The child is this test program, which may end before it has read its line. Then the pod is removed.
         let changed = tokio::time::timeout(Duration::from_secs(20), changes.recv()).await;
         assert!(changed.is_ok() || processes.all().is_empty());
     }

@@ -11,7 +11,7 @@ use crate::checker::{Invariant, Sent, Verdict};
 
 type Place = (SetId, Epoch, u64);
 
-/// f+1 honest COMMITs of one view with one digest: whoever commits, commits this.
+/// Within one view, at most one digest per sequence number gets COMMITs from f+1 honest members.
 #[derive(Debug)]
 pub(super) struct Agreement {
     weak: usize,

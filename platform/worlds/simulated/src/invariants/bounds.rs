@@ -7,14 +7,14 @@ use tally_roles::packet::Packet;
 
 use crate::checker::{Invariant, Sent, Verdict};
 
-/// What is counted.
+/// The counted sets and tasks.
 #[derive(Debug)]
 pub(super) struct Bounds {
     sets_max: usize,
     tasks_max: usize,
-    /// Those that have members, and do not drain.
+    /// Sets that have members and are not draining.
     sets: BTreeSet<SetId>,
-    /// Those that were told to drain.
+    /// Sets that were told to drain.
     draining: BTreeSet<SetId>,
     assigned: BTreeMap<SetId, BTreeSet<TaskId>>,
 }

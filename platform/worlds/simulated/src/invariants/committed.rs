@@ -1,4 +1,4 @@
-//! Nobody executes what was not prepared at f+1 honest members.
+//! No member executes a request that was not prepared at f+1 honest members.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use crate::checker::{Invariant, Sent, Verdict};
 pub(super) struct Committed {
     weak: usize,
     prepared: BTreeMap<(SetId, u64), BTreeSet<PodIndex>>,
-    /// The first epoch that a set was seen in: before it nothing is known.
+    /// The first epoch in which each set was seen; nothing is known of earlier ones.
     first: BTreeMap<SetId, Epoch>,
 }
 

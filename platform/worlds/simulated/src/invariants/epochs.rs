@@ -9,7 +9,7 @@ use crate::checker::{Invariant, Verdict};
 /// Who is a member: place, incarnation, key.
 type Members = Vec<(NodeId, u32, String)>;
 
-/// What was recorded.
+/// The recorded epochs and memberships.
 #[derive(Debug, Default)]
 pub(super) struct Epochs {
     newest: BTreeMap<SetId, Epoch>,

@@ -7,7 +7,7 @@ use tally_roles::fleet::lock_holder;
 
 use crate::checker::{Invariant, Verdict};
 
-/// Who holds what.
+/// The holder of each set's lock.
 #[derive(Debug, Default)]
 pub(super) struct Lead {
     holders: BTreeMap<SetId, String>,

@@ -35,7 +35,7 @@ impl Invariant for Liveness {
             ));
         }
         for queue in QueueName::ALL {
-            // The dead-letter queue is read by nobody but the scheduler; what it could not place stays for people.
+            // Only the scheduler reads the dead-letter queue; messages that it cannot handle stay there for an operator.
             let left = last.queued[queue.index()];
             if left > 0 && queue != QueueName::Dead {
                 return Err(format!("{left} message(s) are left in `{queue}`"));

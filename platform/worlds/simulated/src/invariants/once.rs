@@ -1,4 +1,4 @@
-//! A request is executed once: every honest member tells the same outcomes for it, at the same place.
+//! A request is executed once: every honest member replies with the same outcomes for it, at the same place in the order.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::checker::{Invariant, Sent, Verdict};
 /// Set, epoch, slot, timestamp: a new worker comes with a new epoch.
 type Request = (SetId, Epoch, u8, u64);
 
-/// What was replied to each request first.
+/// The first reply to each request.
 #[derive(Debug, Default)]
 pub(super) struct Once {
     replies: BTreeMap<Request, (u64, Vec<Outcome>)>,

@@ -12,7 +12,7 @@ use crate::checker::{Invariant, Sent, Verdict};
 /// Kind of statement, epoch, view and place.
 type Place = (u8, Epoch, u32, u64);
 
-/// What was said.
+/// The content of a message, for comparison.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Said {
     Digest(Digest),

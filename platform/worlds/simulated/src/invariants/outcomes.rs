@@ -7,7 +7,7 @@ use tally_model::{Observation, Outcome, RequestId, Step};
 use crate::checker::{Invariant, Verdict};
 use crate::timeline::{Request, Sight};
 
-/// What was seen first.
+/// The first id and outcome seen for each request.
 #[derive(Debug, Default)]
 pub(super) struct Outcomes {
     first: BTreeMap<u64, (Outcome, tally_model::Instant)>,

@@ -6,7 +6,7 @@ use crate::checker::{Invariant, Sent, Verdict};
 /// sim --seeds 1000 --protocols pbft`) has less than half as many, and an endless exchange exceeds any limit.
 const MOST: u32 = 200_000;
 
-/// See the module.
+/// Limits the number of packets per second.
 #[derive(Debug)]
 pub(super) struct Restraint;
 
@@ -36,7 +36,7 @@ mod tests {
 
     use super::*;
 
-    /// As many as may be are no violation, one more is.
+    /// Exactly the limit is no violation; one packet more is.
     #[test]
     fn too_many_packets_are_too_many_at_once() {
         let packet = Packet::Busy(TaskId {

@@ -1,4 +1,4 @@
-//! What follows from a seed: a platform, a load, a schedule of faults.
+//! Derives a platform, a load and a schedule of faults from a seed.
 
 use std::time::Duration;
 
@@ -15,14 +15,14 @@ use super::fault::{Clock, Fault, FaultKind};
 use super::scenario;
 use crate::port_faults::PortFaults;
 
-/// Makes another seed of a seed.
+/// Salt that derives a separate random stream from a seed.
 const APART: u64 = 0xc10c_1e55;
-/// Another one.
+/// Salt of the random stream that chooses the dispatch mode.
 const DISPATCH: u64 = 0xd159_a7c4;
 /// Length of the safety phase.
 pub(super) const SAFETY: Duration = Duration::from_secs(6);
 
-/// See the module.
+/// The platform, load and faults of one seed.
 #[derive(Clone, Debug)]
 pub struct Draw {
     /// The seed.
@@ -33,7 +33,7 @@ pub struct Draw {
     pub requests: u64,
     /// See `requests`.
     pub every: Duration,
-    /// What is done to it, by time.
+    /// The faults, ordered by time.
     pub faults: Vec<Fault>,
 }
 
@@ -108,7 +108,7 @@ impl Draw {
         self.config.corruptible = self.faults.iter().any(wrong);
     }
 
-    /// Options from a random stream of their own, so that adding them did not change what other seeds mean.
+    /// Draws options from a separate random stream, so that they do not change the other draws of a seed.
     fn apart(&mut self, rng: &mut ChaCha8Rng, lies: bool) {
         if chance(rng, 15) {
             let count = rng.random_range(1..3);
@@ -199,7 +199,7 @@ fn config(seed: u64, protocol: Protocol, rng: &mut ChaCha8Rng) -> PlatformConfig
     }
 }
 
-/// Most by events; the report's polling and, where there are no replicas, whole expressions sometimes.
+/// Mostly event-driven dispatch; sometimes the report's polling or, without replicas, whole expressions.
 fn dispatch(protocol: Protocol, rng: &mut ChaCha8Rng) -> Dispatch {
     match rng.random_range(0..100) {
         0..10 => Dispatch::Report,

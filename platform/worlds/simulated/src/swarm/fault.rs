@@ -40,15 +40,15 @@ pub enum FaultKind {
 /// A clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Clock {
-    /// That of a pod that runs, by word.
+    /// The clock of a running pod, selected by this random number.
     Pod(u64),
-    /// That of the control plane.
+    /// The clock of the control plane.
     Control,
     /// The wall clock, which processes read when they start.
     Wall,
 }
 
-/// See the module.
+/// A fault with its start and duration.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Fault {
     /// Since the start of the load.
@@ -83,7 +83,7 @@ impl std::fmt::Display for Fault {
     }
 }
 
-/// A pod that runs, by word; the same word names the same pod in equal worlds.
+/// Selects a running pod by the random `word`; the same word selects the same pod in equal worlds.
 fn victim(world: &World, word: u64, of: impl Fn(NodeId) -> bool) -> Option<(String, NodeId)> {
     let running: Vec<_> = world
         .pods()

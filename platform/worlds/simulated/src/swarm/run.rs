@@ -22,7 +22,7 @@ const SETTLE: Duration = Duration::from_secs(30);
 const LIVENESS: Duration = Duration::from_secs(90);
 /// How far the wall clock is ahead of the world's time at first, so that it can be set back.
 const WALL: Duration = Duration::from_secs(1_000);
-/// Between two looks in that phase.
+/// The interval between checks in the liveness phase.
 const LOOK: Duration = Duration::from_millis(500);
 /// Answers that are read again at the end.
 const REREAD: usize = 32;
@@ -34,13 +34,13 @@ pub struct Report {
     pub seed: u64,
     /// The property that was violated, if any.
     pub violation: Option<Violation>,
-    /// How often each thing happened.
+    /// The coverage counters.
     pub coverage: Coverage,
     /// Equal for equal seeds.
     pub trace: String,
-    /// Entries of the agenda delivered to a machine, and turns of the platform's own.
+    /// The events delivered to all state machines, and to the platform's own.
     pub work: Work,
-    /// The most that honest members and the control plane said within one second.
+    /// The most packets that honest members and the control plane sent within one second.
     pub busiest: u32,
     /// Virtual time that passed.
     pub simulated: Duration,
@@ -173,7 +173,7 @@ fn liveness(world: &mut World) {
     }
 }
 
-/// Until every accepted request is answered, at two checks in a row.
+/// Runs until every accepted request is answered, at two checks in a row.
 fn quieten(world: &mut World, until: Instant) {
     let mut quiet = 0;
     while world.now() < until && world.violation().is_none() && quiet < 2 {
@@ -204,7 +204,7 @@ fn timeline(draw: &Draw) -> Timeline {
     }
 }
 
-/// Short expressions of all kinds; some divide by zero, some are none at all.
+/// Short expressions of all kinds; some divide by zero, some are invalid.
 fn expression(rng: &mut ChaCha8Rng) -> String {
     const SIGNS: [char; 4] = ['+', '-', '*', '/'];
     if rng.random_range(0..50) == 0 {

@@ -10,10 +10,10 @@ use super::draw::{Draw, SAFETY, chance};
 use super::fault::{Clock, Fault, FaultKind};
 use crate::port_faults::PortFaults;
 
-/// Percent of the seeds that have each.
+/// The percentage of seeds that get each scenario.
 const OFTEN: u32 = 15;
 
-/// Adds some scenarios at random. Each may change the platform's settings to come about.
+/// Adds some scenarios at random. Each may change the platform's settings so that it can occur.
 pub(super) fn add(draw: &mut Draw, rng: &mut ChaCha8Rng) {
     if chance(rng, OFTEN) {
         swizzle(draw, rng);
@@ -94,7 +94,7 @@ fn forget(draw: &mut Draw, rng: &mut ChaCha8Rng) {
     }
 }
 
-/// The wall clock is set, back or forward, by a moment or by more than anything waits, and processes are started again after it.
+/// The wall clock is set back or forward, by a moment or by more than any timeout, and processes are restarted afterwards.
 pub(super) fn set_clock(draw: &mut Draw, rng: &mut ChaCha8Rng) {
     for _ in 0..rng.random_range(1..4) {
         let power = 1 << rng.random_range(3..19_u32);
