@@ -23,7 +23,7 @@ trap 'rm -rf "$context"' EXIT
 mkdir "$context/files"
 install -D -m 0644 "$certificates" "$context/files$certificates"
 install -m 0755 "$target/release/tally" "$context/files/tally"
-# The loader looks for libraries where it does here, so each keeps its place.
+# Each library keeps its path, because the loader in the image searches the same paths as here.
 libraries=$(ldd "$target/release/tally" | grep -o '/[^ ]*' || true)
 for library in $libraries; do
   install -D -m 0755 "$(readlink -f "$library")" "$context/files$library"

@@ -1,6 +1,6 @@
-//! Golden tests of the instrument: real runs against services whose truth is known, judged by what Tally says of them.
+//! Golden tests of Tally's measurements: real runs against services with known behaviour, compared with what Tally reports.
 //!
-//! Other tests show the same of a part, or of another service:
+//! Other tests check the same for single components, or with other services:
 //!
 //! | claim | test |
 //! |---|---|
@@ -11,8 +11,8 @@
 //! | a fault of the platform without effect gives exit code 3 | `tests/chaos/faults.rs` |
 //! | a defect planted in a record gives exit code 4 | `tests/chaos/planted.rs` |
 //!
-//! A busy machine adds to every time, and by another amount each time. So a number that is not right is measured again, and a run whose
-//! generator was late is not judged.
+//! A busy machine adds a varying delay to every time. So a wrong number is measured again, and a run whose generator was late
+//! is not judged.
 
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 #![allow(clippy::print_stderr, reason = "what is skipped must be seen")]
@@ -33,13 +33,13 @@ mod times;
 use program::{Desk, Done};
 use serde_json::Value;
 
-/// How often a number may be measured until it is right.
+/// Most attempts to measure a number.
 const TRIES: usize = 5;
 /// Nanoseconds of a millisecond.
 pub(crate) const MS: f64 = 1e6;
 
-/// Plays an experiment until `judge` finds nothing wrong with what is said of its trial; fails with the last complaint. `text` makes the
-/// experiment anew, with a server that knows nothing of the last one.
+/// Plays an experiment until `judge` accepts the report of its trial; fails with the last complaint. `text` creates the
+/// experiment for each attempt, with a fresh server.
 pub(crate) fn judged(
     name: &str,
     mut text: impl FnMut(&Desk) -> String,

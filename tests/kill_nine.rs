@@ -63,7 +63,7 @@ impl<'a> Load<'a> {
         }
     }
 
-    /// Makes sure that load is on.
+    /// Makes sure that the load is running.
     fn go_on(&mut self) {
         if self.job.as_mut().is_some_and(|job| !job.has_ended()) {
             return;

@@ -123,7 +123,8 @@ fn every_rule_finds_what_is_planted() {
     }
 }
 
-/// A request decides how many pods fit and how much of a busy machine each gets, so arms with different ones compare more than policies.
+/// Resource requests decide how many pods fit and how much of a busy machine each gets, so arms with different requests would
+/// differ in more than their policy.
 #[test]
 fn workers_of_an_autoscaler_on_depth_request_what_ours_do() {
     let Some(overlays) = overlays() else { return };

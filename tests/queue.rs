@@ -20,7 +20,7 @@ use tally_ports::Queue;
 use tally_sqs::{Credentials, Sqs, SqsConfig};
 use tokio::sync::watch;
 
-/// A running server; killed with this value.
+/// A running server; killed on drop.
 struct Server {
     child: Child,
     address: String,
@@ -171,7 +171,7 @@ async fn it_ends_when_told() {
             .receive(QueueName::Inbound, 1, Duration::from_secs(20))
             .await
     });
-    // The poll has arrived when its connection is counted, besides those of this question and of the set-up.
+    // Wait until the metrics count the poll.
     while !server.get("/metrics").contains("tally_sqs_polls 1") {
         tokio::task::yield_now().await;
     }

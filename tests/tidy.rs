@@ -121,7 +121,7 @@ fn hold(reason: &str, violations: &[String]) {
     );
 }
 
-/// Every rule about the text of one file holds of every file.
+/// Every file passes all rules about single files.
 #[test]
 fn every_source_keeps_the_rules_of_the_house() {
     let files = files();
@@ -150,7 +150,7 @@ fn arrows_point_one_way() {
     );
 }
 
-/// ARCHITECTURE.md shows the allowed dependencies. `TALLY_BLESS=1` draws them anew.
+/// ARCHITECTURE.md shows the allowed dependencies. `TALLY_BLESS=1` redraws them.
 #[test]
 fn the_picture_of_the_crates_is_what_they_may_use() {
     let [from, to] = ["<!-- crates -->\n", "<!-- /crates -->\n"];

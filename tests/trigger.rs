@@ -66,7 +66,7 @@ fn up(desk: &Desk) -> (Child, State) {
     (child, state)
 }
 
-/// The scheduler of a platform, called.
+/// A client of a platform's scheduler.
 struct Scheduler {
     runtime: tokio::runtime::Runtime,
     address: String,

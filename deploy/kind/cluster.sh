@@ -24,7 +24,7 @@ tools() {
   "$here/node-image/host-setup.sh" >&2
 }
 
-# on_debian REMEDY: ends with the remedy where we cannot help ourselves.
+# on_debian REMEDY: exits with the remedy unless this is root on Debian, where missing parts can be installed.
 on_debian() {
   if [ "$(id -u)" != 0 ] || ! [ -e /etc/debian_version ]; then
     die "$1; or run this as root on Debian 12, where it makes all it needs from Debian's packages"
@@ -38,7 +38,7 @@ made() {
   docker image ls --format '{{.Repository}}:{{.Tag}}' "$made_image" | grep -v -- '-plain$' | sort -V | tail -n1
 }
 
-# make_image: one made here from packages.
+# make_image: builds a node image from packages.
 make_image() {
   on_debian "kind's node image cannot be pulled: set TALLY_KIND_NODE_IMAGE to one you have"
   say "no node image to be had: making one from packages"
@@ -123,9 +123,9 @@ ready() {
   fi
 }
 
-# refuse_unserved: a packet to a service that nobody serves at the moment must not leave the node. Without this a connection that is
-# opened between two changes of kube-proxy's rules goes to the default route, and where a proxy there answers for every address
-# the API server keeps it, and takes the proxy's 404 for those of the aggregated API from then on.
+# refuse_unserved: a packet to a service without endpoints must not leave the node. Otherwise a connection that is
+# opened between two changes of kube-proxy's rules takes the default route. If a proxy there answers for every address,
+# the API server keeps that connection, and from then on takes the proxy's 404s for answers of the aggregated API.
 refuse_unserved() {
   local control="$name-control-plane" range node chain
   range=$(docker exec "$control" grep -oP -- '--service-cluster-ip-range=\K[^ ,]+' /etc/kubernetes/manifests/kube-apiserver.yaml) || return 0

@@ -60,7 +60,7 @@ fn a_disk_that_fails_loses_nothing_that_was_accepted() {
     desk.is_deserted();
 }
 
-/// The same loss of power with a disk that says too early that things are safe: accepted requests are lost, and the run says so.
+/// The same loss of power with a disk that confirms syncs too early: accepted requests are lost, and the run reports it.
 #[test]
 fn a_disk_that_lies_is_found_out() {
     let _turn = turn();

@@ -3,7 +3,7 @@
 use super::faults::verified;
 use super::program::{Desk, turn};
 
-/// Only sums: the other sets have nothing to say.
+/// Only sums, so the other sets send no messages.
 const SUMS: &str = r#"
 version = 1
 name = "lies"
@@ -52,7 +52,7 @@ fn a_liar_costs_no_answer() {
     desk.is_deserted();
 }
 
-/// Who has nothing to say cannot lie, and that proves nothing.
+/// A replica that sends no messages cannot lie, so such a fault proves nothing.
 #[test]
 fn a_lie_that_nobody_was_told_is_no_pass() {
     let _turn = turn();

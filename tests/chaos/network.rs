@@ -3,7 +3,7 @@
 use super::faults::{ledgers, verified};
 use super::program::{Desk, turn};
 
-/// Only sums: the other sets have nothing to say.
+/// Only sums, so the other sets send no messages.
 const SUMS: &str = r#"
 version = 1
 name = "network"
@@ -58,7 +58,7 @@ fn a_broken_network_costs_no_answer() {
     desk.is_deserted();
 }
 
-/// A fault that hurt no message proves nothing.
+/// A fault that affected no message proves nothing.
 #[test]
 fn a_network_fault_that_nobody_felt_is_no_pass() {
     let _turn = turn();

@@ -76,7 +76,7 @@ impl Defect {
                         let certificate = &mut lines[3].tasks[0].certificate;
                         let text = certificate.take().unwrap();
                         if matches!(self, Self::ForgedCertificate) {
-                            // The last digits are of a signature.
+                            // The last digits belong to a signature.
                             let end = if text.ends_with('0') { "1" } else { "0" };
                             *certificate = Some(format!("{}{end}", &text[..text.len() - 1]));
                         }

@@ -156,7 +156,7 @@ fn agents_where_none_can_be_are_refused() {
     assert!(desk.directories("runs").is_empty());
 }
 
-/// Agents of a service get its table and variables, send each request once, and what they saw acknowledged is asked for again.
+/// Agents that load a service get its table and variables and send each request once; acknowledged writes are read back.
 #[test]
 fn agents_load_a_service() {
     let server = Answering::on("127.0.0.1:0", |request| {

@@ -25,7 +25,7 @@ fn stored_with(protocol: &str) -> Desk {
     desk
 }
 
-/// The record of a run whose writer is gone without a word.
+/// Changes the record to that of a run whose process was killed.
 fn is_killed(desk: &Desk) {
     change(desk, "run.json", |run| {
         run["status"] = "running".into();

@@ -1,10 +1,11 @@
-//! Faults of the way to a service, and of the user's own: felt as they were put in, with proof, and none of them a pass without it.
+//! Tests network faults in front of a service, and the user's own faults: each has the configured effect, and no run passes
+//! without proof of it.
 
 use super::answering::{Answering, response};
 use super::program::{Desk, turn};
 use super::service::{are_there, blocks, run};
 
-/// A newcomer puts the server of the page far away and reads that distance.
+/// The manual's example adds latency to its server, and the run measures that latency.
 #[test]
 fn a_server_is_as_far_away_as_the_page_puts_it() {
     if !are_there(&["python3"]) {
@@ -18,7 +19,7 @@ fn a_server_is_as_far_away_as_the_page_puts_it() {
     assert!(done.out.contains("were held up"), "{}", done.out);
 }
 
-/// 50 ms put in are 50 ms more, two seconds of silence are two seconds, and nothing is lost by either.
+/// An injected delay of 50 ms adds 50 ms, an outage of two seconds is measured as two seconds, and neither loses data.
 #[test]
 fn etcd_is_late_by_what_was_put_in() {
     if !are_there(&["etcd"]) {
@@ -28,7 +29,7 @@ fn etcd_is_late_by_what_was_put_in() {
     run(&Desk::new(), "far", &[]).expect_of_run(0);
 }
 
-/// What comes between two programs is felt by whoever asks the first.
+/// A fault between two programs affects the clients of the first.
 #[test]
 fn a_store_is_cut_off_from_its_front() {
     if !are_there(&["redis-server", "webdis"]) {
@@ -39,7 +40,7 @@ fn a_store_is_cut_off_from_its_front() {
     assert!(done.out.contains("cut#3"), "{}", done.out);
 }
 
-/// A fault that has no proof, and one that no connection was there to feel, leave the question open.
+/// A fault without proof, and one that affected no connection, make the run inconclusive.
 #[test]
 fn a_fault_that_is_not_proven_is_inconclusive() {
     if !are_there(&["python3"]) {
@@ -68,7 +69,8 @@ fn a_fault_that_is_not_proven_is_inconclusive() {
     }
 }
 
-/// A service that Tally did not start suffers every fault that needs no program. Its status 503 is an outage.
+/// A service that Tally did not start supports every fault that needs no control of its process. Status 503 counts as an
+/// outage.
 #[test]
 fn a_service_behind_a_url_suffers_faults() {
     let _turn = turn();
@@ -101,7 +103,7 @@ fn a_service_behind_a_url_suffers_faults() {
         .expect(2);
 }
 
-/// A majority and a named member of the platform are hit in turns. A turn that comes before the repair is left out.
+/// A majority and a named member of the platform are hit in turns. A turn that is due before the repair is skipped.
 #[test]
 fn faults_of_a_schedule_never_overlap() {
     let desk = Desk::new();

@@ -6,7 +6,7 @@ use std::path::Path;
 use super::SMALL;
 use super::program::{Desk, Done};
 
-/// How a flag is seen to act.
+/// How a flag is shown to have an effect.
 enum Proof {
     /// The same command with and without these arguments gives different results.
     Changes(&'static [&'static str], &'static [&'static str]),

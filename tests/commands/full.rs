@@ -44,7 +44,7 @@ fn a_trial_whose_disk_is_full_ends_with_5_and_leaves_nothing() {
     let desk = Desk::new();
     let mut job = limited(&desk, None, &["--set", "phases.measure=3s"])
         .stdout(Stdio::null())
-        // A pipe has no size.
+        // The limit on file sizes does not apply to a pipe.
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();

@@ -1,4 +1,4 @@
-//! gRPC services: loaded by one line, killed, and asked for what they acknowledged; and what cannot be called.
+//! Tests gRPC services: `tally load`, kills, reading back acknowledged writes, and errors for invalid calls.
 
 use std::path::Path;
 
@@ -6,8 +6,8 @@ use super::answering::{Answering, response};
 use super::program::{Desk, Done, service_turn};
 use super::{service, shop};
 
-/// The server that the other tests start: they run this program with this test alone, and tell it a port. Without one there is nobody to
-/// serve.
+/// The server for the other tests: they run this test binary with only this test, and pass it a port. Without a port it does
+/// nothing.
 #[test]
 fn serves() {
     let value = |name| std::env::var(name).ok();
@@ -47,7 +47,8 @@ environment = {{ ORDERS_PORT = "{{{{ port }}}}", ORDERS_FILE = "{{{{ folder }}}}
     desk.write("orders.toml", &text)
 }
 
-/// A server that writes down what it acknowledged passes; one that does so in hundreds has lost orders, which are named.
+/// A server that stores each order before acknowledging it passes; one that stores them in batches of a hundred loses orders,
+/// which are named.
 #[test]
 fn lost_orders_are_found() {
     let _turn = service_turn();
@@ -62,7 +63,7 @@ fn lost_orders_are_found() {
     assert!(done.out.contains(" 0 lost"), "{}", done.out);
 }
 
-/// Nobody needs a file if the server tells its methods, also if it is only started for the trial.
+/// No `.proto` file is needed if the server supports reflection, also if it is only started for the trial.
 #[test]
 fn a_server_is_asked_for_its_methods() {
     let _turn = service_turn();
@@ -86,7 +87,7 @@ fn a_server_is_asked_for_its_methods() {
     desk.is_deserted();
 }
 
-/// Whoever is refused reads why, in the words of the server.
+/// A refused call is reported with the server's message.
 #[test]
 fn a_refusal_has_its_reason() {
     let _turn = service_turn();
@@ -153,7 +154,7 @@ fn a_run_keeps_what_its_service_imports() {
     assert!(told.contains(" 0 lost"), "{told}");
 }
 
-/// `tally load` of a method; what comes behind `more` are flags.
+/// Runs `tally load` on a method, with the extra flags `more`.
 fn call(desk: &Desk, url: &str, more: &[&str]) -> Done {
     let words = [
         "load",
@@ -168,7 +169,7 @@ fn call(desk: &Desk, url: &str, more: &[&str]) -> Done {
     desk.tally(&[&words, more].concat())
 }
 
-/// Everything that cannot be called is told before anything is sent, with its name and what there is instead.
+/// An invalid call is reported before anything is sent, with its name and the alternatives.
 #[test]
 fn what_cannot_be_called_is_told() {
     let desk = Desk::new();
@@ -206,7 +207,7 @@ fn what_cannot_be_called_is_told() {
     assert!(server.asked().is_empty());
 }
 
-/// A server of HTTP/1.1 is not taken for one that is not there.
+/// An HTTP/1.1 server is not mistaken for an unreachable one.
 #[test]
 fn a_server_of_another_version_is_told() {
     let desk = Desk::new();

@@ -18,7 +18,7 @@ const RECORDED: &str = r#"{"log": {"version": "1.2", "entries": [
   "postData": {"mimeType": "application/json", "text": "{\"sku\": 7,\n \"tpl\": \"{{x}}\"}"}},
  "response": {"status": 201}}]}}"#;
 
-/// A server that answers only who has the cookie.
+/// A server that answers only requests with the cookie.
 fn shop() -> Answering {
     Answering::on("127.0.0.1:0", |request| {
         let known = request.to_lowercase().contains("\r\ncookie: id=it's\r\n");

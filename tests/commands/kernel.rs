@@ -11,7 +11,7 @@ use super::program::{Desk, turn};
 
 /// Calls of Linux 5.1 and later, which have the same numbers everywhere. RHEL 8 has 4.18, Debian 11 and Ubuntu 20.04 lack those from 5.11 on.
 const NEWER: std::ops::Range<i64> = 424..480;
-/// What a kernel says to a call that it does not know.
+/// The error number for an unknown system call.
 const ENOSYS: u32 = 38;
 
 /// A whole run needs no system call that Linux 4.18 lacks.

@@ -1,17 +1,17 @@
-//! `tally load` against servers as there are: that redirect, compress, answer at length, or are none.
+//! Tests `tally load` against servers that redirect, compress, send long answers, or do not exist.
 
 use std::io::Write as _;
 
 use super::answering::{Answering, response};
 use super::program::{Desk, Done, service_turn};
 
-/// A second of load; what comes behind `more` are flags.
+/// Runs a second of load, with the extra flags `more`.
 fn load(desk: &Desk, url: &str, more: &[&str]) -> Done {
     let words = ["load", url, "--rate", "20/s", "--for", "1s"];
     desk.tally(&[&words, more].concat())
 }
 
-/// A redirect is the answer, or followed if that is asked for; one that leads to another server is not.
+/// A redirect counts as the answer, or is followed on request; a redirect to another server is not followed.
 #[test]
 fn redirects_are_followed_when_asked() {
     let _turn = service_turn();
@@ -37,7 +37,7 @@ fn redirects_are_followed_when_asked() {
     assert!(elsewhere.asked().is_empty());
 }
 
-/// Another server can be asked by the name of the first; so can one on the newer version of IP.
+/// `--connect-to` sends requests to another server under the name of the first; IPv6 servers are reached too.
 #[test]
 fn a_server_is_reached_by_any_name() {
     let _turn = service_turn();
@@ -68,7 +68,7 @@ fn a_server_is_reached_by_any_name() {
     load(&desk, &format!("http://localhost:{}/", newer.address.port()), &[]).expect_of_run(0);
 }
 
-/// Checks see what the server means, however it is packed; what is too long or damaged is told as that.
+/// Checks see the decoded body, however it is compressed; one that is too long or damaged is reported as such.
 #[test]
 fn answers_are_read_as_they_are_meant() {
     let _turn = service_turn();
@@ -98,7 +98,7 @@ fn answers_are_read_as_they_are_meant() {
     desk.tally(&["run", &file, "--set", longer]).expect_of_run(0);
 }
 
-/// What cannot be meant is told with its place before the service is asked anything.
+/// Invalid input is reported with its position before any request is sent.
 #[test]
 fn bad_input_is_told_with_its_place() {
     let desk = Desk::new();
@@ -136,7 +136,7 @@ fn bad_input_is_told_with_its_place() {
     assert!(server.asked().is_empty());
 }
 
-/// Who does not answer is named, with how often that was tried. The port is held by this test, which does not listen on it.
+/// An unreachable server is named, with the number of attempts. This test holds the port without listening on it.
 #[test]
 fn a_server_that_is_not_there_is_named() {
     let _turn = service_turn();
@@ -161,7 +161,7 @@ fn a_server_that_is_not_there_is_named() {
     drop(held);
 }
 
-/// A run is taken away as Markdown or for Prometheus; what is printed is complete.
+/// A run can be exported as Markdown or for Prometheus, and the output is complete.
 #[test]
 fn a_run_is_printed_in_other_formats() {
     let _turn = service_turn();
@@ -221,7 +221,7 @@ fn a_program_is_not_started_on_the_port_of_another() {
     assert!(other.asked().is_empty());
 }
 
-/// `timeout` holds for Tally's own questions too: whether the service is ready, and whether it kept a write.
+/// `timeout` applies to Tally's own requests too: the readiness check, and reading back writes.
 #[test]
 fn a_slow_service_is_ready_and_read_back() {
     let _turn = service_turn();

@@ -359,7 +359,7 @@ fn a_broken_environment_ends_with_5() {
     assert!(desk.members().is_empty());
 }
 
-/// Of a platform of another user it is said whose it is and what to do, not only that something is denied.
+/// For a platform of another user, the error names the owner and the remedy, not only that access is denied.
 #[test]
 fn a_platform_of_somebody_else_is_called_that() {
     use std::os::unix::fs::PermissionsExt as _;
@@ -368,7 +368,7 @@ fn a_platform_of_somebody_else_is_called_that() {
         eprintln!("not root, so there is nobody else to be: NOT tested here");
         return;
     }
-    // Where everybody may go, unlike the folders of other tests.
+    // A folder that all users can enter, unlike those of other tests.
     let open = tempfile::tempdir().unwrap();
     let allow = |path: &std::path::Path, mode| {
         std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).unwrap();

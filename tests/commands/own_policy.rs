@@ -43,7 +43,7 @@ fn the_autoscaler_of_the_manual_decides() {
     assert!(done.out.contains("program"), "{}", done.out);
 }
 
-/// Claim: one that breaks down leaves the platform at work, and the report says what became of it.
+/// Claim: if the autoscaler fails, the platform keeps working, and the report says what happened.
 #[test]
 fn an_autoscaler_that_breaks_down_is_told() {
     let _turn = turn();
@@ -63,7 +63,7 @@ fn an_autoscaler_that_breaks_down_is_told() {
     );
 }
 
-/// Claim: a program that is not there, or that nobody may run, is refused before anything starts, by name.
+/// Claim: a missing or non-executable program is refused by name before anything starts.
 #[test]
 fn an_autoscaler_that_cannot_run_is_refused() {
     let desk = Desk::new();

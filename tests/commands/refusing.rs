@@ -42,7 +42,7 @@ fn odd_file_names_are_only_names() {
         &["explain", "\u{1b}[2J"],
     ] {
         let done = desk.tally(arguments).expect(2);
-        // What clap says itself leaves escapes out.
+        // clap's own messages drop escape characters.
         let is_shown = done.err.contains("\\u{1b}") || arguments.len() == 1;
         assert!(
             !done.err.contains('\u{1b}') && is_shown,
@@ -177,7 +177,7 @@ fn up_leaves_nothing_that_nobody_finds() {
     desk.tally(&["down"]).expect(0);
 }
 
-/// The files that an experiment names are looked through, too; what only who runs it has may be missing.
+/// The files that an experiment names are validated too; environment variables that only the run needs may be unset.
 #[test]
 fn the_files_of_an_experiment_are_validated() {
     let desk = Desk::new();

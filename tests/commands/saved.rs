@@ -7,7 +7,7 @@ const INVOCATIONS: &str =
     "HashFunction,HashApp,HashOwner,minute_1,minute_2\nfa,aa,oa,100,1\nfb,ab,ob,200,5\n";
 const DURATIONS: &str = "HashFunction,HashApp,HashOwner,Count,Average\nfa,aa,oa,3,5000\nfb,ab,ob,3,5000\n";
 
-/// What Windows calls Unicode.
+/// Encodes as UTF-16, which Windows calls Unicode.
 fn utf_16(text: &str) -> Vec<u8> {
     let marked = format!("\u{feff}{text}");
     marked.encode_utf16().flat_map(u16::to_le_bytes).collect()

@@ -11,7 +11,8 @@ fn root() -> std::path::PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
-/// Whether programs are there; says so if not. None is run: webdis takes any argument for a file and serves.
+/// Whether the programs are installed; prints a note if not. None is run: webdis takes any argument for a file, and starts
+/// serving.
 pub(crate) fn are_there(programs: &[&str]) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let is_missing =
@@ -71,7 +72,7 @@ fn etcd_keeps_what_it_acknowledged() {
     assert!(done.out.contains(" 0 lost"), "{}", done.out);
 }
 
-/// A service that names what it makes is asked for these names; one that names nothing is told from it.
+/// Ids that a service returns are captured and read back; if it returns none, the report says that there is nothing to capture.
 #[test]
 fn what_an_answer_names_is_asked_for() {
     let links = |named: bool| {
@@ -79,7 +80,7 @@ fn what_an_answer_names_is_asked_for() {
             let line = request.lines().next().unwrap_or_default().to_owned();
             let number = request.rsplit('#').next().unwrap_or_default();
             match line.strip_prefix("GET /links/k%2F") {
-                // One of them is forgotten.
+                // The server has lost one of the links.
                 Some(rest) if rest.starts_with("7 ") => response("404 Not Found", "", b""),
                 Some(rest) => {
                     let number = rest.split(' ').next().unwrap_or_default();
@@ -234,7 +235,7 @@ fn nothing_of_a_service_stays() {
     let mut job = desk.start(&["run", &file]);
     job.says("load ");
     assert!(inside(&desk).len() >= 5, "{:?}", inside(&desk));
-    // Signals that come at once are one.
+    // Signals in quick succession can merge into one.
     until("its end", || {
         send(job.process(), Signal::INT);
         job.has_ended().then_some(())
@@ -275,7 +276,7 @@ fn a_line_loads_a_service() {
     assert!(nobody.err.contains("tries"), "{}", nobody.err);
 }
 
-/// A port that nobody has a moment ago.
+/// A port that was free a moment ago.
 fn free_port() -> u16 {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     listener.local_addr().unwrap().port()

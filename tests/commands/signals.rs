@@ -85,7 +85,7 @@ fn the_first_signal_ends_the_run_and_keeps_the_record() {
     }
 }
 
-/// Whoever waits for a service that never comes can end that with one signal.
+/// One signal ends the wait for a service that never comes up.
 #[test]
 fn a_signal_ends_the_wait_for_a_service() {
     const NEVER: &str = "version = 1\nname = \"never\"\nphases = { measure = \"1s\" }\n\
@@ -168,7 +168,7 @@ fn an_interrupted_calc_leaves_nothing() {
 #[test]
 fn an_orphan_does_not_begin() {
     let desk = Desk::new();
-    // Whoever runs this test, it is not the first process.
+    // Process 1 is never the real parent here.
     let config = tally_local::SupervisorConfig {
         data: desk.path("orphan"),
         platform: tally_model::PlatformConfig::default(),

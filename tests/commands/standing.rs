@@ -50,7 +50,7 @@ fn a_harness_that_stood_still_is_no_slow_platform() {
     desk.is_deserted();
 }
 
-/// Of no requests none is lost, and that is no pass.
+/// With no requests nothing is lost, but the run does not pass.
 #[test]
 fn nothing_holds_of_nothing() {
     let desk = Desk::new();

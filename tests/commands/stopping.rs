@@ -41,7 +41,7 @@ for = "2s"
 /// inconclusive.
 const NEVER: [&str; 2] = ["wrong > 0", "p50(latency) < 1us"];
 
-/// Ends with `code`; what was recorded.
+/// Runs an experiment that must end with `code`; returns its output and what was recorded.
 fn stopped(desk: &Desk, expectation: &str, target: &str, code: i32) -> (Done, Vec<Value>) {
     let file = desk.write("long.toml", &format!("{LONG}{expectation}"));
     let done = desk
@@ -57,7 +57,7 @@ fn report(done: &Done) -> Value {
     done.json()["experiments"][0]["report"].clone()
 }
 
-/// What it warns of first.
+/// The first warning of the report.
 fn warning(done: &Done) -> String {
     report(done)["warnings"][0]["text"].as_str().unwrap().to_owned()
 }

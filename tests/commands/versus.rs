@@ -34,7 +34,7 @@ that = "lost == 0 && wrong == 0"
 when = "always"
 "#;
 
-/// A service that is not there is missed once, not in every trial.
+/// A service that cannot start is reported once, not in every trial.
 #[test]
 fn an_arm_that_cannot_start_ends_the_comparison() {
     const MISSING: &str = "version = 1\nname = \"missing\"\ntrials = 6\nphases = { measure = \"1s\" }\n\
@@ -151,7 +151,8 @@ fn a_live_arm_changes_the_experiment_for_all() {
     );
 }
 
-/// Two arms give one directory with a page. Comparing the stored runs again gives the same bytes, but for the ways to their pages.
+/// Two arms give one directory with a page. Comparing the stored runs again gives the same bytes, except for the links to their
+/// pages.
 #[test]
 fn a_comparison_can_be_made_again() {
     let desk = Desk::new();
@@ -205,7 +206,8 @@ fn too_few_sets(desk: &Desk) -> String {
     )
 }
 
-/// Terminal, page, Markdown and JSON say on which arm an expectation failed, with the value and the way to the page of the trial.
+/// Terminal, page, Markdown and JSON say on which arm an expectation failed, with the value and a link to the page of the
+/// trial.
 #[test]
 fn a_comparison_names_the_arm_that_failed() {
     let desk = Desk::new();
@@ -233,7 +235,7 @@ fn a_comparison_names_the_arm_that_failed() {
         .unwrap();
     let folder = desk.path("runs/comparisons/latest");
     assert!(folder.join(way).is_file(), "{way}");
-    // The page writes `/` in attributes as a reference.
+    // The page escapes `/` in attributes as a character reference.
     let page = |folder: &std::path::Path| {
         let page = std::fs::read_to_string(folder.join("comparison.html")).unwrap();
         page.replace("&#x2f;", "/")
@@ -265,7 +267,7 @@ fn a_comparison_names_the_arm_that_failed() {
     assert!(desk.path("else/where").join(way).is_file(), "{way}");
 }
 
-/// Every arm is a suite, with a case per expectation; arms that cannot be played leave no verdict of before.
+/// Every arm is a suite, with a case per expectation; if the arms cannot be played, an error replaces the earlier verdicts.
 #[test]
 fn a_comparison_writes_a_suite_per_arm() {
     let desk = Desk::new();
@@ -289,7 +291,7 @@ fn a_comparison_writes_a_suite_per_arm() {
     );
 }
 
-/// Without names, the newest comparison is shown, or a newer run beside the one of the same experiment before it.
+/// Without names, `compare` shows the newest comparison, or compares a newer run with the previous run of the same experiment.
 #[test]
 fn compare_alone_takes_what_was_run_last() {
     let desk = Desk::new();

@@ -1,4 +1,4 @@
-//! A set that lost more replicas than it can answers nobody until it is made up for, by the platform's own record.
+//! A set that lost more replicas than it tolerates answers nothing until the platform records its repair.
 
 use serde_json::Value;
 use tally_capture::{FrameDecoder, FrameReader, HistoryLine, parse_line, split_lines};
@@ -67,7 +67,8 @@ fn longest_gap(times: &[u64]) -> (f64, f64) {
     (gap as f64 / MS, end as f64 / MS)
 }
 
-/// When the platform last noted before `end` that a set was made up for: it is ready, has new members, or answers for the first time.
+/// When the platform last recorded the repair of a set before `end`: it is ready, has new members, or answers for the first
+/// time.
 fn repaired(desk: &Desk, end: f64) -> f64 {
     let events = std::fs::read_to_string(desk.path("runs/outage/latest/trials/0001/events.jsonl")).unwrap();
     let events = events
@@ -81,7 +82,8 @@ fn repaired(desk: &Desk, end: f64) -> f64 {
     times.filter(|at| *at <= end).fold(0.0, f64::max)
 }
 
-/// Clients wait for as long as the platform itself put no answer together, and that ends when it notes that a set serves again.
+/// The outage that clients see is as long as the gap in the platform's own answers, and ends when the platform records that a
+/// set serves again.
 #[test]
 fn two_of_four_replicas_are_missed_until_they_are_made_up_for() {
     let _turn = turn_alone();

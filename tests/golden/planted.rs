@@ -1,4 +1,4 @@
-//! A service that forgets and changes what it acknowledged is found out, to the last order.
+//! If a service loses or changes acknowledged orders, every one of them is detected.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -12,7 +12,7 @@ use super::program::{Desk, turn_alone};
 const FORGOTTEN: [u64; 3] = [7, 21, 40];
 const CHANGED: [u64; 2] = [11, 30];
 
-/// Three orders are forgotten and two are changed: as many are lost and wrong, and the exit code is 4.
+/// Three orders are forgotten and two are changed: three count as lost and two as wrong, and the exit code is 4.
 #[test]
 fn every_planted_loss_is_counted() {
     let _turn = turn_alone();

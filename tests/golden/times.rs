@@ -1,4 +1,4 @@
-//! Delays, stops and frozen seconds read as long as they were.
+//! Delays, pauses and freezes are measured with their true length.
 
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
@@ -7,7 +7,7 @@ use super::answering::{Answering, response};
 use super::program::turn_alone;
 use super::{MS, close, judged, latency};
 
-/// 50 ms put into the way are 50 ms more at the median. It may be off by as much as the same machine made it without the fault.
+/// An injected delay of 50 ms adds 50 ms to the median. The tolerance is the noise measured without the fault.
 #[test]
 fn a_delay_reads_as_long_as_it_is() {
     let _turn = turn_alone();
@@ -39,8 +39,8 @@ fn a_delay_reads_as_long_as_it_is() {
     );
 }
 
-/// A server that stands still for a second is asked as often as before. So whoever was due at its beginning waited a second, whoever was due
-/// at its end not at all, and everybody else in between: the p-th percentile is p hundredths of a second.
+/// A server that freezes for a second gets requests at the same rate as before. So a request due at the start of the freeze
+/// waits a second, one due at its end not at all, and the others in between: the p-th percentile is p hundredths of a second.
 #[test]
 fn a_frozen_second_gives_the_closed_form() {
     const RATE: u64 = 100;
@@ -67,7 +67,7 @@ fn a_frozen_second_gives_the_closed_form() {
         )
     };
     judged("frozen", text, |_, trial| {
-        // Whoever was due last waited for a hundredth of the second, and for as long as this machine was late.
+        // The last request due waited for a hundredth of a second, plus the delay of this machine.
         let noise = latency(trial, "steady", "min") - 1_000.0 / RATE as f64;
         for (which, share) in [
             ("p50", 0.5),
@@ -89,7 +89,7 @@ fn a_frozen_second_gives_the_closed_form() {
     });
 }
 
-/// A server that writes down when it answered.
+/// A server that logs when it answered.
 const WRITING: &str = r#"
 import http.server, sys, time
 
@@ -111,7 +111,7 @@ http.server.ThreadingHTTPServer.request_queue_size = 1024
 http.server.ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Writing).serve_forever()
 "#;
 
-/// A program that is stopped for ten seconds answers nobody for ten seconds: as long as its own notes say.
+/// A program that is paused for ten seconds has a measured outage of ten seconds, as its own log confirms.
 #[test]
 fn a_stop_reads_as_long_as_the_program_noted() {
     if std::process::Command::new("python3").arg("-V").output().is_err() {

@@ -33,7 +33,7 @@ const REPLICA: End = end("replica", "tally-workers", "replica");
 /// Outside the platform: a client, or the API server.
 const OUTSIDE: End = end("outside", "", "");
 
-/// What must be possible.
+/// Connections that must be allowed.
 const EDGES: &[(&End, &End, u16)] = &[
     (&OUTSIDE, &GATEWAY, 8080),
     (&AGENT, &GATEWAY, 8080),
@@ -53,7 +53,7 @@ const EDGES: &[(&End, &End, u16)] = &[
 /// from there to the stores.
 const ASKING: &[(&End, &End, u16)] = &[(&OUTSIDE, &METRICS, 6443), (&METRICS, &ETCD, 2379)];
 
-/// What must not.
+/// Connections that must be blocked.
 const WALLS: &[(&End, &End, u16)] = &[
     (&WORKER, &ETCD, 2379),
     (&WORKER, &QUEUE, 9324),
@@ -127,7 +127,7 @@ pub(crate) fn violations(rendered: &Rendered) -> Vec<String> {
     found
 }
 
-/// A connection needs leave to go out and leave to come in.
+/// A connection must be allowed by both egress and ingress rules.
 fn open(rendered: &Rendered, from: &End, to: &End, port: u16) -> bool {
     let one_way = |me: &End, other: &End, direction: &str, key: &str, side: &str| {
         if me.namespace.is_empty() {

@@ -76,7 +76,7 @@ pub(crate) fn overlays() -> Option<Vec<Rendered>> {
 
 /// The command that renders a folder.
 fn kustomize() -> Option<&'static [&'static str]> {
-    // A component is what older versions do not know.
+    // Probe with an overlay that has a component, which older versions do not support.
     let probe = deploy().join("kind/overlays/scaling-hpa-cpu");
     [&["kubectl", "kustomize"][..], &["kustomize", "build"]]
         .into_iter()

@@ -24,7 +24,7 @@ fn wanted(overlay: &str) -> BTreeSet<String> {
     rights.iter().map(|right| (*right).to_owned()).collect()
 }
 
-/// What differs from the table, and what no table may hold.
+/// Rights that differ from the table, and rights that are never allowed.
 pub(crate) fn violations(rendered: &Rendered) -> Vec<String> {
     let mut given = BTreeSet::new();
     for kind in ["RoleBinding", "ClusterRoleBinding"] {

@@ -240,7 +240,7 @@ fn images(rendered: &Rendered) -> Vec<String> {
     for (name, pod) in rendered
         .pods()
         .iter()
-        // Whoever makes pods of these puts its own image in.
+        // The program that creates pods from these templates sets the image.
         .filter(|(name, _)| !name.ends_with("/worker-pod") && !name.ends_with("/agent-pod"))
     {
         for container in pod["spec"]["containers"].as_array().into_iter().flatten() {

@@ -9,14 +9,14 @@ use tally_model::{MemberRole, NodeId, Operation, PodPhase, SetId, SetRecord, Set
 
 use super::program::{Desk, send, until};
 
-/// Who is to be killed.
+/// The kind of process to kill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Prey {
     ControlPlane,
     Member(MemberRole),
 }
 
-/// The hand, and the platform it reaches into.
+/// Kills processes of one platform.
 pub(crate) struct Killer {
     state: State,
     operator: Operator,

@@ -14,10 +14,10 @@ use serde_json::Value;
 
 /// The longest that a test waits for an event; far more than a busy machine needs.
 const PATIENCE: Duration = Duration::from_mins(2);
-/// Between two looks at something that cannot be waited on.
+/// The polling interval for conditions that have no event.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Places that are free, and the signal that one was given back.
+/// A counting semaphore: the free slots, and the signal that one was released.
 type Places = (Mutex<u32>, Condvar);
 
 /// Platforms at a time. Each has two dozen processes, which mostly wait.
@@ -26,7 +26,7 @@ const PLATFORMS: u32 = 3;
 static PLATFORM_TURNS: Places = (Mutex::new(PLATFORMS), Condvar::new());
 static SERVICE_TURNS: Places = (Mutex::new(3), Condvar::new());
 
-/// Places that are taken until this is dropped.
+/// Slots that are held until this is dropped.
 pub(crate) struct Turn(&'static Places, u32);
 
 fn take(places: &'static Places, count: u32) -> Turn {
@@ -42,7 +42,7 @@ pub(crate) fn turn() -> Turn {
     take(&PLATFORM_TURNS, 1)
 }
 
-/// Plays all cases, each with a platform of its own, as many at a time as may be.
+/// Plays all cases, each with a platform of its own, as many at a time as there are slots.
 pub(crate) fn in_turns<T: Send>(cases: impl IntoIterator<Item = T>, play: impl Fn(T) + Sync) {
     std::thread::scope(|scope| {
         for case in cases {
@@ -206,7 +206,7 @@ pub(crate) struct Member {
     pub(crate) process: u32,
 }
 
-/// Where a test works.
+/// The working folder of a test.
 pub(crate) struct Desk {
     folder: tempfile::TempDir,
     jobs: std::cell::Cell<u32>,

@@ -1,5 +1,5 @@
-//! A gRPC server that takes orders, made with `tonic`. It writes them down at once, or (`LOSSY`) in hundreds: what it acknowledged in
-//! between is gone when it is killed.
+//! A gRPC server that takes orders, made with `tonic`. It stores them at once, or (`LOSSY`) in batches of a hundred, so that a
+//! kill loses the orders acknowledged since the last batch.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -105,7 +105,7 @@ impl Shop {
         order.ok_or_else(|| Status::not_found(format!("no order {}", asked.key)))
     }
 
-    /// Writes everything down.
+    /// Saves all orders to the file.
     fn write_down(&self, orders: &BTreeMap<String, Order>) -> std::io::Result<()> {
         let new = self.file.with_extension("new");
         let mut lines = Vec::new();
@@ -171,7 +171,7 @@ impl Service<http::Request<Body>> for Shop {
     }
 }
 
-/// [`PROTO`], and what comes with every compiler.
+/// Resolves [`PROTO`] and protobuf's well-known files.
 #[derive(Debug)]
 struct Described;
 
@@ -185,7 +185,7 @@ impl FileResolver for Described {
     }
 }
 
-/// Serves at `address` until it is killed. Whoever asks is told its methods.
+/// Serves at `address`, with reflection, until it is killed.
 pub(crate) fn serve(address: SocketAddr, file: &Path, lossy: bool) {
     let shop = Shop::open(file, lossy);
     let runtime = tokio::runtime::Runtime::new().unwrap();

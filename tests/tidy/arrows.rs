@@ -85,7 +85,7 @@ pub(crate) const ARROWS: &[(&str, &[&str])] = &[
     ),
     // The harness may use the platform, never the other way round.
     ("tally-request", &[]),
-    // Of the record it uses the list of metrics, which has their computation beside their names.
+    // From `tally-capture` it uses the list of metrics, which holds both their names and their computation.
     (
         "tally-plan",
         &[

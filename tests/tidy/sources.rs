@@ -6,7 +6,7 @@ use super::File;
 pub(crate) struct Rule {
     /// What is demanded.
     pub(crate) name: &'static str,
-    /// Why.
+    /// The reason for the rule.
     pub(crate) reason: &'static str,
     /// Every place where a file violates it.
     pub(crate) violations: fn(&File) -> Vec<String>,

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # An image of a service that is not ours:  tests/workload/image.sh [TAG]     (default checkout:1)
 #
-# nginx from Debian's package, which packs every answer anew and so burns processor by request. Needs Debian and Docker, no registry.
+# nginx from Debian's package, which compresses every response and so uses CPU per request. Needs Debian and Docker, no
+# registry.
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -25,7 +26,7 @@ ldd "$image/usr/sbin/nginx" | grep -o '/[^ ]*' | while read -r library; do
   mkdir -p "$image$(dirname "$library")"
   cp -L "$library" "$image$library"
 done
-# 128 KiB of text that packs slowly, the same everywhere.
+# 128 KiB of text that is slow to compress, the same everywhere.
 awk 'BEGIN { srand(42); for (i = 0; i < 16384; i++) printf "%07x\n", rand() * 268435456 }' >"$image/srv/index.html"
 docker build --quiet --tag "$tag" --file - "$image" >/dev/null <<'DOCKERFILE'
 FROM scratch

@@ -97,7 +97,7 @@ go vet ./cmd/kind-addons
 go build -ldflags "-s -w" -o "$BIN/" ./cmd/kind-addons
 gcc -Os -static -s -o "$BIN/pause" "$HERE/pause.c"
 
-# Only the programs are wanted again: 0.5 GB instead of 2.5.
+# Keep only the programs: 0.5 GB instead of 2.5.
 echo "$stamp" > "$CACHE/bin-stamp"
 chmod -R u+w "$GOPATH" "$GOCACHE"
 rm -rf "$GOPATH" "$GOCACHE" "$CACHE"/{src,tree-ready,generated-ready,bin-ready}

@@ -19,7 +19,7 @@ packages=(systemd systemd-sysv iproute2 iptables conntrack ethtool socat mount k
 base=$CACHE/base-$SUITE.tar
 if [ ! -e "$base" ] || [ "$(cat "$base.packages" 2>/dev/null)" != "${packages[*]}" ]; then
   say "debootstrap $SUITE"
-  # One that was ended in the middle has left its /proc mounted.
+  # An interrupted debootstrap leaves its /proc mounted.
   findmnt -rno TARGET | grep "^$CACHE/debootstrap/" | sort -r | xargs -r umount || true
   rm -rf --one-file-system "$CACHE/debootstrap"
   mkdir -p "$CACHE/debs"
@@ -61,7 +61,7 @@ copy_with_libs() {
   done
 }
 
-# Some programs name a loader and no library, of which ldd says nothing.
+# Some programs need a loader but no library, and ldd does not list the loader for them.
 loader=$(cd "$ROOT" && find lib64/ lib/ -maxdepth 1 -name 'ld-linux*' -printf '/%p\n' | head -n1)
 
 # install_program DEST FILE TO: a program that the base system does not have, with the shared libraries it needs.
@@ -150,7 +150,7 @@ install "$BIN"/{kubelet,kubeadm,kubectl,kind-addons} "$ROOT/usr/bin/"
 echo "$KUBE_VERSION" > "$ROOT/kind/version"
 mkdir -p "$ROOT/etc/kubernetes/manifests" "$ROOT/etc/cni/net.d"
 
-# Nothing of a usual machine's boot is wanted but the services named here.
+# Disable all boot services except those named here.
 rm -f "$ROOT"/lib/systemd/system/{multi-user,local-fs,basic}.target.wants/* "$ROOT"/etc/systemd/system/*.wants/*
 rm -f "$ROOT"/lib/systemd/system/timers.target.wants/*
 chroot "$ROOT" systemctl -q set-default multi-user.target

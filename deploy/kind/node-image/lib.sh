@@ -13,7 +13,7 @@ CACHE=${TALLY_KIND_CACHE:-/var/cache/kind-node}    # downloads, sources, binarie
 SUITE=bookworm                                     # Debian release of node and sources
 KIND_SUITE=trixie                                  # first release that ships `kind`
 SOURCE_VERSION=v1.20.2                             # the Kubernetes of SUITE's source package
-# Kubernetes of today where programs of conda-forge can be had.
+# Use a current Kubernetes if conda-forge's programs are available.
 if command -v micromamba >/dev/null; then KUBE_VERSION=v1.34.3; else KUBE_VERSION=$SOURCE_VERSION; fi
 KUBE_VERSION=${TALLY_KUBERNETES:-$KUBE_VERSION}
 NODE_IMAGE=localhost/kind-node:$KUBE_VERSION

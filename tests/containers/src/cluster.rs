@@ -1,4 +1,4 @@
-//! A kind cluster as a value.
+//! A kind cluster that is deleted on drop.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -14,9 +14,9 @@ pub enum Error {
     /// A program could not be started.
     #[error("cannot run {program}: {source}")]
     Program {
-        /// Which.
+        /// The program.
         program: String,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
     /// A program ended with an error.
@@ -49,7 +49,7 @@ impl Cluster {
     /// Makes a cluster of that name, by `deploy/kind/cluster.sh`. Takes a minute; where no node image is at hand, ten.
     ///
     /// # Errors
-    /// Whatever the script says.
+    /// If the script fails.
     pub fn up(name: &str) -> Result<Self, Error> {
         let folder = tempfile::tempdir().map_err(starting("a temporary folder"))?;
         let script = script();
@@ -101,7 +101,7 @@ impl Cluster {
     /// Runs kubectl against it; returns what it printed.
     ///
     /// # Errors
-    /// If it ends with one.
+    /// If kubectl fails.
     pub fn kubectl(&self, arguments: &[&str]) -> Result<String, Error> {
         let mut command = with_config(Path::new("kubectl"), self.folder.path());
         let output = run(command.args(["--context", &self.context]).args(arguments))?;

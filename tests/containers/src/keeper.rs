@@ -72,7 +72,7 @@ mod tests {
         assert!(!file.exists());
     }
 
-    /// It may say what it likes.
+    /// The command may write to standard output and standard error without failing.
     #[test]
     fn it_needs_nobody_to_listen() {
         let folder = tempfile::tempdir().unwrap();

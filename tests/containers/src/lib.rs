@@ -1,9 +1,9 @@
 //! Real services and clusters for tests, in the manner of testcontainers: removed when the value is dropped.
 //!
-//! Single services (`services`, feature `docker`) run by the `testcontainers` crate: it finds a free port, waits for a line of the
-//! log and removes the container on drop and on signals. A cluster ([`Cluster`]) runs by the `kind` program: two nodes that
-//! kubeadm joins are more than a container each, and the crate has no module for them. What the crate does not do, survive SIGKILL,
-//! the [`Keeper`] does for the cluster.
+//! Single services (`services`, feature `docker`) are run by the `testcontainers` crate: it finds a free port, waits for a line
+//! of the log and removes the container on drop and on signals. A cluster ([`Cluster`]) is run by the `kind` program: two nodes
+//! that kubeadm joins are more than a container each, and the crate has no module for them. The crate does not clean up after
+//! SIGKILL; for the cluster, the [`Keeper`] does.
 
 mod cluster;
 mod keeper;

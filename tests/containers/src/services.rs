@@ -21,7 +21,7 @@ impl Service {
     /// Where it answers, HOST:PORT.
     ///
     /// # Errors
-    /// If Docker does not say.
+    /// If Docker does not report the address.
     pub fn address(&self) -> Result<String, TestcontainersError> {
         let host = self.container.get_host()?;
         let port = self.container.get_host_port_ipv4(self.port.tcp())?;

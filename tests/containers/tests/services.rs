@@ -1,4 +1,4 @@
-//! Tests that services in containers answer, and are removed with their value.
+//! Tests that services in containers answer, and are removed on drop.
 
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 

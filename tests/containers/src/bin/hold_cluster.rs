@@ -19,7 +19,7 @@ fn main() -> ExitCode {
 }
 
 fn end(code: u8, why: &dyn std::fmt::Display) -> ExitCode {
-    // Nobody may be there to read it any more.
+    // Standard error may be closed by now.
     let _ = writeln!(std::io::stderr(), "{why}");
     ExitCode::from(code)
 }
@@ -52,7 +52,7 @@ fn hold(name: &str, image: &str) -> Result<(), Error> {
         cluster.context(),
         cluster.gateway()
     );
-    // Until the test ends us, or itself.
+    // Wait until the test kills this process, or exits.
     let _ = said.and_then(|()| std::io::stdin().read_line(&mut String::new()));
     Ok(())
 }
