@@ -5,25 +5,7 @@
 //! who knows the set's [`Membership`] can verify; [`Verifier`] does so for many sets and epochs.
 //!
 //! `C5`, `M30` and the like are rows of docs/report-map.md.
-//!
-//! # What a batch costs in `collect`
-//!
-//! Jobs that arrive while both slots of a worker are busy share the next batch. A signature covers a batch of 1 to 64 jobs
-//! (Merkle root over (job digest, outcome)), so all counts are per batch; divide by the batch for counts per operation.
-//! For n replicas, f = (n-1)/3, no faults:
-//!
-//! | who | signs | verifies |
-//! |---|---|---|
-//! | worker | 1 (propose) | 2f+1 (certificate) |
-//! | leader | 2 (its vote, which is PRE-PREPARE and PREPARE in one; reply) | n (proposal, n-1 votes) |
-//! | each of n-1 followers | 1 (vote) | 2 (proposal, leader's vote) |
-//! | all | n+2 | 3n+2f-1 |
-//! | **n = 4** | **6** | **13** |
-//! | n = 7 | 9 | 24 |
-//! | scheduler | 0 | 2f+1, once per batch ([`Verifier`] remembers) |
-//!
-//! In each epoch the leader also signs one health report, which the worker verifies. In the literal reading of C5
-//! (`count_leader_vote = false`) the counts are the same.
+//! docs/consensus-costs.md counts the signatures and messages of each protocol.
 
 mod authenticator;
 mod certificate;

@@ -17,27 +17,14 @@
 //!
 //! # What a request costs
 //!
-//! A request is up to 64 jobs of one slot of the worker; a batch is one request or more. For n replicas, f = (n-1)/3, one
-//! request in its batch, no faults:
-//!
-//! | who | signs | verifies | makes MACs | checks MACs | sends |
-//! |---|---|---|---|---|---|
-//! | worker | 1 (request) | f+1 (replies) | 0 | 0 | 1 |
-//! | primary | 2 (order; reply) | 2f+1 (request; 2f of 3f prepares) | n-1 | 2f | 2(n-1)+1 |
-//! | each of n-1 backups | 2 (prepare; reply) | 2f+1 (order; request; 2f-1 prepares) | n-1 | 2f | 2(n-1)+1 |
-//! | all | 2n+1 | n(2f+1)+f+1 | n(n-1) | 2fn | 2n(n-1)+n+1 |
-//! | **n = 4** | **9** | **14** | **12** | **8** | **29** |
-//! | n = 7 | 15 | 38 | 42 | 28 | 92 |
-//! | scheduler | 0 | f+1, once per request | 0 | 0 | 0 |
-//!
-//! r requests in one batch add, each, 1 + n signatures, n + f + 1 verifications and n + 1 messages only. Every K = 32 batches a
-//! checkpoint adds n signatures, 2fn verifications and n(n-1) messages. In suite `report` a MAC is a signature.
+//! A request is up to 64 jobs of one slot of the worker; a batch is one request or more. docs/consensus-costs.md counts their
+//! signatures, MACs and messages.
 //!
 //! # Epochs
 //!
 //! Members order their own replacement: a set record with a higher epoch is a proposal, and the batch that executes it is the last one
 //! of its epoch. The change takes effect when the checkpoint there is stable; messages of the last epoch are refused from then on.
-//! `epoch.rs` has the steps. At most f members are replaced at once. A set that lost more cannot order anything; the fleet replaces it
+//! `reconfiguration.rs` has the steps. At most f members are replaced at once. A set that lost more cannot order anything; the fleet replaces it
 //! as a whole.
 //!
 //! # Bounds
@@ -54,7 +41,7 @@ mod checkpoint;
 mod client;
 mod client_table;
 mod codec;
-mod epoch;
+mod epochs;
 mod execution;
 mod flight;
 mod future_votes;
@@ -62,9 +49,11 @@ mod log;
 mod message;
 mod normal;
 mod quorum;
+mod reconfiguration;
 mod replica;
 mod replies;
 mod reply_monitor;
+mod requests;
 mod settings;
 mod signer;
 mod stability;
@@ -72,17 +61,19 @@ mod statement;
 mod status_limiter;
 mod status_timer;
 mod timer;
+mod view;
 mod view_change;
 mod waiting;
 
 pub use client::Client;
 pub use client_table::ClientId;
+pub use epochs::Standing;
 pub use execution::Executed;
 pub use message::{
     Batch, Body, Checkpoint, CheckpointProof, Commit, NewView, Order, PrePrepare, Prepare, PreparedProof,
     Reconfig, Reply, Request, State, Status, ViewChange,
 };
-pub use replica::{Replica, Standing};
+pub use replica::Replica;
 pub use settings::Settings;
 pub use signer::Macs;
 pub(crate) use signer::Signer;

@@ -5,9 +5,10 @@
 
 use tally_model::{Instant, NodeId};
 
+use super::epochs::Standing;
 use super::message::{Batch, Body, PrePrepare, Prepare, State, Status};
 use super::quorum::primary;
-use super::replica::{Replica, Standing};
+use super::replica::Replica;
 use super::statement::{self, scope};
 use super::{MISSING, RESENT};
 use crate::Signature;
@@ -25,12 +26,12 @@ impl Replica {
                 .after(self.executed())
                 .any(|(_, entry)| !entry.commits.is_empty())
         };
-        match self.standing {
+        match self.standing() {
             Standing::Outsider => false,
             Standing::Learner => true,
             Standing::Voter => {
-                self.changing
-                    || !self.next.is_empty()
+                self.is_changing()
+                    || self.epochs.newest_announced().is_some()
                     || waits
                     || self.checkpoints.ahead.is_some()
                     || !self.future_votes.is_empty()
@@ -44,7 +45,7 @@ impl Replica {
     pub(super) fn missing_batches(&self) -> Vec<Digest> {
         self.log
             .iter()
-            .filter(|(sequence, _)| *sequence > self.executed() || !self.changing)
+            .filter(|(sequence, _)| *sequence > self.executed() || !self.is_changing())
             .flat_map(|(_, entry)| [entry.digest(), entry.decided])
             .flatten()
             .filter(|digest| self.batches.get(*digest).is_none())
@@ -57,12 +58,12 @@ impl Replica {
             member: self.me,
             executed: self.executed(),
             stable: self.stable_point(),
-            changing: self.changing,
+            changing: self.is_changing(),
             asks,
             missing: self.missing_batches(),
             tag: Signature::new(),
         };
-        let statement = statement::status(&scope(membership, self.view), &status);
+        let statement = statement::status(&scope(membership, self.view()), &status);
         status.tag = self.signer.tag(to, &statement);
         Body::Status(status)
     }
@@ -76,12 +77,12 @@ impl Replica {
         if !self.is_voter() {
             return;
         }
-        if self.changing {
+        if self.is_changing() {
             if let Some(change) = self.changes.get(self.me) {
                 self.broadcast(membership, Body::ViewChange(change.clone()), out);
             }
         } else if !self.leads(membership) {
-            let to = NodeId::Replica(membership.set(), primary(membership, self.view));
+            let to = NodeId::Replica(membership.set(), primary(membership, self.view()));
             for request in self.pending.iter() {
                 out.push(self.to(membership, to, Body::Request(request.clone())));
             }
@@ -91,7 +92,7 @@ impl Replica {
             self.broadcast(membership, Body::Checkpoint(vote), out);
         }
         // Members that are in the next epoch already accept only messages of that epoch.
-        if let Some(fresh) = self.next.values().next_back().cloned() {
+        if let Some(fresh) = self.epochs.newest_announced() {
             for (member, to) in fresh.others(self.me) {
                 let status = self.own_status(&fresh, member, true);
                 out.push(self.to(&fresh, to, status));
@@ -101,7 +102,7 @@ impl Replica {
 
     /// Sends `member` the orders of the next batches after `executed`, and this member's votes on them.
     fn resend(&mut self, membership: &Membership, member: u8, executed: u64, out: &mut Vec<Outgoing>) {
-        if self.changing {
+        if self.is_changing() {
             return;
         }
         let to = NodeId::Replica(membership.set(), member);
@@ -119,7 +120,7 @@ impl Replica {
             if let Some(order) = &entry.order
                 && let Some(batch) = self.batches.get(order.digest)
                 && !batch.requests.is_empty()
-                && member != primary(membership, self.view)
+                && member != primary(membership, self.view())
             {
                 bodies.push(Body::PrePrepare(PrePrepare {
                     sequence,
@@ -171,7 +172,7 @@ impl Replica {
         }
         self.answer_view(membership, to, view, status, out);
         self.answer_state(membership, to, status, out);
-        if view == self.view && !status.changing {
+        if view == self.view() && !status.changing {
             self.resend(membership, member, status.executed, out);
         }
         for digest in &status.missing {
@@ -191,14 +192,14 @@ impl Replica {
         status: &Status,
         out: &mut Vec<Outgoing>,
     ) {
-        if self.changing {
+        if self.is_changing() {
             if status.asks
-                && view <= self.view
+                && view <= self.view()
                 && let Some(change) = self.changes.get(self.me)
             {
                 out.push(self.to(membership, to, Body::ViewChange(change.clone())));
             }
-        } else if (view < self.view || (view == self.view && status.changing))
+        } else if (view < self.view() || (view == self.view() && status.changing))
             && let Some(new) = &self.changes.entered
         {
             out.push(self.to(membership, to, Body::NewView(new.clone())));
@@ -247,7 +248,7 @@ impl Replica {
             }
             self.batches.keep(digest, batch, contents);
         }
-        if !self.changing {
+        if !self.is_changing() {
             let places: Vec<u64> = self
                 .log
                 .ordered_after(self.log.low())

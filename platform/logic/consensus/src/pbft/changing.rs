@@ -2,10 +2,12 @@
 
 use tally_model::NodeId;
 
+use super::epochs::Standing;
 use super::message::{Batch, Body, NewView, Order, PreparedProof, ViewChange};
 use super::quorum::primary;
-use super::replica::{Replica, Standing};
+use super::replica::Replica;
 use super::statement::{self, scope};
+use super::view::View;
 use super::view_change::Choice;
 use crate::Signature;
 use crate::digest::Digest;
@@ -20,7 +22,7 @@ impl Replica {
 
     /// The next view whose primary has an unbroken connection.
     pub(super) fn next_view(&self, membership: &Membership) -> u32 {
-        let next = self.view.saturating_add(1);
+        let next = self.view().saturating_add(1);
         (next..next.saturating_add(u32::from(membership.size())))
             .find(|view| !self.broken_connections.contains(primary(membership, *view)))
             .unwrap_or(next)
@@ -28,11 +30,10 @@ impl Replica {
 
     /// Stops taking part in the current view and sends VIEW-CHANGE for `target`.
     pub(super) fn leave_for(&mut self, membership: &Membership, target: u32, out: &mut Vec<Outgoing>) {
-        if !self.is_voter() || target < self.view || (target == self.view && self.changing) {
+        if !self.is_voter() || !self.view.may_leave_for(target) {
             return;
         }
-        self.view = target;
-        self.changing = true;
+        self.view = View::awaited(target);
         self.changes.entered = None;
         self.timer.stop();
         let mut change = ViewChange {
@@ -59,7 +60,7 @@ impl Replica {
         if !self.is_voter() || change.member == self.me {
             return Err(Refusal::Misdirected);
         }
-        if change.view < self.view || (change.view == self.view && !self.changing) {
+        if !self.view.is_before(change.view) {
             // The sender missed the NEW-VIEW of a view that has begun.
             if let Some(new) = &self.changes.entered {
                 out.push(self.to(membership, from, Body::NewView(new.clone())));
@@ -75,13 +76,13 @@ impl Replica {
                 Err(Refusal::Stale)
             };
         }
-        let base = self.base;
+        let base = self.epochs.base();
         // The primary of that view puts this message into its NEW-VIEW, where others check every signature. So it does as well.
         let shows = primary(membership, change.view) == self.me;
         let holds = |proof: &PreparedProof| !shows && self.log.holds(proof);
         change.check(&mut self.signer, membership, base, self.settings.window, holds)?;
         self.changes.put(change);
-        if let Some(target) = self.changes.joined(self.view, membership.weak_quorum()) {
+        if let Some(target) = self.changes.joined(self.view(), membership.weak_quorum()) {
             self.leave_for(membership, target, out);
         }
         self.open(membership, out);
@@ -90,15 +91,15 @@ impl Replica {
 
     /// If this member is the primary of the next view, it begins the view once 2f+1 members sent VIEW-CHANGE for it.
     fn open(&mut self, membership: &Membership, out: &mut Vec<Outgoing>) {
-        if !self.changing || !self.leads(membership) {
+        if !self.is_changing() || !self.leads(membership) {
             return;
         }
-        let changes = self.changes.for_view(self.view);
+        let changes = self.changes.for_view(self.view());
         if changes.len() < usize::from(membership.quorum()) {
             return;
         }
-        let choice = Choice::of(&changes, Self::null(membership), self.base);
-        let scope = scope(membership, self.view);
+        let choice = Choice::of(&changes, Self::null(membership), self.epochs.base());
+        let scope = scope(membership, self.view());
         let orders: Vec<Order> = choice
             .orders
             .iter()
@@ -117,9 +118,9 @@ impl Replica {
         };
         new.signature = self
             .signer
-            .sign(&statement::new_view(membership, self.view, self.me, &new));
+            .sign(&statement::new_view(membership, self.view(), self.me, &new));
         self.broadcast(membership, Body::NewView(new.clone()), out);
-        self.enter(membership, self.view, new, &choice, out);
+        self.enter(membership, self.view(), new, &choice, out);
     }
 
     /// NEW-VIEW of a primary. Accepted only if its orders follow from the VIEW-CHANGEs in it.
@@ -130,10 +131,10 @@ impl Replica {
         new: NewView,
         out: &mut Vec<Outgoing>,
     ) -> Result<(), Refusal> {
-        if view < self.view || (view == self.view && !self.changing) {
+        if !self.view.is_before(view) {
             return Err(Refusal::OtherView);
         }
-        if self.standing == Standing::Learner || primary(membership, view) == self.me {
+        if self.standing() == Standing::Learner || primary(membership, view) == self.me {
             return Err(Refusal::Misdirected);
         }
         let primary = primary(membership, view);
@@ -149,14 +150,14 @@ impl Replica {
         {
             return Err(Refusal::Certificate);
         }
-        let base = self.base;
+        let base = self.epochs.base();
         for change in &new.changes {
             if self.changes.get(change.member) != Some(change) {
                 let holds = |proof: &PreparedProof| self.log.holds(proof);
                 change.check(&mut self.signer, membership, base, self.settings.window, holds)?;
             }
         }
-        let choice = Choice::of(&new.changes, Self::null(membership), self.base);
+        let choice = Choice::of(&new.changes, Self::null(membership), self.epochs.base());
         let orders = new.orders.iter().map(|order| (order.sequence, order.digest));
         if !orders.eq(choice.orders.iter().copied()) {
             return Err(Refusal::Conflict);
@@ -180,9 +181,8 @@ impl Replica {
         choice: &Choice,
         out: &mut Vec<Outgoing>,
     ) {
-        let missed = !self.changing;
-        self.view = view;
-        self.changing = false;
+        let missed = !self.is_changing();
+        self.view = View::entered(view);
         self.timer.stop();
         if let Some(proof) = &choice.stable {
             self.adopt(proof.clone());

@@ -1,70 +1,17 @@
-//! The normal case: REQUEST, PRE-PREPARE, PREPARE, COMMIT, execution, REPLY (OSDI'99, section 4.2).
+//! The normal case: PRE-PREPARE, PREPARE, COMMIT and execution (OSDI'99, section 4.2).
 
-use tally_model::NodeId;
-
-use super::client_table::{ClientId, Freshness};
-use super::message::{Batch, Body, Commit, Order, PrePrepare, Prepare, Reply, Request};
+use super::client_table::Freshness;
+use super::message::{Batch, Body, Commit, Order, PrePrepare, Prepare, Request};
 use super::quorum::{commits_needed, prepares_needed, primary};
 use super::replica::Replica;
-use super::statement::{self, Content, scope};
-use crate::Signature;
-use crate::certificate::Ballot;
+use super::statement::{self, scope};
 use crate::membership::Membership;
 use crate::replica::{Outgoing, Refusal};
 
 impl Replica {
-    /// REQUEST, of the client or relayed by a backup.
-    pub(super) fn request(
-        &mut self,
-        membership: &Membership,
-        from: NodeId,
-        request: Request,
-        out: &mut Vec<Outgoing>,
-    ) -> Result<(), Refusal> {
-        let client = request.client();
-        request.check_bounds(&membership.scope)?;
-        // Replies do not name the worker's incarnation, so only the current one is served in this epoch.
-        request.sender(membership)?;
-        match self.execution.table.freshness(client, request.timestamp) {
-            Freshness::Repeated => {
-                self.reply(membership, client, out);
-                return Ok(());
-            }
-            Freshness::Stale => return Err(Refusal::Stale),
-            Freshness::New => {}
-        }
-        if let Some(known) = self.pending.get(client) {
-            if *known == request {
-                return Ok(());
-            }
-            if known.timestamp >= request.timestamp {
-                return Err(Refusal::Stale);
-            }
-        }
-        let content = Content::of(membership.suite(), &request);
-        self.verify_request(membership, &request, &content)?;
-        if from == NodeId::Worker(membership.set()) && self.is_voter() && !self.leads(membership) {
-            let to = NodeId::Replica(membership.set(), primary(membership, self.view));
-            out.push(self.to(membership, to, Body::Request(request.clone())));
-        }
-        self.pending.put(request, content);
-        Ok(())
-    }
-
-    fn verify_request(
-        &mut self,
-        membership: &Membership,
-        request: &Request,
-        content: &Content,
-    ) -> Result<(), Refusal> {
-        let worker = request.sender(membership)?;
-        let statement = statement::request(&membership.scope, content.digest);
-        self.signer.verify(&worker.key, &statement, &request.signature)
-    }
-
     /// The primary orders what waits, while the pipeline and the window allow it.
     pub(super) fn order(&mut self, membership: &Membership, out: &mut Vec<Outgoing>) {
-        if self.changing || !self.is_voter() || !self.leads(membership) {
+        if self.is_changing() || !self.is_voter() || !self.leads(membership) {
             return;
         }
         while !self.is_closing(membership) {
@@ -73,7 +20,7 @@ impl Replica {
             if !self.log.accepts(sequence) || under_way >= self.settings.pipeline {
                 return;
             }
-            let (batch, contents) = match self.proposal(membership) {
+            let (batch, contents) = match self.epochs.proposal(membership, self.view()) {
                 Some(reconfig) => {
                     let change = Batch {
                         requests: Vec::new(),
@@ -87,7 +34,7 @@ impl Replica {
             if batch == Batch::default() {
                 return;
             }
-            let scope = scope(membership, self.view);
+            let scope = scope(membership, self.view());
             let digest = batch.digest(scope.suite, &contents);
             let statement = statement::pre_prepare(&scope, sequence, self.me, digest);
             let signature = self.signer.sign(&statement);
@@ -134,7 +81,7 @@ impl Replica {
         if self.leads(membership) {
             return Err(Refusal::Misdirected);
         }
-        let scope = scope(membership, self.view);
+        let scope = scope(membership, self.view());
         let contents = self.pending.contents(&batch, scope.suite);
         let digest = batch.digest(scope.suite, &contents);
         if let Some(known) = self.log.get(sequence).and_then(|entry| entry.digest()) {
@@ -148,7 +95,7 @@ impl Replica {
             return Ok(());
         }
         batch.check_bounds(&scope)?;
-        let primary = primary(membership, self.view);
+        let primary = primary(membership, self.view());
         let statement = statement::pre_prepare(&scope, sequence, primary, digest);
         self.signer
             .verify_replica(membership, primary, &statement, &signature)?;
@@ -178,7 +125,7 @@ impl Replica {
     /// Sends PREPARE for an accepted order, once, if its batch is here.
     pub(super) fn send_prepare(&mut self, membership: &Membership, sequence: u64, out: &mut Vec<Outgoing>) {
         // During a view change the log still has the orders of the last view.
-        if self.changing || !self.is_voter() || self.leads(membership) || !self.log.accepts(sequence) {
+        if self.is_changing() || !self.is_voter() || self.leads(membership) || !self.log.accepts(sequence) {
             return;
         }
         let Some(digest) = self.log.get(sequence).and_then(|entry| entry.digest()) else {
@@ -193,11 +140,11 @@ impl Replica {
         };
         let agrees = batch
             .reconfig
-            .is_none_or(|change| self.agrees(membership, &change));
+            .is_none_or(|change| self.epochs.agrees(membership, &change));
         if voted || !agrees {
             return;
         }
-        let scope = scope(membership, self.view);
+        let scope = scope(membership, self.view());
         let statement = statement::prepare(&scope, sequence, self.me, digest);
         let signature = self.signer.sign(&statement);
         let me = self.me;
@@ -230,7 +177,7 @@ impl Replica {
         if !self.log.accepts(sequence) {
             return Err(Refusal::OutOfBounds);
         }
-        if member == self.me || member == primary(membership, self.view) {
+        if member == self.me || member == primary(membership, self.view()) {
             return Err(Refusal::Misdirected);
         }
         if let Some(entry) = self.log.get(sequence) {
@@ -241,7 +188,7 @@ impl Replica {
                 None => {}
             }
         }
-        let scope = scope(membership, self.view);
+        let scope = scope(membership, self.view());
         let statement = statement::prepare(&scope, sequence, member, digest);
         self.signer
             .verify_replica(membership, member, &statement, &signature)?;
@@ -280,7 +227,7 @@ impl Replica {
                 None => {}
             }
         }
-        let scope = scope(membership, self.view);
+        let scope = scope(membership, self.view());
         let statement = statement::commit(&scope, sequence, member, digest);
         self.signer.check_tag(membership, member, &statement, &tag)?;
         self.log.entry(sequence).commits.insert(member, digest);
@@ -290,7 +237,7 @@ impl Replica {
 
     /// Marks a place as prepared and as decided once it has the votes, and executes what is decided.
     pub(super) fn advance(&mut self, membership: &Membership, sequence: u64, out: &mut Vec<Outgoing>) {
-        let (epoch, view, me) = (membership.epoch(), self.view, self.me);
+        let (epoch, view, me) = (membership.epoch(), self.view(), self.me);
         let primary = primary(membership, view);
         let votes = self.is_voter();
         let Some(entry) = self.log.get_mut(sequence) else {
@@ -329,7 +276,7 @@ impl Replica {
     /// This member's COMMIT for `to`, if it committed in this view.
     pub(super) fn own_commit(&mut self, membership: &Membership, sequence: u64, to: u8) -> Option<Body> {
         let digest = *self.log.get(sequence)?.commits.get(self.me)?;
-        let scope = scope(membership, self.view);
+        let scope = scope(membership, self.view());
         let statement = statement::commit(&scope, sequence, self.me, digest);
         Some(Body::Commit(Commit {
             sequence,
@@ -365,35 +312,5 @@ impl Replica {
             }
             self.make_checkpoint(membership, out);
         }
-    }
-
-    /// Sends the last reply of a client, signed once.
-    pub(super) fn reply(&mut self, membership: &Membership, client: ClientId, out: &mut Vec<Outgoing>) {
-        let Some(last) = self.execution.table.last(client) else {
-            return;
-        };
-        let reply = match self.replies.get(client, last.timestamp) {
-            Some(reply) => reply.clone(),
-            None => {
-                let ballot = Ballot {
-                    sequence: last.sequence,
-                    leaves: last.outcomes.len() as u16,
-                    root: last.root,
-                };
-                let mut reply = Reply {
-                    slot: client.slot,
-                    timestamp: last.timestamp,
-                    sequence: last.sequence,
-                    member: self.me,
-                    outcomes: last.outcomes.clone(),
-                    signature: Signature::new(),
-                };
-                reply.signature = self.signer.sign(&ballot.executed(&membership.scope, self.me));
-                self.replies.put(client, reply.clone());
-                reply
-            }
-        };
-        let to = NodeId::Worker(membership.set());
-        out.push(self.to(membership, to, Body::Reply(reply)));
     }
 }

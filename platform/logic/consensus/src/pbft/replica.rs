@@ -4,7 +4,7 @@
 //! key: it joins as a learner and votes only above the checkpoint it was given, so it can contradict none of its earlier votes. If a
 //! replica were restarted with its old key, it would have to store each vote before sending it.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use tally_model::{Deadline, Epoch, Instant, NodeId, SetRecord};
@@ -12,7 +12,7 @@ use tally_model::{Deadline, Epoch, Instant, NodeId, SetRecord};
 use super::batch::{Batches, Pending};
 use super::broken_connections::BrokenConnections;
 use super::checkpoint::Checkpoints;
-use super::epoch::EpochEnd;
+use super::epochs::{Epochs, Standing};
 use super::execution::{Executed, Execution, state_digest};
 use super::future_votes::FutureVotes;
 use super::log::Log;
@@ -24,6 +24,7 @@ use super::signer::{Macs, Signer};
 use super::status_limiter::StatusLimiter;
 use super::status_timer::StatusTimer;
 use super::timer::Timer;
+use super::view::View;
 use super::view_change::Changes;
 use crate::collect::Early;
 use crate::digest::Digest;
@@ -31,32 +32,14 @@ use crate::membership::{Membership, MembershipError};
 use crate::message::Message;
 use crate::replica::{Effort, Outgoing, Refusal, Refusals, Seat};
 
-/// What a member may do in an epoch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Standing {
-    /// Nothing: it was replaced.
-    Outsider,
-    /// Listen, until it has a state that was certified in this epoch.
-    Learner,
-    /// Vote.
-    Voter,
-}
-
-/// A replica of a `pbft` set.
+/// A replica of a `pbft` set. Each part of its state has a type of its own; the handlers of messages are in one file per subprotocol.
 #[derive(Debug)]
 pub struct Replica {
     pub(super) signer: Signer,
     pub(super) me: u8,
     pub(super) settings: Settings,
-    pub(super) current: Option<Arc<Membership>>,
-    /// Memberships that the control plane announced and that have not been ordered yet.
-    pub(super) next: BTreeMap<Epoch, Arc<Membership>>,
-    pub(super) epoch_end: Option<EpochEnd>,
-    pub(super) standing: Standing,
-    /// The place at which the epoch began; nothing at or below it is voted on.
-    pub(super) base: u64,
-    pub(super) view: u32,
-    pub(super) changing: bool,
+    pub(super) epochs: Epochs,
+    pub(super) view: View,
     pub(super) log: Log,
     pub(super) batches: Batches,
     pub(super) pending: Pending,
@@ -91,13 +74,8 @@ impl Replica {
             signer: Signer::new(seat),
             me,
             settings,
-            current: None,
-            next: BTreeMap::new(),
-            epoch_end: None,
-            standing: Standing::Outsider,
-            base: 0,
-            view: 0,
-            changing: false,
+            epochs: Epochs::default(),
+            view: View::default(),
             log: Log::new(settings.window),
             batches: Batches::default(),
             pending: Pending::default(),
@@ -118,22 +96,22 @@ impl Replica {
 
     /// Its view; during a view change, the next one.
     pub const fn view(&self) -> u32 {
-        self.view
+        self.view.number()
     }
 
     /// Its epoch; none until the control plane announced one.
     pub fn epoch(&self) -> Option<Epoch> {
-        self.current.as_ref().map(|known| known.epoch())
+        self.epochs.number()
     }
 
     /// Whether a view change is under way here.
     pub const fn is_changing(&self) -> bool {
-        self.changing
+        self.view.is_changing()
     }
 
     /// What it may do in this epoch.
     pub const fn standing(&self) -> Standing {
-        self.standing
+        self.epochs.standing()
     }
 
     /// Last executed place in the order.
@@ -172,15 +150,15 @@ impl Replica {
     }
 
     pub(super) fn membership(&self) -> Result<Arc<Membership>, Refusal> {
-        self.current.clone().ok_or(Refusal::Unconfigured)
+        self.epochs.current().ok_or(Refusal::Unconfigured)
     }
 
     pub(super) fn is_voter(&self) -> bool {
-        self.standing == Standing::Voter
+        self.standing() == Standing::Voter
     }
 
     pub(super) fn leads(&self, membership: &Membership) -> bool {
-        primary(membership, self.view) == self.me
+        primary(membership, self.view()) == self.me
     }
 
     /// Sends one body to every other replica that is up.
@@ -204,7 +182,7 @@ impl Replica {
             | Body::Commit(_)
             | Body::Reply(_)
             | Body::NewView(_)
-            | Body::Status(_) => self.view,
+            | Body::Status(_) => self.view(),
             Body::ViewChange(change) => change.view,
             Body::Request(_) | Body::Checkpoint(_) | Body::Batches(_) | Body::State(_) => 0,
         };
@@ -227,7 +205,7 @@ impl Replica {
         out: &mut Vec<Outgoing>,
     ) -> Result<(), Refusal> {
         let membership = self.membership()?;
-        if self.standing == Standing::Outsider {
+        if self.standing() == Standing::Outsider {
             return Err(Refusal::NotAMember);
         }
         let crate::Body::Pbft(body) = message.body else {
@@ -235,14 +213,13 @@ impl Replica {
         };
         let view = message.view;
         if matches!(*body, Body::PrePrepare(_) | Body::Prepare(_) | Body::Commit(_)) {
-            let early = view > self.view || (view == self.view && self.changing);
-            if early {
+            if self.view.is_before(view) {
                 self.future_votes
                     .keep(&membership, &self.settings, from, view, *body)?;
                 self.settle(now, &membership, out);
                 return Ok(());
             }
-            if view < self.view {
+            if view < self.view() {
                 return Err(Refusal::OtherView);
             }
         }
@@ -265,7 +242,7 @@ impl Replica {
 
     /// Handles the votes that came for this view before it was entered.
     pub(super) fn take_future_votes(&mut self, membership: &Membership, out: &mut Vec<Outgoing>) {
-        for body in self.future_votes.release(self.view) {
+        for body in self.future_votes.release(self.view()) {
             let result = match body {
                 Body::PrePrepare(order) => self.pre_prepare(membership, order, out),
                 Body::Prepare(vote) => self.prepare(membership, vote, out),
@@ -294,7 +271,7 @@ impl crate::Replica for Replica {
             return Ok(());
         }
         let fresh = Membership::from_record(record, self.signer.seat.cluster, &self.signer.seat.config)?;
-        let known = self.current.as_ref().map(|known| known.epoch());
+        let known = self.epochs.number();
         if fresh.founded().is_none() || known.is_some_and(|known| known >= fresh.epoch()) {
             return Ok(()); // The set is being built, or this is no news: within an epoch nobody is replaced.
         }
@@ -305,7 +282,7 @@ impl crate::Replica for Replica {
 
     fn handle(&mut self, now: Instant, from: NodeId, message: Message, out: &mut Vec<Outgoing>) {
         self.broken_connections.heard(now, from);
-        let known = self.current.as_ref().map(|known| known.epoch());
+        let known = self.epochs.number();
         let result = if Some(message.set) != self.signer.seat.node.set() {
             Err(Refusal::OtherSet)
         } else if known.is_none_or(|known| message.epoch > known) {
@@ -327,7 +304,7 @@ impl crate::Replica for Replica {
             self.leave_for(&membership, self.next_view(&membership), out);
         } else if self
             .broken_connections
-            .expired(now, primary(&membership, self.view))
+            .expired(now, primary(&membership, self.view()))
         {
             self.leave_for(&membership, self.next_view(&membership), out);
         }
@@ -349,7 +326,7 @@ impl crate::Replica for Replica {
         });
         let membership = self.membership().ok().filter(|_| self.is_voter());
         let broken =
-            membership.and_then(|membership| self.broken_connections.at(primary(&membership, self.view)));
+            membership.and_then(|membership| self.broken_connections.at(primary(&membership, self.view())));
         let broken = broken.map(|at| Deadline {
             at,
             reason: "the connection to the primary broke",
@@ -366,8 +343,8 @@ impl crate::Replica for Replica {
     }
 
     fn entered(&self) -> Option<(Epoch, u32)> {
-        let epoch = self.current.as_ref()?.epoch();
-        (self.is_voter() && !self.changing).then_some((epoch, self.view))
+        let epoch = self.epochs.number()?;
+        (self.is_voter() && !self.is_changing()).then_some((epoch, self.view()))
     }
 
     fn effort(&self) -> Effort {

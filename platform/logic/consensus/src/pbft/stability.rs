@@ -1,9 +1,10 @@
 //! Makes checkpoints, and installs states that others certified (OSDI'99, section 4.3).
 
 use super::client_table::ClientId;
+use super::epochs::Standing;
 use super::execution::{Execution, state_digest};
 use super::message::{Body, Checkpoint, CheckpointProof, State};
-use super::replica::{Replica, Standing};
+use super::replica::Replica;
 use super::statement;
 use crate::Signature;
 use crate::membership::Membership;
@@ -111,7 +112,7 @@ impl Replica {
         out: &mut Vec<Outgoing>,
     ) -> Result<(), Refusal> {
         let State { proof, snapshot } = state;
-        let learns = self.standing == Standing::Learner && proof.epoch == membership.epoch();
+        let learns = self.standing() == Standing::Learner && proof.epoch == membership.epoch();
         let lacks = self.executed() < proof.sequence || learns;
         if !lacks && !self.checkpoints.is_newer(&proof) {
             return Err(Refusal::Stale);
@@ -151,9 +152,8 @@ impl Replica {
             .insert(proof.sequence, (digest, snapshot));
         self.checkpoints.stabilise(proof);
         if learns {
-            self.standing = Standing::Voter;
-            self.base = self.execution.base;
-            self.view = self.view.max(self.execution.first_view);
+            self.epochs.promote(self.execution.base);
+            self.view.skip_to(self.execution.first_view);
         }
         self.prune();
         self.execute(membership, out);

@@ -24,7 +24,9 @@ impl Replica {
 
     /// Handles the messages that came for this epoch before it began here.
     pub(super) fn open_epoch(&mut self, now: Instant, out: &mut Vec<Outgoing>) {
-        let Some(fresh) = self.current.clone() else { return };
+        let Some(fresh) = self.epochs.current() else {
+            return;
+        };
         self.settle(now, &fresh, out);
         for (from, message) in self.early.release(fresh.epoch()) {
             crate::Replica::handle(self, now, from, message, out);
@@ -36,9 +38,9 @@ impl Replica {
         if !self.is_voter() {
             return None;
         }
-        if self.changing {
-            let enough = self.changes.at_least(self.view) >= usize::from(membership.quorum());
-            return enough.then_some(Watch::View(self.view));
+        if self.is_changing() {
+            let enough = self.changes.at_least(self.view()) >= usize::from(membership.quorum());
+            return enough.then_some(Watch::View(self.view()));
         }
         let place = || {
             let next = self.log.ordered_after(self.executed()).next();
@@ -47,7 +49,7 @@ impl Replica {
         if self.leads(membership) {
             // Usually the backups time out. But a backup that executed this batch does not wait for it, and one that left the view
             // does not vote on it. If too few left to start a view change, the primary has to time out too.
-            let somebody_left = self.changes.at_least(self.view.saturating_add(1)) > 0;
+            let somebody_left = self.changes.at_least(self.view().saturating_add(1)) > 0;
             return place().filter(|_| somebody_left);
         }
         if let Some(Watch::Request(client, timestamp)) = self.timer.watched()
@@ -62,6 +64,10 @@ impl Replica {
         oldest
             .map(|(client, timestamp)| Watch::Request(client, timestamp))
             .or_else(place)
-            .or_else(|| self.proposal(membership).map(|next| Watch::Epoch(next.epoch)))
+            .or_else(|| {
+                self.epochs
+                    .proposal(membership, self.view())
+                    .map(|next| Watch::Epoch(next.epoch))
+            })
     }
 }

@@ -1,7 +1,5 @@
 //! Where an epoch ends: nothing is ordered after its last place, and nobody leaves it before that is stable.
 
-use std::sync::Arc;
-
 use tally_model::{Epoch, NodeId};
 
 use super::epochs::{founded, with_replaced};
@@ -37,7 +35,7 @@ fn nothing_is_ordered_after_the_end_of_an_epoch() {
 
     let mut ordered = replicas().remove(0);
     let next = membership(&with_replaced(Epoch(2), &[3]));
-    ordered.next.insert(Epoch(2), Arc::new(next));
+    ordered.epochs.announce(next);
     let mut sent = Vec::new();
     ordered.order(&known, &mut sent);
     let [change] = &orders(&sent)[..] else {
@@ -73,7 +71,7 @@ fn nobody_goes_over_before_the_end_is_stable() {
     for (place, crosses) in [(STABLE, false), (end, true)] {
         let mut replica = founded(CLUSTER, SET, Epoch(1));
         let next = with_replaced(Epoch(2), &[3]);
-        replica.next.insert(Epoch(2), Arc::new(membership(&next)));
+        replica.epochs.announce(membership(&next));
         let execution = &mut replica.execution;
         (execution.epoch, execution.base, execution.executed) = (Epoch(2), end, end);
         replica.checkpoints.snapshots.insert(end, (digest, vec![1]));

@@ -12,6 +12,7 @@ use crate::pbft::execution::state_digest;
 use crate::pbft::message::{
     Batch, Body, Checkpoint, CheckpointProof, PrePrepare, PreparedProof, Reconfig, State,
 };
+use crate::pbft::view::View;
 use crate::pbft::{Replica, Standing};
 use crate::{Message, Outgoing, Refusal, Refusals, Replica as _};
 
@@ -96,7 +97,7 @@ fn what_was_said_in_another_view_is_worth_nothing_in_this() {
         );
         if of_view {
             let mut replica = founded(CLUSTER, SET, Epoch(1));
-            replica.view = view + 4;
+            replica.view = View::entered(view + 4);
             let (result, _) = take(&mut replica, view + 4, body.clone());
             assert_eq!(result, Err(Refusal::Signature), "{body:?}");
             assert!(is_untouched(&replica), "{body:?}");
@@ -240,9 +241,9 @@ fn a_member_agrees_only_to_what_was_announced_to_it() {
     let mut primary = replicas.remove(0);
     primary.configure(Instant::ZERO, &two, &mut Vec::new()).unwrap();
     let known = primary.membership().unwrap();
-    assert_eq!(primary.proposal(&known), None);
+    assert_eq!(primary.epochs.proposal(&known, 0), None);
     primary.configure(Instant::ZERO, &one, &mut Vec::new()).unwrap();
-    assert_eq!(primary.proposal(&known), Some(good));
+    assert_eq!(primary.epochs.proposal(&known, 0), Some(good));
 }
 
 /// Replica 2 in epoch 1 as it may be before the next one: of everything that an epoch has it was told something.
@@ -334,7 +335,7 @@ fn a_newcomer_has_no_vote_before_it_has_a_state() {
     assert_eq!(take(&mut replica, 0, state).0, Ok(()));
     assert_eq!(replica.standing(), Standing::Voter);
     assert_eq!(
-        (replica.base, replica.stable(), replica.view()),
+        (replica.epochs.base(), replica.stable(), replica.view()),
         (STABLE, STABLE, 3)
     );
 }

@@ -313,6 +313,6 @@ pub(super) fn is_untouched(replica: &Replica) -> bool {
     });
     told && voted
         && replica.log_len() == 0
-        && (replica.executed(), replica.stable()) == (replica.base, replica.base)
+        && (replica.executed(), replica.stable()) == (replica.epochs.base(), replica.epochs.base())
         && !replica.is_changing()
 }

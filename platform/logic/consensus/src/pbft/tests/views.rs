@@ -8,6 +8,7 @@ use crate::digest::Digest;
 use crate::pbft::Replica;
 use crate::pbft::log::Log;
 use crate::pbft::message::{Body, NewView, Order, PreparedProof, ViewChange};
+use crate::pbft::view::View;
 
 /// The changes and openings among what is said, each without certificates first.
 fn turns(replicas: &mut [Replica]) -> ([ViewChange; 2], [NewView; 2]) {
@@ -166,9 +167,9 @@ fn an_opening_leads_forward_and_once() {
     assert_eq!(replica.checkpoints.ahead, Some(begins));
     assert_eq!(open(&mut replica, &full), Err(Refusal::OtherView));
     assert_eq!(open(&mut replica, &bare), Err(Refusal::OtherView));
-    replica.view = 3;
+    replica.view = View::entered(3);
     assert_eq!(open(&mut replica, &bare), Err(Refusal::OtherView));
-    replica.changing = true;
+    replica.view = View::awaited(3);
     assert_eq!(open(&mut replica, &bare), Err(Refusal::OtherView));
     assert_eq!(replica.view(), 3);
 }
@@ -238,7 +239,9 @@ fn a_primary_orders_nothing_before_its_view_is_open() {
         let membership = replica.membership().unwrap();
         assert_eq!(take(&mut replica, 0, waits.clone()).0, Ok(()));
         replica.leave_for(&membership, u32::from(TO), &mut Vec::new());
-        replica.changing = changing;
+        if !changing {
+            replica.view = View::entered(replica.view());
+        }
         let mut out = Vec::new();
         replica.order(&membership, &mut out);
         assert_eq!(out.is_empty(), changing, "{out:?}");

@@ -13,38 +13,26 @@ use std::sync::Arc;
 
 use tally_model::{Instant, NodeId};
 
+use super::epochs::{EpochEnd, Standing};
 use super::future_votes::FutureVotes;
-use super::message::{Body, Reconfig, State, Status};
-use super::quorum::primary;
-use super::replica::{Replica, Standing};
+use super::message::{Body, State, Status};
+use super::replica::Replica;
 use super::statement::{self, scope};
 use super::status_limiter::StatusLimiter;
 use super::timer::Timer;
+use super::view::View;
 use crate::membership::Membership;
 use crate::message::Message;
 use crate::replica::{Outgoing, Refusal};
 
-/// Announced memberships that are remembered; only the newest are of use.
-const ANNOUNCED: usize = 8;
-
-/// The members and the certified state at the end of the last epoch, for members that missed it.
-#[derive(Debug)]
-pub(super) struct EpochEnd {
-    membership: Arc<Membership>,
-    state: State,
-}
-
 impl Replica {
     /// The control plane announces a membership.
     pub(super) fn announced(&mut self, fresh: Membership, out: &mut Vec<Outgoing>) {
-        let Some(known) = self.current.clone().filter(|_| self.is_voter()) else {
+        let Some(known) = self.epochs.current().filter(|_| self.is_voter()) else {
             self.join(Arc::new(fresh));
             return;
         };
-        self.next.entry(fresh.epoch()).or_insert_with(|| Arc::new(fresh));
-        while self.next.len() > ANNOUNCED {
-            self.next.pop_first();
-        }
+        self.epochs.announce(fresh);
         // The order to change to it may have come before this announcement.
         let places: Vec<u64> = self
             .log
@@ -81,13 +69,12 @@ impl Replica {
 
     /// Begins an epoch: drops the votes and timers of the last one.
     fn begin(&mut self, fresh: Arc<Membership>, standing: Standing) {
-        self.standing = standing;
+        let base = self.execution.base;
         self.signer.pair_up(&fresh, self.me);
-        if let Some(before) = self.current.replace(fresh.clone()) {
+        if let Some(before) = self.epochs.begin(fresh.clone(), standing, base) {
             self.broken_connections
                 .retain(|member| before.keeps(&fresh, member));
         }
-        self.next.retain(|epoch, _| *epoch > fresh.epoch());
         self.pending.clear();
         self.replies.clear();
         self.checkpoints.enter_epoch();
@@ -95,35 +82,9 @@ impl Replica {
         self.future_votes = FutureVotes::default();
         self.status_limiter = StatusLimiter::default();
         self.timer = Timer::new(self.settings.patience);
-        self.base = self.execution.base;
-        self.view = self.execution.first_view;
-        self.changing = false;
-        self.log.restart(self.base);
+        self.view = View::entered(self.execution.first_view);
+        self.log.restart(base);
         self.prune();
-    }
-
-    /// The change of members that the primary should order, if any: to the newest membership that replaces at most f replicas.
-    pub(super) fn proposal(&self, membership: &Membership) -> Option<Reconfig> {
-        let allowed = |fresh: &Membership| membership.replaced_in(fresh) <= usize::from(membership.faulty());
-        let fresh = self.next.values().rev().find(|fresh| allowed(fresh))?;
-        let leads = primary(membership, self.view);
-        let stays = |index: &u8| membership.keeps(fresh, *index);
-        let first = std::iter::once(leads).chain(0..membership.size()).find(stays)?;
-        Some(Reconfig {
-            epoch: fresh.epoch(),
-            membership: fresh.digest(),
-            view: u32::from(first),
-        })
-    }
-
-    /// Whether the same change of members was announced here, and it replaces at most f of them.
-    pub(super) fn agrees(&self, membership: &Membership, reconfig: &Reconfig) -> bool {
-        self.next.get(&reconfig.epoch).is_some_and(|fresh| {
-            fresh.digest() == reconfig.membership
-                && membership.replaced_in(fresh) <= usize::from(membership.faulty())
-                && reconfig.view < u32::from(membership.size())
-                && membership.keeps(fresh, primary(membership, reconfig.view))
-        })
     }
 
     /// Whether the last batch of the epoch is ordered; nothing may be ordered after it.
@@ -151,21 +112,14 @@ impl Replica {
             .stable
             .clone()
             .filter(|proof| proof.sequence == base);
-        let (Some(proof), Some(fresh)) = (proof, self.next.get(&self.execution.epoch).cloned()) else {
+        let (Some(proof), Some(fresh)) = (proof, self.epochs.announced(self.execution.epoch)) else {
             return false;
         };
-        if let (Some(known), Some((_, snapshot))) =
-            (self.current.clone(), self.checkpoints.snapshots.get(&base))
-        {
-            self.epoch_end = Some(EpochEnd {
-                membership: known,
-                state: State {
-                    proof,
-                    snapshot: snapshot.clone(),
-                },
-            });
+        if let Some((_, snapshot)) = self.checkpoints.snapshots.get(&base) {
+            let snapshot = snapshot.clone();
+            self.epochs.end(State { proof, snapshot });
         }
-        let standing = match (self.is_mine(&fresh), self.standing) {
+        let standing = match (self.is_mine(&fresh), self.standing()) {
             (false, _) => Standing::Outsider,
             (true, standing) => standing,
         };
@@ -181,7 +135,7 @@ impl Replica {
         message: &Message,
         out: &mut Vec<Outgoing>,
     ) -> Result<(), Refusal> {
-        let Some(EpochEnd { membership, state }) = &self.epoch_end else {
+        let Some(EpochEnd { membership, state }) = self.epochs.ended() else {
             return Err(Refusal::OtherEpoch);
         };
         let Some(status) = status_in(message).filter(|_| message.epoch == membership.epoch()) else {
@@ -217,7 +171,7 @@ impl Replica {
             },
             _ => None,
         };
-        let (Some(state), Some(fresh)) = (state, self.next.get(&message.epoch).cloned()) else {
+        let (Some(state), Some(fresh)) = (state, self.epochs.announced(message.epoch)) else {
             return self.early.keep(from, message);
         };
         state.proof.check(&mut self.signer, &fresh)?;
