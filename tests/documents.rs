@@ -1,4 +1,11 @@
-//! Tests the manual: paths and links exist, experiments are valid, and CI runs the two commands of the README.
+//! Tests the manual: paths and links exist, commands and experiments are valid, and CI runs the two commands of the README.
+
+#![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
+
+#[path = "documents/commands.rs"]
+mod commands;
+#[path = "documents/fragments.rs"]
+mod fragments;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -12,10 +19,17 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
-/// All pages: at the root, in `docs/` and in the folder of decisions.
+/// All pages: at the root, in `docs/` and in `deploy/`.
 fn pages() -> Vec<(String, String)> {
     let mut found = Vec::new();
-    for folder in ["", "docs/", "docs/decisions/"] {
+    for folder in [
+        "",
+        "docs/",
+        "docs/decisions/",
+        "deploy/",
+        "deploy/eks/",
+        "deploy/kind/node-image/",
+    ] {
         for entry in std::fs::read_dir(root().join(folder))
             .into_iter()
             .flatten()
@@ -48,6 +62,7 @@ fn places(text: &str) -> impl Iterator<Item = &str> {
         "reports/",
         "tests/",
         "docs/",
+        "deploy/",
         "fuzz/",
         ".ci/",
     ];

@@ -8,6 +8,7 @@ mod run;
 mod serve;
 mod sim;
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::error::ErrorKind;
@@ -30,14 +31,14 @@ pub(crate) struct Cli {
     pub(crate) command: Command,
 }
 
-/// Reads the command line of this process.
+/// Reads a command line, whose first word is the program's name.
 ///
 /// # Errors
 /// Arguments that cannot be read, and flags without an effect beside the others. Also a request for help, whose text is to
 /// be printed.
-pub(crate) fn read() -> Result<Cli, clap::Error> {
+pub(crate) fn read(words: impl IntoIterator<Item = OsString>) -> Result<Cli, clap::Error> {
     let mut command = Cli::command();
-    let given = command.try_get_matches_from_mut(std::env::args_os())?;
+    let given = command.try_get_matches_from_mut(words)?;
     match effect::without(&given, &command) {
         Some(problem) => Err(command.error(ErrorKind::ArgumentConflict, problem)),
         None => Cli::from_arg_matches(&given),

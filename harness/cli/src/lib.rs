@@ -24,12 +24,20 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// A program that calls this first can be started as any role of the platform (`serve ROLE`): the supervisor starts the
 /// roles from its own executable.
 pub fn main() -> ExitCode {
-    match args::read() {
+    match args::read(std::env::args_os()) {
         // The panic was already printed; only the exit code is left to set.
         Ok(cli) => std::panic::catch_unwind(|| commands::dispatch(cli)).unwrap_or(Exit::Bug),
         Err(error) => refuse(&error),
     }
     .into()
+}
+
+/// Reads a command line without running it, so that the manual's commands can be tested.
+///
+/// # Errors
+/// The program would refuse these arguments.
+pub fn check_arguments(words: &[String]) -> Result<(), clap::Error> {
+    args::read(words.iter().map(Into::into)).map(drop)
 }
 
 /// True if this process was started as a role of the platform; then [`main`] must be called.
