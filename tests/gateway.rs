@@ -17,24 +17,25 @@ use std::path::Path;
 
 use door::Door;
 use killing::{Killer, Prey};
-use program::{Desk, send, turn};
+use program::{Sandbox, send, turn};
 use rustix::process::Signal;
 use tally_model::MemberRole;
 
 /// The platform with the fewest processes.
-fn up() -> Desk {
-    let desk = Desk::new();
-    desk.tally(&["up", "--protocol", "none", "--wait", "100"])
+fn up() -> Sandbox {
+    let sandbox = Sandbox::new();
+    sandbox
+        .tally(&["up", "--protocol", "none", "--wait", "100"])
         .expect(0);
-    desk
+    sandbox
 }
 
 /// A key stands for one request: sent twice, it has one id and one answer; with another body it is refused.
 #[test]
 fn an_idempotency_key_names_one_request() {
     let _turn = turn();
-    let desk = up();
-    let door = Door::of(&desk);
+    let sandbox = up();
+    let door = Door::of(&sandbox);
     let first = door.submit("one", "(1+2)*3");
     assert_eq!(first.status, 202, "{}", first.text());
     let id = first.json()["id"].as_str().unwrap().to_owned();
@@ -58,8 +59,8 @@ fn an_idempotency_key_names_one_request() {
 #[test]
 fn accepted_requests_outlive_every_process() {
     let _turn = turn();
-    let desk = up();
-    let door = Door::of(&desk);
+    let sandbox = up();
+    let door = Door::of(&sandbox);
     let accept = |round: u32| -> Vec<(String, u32)> {
         let one = |n: u32| {
             let reply = door.submit(&format!("{round}-{n}"), &format!("{n}+{round}"));
@@ -72,7 +73,7 @@ fn accepted_requests_outlive_every_process() {
     let before: Vec<_> = answered.iter().map(|(id, _)| door.answer(id)).collect();
     // Some of these are unanswered when the control plane dies.
     let owed = accept(1);
-    Killer::new(&desk, 1).kill(Prey::ControlPlane);
+    Killer::new(&sandbox, 1).kill(Prey::ControlPlane);
     for ((id, _), answer) in answered.iter().zip(&before) {
         assert_eq!(door.answer(id), *answer, "an answer changed");
     }
@@ -81,24 +82,25 @@ fn accepted_requests_outlive_every_process() {
     }
 
     let owed_later = accept(2);
-    let supervisor = desk
+    let supervisor = sandbox
         .members()
         .into_iter()
         .find(|member| member.name == "supervisor")
         .unwrap();
     send(supervisor.process, Signal::KILL);
-    desk.is_deserted();
-    desk.tally(&["up", "--protocol", "none", "--wait", "100"])
+    sandbox.is_deserted();
+    sandbox
+        .tally(&["up", "--protocol", "none", "--wait", "100"])
         .expect(0);
-    let door = Door::of(&desk);
+    let door = Door::of(&sandbox);
     for ((id, _), answer) in answered.iter().zip(&before) {
         assert_eq!(door.answer(id), *answer, "an answer changed");
     }
     for (id, value) in owed.iter().chain(&owed_later) {
         assert_eq!(door.answer(id)["value"], value.to_string());
     }
-    desk.tally(&["down"]).expect(0);
-    desk.is_deserted();
+    sandbox.tally(&["down"]).expect(0);
+    sandbox.is_deserted();
 }
 
 /// A crashed platform can only be continued with the same protocol and suite, because ready sets could not compute with
@@ -106,12 +108,12 @@ fn accepted_requests_outlive_every_process() {
 #[test]
 fn a_dead_platform_is_taken_over_by_its_own_kind_alone() {
     let _turn = turn();
-    let desk = up();
-    let door = Door::of(&desk);
+    let sandbox = up();
+    let door = Door::of(&sandbox);
     let accepted = door.submit("before", "3*4").json();
     let id = accepted["id"].as_str().unwrap();
     assert_eq!(door.answer(id)["value"], "12");
-    while let Some(member) = desk.members().first() {
+    while let Some(member) = sandbox.members().first() {
         send(member.process, Signal::KILL);
     }
     let others: [&[&str]; 4] = [
@@ -121,7 +123,7 @@ fn a_dead_platform_is_taken_over_by_its_own_kind_alone() {
         &["up", "--protocol", "none", "--suite", "report"],
     ];
     for other in others {
-        let refused = desk.tally(other).expect(2);
+        let refused = sandbox.tally(other).expect(2);
         for told in [
             "that was made with protocol none, suite modern;",
             "`tally up --protocol none --suite modern` brings it back",
@@ -134,31 +136,33 @@ fn a_dead_platform_is_taken_over_by_its_own_kind_alone() {
                 refused.err
             );
         }
-        assert_eq!(desk.members(), [], "{other:?} started something");
+        assert_eq!(sandbox.members(), [], "{other:?} started something");
     }
-    desk.tally(&["up", "--protocol", "none", "--wait", "100"])
+    sandbox
+        .tally(&["up", "--protocol", "none", "--wait", "100"])
         .expect(0);
-    let door = Door::of(&desk);
+    let door = Door::of(&sandbox);
     assert_eq!(door.answer(id)["value"], "12");
-    assert_eq!(desk.tally(&["calc", "((3+5)*(4/2))"]).expect(0).out, "16\n");
+    assert_eq!(sandbox.tally(&["calc", "((3+5)*(4/2))"]).expect(0).out, "16\n");
 
-    while let Some(member) = desk.members().first() {
+    while let Some(member) = sandbox.members().first() {
         send(member.process, Signal::KILL);
     }
-    desk.tally(&["down"]).expect(0);
-    assert!(desk.files("state").is_empty(), "{:?}", desk.files("state"));
-    desk.tally(&["up", "--protocol", "none", "--suite", "report", "--wait", "100"])
+    sandbox.tally(&["down"]).expect(0);
+    assert!(sandbox.files("state").is_empty(), "{:?}", sandbox.files("state"));
+    sandbox
+        .tally(&["up", "--protocol", "none", "--suite", "report", "--wait", "100"])
         .expect(0);
-    desk.tally(&["down"]).expect(0);
-    desk.is_deserted();
+    sandbox.tally(&["down"]).expect(0);
+    sandbox.is_deserted();
 }
 
 /// The events of one expression are `accepted`, then `done` with the answer, then the end of the stream.
 #[test]
 fn the_events_of_one_expression_end_with_its_answer() {
     let _turn = turn();
-    let desk = up();
-    let door = Door::of(&desk);
+    let sandbox = up();
+    let door = Door::of(&sandbox);
     for (expression, done) in [("((3+5)*(4/2))", "\"16\""), ("1/(2-2)", "error:div_by_zero")] {
         let id = door.submit(expression, expression).json()["id"]
             .as_str()
@@ -178,8 +182,8 @@ fn the_events_of_one_expression_end_with_its_answer() {
 #[test]
 fn bad_requests_are_refused_by_name() {
     let _turn = turn();
-    let desk = up();
-    let door = Door::of(&desk);
+    let sandbox = up();
+    let door = Door::of(&sandbox);
     let deep = format!("{}1{}", "(".repeat(300), ")".repeat(300));
     let long = "1+".repeat(40_000);
     let expressions = [
@@ -246,8 +250,8 @@ fn bad_requests_are_refused_by_name() {
 #[test]
 fn operators_are_told_how_it_stands() {
     let _turn = turn();
-    let desk = up();
-    let door = Door::of(&desk);
+    let sandbox = up();
+    let door = Door::of(&sandbox);
     for n in 0..3 {
         let id = door.submit(&format!("{n}"), "2*3").json()["id"]
             .as_str()
@@ -280,8 +284,8 @@ fn operators_are_told_how_it_stands() {
 #[test]
 fn a_full_disk_for_logs_costs_no_answer() {
     let _turn = turn();
-    let desk = Desk::new();
-    let data = desk.path("state/data");
+    let sandbox = Sandbox::new();
+    let data = sandbox.path("state/data");
     for file in [
         "events/control.jsonl",
         "events/members.jsonl",
@@ -291,10 +295,11 @@ fn a_full_disk_for_logs_costs_no_answer() {
         std::fs::create_dir_all(file.parent().unwrap()).unwrap();
         std::os::unix::fs::symlink("/dev/full", file).unwrap();
     }
-    desk.tally(&["up", "--protocol", "none", "--wait", "100"])
+    sandbox
+        .tally(&["up", "--protocol", "none", "--wait", "100"])
         .expect(0);
-    let door = Door::of(&desk);
-    let mut killer = Killer::new(&desk, 6);
+    let door = Door::of(&sandbox);
+    let mut killer = Killer::new(&sandbox, 6);
     for prey in [
         Prey::Member(MemberRole::Worker),
         Prey::ControlPlane,
@@ -308,19 +313,20 @@ fn a_full_disk_for_logs_costs_no_answer() {
         assert_eq!(door.answer(&id)["value"], "3");
         assert_eq!(door.exchange("GET", "/readyz", "text/plain", "").status, 200);
     }
-    desk.tally(&["down"]).expect(0);
-    desk.is_deserted();
+    sandbox.tally(&["down"]).expect(0);
+    sandbox.is_deserted();
 }
 
 /// Only the owner can read a platform's files, also if an earlier version had let others read them.
 #[test]
 fn the_files_of_a_platform_are_private() {
     let _turn = turn();
-    let desk = Desk::new();
-    let data = desk.path("state/data");
+    let sandbox = Sandbox::new();
+    let data = sandbox.path("state/data");
     std::fs::create_dir(&data).unwrap();
     std::fs::set_permissions(&data, Permissions::from_mode(0o755)).unwrap();
-    desk.tally(&["up", "--protocol", "none", "--wait", "100"])
+    sandbox
+        .tally(&["up", "--protocol", "none", "--wait", "100"])
         .expect(0);
     let others = |path: &Path| std::fs::symlink_metadata(path).unwrap().permissions().mode() & 0o077;
     for file in [
@@ -331,8 +337,8 @@ fn the_files_of_a_platform_are_private() {
         "data/events/control.jsonl",
         "data/logs/control-plane.log",
     ] {
-        assert_eq!(others(&desk.path("state").join(file)), 0, "{file}");
+        assert_eq!(others(&sandbox.path("state").join(file)), 0, "{file}");
     }
-    desk.tally(&["down"]).expect(0);
-    desk.is_deserted();
+    sandbox.tally(&["down"]).expect(0);
+    sandbox.is_deserted();
 }

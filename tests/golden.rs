@@ -30,7 +30,7 @@ mod program;
 #[path = "golden/times.rs"]
 mod times;
 
-use program::{Desk, Done};
+use program::{Done, Sandbox};
 use serde_json::Value;
 
 /// Most attempts to measure a number.
@@ -42,20 +42,20 @@ pub(crate) const MS: f64 = 1e6;
 /// experiment for each attempt, with a fresh server.
 pub(crate) fn judged(
     name: &str,
-    mut text: impl FnMut(&Desk) -> String,
-    mut judge: impl FnMut(&Desk, &Value) -> Result<(), String>,
+    mut text: impl FnMut(&Sandbox) -> String,
+    mut judge: impl FnMut(&Sandbox, &Value) -> Result<(), String>,
 ) {
     let mut complaint = None;
     for _ in 0..TRIES {
-        let desk = Desk::new();
-        let file = desk.write(&format!("{name}.toml"), &text(&desk));
-        let done: Done = desk.tally(&["run", &file, "--json"]);
+        let sandbox = Sandbox::new();
+        let file = sandbox.write(&format!("{name}.toml"), &text(&sandbox));
+        let done: Done = sandbox.tally(&["run", &file, "--json"]);
         if done.is_only_late() {
             eprintln!("{name}: the generator was late, so its times are not judged");
             continue;
         }
         let said = done.expect(0).json();
-        match judge(&desk, &said["experiments"][0]["report"]["trials"][0]) {
+        match judge(&sandbox, &said["experiments"][0]["report"]["trials"][0]) {
             Ok(()) => return,
             Err(wrong) => {
                 eprintln!("{name}: {wrong}");

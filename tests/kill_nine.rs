@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use door::Door;
 use killing::{Killer, Prey};
-use program::{Desk, Job, turn, until};
+use program::{Job, Sandbox, turn, until};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tally_model::MemberRole;
@@ -47,17 +47,17 @@ expr = { kind = "tree", depth = 3, dependent = 0.5 }
 
 /// Repeats [`LOAD`] until all victims were killed.
 struct Load<'a> {
-    desk: &'a Desk,
+    sandbox: &'a Sandbox,
     file: String,
     job: Option<Job>,
     runs: u32,
 }
 
 impl<'a> Load<'a> {
-    fn new(desk: &'a Desk) -> Self {
+    fn new(sandbox: &'a Sandbox) -> Self {
         Self {
-            desk,
-            file: desk.write("steady.toml", LOAD),
+            sandbox,
+            file: sandbox.write("steady.toml", LOAD),
             job: None,
             runs: 0,
         }
@@ -69,7 +69,7 @@ impl<'a> Load<'a> {
             return;
         }
         self.end();
-        let mut job = self.desk.start(&["run", &self.file, "--attach"]);
+        let mut job = self.sandbox.start(&["run", &self.file, "--attach"]);
         job.says("load ");
         self.job = Some(job);
         self.runs += 1;
@@ -85,7 +85,7 @@ impl<'a> Load<'a> {
     fn was_answered(mut self) {
         self.end();
         let runs: Vec<String> = self
-            .desk
+            .sandbox
             .directories("runs/steady")
             .iter()
             .map(|path| path.display().to_string())
@@ -93,7 +93,7 @@ impl<'a> Load<'a> {
         assert_eq!(runs.len() as u32, self.runs);
         let mut arguments = vec!["check", "--json", "--audit-all"];
         arguments.extend(runs.iter().map(String::as_str));
-        let checked = self.desk.tally(&arguments).expect(0).json();
+        let checked = self.sandbox.tally(&arguments).expect(0).json();
         for run in checked["runs"].as_array().unwrap() {
             let trial = &run["trials"][0];
             assert_eq!(trial["safety"], "clean", "{trial:#}");
@@ -122,10 +122,10 @@ impl<'a> Load<'a> {
 #[test]
 fn nobody_is_needed_for_an_accepted_request_to_be_answered() {
     let _turn = turn();
-    let desk = Desk::new();
-    desk.tally(&["up", "--wait", "100"]).expect(0);
-    let mut killer = Killer::new(&desk, 1);
-    let mut load = Load::new(&desk);
+    let sandbox = Sandbox::new();
+    sandbox.tally(&["up", "--wait", "100"]).expect(0);
+    let mut killer = Killer::new(&sandbox, 1);
+    let mut load = Load::new(&sandbox);
     for prey in [
         Prey::Member(MemberRole::Worker),
         Prey::Member(MemberRole::Leader),
@@ -139,20 +139,20 @@ fn nobody_is_needed_for_an_accepted_request_to_be_answered() {
         killer.kill(prey);
     }
     load.was_answered();
-    assert_eq!(desk.tally(&["calc", "((3+5)*(4/2))"]).expect(0).out, "16\n");
-    desk.tally(&["down"]).expect(0);
-    desk.is_deserted();
+    assert_eq!(sandbox.tally(&["calc", "((3+5)*(4/2))"]).expect(0).out, "16\n");
+    sandbox.tally(&["down"]).expect(0);
+    sandbox.is_deserted();
 }
 
 /// The same with random times and victims, without waiting for replacements.
 #[test]
 fn deaths_at_random_moments_cost_no_answer() {
     let _turn = turn();
-    let desk = Desk::new();
-    desk.tally(&["up", "--wait", "100"]).expect(0);
+    let sandbox = Sandbox::new();
+    sandbox.tally(&["up", "--wait", "100"]).expect(0);
     let mut random = StdRng::seed_from_u64(2);
-    let mut killer = Killer::new(&desk, 3);
-    let mut load = Load::new(&desk);
+    let mut killer = Killer::new(&sandbox, 3);
+    let mut load = Load::new(&sandbox);
     for _ in 0..8 {
         load.go_on();
         // The length of the pause is the input of this test; it does not wait for anything.
@@ -161,8 +161,8 @@ fn deaths_at_random_moments_cost_no_answer() {
         println!("killed {victim}");
     }
     load.was_answered();
-    desk.tally(&["down"]).expect(0);
-    desk.is_deserted();
+    sandbox.tally(&["down"]).expect(0);
+    sandbox.is_deserted();
 }
 
 /// The control plane dies repeatedly while it works on long requests, more often than a message may be delivered without
@@ -170,10 +170,11 @@ fn deaths_at_random_moments_cost_no_answer() {
 #[test]
 fn no_request_pays_for_the_deaths_of_its_receivers() {
     let _turn = turn();
-    let desk = Desk::new();
-    desk.tally(&["up", "--protocol", "none", "--wait", "100"])
+    let sandbox = Sandbox::new();
+    sandbox
+        .tally(&["up", "--protocol", "none", "--wait", "100"])
         .expect(0);
-    let door = Door::of(&desk);
+    let door = Door::of(&sandbox);
     let sum = vec!["1"; 2_000].join("+");
     let accept = |n: u32| {
         let reply = door.submit(&n.to_string(), &sum);
@@ -181,7 +182,7 @@ fn no_request_pays_for_the_deaths_of_its_receivers() {
         reply.json()["id"].as_str().unwrap().to_owned()
     };
     let owed: Vec<String> = (0..10).map(accept).collect();
-    let mut killer = Killer::new(&desk, 4);
+    let mut killer = Killer::new(&sandbox, 4);
     for _ in 0..8 {
         until("a task in hand", || {
             let status = door.try_get("/v1/status")?.json();
@@ -192,26 +193,32 @@ fn no_request_pays_for_the_deaths_of_its_receivers() {
     for id in &owed {
         assert_eq!(door.answer(id)["value"], "2000");
     }
-    desk.tally(&["down"]).expect(0);
-    desk.is_deserted();
+    sandbox.tally(&["down"]).expect(0);
+    sandbox.is_deserted();
 }
 
 /// A platform keeps the same few log files, however many processes it starts.
 #[test]
 fn dead_processes_leave_no_files() {
     let _turn = turn();
-    let desk = Desk::new();
-    desk.tally(&["up", "--protocol", "none", "--wait", "100"])
+    let sandbox = Sandbox::new();
+    sandbox
+        .tally(&["up", "--protocol", "none", "--wait", "100"])
         .expect(0);
-    let files = || [desk.files("state/data/logs"), desk.files("state/data/events")];
+    let files = || {
+        [
+            sandbox.files("state/data/logs"),
+            sandbox.files("state/data/events"),
+        ]
+    };
     let before = files();
     assert!(before.iter().all(|files| !files.is_empty()), "{before:?}");
-    let mut killer = Killer::new(&desk, 5);
+    let mut killer = Killer::new(&sandbox, 5);
     for _ in 0..6 {
         killer.kill(Prey::Member(MemberRole::Worker));
     }
     killer.kill(Prey::ControlPlane);
     assert_eq!(files(), before);
-    desk.tally(&["down"]).expect(0);
-    desk.is_deserted();
+    sandbox.tally(&["down"]).expect(0);
+    sandbox.is_deserted();
 }

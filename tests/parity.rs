@@ -12,7 +12,7 @@ mod program;
 
 use std::collections::BTreeMap;
 
-use program::{Desk, in_turns};
+use program::{Sandbox, in_turns};
 use tally_capture::{
     CertificateLine, HistoryLine, Operation, RunReader, TrialReader, fold_frames, parse_line,
 };
@@ -83,16 +83,17 @@ fn tasks(trial: &TrialReader) -> BTreeMap<u64, Vec<String>> {
 
 /// All answers on one target, in the order of the plan.
 fn played(protocol: &str, dispatch: &str, target: &str) -> Vec<Decided> {
-    let desk = Desk::new();
-    let file = desk.write("parity.toml", PLAN);
+    let sandbox = Sandbox::new();
+    let file = sandbox.write("parity.toml", PLAN);
     let [protocol, dispatch] = [("protocol", protocol), ("dispatch", dispatch)]
         .map(|(key, value)| format!("platform.{key}={value}"));
-    desk.tally(&[
-        "run", &file, "--target", target, "--set", &protocol, "--set", &dispatch,
-    ])
-    .expect_of_run(0);
-    desk.is_deserted();
-    let run = RunReader::open(&desk.path("runs"), "latest").unwrap();
+    sandbox
+        .tally(&[
+            "run", &file, "--target", target, "--set", &protocol, "--set", &dispatch,
+        ])
+        .expect_of_run(0);
+    sandbox.is_deserted();
+    let run = RunReader::open(&sandbox.path("runs"), "latest").unwrap();
     let trial = run.trials().unwrap().remove(0);
     let mut tasks = tasks(&trial);
     let decided = |operation: Operation| Decided {

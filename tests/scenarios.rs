@@ -7,7 +7,7 @@
 #[allow(dead_code, reason = "shared with tests that use more of it")]
 mod program;
 
-use program::{Desk, in_turns, turn};
+use program::{Sandbox, in_turns, turn};
 use serde_json::Value;
 
 /// The report's own example, dependent and independent operations, and every kind of outcome.
@@ -115,8 +115,8 @@ that = "lost == 0 && wrong == 0 && conflicting == 0 && duplicated == 0 && failed
 when = "always"
 "#;
 
-fn lines(desk: &Desk, name: &str, file: &str) -> Vec<Value> {
-    let path = desk.path(&format!("runs/{name}/latest/trials/0001/{file}"));
+fn lines(sandbox: &Sandbox, name: &str, file: &str) -> Vec<Value> {
+    let path = sandbox.path(&format!("runs/{name}/latest/trials/0001/{file}"));
     let text = std::fs::read_to_string(path).unwrap();
     text.lines()
         .map(|line| serde_json::from_str(line).unwrap())
@@ -130,16 +130,16 @@ fn moments(events: &[Value], step: &str) -> Vec<u64> {
 }
 
 /// Runs `source` with changes; it must pass.
-fn pass(source: &str, name: &str, changes: &[&str]) -> Desk {
-    let desk = Desk::new();
-    let file = desk.write(&format!("{name}.toml"), source);
+fn pass(source: &str, name: &str, changes: &[&str]) -> Sandbox {
+    let sandbox = Sandbox::new();
+    let file = sandbox.write(&format!("{name}.toml"), source);
     let mut arguments = vec!["run", &file];
     for change in changes {
         arguments.extend(["--set", change]);
     }
-    desk.tally(&arguments).expect_of_run(0);
-    desk.is_deserted();
-    desk
+    sandbox.tally(&arguments).expect_of_run(0);
+    sandbox.is_deserted();
+    sandbox
 }
 
 /// Every protocol, suite and dispatch gives the same right answers, one each, with certificates if the protocol has them.
@@ -162,8 +162,8 @@ fn every_combination_gives_the_same_right_answers() {
             format!("platform.suite={suite}"),
             format!("platform.dispatch={dispatch}"),
         ];
-        let desk = pass(FLOW, "flow", &changes.each_ref().map(String::as_str));
-        let path = desk.path("runs/flow/latest/check.json");
+        let sandbox = pass(FLOW, "flow", &changes.each_ref().map(String::as_str));
+        let path = sandbox.path("runs/flow/latest/check.json");
         let check: Value = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
         let audited = check[0]["audit"]["certificates_audited"].as_u64().unwrap();
         assert_eq!(
@@ -180,8 +180,8 @@ fn every_combination_gives_the_same_right_answers() {
 #[test]
 fn a_fault_pauses_the_dispatcher_of_the_report() {
     let _turn = turn();
-    let desk = pass(PAUSE, "pause", &[]);
-    let events = lines(&desk, "pause", "events.jsonl");
+    let sandbox = pass(PAUSE, "pause", &[]);
+    let events = lines(&sandbox, "pause", "events.jsonl");
     let (raised, paused) = (
         moments(&events, "fault_raised"),
         moments(&events, "dispatch_paused"),
@@ -203,8 +203,8 @@ fn the_platform_grows_with_a_burst_and_shrinks_by_the_threshold_alone() {
     in_turns(
         [("threshold", true), ("threshold-report", false)],
         |(scaler, shrinks)| {
-            let desk = pass(GROWTH, "growth", &[&format!("platform.scaler={scaler}")]);
-            let series = lines(&desk, "growth", "series.jsonl");
+            let sandbox = pass(GROWTH, "growth", &[&format!("platform.scaler={scaler}")]);
+            let series = lines(&sandbox, "growth", "series.jsonl");
             let sets = |sample: &Value| sample["ready"][0].as_u64().unwrap();
             let most = series.iter().map(sets).max().unwrap();
             assert!(
@@ -220,7 +220,7 @@ fn the_platform_grows_with_a_burst_and_shrinks_by_the_threshold_alone() {
                 Some(1),
                 "{scaler}: nobody subtracts, so nothing grows there"
             );
-            let events = lines(&desk, "growth", "events.jsonl");
+            let events = lines(&sandbox, "growth", "events.jsonl");
             let (drained, deleted) = (moments(&events, "drain_started"), moments(&events, "set_deleted"));
             assert_eq!(!deleted.is_empty(), shrinks, "{scaler}: {deleted:?}");
             for event in events.iter().filter(|event| event["step"] == "set_deleted") {

@@ -20,10 +20,10 @@ mod door;
 mod program;
 
 use door::Door;
-use program::{Desk, turn, until};
+use program::{Sandbox, turn, until};
 
 /// Starts a platform in the report's mode, with a period that never ends during the test.
-fn up(desk: &Desk) -> (Child, State) {
+fn up(sandbox: &Sandbox) -> (Child, State) {
     let platform = PlatformConfig {
         protocol: Protocol::None,
         dispatch: Dispatch::Report,
@@ -36,7 +36,7 @@ fn up(desk: &Desk) -> (Child, State) {
     };
     let anywhere = "127.0.0.1:0".parse().unwrap();
     let config = SupervisorConfig {
-        data: desk.path("state/data"),
+        data: sandbox.path("state/data"),
         platform,
         http: anywhere,
         grpc: anywhere,
@@ -46,7 +46,7 @@ fn up(desk: &Desk) -> (Child, State) {
         .args(["serve", "supervisor"])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
-        .stderr(File::create(desk.path("supervisor.log")).unwrap())
+        .stderr(File::create(sandbox.path("supervisor.log")).unwrap())
         .spawn()
         .unwrap();
     let mut input = child.stdin.take().unwrap();
@@ -62,7 +62,7 @@ fn up(desk: &Desk) -> (Child, State) {
         process: child.id(),
         data: config.data,
     };
-    desk.write("state/platform.json", &serde_json::to_string(&state).unwrap());
+    sandbox.write("state/platform.json", &serde_json::to_string(&state).unwrap());
     (child, state)
 }
 
@@ -104,9 +104,9 @@ impl Scheduler {
 #[test]
 fn a_call_takes_what_waits_for_the_period() {
     let _turn = turn();
-    let desk = Desk::new();
-    let (mut child, state) = up(&desk);
-    let (door, scheduler) = (Door::of(&desk), Scheduler::of(&state));
+    let sandbox = Sandbox::new();
+    let (mut child, state) = up(&sandbox);
+    let (door, scheduler) = (Door::of(&sandbox), Scheduler::of(&state));
     let asked = |path: &str| door.exchange("GET", path, "text/plain", "").json();
     let accepted = |key: &str, expression: &str| {
         let reply = door.submit(key, expression);
@@ -127,7 +127,7 @@ fn a_call_takes_what_waits_for_the_period() {
     until("the request in hand", || (scheduler.trigger() == 1).then_some(()));
     assert_eq!(scheduler.trigger(), 1);
     assert_eq!(asked(&path)["status"], "pending");
-    desk.tally(&["down"]).expect(0);
+    sandbox.tally(&["down"]).expect(0);
     assert!(child.wait().unwrap().success());
-    desk.is_deserted();
+    sandbox.is_deserted();
 }

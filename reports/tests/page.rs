@@ -182,16 +182,16 @@ fn the_page_stays_small() {
     let hour = synthetic::run(3_600);
     assert!(html(&hour).unwrap().len() < MOST_BYTES / 2);
     let mut many = hour;
-    let mut crowded = synthetic::trial(1, 3_600);
-    let fault = crowded.faults[0].clone();
-    crowded.faults = vec![fault; 5_000];
-    crowded.events = (0..20_000).flat_map(|_| crowded.events[..2].to_vec()).collect();
-    if let Some(found) = &mut crowded.correctness {
+    let mut has_room = synthetic::trial(1, 3_600);
+    let fault = has_room.faults[0].clone();
+    has_room.faults = vec![fault; 5_000];
+    has_room.events = (0..20_000).flat_map(|_| has_room.events[..2].to_vec()).collect();
+    if let Some(found) = &mut has_room.correctness {
         found.examples = vec!["x".repeat(10_000); 10_000];
     }
     many.trials = (1..=40)
         .map(|number| {
-            let mut trial = crowded.clone();
+            let mut trial = has_room.clone();
             trial.number = number;
             trial
         })

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::faults::ledgers;
-use super::program::{Desk, turn};
+use super::program::{Sandbox, turn};
 
 /// Requests that take a while, so that some are always accepted and not answered yet.
 const BUSY: &str = r#"
@@ -45,42 +45,43 @@ fn confirmed(ledger: &Value) {
 #[test]
 fn a_disk_that_fails_loses_nothing_that_was_accepted() {
     let _turn = turn();
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let text = [
         BUSY.to_owned(),
         fault("full", "kind = \"disk-full\"\nat = \"500ms\"\nfor = \"1s\""),
         fault("broken", "kind = \"disk-fail\"\nat = \"3s\"\nfor = \"1s\""),
         fault("dark", "kind = \"power-loss\"\nat = \"6s\"\nfor = \"500ms\""),
     ];
-    let file = desk.write("ground.toml", &text.concat());
-    desk.tally(&["run", &file]).expect_of_run(0);
-    let ledgers = ledgers(&desk, "ground");
+    let file = sandbox.write("ground.toml", &text.concat());
+    sandbox.tally(&["run", &file]).expect_of_run(0);
+    let ledgers = ledgers(&sandbox, "ground");
     assert_eq!(ledgers.len(), 3);
     ledgers.iter().for_each(confirmed);
-    desk.is_deserted();
+    sandbox.is_deserted();
 }
 
 /// The same loss of power with a disk that confirms syncs too early: accepted requests are lost, and the run reports it.
 #[test]
 fn a_disk_that_lies_is_found_out() {
     let _turn = turn();
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let keys = "kind = \"power-loss\"\ncache = \"1s\"\nat = \"2s\"\nfor = \"500ms\"";
-    let file = desk.write("ground.toml", &[BUSY, &fault("dark", keys)].concat());
-    desk.tally(&["run", &file, "--set", "phases.drain=5s"])
+    let file = sandbox.write("ground.toml", &[BUSY, &fault("dark", keys)].concat());
+    sandbox
+        .tally(&["run", &file, "--set", "phases.drain=5s"])
         .expect_of_run(4);
-    let path = desk.path("runs/ground/latest/check.json");
+    let path = sandbox.path("runs/ground/latest/check.json");
     let check: Value = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
     let count = |what: &str| check[0][what]["count"].as_u64().unwrap_or(0);
     assert!(count("lost") + count("non_monotonic") > 0, "{check:#}");
-    desk.is_deserted();
+    sandbox.is_deserted();
 }
 
 /// A clock that is far off, in either direction, costs no answer, and the ledger knows the true time.
 #[test]
 fn a_wrong_clock_loses_nothing() {
     let _turn = turn();
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let wrong = |name, offset, at| {
         let keys = format!("kind = \"clock\"\noffset = \"{offset}\"\nat = \"{at}\"\nfor = \"1500ms\"");
         fault(name, &keys)
@@ -90,21 +91,21 @@ fn a_wrong_clock_loses_nothing() {
         wrong("ahead", "30m", "500ms"),
         wrong("behind", "-1h", "4500ms"),
     ];
-    let file = desk.write("ground.toml", &text.concat());
-    desk.tally(&["run", &file]).expect_of_run(0);
-    for ledger in ledgers(&desk, "ground") {
+    let file = sandbox.write("ground.toml", &text.concat());
+    sandbox.tally(&["run", &file]).expect_of_run(0);
+    for ledger in ledgers(&sandbox, "ground") {
         confirmed(&ledger);
         let at = |step: &str| ledger[step]["at"].as_u64().unwrap();
         assert!(at("detected") < at("healed"), "{ledger:#}");
     }
-    desk.is_deserted();
+    sandbox.is_deserted();
 }
 
 /// Everything is killed at once, and what was accepted is answered all the same.
 #[test]
 fn a_platform_that_is_killed_as_a_whole_loses_nothing() {
     let _turn = turn();
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let all = |role: &str| {
         format!(
             "[[fault]]\nname = \"{role}s\"\nkind = \"kill\"\nrole = \"{role}\"\npick = \"all\"\nat = \"1s\"\nfor = \"1s\"\n"
@@ -117,12 +118,12 @@ fn a_platform_that_is_killed_as_a_whole_loses_nothing() {
         all("follower"),
         fault("control", "kind = \"kill\"\nat = \"1200ms\"\nfor = \"500ms\""),
     ];
-    let file = desk.write("ground.toml", &text.concat());
-    desk.tally(&["run", &file]).expect_of_run(0);
-    let ledgers = ledgers(&desk, "ground");
+    let file = sandbox.write("ground.toml", &text.concat());
+    sandbox.tally(&["run", &file]).expect_of_run(0);
+    let ledgers = ledgers(&sandbox, "ground");
     assert!(
         ledgers.iter().all(|ledger| ledger["problem"].is_null()),
         "{ledgers:#?}"
     );
-    desk.is_deserted();
+    sandbox.is_deserted();
 }

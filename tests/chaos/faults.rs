@@ -4,7 +4,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 use std::time::Duration;
 
-use super::program::{Desk, send, turn};
+use super::program::{Sandbox, send, turn};
 
 /// Two seconds of load on a platform without replicas; faults and expectations are added.
 const PLAIN: &str = r#"
@@ -90,11 +90,13 @@ when = "always"
 
 /// Plays the experiment `name` on processes and in virtual time: it passes, and each of its `count` faults has ended and proves its effect with
 /// the words that `says` returns for its name.
-pub(crate) fn verified(desk: &Desk, name: &str, count: usize, says: fn(&str) -> &'static str) {
-    let file = desk.path(&format!("{name}.toml")).display().to_string();
+pub(crate) fn verified(sandbox: &Sandbox, name: &str, count: usize, says: fn(&str) -> &'static str) {
+    let file = sandbox.path(&format!("{name}.toml")).display().to_string();
     for target in ["local", "sim"] {
-        desk.tally(&["run", &file, "--target", target]).expect_of_run(0);
-        let ledgers = ledgers(desk, name);
+        sandbox
+            .tally(&["run", &file, "--target", target])
+            .expect_of_run(0);
+        let ledgers = ledgers(sandbox, name);
         assert_eq!(ledgers.len(), count);
         for ledger in &ledgers {
             assert!(ledger["problem"].is_null(), "{target}: {ledger:#}");
@@ -108,8 +110,8 @@ pub(crate) fn verified(desk: &Desk, name: &str, count: usize, says: fn(&str) -> 
     }
 }
 
-pub(crate) fn ledgers(desk: &Desk, name: &str) -> Vec<Value> {
-    let path = desk.path(&format!("runs/{name}/latest/trials/0001/faults.jsonl"));
+pub(crate) fn ledgers(sandbox: &Sandbox, name: &str) -> Vec<Value> {
+    let path = sandbox.path(&format!("runs/{name}/latest/trials/0001/faults.jsonl"));
     let text = std::fs::read_to_string(path).unwrap();
     text.lines()
         .map(|line| serde_json::from_str(line).unwrap())
@@ -136,17 +138,19 @@ fn a_verdict_is_as_good_as_its_worst_part() {
         ),
     ];
     for (text, measure, code, word) in cases {
-        let desk = Desk::new();
-        let file = desk.write("verdict.toml", &text);
-        let done = desk.tally(&["run", &file, "--set", measure]).expect_of_run(code);
+        let sandbox = Sandbox::new();
+        let file = sandbox.write("verdict.toml", &text);
+        let done = sandbox
+            .tally(&["run", &file, "--set", measure])
+            .expect_of_run(code);
         assert!(
             done.out.contains(word) || done.is_only_late(),
             "{word}\n{}",
             done.out
         );
-        desk.is_deserted();
+        sandbox.is_deserted();
         if code == 3 {
-            let ledgers = ledgers(&desk, "verdict");
+            let ledgers = ledgers(&sandbox, "verdict");
             let ledger = ledgers.iter().find(|ledger| ledger["name"] == "nobody").unwrap();
             assert!(
                 ledger["effective"].is_null() && ledger["problem"].is_string(),
@@ -165,9 +169,9 @@ fn a_verdict_is_as_good_as_its_worst_part() {
 #[test]
 fn a_generator_that_stood_still_makes_the_run_void() {
     let _turn = turn();
-    let desk = Desk::new();
-    let file = desk.write("verdict.toml", PLAIN);
-    let mut job = desk.start(&["run", &file]);
+    let sandbox = Sandbox::new();
+    let file = sandbox.write("verdict.toml", PLAIN);
+    let mut job = sandbox.start(&["run", &file]);
     job.says("load ");
     send(job.process(), Signal::STOP);
     // The length of the pause is the input of this test; it does not wait for anything.
@@ -181,10 +185,10 @@ fn a_generator_that_stood_still_makes_the_run_void() {
 #[test]
 fn every_role_can_be_hit_and_is_made_up_for() {
     let _turn = turn();
-    let desk = Desk::new();
-    let file = desk.write("everybody.toml", EVERYBODY);
-    desk.tally(&["run", &file]).expect_of_run(0);
-    let ledgers = ledgers(&desk, "everybody");
+    let sandbox = Sandbox::new();
+    let file = sandbox.write("everybody.toml", EVERYBODY);
+    sandbox.tally(&["run", &file]).expect_of_run(0);
+    let ledgers = ledgers(&sandbox, "everybody");
     assert_eq!(ledgers.len(), 5);
     for ledger in &ledgers {
         assert!(ledger["problem"].is_null(), "{ledger:#}");
@@ -197,7 +201,7 @@ fn every_role_can_be_hit_and_is_made_up_for() {
             "nobody noticed {ledger:#}"
         );
     }
-    desk.is_deserted();
+    sandbox.is_deserted();
 }
 
 /// One set, of which f+1 members lie alike.
@@ -240,10 +244,10 @@ for = "2s"
 #[test]
 fn two_colluding_replicas_of_four_are_found_by_the_checker() {
     let _turn = turn();
-    let desk = Desk::new();
-    let file = desk.write("collusion.toml", COLLUSION);
-    desk.tally(&["sim", &file]).expect_of_run(4);
-    let path = desk.path("runs/collusion/latest/check.json");
+    let sandbox = Sandbox::new();
+    let file = sandbox.write("collusion.toml", COLLUSION);
+    sandbox.tally(&["sim", &file]).expect_of_run(4);
+    let path = sandbox.path("runs/collusion/latest/check.json");
     let check: Value = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
     assert!(check[0]["wrong"]["count"].as_u64().unwrap() > 0, "{check:#}");
     // All signatures are valid, so only the comparison with the computed answer can find this.
@@ -254,5 +258,5 @@ fn two_colluding_replicas_of_four_are_found_by_the_checker() {
             .all(|flaw| flaw == "answer" || flaw == "other_result"),
         "{check:#}"
     );
-    desk.is_deserted();
+    sandbox.is_deserted();
 }

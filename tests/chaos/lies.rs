@@ -1,7 +1,7 @@
 //! Tests of replicas that lie.
 
 use super::faults::verified;
-use super::program::{Desk, turn};
+use super::program::{Sandbox, turn};
 
 /// Only sums, so the other sets send no messages.
 const SUMS: &str = r#"
@@ -38,28 +38,28 @@ fn lie(how: &str, role: &str, operation: &str, at: &str) -> String {
 #[test]
 fn a_liar_costs_no_answer() {
     let _turn = turn();
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let text = [
         SUMS.to_owned(),
         lie("equivocate", "leader", "add", "500ms"),
         lie("flood", "follower", "add", "2500ms"),
         lie("mute", "leader", "add", "4500ms"),
     ];
-    desk.write("lies.toml", &text.concat());
-    verified(&desk, "lies", 3, |name| {
+    sandbox.write("lies.toml", &text.concat());
+    verified(&sandbox, "lies", 3, |name| {
         if name == "mute" { "not said" } else { "false" }
     });
-    desk.is_deserted();
+    sandbox.is_deserted();
 }
 
 /// A replica that sends no messages cannot lie, so such a fault proves nothing.
 #[test]
 fn a_lie_that_nobody_was_told_is_no_pass() {
     let _turn = turn();
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let text = [SUMS, &lie("withhold", "follower", "div", "500ms")];
-    let file = desk.write("lies.toml", &text.concat());
-    let done = desk
+    let file = sandbox.write("lies.toml", &text.concat());
+    let done = sandbox
         .tally(&["run", &file, "--set", "phases.measure=2s"])
         .expect(3);
     assert!(done.out.contains("withhold"), "{}", done.out);

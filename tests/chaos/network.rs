@@ -1,7 +1,7 @@
 //! Tests of a slow and broken network around members of the platform.
 
 use super::faults::{ledgers, verified};
-use super::program::{Desk, turn};
+use super::program::{Sandbox, turn};
 
 /// Only sums, so the other sets send no messages.
 const SUMS: &str = r#"
@@ -35,7 +35,7 @@ fn fault(name: &str, keys: &str) -> String {
 #[test]
 fn a_broken_network_costs_no_answer() {
     let _turn = turn();
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let text = [
         SUMS.to_owned(),
         fault(
@@ -51,30 +51,31 @@ fn a_broken_network_costs_no_answer() {
             "kind = \"slow\"\nloss = 0.1\nduplicate = 0.5\nreorder = 0.5\ndelay = \"5ms\"\nrole = \"worker\"\nat = \"4s\"\nfor = \"1s\"",
         ),
     ];
-    desk.write("network.toml", &text.concat());
-    verified(&desk, "network", 3, |name| {
+    sandbox.write("network.toml", &text.concat());
+    verified(&sandbox, "network", 3, |name| {
         if name == "poor" { "late" } else { "held back" }
     });
-    desk.is_deserted();
+    sandbox.is_deserted();
 }
 
 /// A fault that affected no message proves nothing.
 #[test]
 fn a_network_fault_that_nobody_felt_is_no_pass() {
     let _turn = turn();
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let rare = "kind = \"slow\"\nduplicate = 0.0001\nrole = \"follower\"\nat = \"500ms\"\nfor = \"200ms\"";
     let text = [SUMS, &fault("rare", rare).replace("\"add\"", "\"div\"")];
-    let file = desk.write("network.toml", &text.concat());
+    let file = sandbox.write("network.toml", &text.concat());
     for target in ["local", "sim"] {
-        desk.tally(&["run", &file, "--target", target, "--set", "phases.measure=1s"])
+        sandbox
+            .tally(&["run", &file, "--target", target, "--set", "phases.measure=1s"])
             .expect_of_run(3);
-        let ledger = &ledgers(&desk, "network")[0];
+        let ledger = &ledgers(&sandbox, "network")[0];
         assert!(ledger["effective"].is_null(), "{target}: {ledger:#}");
         assert!(
             ledger["problem"].as_str().unwrap().contains("hurt"),
             "{target}: {ledger:#}"
         );
     }
-    desk.is_deserted();
+    sandbox.is_deserted();
 }

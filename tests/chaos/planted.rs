@@ -8,7 +8,7 @@ use tally_capture::{
 };
 use tally_model::Outcome;
 
-use super::program::{Desk, turn};
+use super::program::{Sandbox, turn};
 
 const CERTIFIED: &str = r#"
 version = 1
@@ -157,10 +157,10 @@ fn copy(from: &Path, to: &Path) {
 #[test]
 fn a_planted_defect_is_found_and_named() {
     let _turn = turn();
-    let desk = Desk::new();
-    let file = desk.write("certified.toml", CERTIFIED);
-    desk.tally(&["run", &file]).expect_of_run(0);
-    let run = desk.directories("runs/certified").pop().unwrap();
+    let sandbox = Sandbox::new();
+    let file = sandbox.write("certified.toml", CERTIFIED);
+    sandbox.tally(&["run", &file]).expect_of_run(0);
+    let run = sandbox.directories("runs/certified").pop().unwrap();
     for defect in [
         Defect::Nothing,
         Defect::WrongAnswer,
@@ -173,11 +173,11 @@ fn a_planted_defect_is_found_and_named() {
         Defect::TornHistory,
         Defect::NoKeys,
     ] {
-        let copied = desk.path(&format!("{defect:?}"));
+        let copied = sandbox.path(&format!("{defect:?}"));
         copy(&run, &copied);
         defect.plant(&copied.join("trials/0001"));
         let (code, finding) = defect.deserves();
-        let done = desk.tally(&["check", "--json", "--audit-all", &copied.display().to_string()]);
+        let done = sandbox.tally(&["check", "--json", "--audit-all", &copied.display().to_string()]);
         assert_eq!(done.code, code, "{defect:?}\n{}{}", done.out, done.err);
         let trial = &done.json()["runs"][0]["trials"][0];
         if let Some(finding) = finding {
@@ -199,11 +199,11 @@ fn a_planted_defect_is_found_and_named() {
 #[test]
 fn an_empty_record_is_no_pass() {
     let _turn = turn();
-    let desk = Desk::new();
-    let file = desk.write("certified.toml", CERTIFIED);
-    desk.tally(&["run", &file]).expect_of_run(0);
-    let run = desk.directories("runs/certified").pop().unwrap();
+    let sandbox = Sandbox::new();
+    let file = sandbox.write("certified.toml", CERTIFIED);
+    sandbox.tally(&["run", &file]).expect_of_run(0);
+    let run = sandbox.directories("runs/certified").pop().unwrap();
     std::fs::remove_dir_all(run.join("trials")).unwrap();
     std::fs::create_dir(run.join("trials")).unwrap();
-    desk.tally(&["check"]).expect(2);
+    sandbox.tally(&["check"]).expect(2);
 }

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::SMALL;
 use super::answering::{Answering, response};
-use super::program::{Desk, Job, send, turn, until};
+use super::program::{Job, Sandbox, send, turn, until};
 
 /// Open load for a minute, answered at once.
 const STEADY: &str = r#"
@@ -57,13 +57,13 @@ fn are_gone(agents: &[u32]) {
 }
 
 /// A run during its load, which takes `measure`, with its two agents.
-fn begun(desk: &Desk, measure: &str) -> (Job, Vec<u32>) {
-    let file = desk.write("steady.toml", &STEADY.replace("60s", measure));
-    let mut job = desk.start(&["run", &file, "--agents", "2", "--json"]);
+fn begun(sandbox: &Sandbox, measure: &str) -> (Job, Vec<u32>) {
+    let file = sandbox.write("steady.toml", &STEADY.replace("60s", measure));
+    let mut job = sandbox.start(&["run", &file, "--agents", "2", "--json"]);
     job.says("load ");
     until("samples of the load", || {
         let series =
-            std::fs::read_to_string(desk.path("runs/steady/latest/trials/0001/series.jsonl")).ok()?;
+            std::fs::read_to_string(sandbox.path("runs/steady/latest/trials/0001/series.jsonl")).ok()?;
         let last: Value = serde_json::from_str(series.lines().next_back()?).ok()?;
         (last["at"].as_u64()? > 1_000_000_000).then_some(())
     });
@@ -76,11 +76,11 @@ fn begun(desk: &Desk, measure: &str) -> (Job, Vec<u32>) {
 #[test]
 fn agents_together_send_the_plan_once() {
     let _turn = turn();
-    let desk = Desk::new();
-    let small = desk.write("small.toml", SMALL);
+    let sandbox = Sandbox::new();
+    let small = sandbox.write("small.toml", SMALL);
     let run = |flags: &[&str]| {
         let arguments = [&["run", &small, "--json"], flags].concat();
-        desk.tally(&arguments).expect_of_run(0).json()["experiments"][0]["report"].clone()
+        sandbox.tally(&arguments).expect_of_run(0).json()["experiments"][0]["report"].clone()
     };
     let (alone, shared) = (run(&[]), run(&["--agents", "3"]));
     assert_eq!(alone["plan"], shared["plan"]);
@@ -98,29 +98,29 @@ fn agents_together_send_the_plan_once() {
         sent.iter().max().unwrap() - sent.iter().min().unwrap() <= 1,
         "{sent:?}"
     );
-    desk.tally(&["check", "latest"]).expect(0);
-    let told = desk.tally(&["report", "latest"]).expect(0).out;
+    sandbox.tally(&["check", "latest"]).expect(0);
+    let told = sandbox.tally(&["report", "latest"]).expect(0).out;
     assert!(
         told.contains("of the 3 that told theirs") && told.contains("agent 2: "),
         "{told}"
     );
-    desk.is_deserted();
+    sandbox.is_deserted();
 }
 
 /// A killed agent is named, and the run is inconclusive, neither failed nor passed.
 #[test]
 fn a_lost_agent_is_named_and_the_run_inconclusive() {
     let _turn = turn();
-    let desk = Desk::new();
-    let (job, agents) = begun(&desk, "6s");
+    let sandbox = Sandbox::new();
+    let (job, agents) = begun(&sandbox, "6s");
     send(agents[1], Signal::KILL);
     let done = job.wait().expect(3);
     assert!(done.out.contains("agent 1 (a child process): "), "{}", done.out);
     assert!(done.out.contains("its record is not complete"), "{}", done.out);
     are_gone(&agents);
-    desk.is_deserted();
+    sandbox.is_deserted();
     // `tally check` agrees: what the agent did not report is missing.
-    desk.tally(&["check", "latest"]).expect(3);
+    sandbox.tally(&["check", "latest"]).expect(3);
 }
 
 /// Agents end with the run, also if it is interrupted or killed.
@@ -128,8 +128,8 @@ fn a_lost_agent_is_named_and_the_run_inconclusive() {
 fn agents_never_outlive_their_run() {
     let _turn = turn();
     for (signal, code) in [(Signal::INT, 130), (Signal::KILL, 137)] {
-        let desk = Desk::new();
-        let (job, agents) = begun(&desk, "60s");
+        let sandbox = Sandbox::new();
+        let (job, agents) = begun(&sandbox, "60s");
         send(job.process(), signal);
         job.wait().expect(code);
         are_gone(&agents);
@@ -139,8 +139,8 @@ fn agents_never_outlive_their_run() {
 /// Flags without effect are refused before anything runs, with a remedy.
 #[test]
 fn agents_where_none_can_be_are_refused() {
-    let desk = Desk::new();
-    let small = desk.write("small.toml", SMALL);
+    let sandbox = Sandbox::new();
+    let small = sandbox.write("small.toml", SMALL);
     let cases: [(&[&str], &str); 5] = [
         (&["--in-cluster"], "--agents N alone"),
         (&["--in-cluster", "--agents", "3"], "--target kind"),
@@ -150,10 +150,10 @@ fn agents_where_none_can_be_are_refused() {
     ];
     for (flags, remedy) in cases {
         let arguments = [&["run", &small], flags].concat();
-        let done = desk.tally(&arguments).expect(2);
+        let done = sandbox.tally(&arguments).expect(2);
         assert!(done.err.contains(remedy), "{flags:?}: {}", done.err);
     }
-    assert!(desk.directories("runs").is_empty());
+    assert!(sandbox.directories("runs").is_empty());
 }
 
 /// Agents that load a service get its table and variables and send each request once; acknowledged writes are read back.
@@ -163,8 +163,8 @@ fn agents_load_a_service() {
         let is_forgotten = request.starts_with("GET /orders/7 ");
         response(if is_forgotten { "404 Not Found" } else { "200 OK" }, "", b"")
     });
-    let desk = Desk::new();
-    desk.write("users.csv", "user\nann\nbob\n");
+    let sandbox = Sandbox::new();
+    sandbox.write("users.csv", "user\nann\nbob\n");
     let text = r#"
 version = 1
 name = "shared"
@@ -173,15 +173,15 @@ target = { url = "http://ADDRESS" }
 load = [{ name = "a", pattern = "constant", rate = "20/s", data = "users.csv", request = "PUT /{{ n }}/{{ row.user }}/{{ env.SHOP }}{{ env.DOOR }}" }]
 check = [{ name = "kept", when = "after", request = "GET /orders/{{ n }}", that = "status == 200" }]
 "#;
-    let file = desk.write(
+    let file = sandbox.write(
         "shared.toml",
         &text.replace("ADDRESS", &server.address.to_string()),
     );
     let line = ["run", &file, "--agents", "3"];
-    let unset = desk.tally(&line).expect(2);
+    let unset = sandbox.tally(&line).expect(2);
     assert!(unset.err.contains("`DOOR` and no `SHOP`"), "{}", unset.err);
     let environment = [("SHOP", "east".as_ref()), ("DOOR", "2".as_ref())];
-    let done = desk.start_with(&line, &environment).wait().expect(4);
+    let done = sandbox.start_with(&line, &environment).wait().expect(4);
     assert!(done.out.contains("of 20 acknowledged, 1 lost"), "{}", done.out);
     let asked = server.asked();
     for n in 0..20 {

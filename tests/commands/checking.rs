@@ -6,35 +6,35 @@ use serde_json::Value;
 use tally_capture::{FrameDecoder, FrameReader, FrameWriter, parse_line, split_lines};
 
 use super::SMALL;
-use super::program::Desk;
+use super::program::Sandbox;
 
 /// Two trials in virtual time, which pass.
-fn stored() -> Desk {
+fn stored() -> Sandbox {
     stored_with("none")
 }
 
-fn stored_with(protocol: &str) -> Desk {
-    let desk = Desk::new();
-    let file = desk.write("small.toml", SMALL);
+fn stored_with(protocol: &str) -> Sandbox {
+    let sandbox = Sandbox::new();
+    let file = sandbox.write("small.toml", SMALL);
     let protocol = format!("platform.protocol={protocol}");
     let arguments = [
         "run", &file, "--target", "sim", "--trials", "2", "--set", &protocol,
     ];
-    desk.tally(&arguments).expect(0);
-    desk.tally(&["check", "latest"]).expect(0);
-    desk
+    sandbox.tally(&arguments).expect(0);
+    sandbox.tally(&["check", "latest"]).expect(0);
+    sandbox
 }
 
 /// Changes the record to that of a run whose process was killed.
-fn is_killed(desk: &Desk) {
-    change(desk, "run.json", |run| {
+fn is_killed(sandbox: &Sandbox) {
+    change(sandbox, "run.json", |run| {
         run["status"] = "running".into();
         run["writer"][1] = Value::Null;
     });
 }
 
-fn change(desk: &Desk, name: &str, change: impl FnOnce(&mut Value)) {
-    let path = desk.path(&format!("runs/small/latest/{name}"));
+fn change(sandbox: &Sandbox, name: &str, change: impl FnOnce(&mut Value)) {
+    let path = sandbox.path(&format!("runs/small/latest/{name}"));
     let mut value: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
     change(&mut value);
     std::fs::write(&path, value.to_string()).unwrap();
@@ -59,8 +59,8 @@ fn edit(path: &Path, change: impl FnOnce(&mut Vec<Value>)) {
 }
 
 /// Removes a request from the record, as if its sender had not reported it.
-fn forget_a_request(desk: &Desk) {
-    let trial = desk.path("runs/small/latest/trials/0001");
+fn forget_a_request(sandbox: &Sandbox) {
+    let trial = sandbox.path("runs/small/latest/trials/0001");
     let n = 4;
     let others = |line: &Value| {
         [&line["n"], &line["op"]["n"], &line["read"]["n"]]
@@ -75,8 +75,8 @@ fn forget_a_request(desk: &Desk) {
 /// Every trial has its histograms in a standard format, and they are sealed with the rest.
 #[test]
 fn every_trial_has_its_interval_logs() {
-    let desk = stored();
-    let run = desk.path("runs/small/latest").canonicalize().unwrap();
+    let sandbox = stored();
+    let run = sandbox.path("runs/small/latest").canonicalize().unwrap();
     for name in ["latency.hdr", "lag.hdr"] {
         for trial in ["trials/0001", "trials/0002"] {
             let log = std::fs::read_to_string(run.join(trial).join(name)).unwrap();
@@ -92,11 +92,11 @@ fn every_trial_has_its_interval_logs() {
 /// A planned request without a line is reported, also in the file that `check` writes.
 #[test]
 fn a_planned_request_without_a_line_is_missed() {
-    let desk = stored();
-    forget_a_request(&desk);
-    let told = desk.tally(&["check", "latest"]).expect(3).out;
+    let sandbox = stored();
+    forget_a_request(&sandbox);
+    let told = sandbox.tally(&["check", "latest"]).expect(3).out;
     assert!(told.contains("1 planned request(s) have no line"), "{told}");
-    let written = std::fs::read(desk.path("runs/small/latest/check.json")).unwrap();
+    let written = std::fs::read(sandbox.path("runs/small/latest/check.json")).unwrap();
     let written: Value = serde_json::from_slice(&written).unwrap();
     assert_eq!(written[0]["gaps"]["unrecorded"], 1);
     assert_eq!(written[1]["gaps"]["unrecorded"], 0);
@@ -105,30 +105,30 @@ fn a_planned_request_without_a_line_is_missed() {
 /// Answers given in an experiment file are compared with the actual ones.
 #[test]
 fn answers_that_the_plan_states_are_checked_again() {
-    let desk = stored();
-    change(&desk, "plan.json", |plan| {
+    let sandbox = stored();
+    change(&sandbox, "plan.json", |plan| {
         let stated = &mut plan["shots"][0]["expected"];
         assert!(!stated.is_null(), "the plan states no answer");
         *stated = "17".into();
     });
-    desk.tally(&["check", "latest"]).expect(4);
+    sandbox.tally(&["check", "latest"]).expect(4);
 }
 
 /// A run that did not end is not a pass.
 #[test]
 fn a_run_without_an_end_is_no_pass() {
-    let desk = stored();
+    let sandbox = stored();
     for (status, words) in [
         ("crashed", "its harness was killed"),
         ("interrupted", "it was interrupted"),
     ] {
-        is_killed(&desk);
+        is_killed(&sandbox);
         if status == "interrupted" {
-            change(&desk, "run.json", |run| run["status"] = status.into());
+            change(&sandbox, "run.json", |run| run["status"] = status.into());
         }
-        let told = desk.tally(&["check", "latest"]).expect(3).out;
+        let told = sandbox.tally(&["check", "latest"]).expect(3).out;
         assert!(told.contains(words), "{told}");
-        let document = desk.tally(&["check", "latest", "--json"]).expect(3).json();
+        let document = sandbox.tally(&["check", "latest", "--json"]).expect(3).json();
         assert_eq!(document["runs"][0]["status"], status);
         assert_eq!(document["runs"][0]["trials"][0]["safety"], "clean");
     }
@@ -137,32 +137,32 @@ fn a_run_without_an_end_is_no_pass() {
 /// A planned trial without a record is reported, and so is a missing plan.
 #[test]
 fn what_should_be_there_and_is_not_is_named() {
-    let desk = stored();
-    std::fs::remove_dir_all(desk.path("runs/small/latest/trials/0002")).unwrap();
-    let told = desk.tally(&["check", "latest"]).expect(3).out;
+    let sandbox = stored();
+    std::fs::remove_dir_all(sandbox.path("runs/small/latest/trials/0002")).unwrap();
+    let told = sandbox.tally(&["check", "latest"]).expect(3).out;
     assert!(told.contains("1 of its 2 trials have a record"), "{told}");
 
-    let desk = stored();
-    std::fs::remove_file(desk.path("runs/small/latest/plan.json")).unwrap();
-    let told = desk.tally(&["check", "latest"]).expect(3).out;
+    let sandbox = stored();
+    std::fs::remove_file(sandbox.path("runs/small/latest/plan.json")).unwrap();
+    let told = sandbox.tally(&["check", "latest"]).expect(3).out;
     assert!(told.contains("plan.json"), "{told}");
 }
 
 /// If the harness was killed, missing lines prove nothing; a wrong answer in the record does.
 #[test]
 fn a_killed_run_is_unsafe_by_what_its_answers_say_alone() {
-    let desk = stored_with("pbft");
-    let trial = desk.path("runs/small/latest/trials/0001");
+    let sandbox = stored_with("pbft");
+    let trial = sandbox.path("runs/small/latest/trials/0001");
     edit(&trial.join("certificates.jsonl.zst"), |lines| {
         lines.pop().unwrap();
     });
-    desk.tally(&["check", "latest"]).expect(4);
-    is_killed(&desk);
-    let document = desk.tally(&["check", "latest", "--json"]).expect(3).json();
+    sandbox.tally(&["check", "latest"]).expect(4);
+    is_killed(&sandbox);
+    let document = sandbox.tally(&["check", "latest", "--json"]).expect(3).json();
     assert_eq!(document["runs"][0]["trials"][0]["safety"], "unsafe");
     edit(&trial.join("history.jsonl.zst"), |lines| {
         let answered = lines.iter_mut().find(|line| line["op"]["outcome"] == "16");
         answered.unwrap()["op"]["outcome"] = "17".into();
     });
-    desk.tally(&["check", "latest"]).expect(4);
+    sandbox.tally(&["check", "latest"]).expect(4);
 }

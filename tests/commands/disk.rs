@@ -4,7 +4,7 @@ use std::path::Path;
 
 use rustix::process::Signal;
 
-use super::program::{Desk, send, service_turn, until};
+use super::program::{Sandbox, send, service_turn, until};
 use super::service::{are_there, run};
 
 fn can_run(programs: &[&str]) -> bool {
@@ -19,10 +19,14 @@ fn redis_survives_a_loss_of_power_only_if_it_syncs() {
         return;
     }
     let _turn = service_turn();
-    let desk = Desk::new();
-    let lossy = run(&desk, "redis-power", &[("APPENDFSYNC", Path::new("no"))]).expect(4);
+    let sandbox = Sandbox::new();
+    let lossy = run(&sandbox, "redis-power", &[("APPENDFSYNC", Path::new("no"))]).expect(4);
     assert!(lossy.out.contains("before `blackout`"), "{}", lossy.out);
-    super::service::redis_kept_all(run(&desk, "redis-power", &[("APPENDFSYNC", Path::new("always"))]));
+    super::service::redis_kept_all(run(
+        &sandbox,
+        "redis-power",
+        &[("APPENDFSYNC", Path::new("always"))],
+    ));
 }
 
 /// etcd stops when its disk fails, which is no crash, and has everything when it is started again.
@@ -32,21 +36,21 @@ fn etcd_keeps_what_it_acknowledged_on_a_failing_disk() {
         return;
     }
     let _turn = service_turn();
-    let done = run(&Desk::new(), "etcd-disk", &[]).expect_of_run(0);
+    let done = run(&Sandbox::new(), "etcd-disk", &[]).expect_of_run(0);
     for proof in ["were delayed", "bytes written", "lack of space", "with an error"] {
         assert!(done.out.contains(proof), "{proof}: {}", done.out);
     }
 }
 
 /// An experiment with a server that only reads its folder.
-fn reader(desk: &Desk, kind: &str, seconds: u32) -> String {
+fn reader(sandbox: &Sandbox, kind: &str, seconds: u32) -> String {
     let text = format!(
         "version = 1\nname = \"x\"\nphases = {{ measure = \"{seconds}s\", drain = \"2s\" }}\n[target]\n\
          command = [\"python3\", \"-m\", \"http.server\", \"-b\", \"127.0.0.1\", \"-d\", \"{{{{ folder }}}}\", \"{{{{ port }}}}\"]\n\
          [[load]]\nname = \"a\"\npattern = \"constant\"\nrate = \"20/s\"\nrequest = \"GET /\"\n\
          [[fault]]\nname = \"f\"\nkind = \"{kind}\"\nat = \"0s\"\nfor = \"{seconds}s\"\n"
     );
-    desk.write("x.toml", &text)
+    sandbox.write("x.toml", &text)
 }
 
 #[test]
@@ -55,12 +59,12 @@ fn a_disk_that_nobody_wrote_to_proves_nothing() {
         return;
     }
     let _turn = service_turn();
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     for (kind, told) in [
         ("disk-fail", "did not sync"),
         ("power-loss", "had written nothing"),
     ] {
-        let done = desk.tally(&["run", &reader(&desk, kind, 1)]).expect(3);
+        let done = sandbox.tally(&["run", &reader(&sandbox, kind, 1)]).expect(3);
         assert!(done.out.contains(told), "{}", done.out);
     }
 }
@@ -71,14 +75,14 @@ fn no_mount_is_left_when_the_harness_is_killed() {
         return;
     }
     let _turn = service_turn();
-    let desk = Desk::new();
-    let folder = desk.path("runs").display().to_string();
+    let sandbox = Sandbox::new();
+    let folder = sandbox.path("runs").display().to_string();
     let is_mounted = || {
         std::fs::read_to_string("/proc/self/mounts")
             .unwrap()
             .contains(&folder)
     };
-    let mut job = desk.start(&["run", &reader(&desk, "disk-full", 50)]);
+    let mut job = sandbox.start(&["run", &reader(&sandbox, "disk-full", 50)]);
     job.says("load ");
     assert!(is_mounted());
     send(job.process(), Signal::KILL);

@@ -2,7 +2,7 @@
 //! without proof of it.
 
 use super::answering::{Answering, response};
-use super::program::{Desk, turn};
+use super::program::{Sandbox, turn};
 use super::service::{are_there, blocks, run};
 
 /// The manual's example adds latency to its server, and the run measures that latency.
@@ -12,10 +12,10 @@ fn a_server_is_as_far_away_as_the_page_puts_it() {
         return;
     }
     let _turn = turn();
-    let desk = Desk::new();
-    desk.write("orders.py", &blocks("your-own-service.md", "python")[0]);
-    let file = desk.write("far.toml", &blocks("faults.md", "toml")[1]);
-    let done = desk.tally(&["run", &file]).expect_of_run(0);
+    let sandbox = Sandbox::new();
+    sandbox.write("orders.py", &blocks("your-own-service.md", "python")[0]);
+    let file = sandbox.write("far.toml", &blocks("faults.md", "toml")[1]);
+    let done = sandbox.tally(&["run", &file]).expect_of_run(0);
     assert!(done.out.contains("were held up"), "{}", done.out);
 }
 
@@ -26,7 +26,7 @@ fn etcd_is_late_by_what_was_put_in() {
         return;
     }
     let _turn = turn();
-    run(&Desk::new(), "far", &[]).expect_of_run(0);
+    run(&Sandbox::new(), "far", &[]).expect_of_run(0);
 }
 
 /// A fault between two programs affects the clients of the first.
@@ -36,7 +36,7 @@ fn a_store_is_cut_off_from_its_front() {
         return;
     }
     let _turn = turn();
-    let done = run(&Desk::new(), "partition", &[]).expect_of_run(0);
+    let done = run(&Sandbox::new(), "partition", &[]).expect_of_run(0);
     assert!(done.out.contains("cut#3"), "{}", done.out);
 }
 
@@ -47,7 +47,7 @@ fn a_fault_that_is_not_proven_is_inconclusive() {
         return;
     }
     let _turn = turn();
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let experiment = |fault: &str| {
         format!(
             "version = 1\nname = \"x\"\nphases = {{ measure = \"3s\", drain = \"2s\" }}\n\
@@ -63,8 +63,8 @@ fn a_fault_that_is_not_proven_is_inconclusive() {
             "nothing on its way was late or lost",
         ),
     ] {
-        let file = desk.write("x.toml", &experiment(fault));
-        let done = desk.tally(&["run", &file]).expect(3);
+        let file = sandbox.write("x.toml", &experiment(fault));
+        let done = sandbox.tally(&["run", &file]).expect(3);
         assert!(done.out.contains(told), "{}", done.out);
     }
 }
@@ -74,8 +74,8 @@ fn a_fault_that_is_not_proven_is_inconclusive() {
 #[test]
 fn a_service_behind_a_url_suffers_faults() {
     let _turn = turn();
-    let desk = Desk::new();
-    let sign = desk.path("on");
+    let sandbox = Sandbox::new();
+    let sign = sandbox.path("on");
     let server = Answering::on("127.0.0.1:0", move |_| {
         response(if sign.exists() { "503 Down" } else { "200 OK" }, "", b"")
     });
@@ -94,19 +94,20 @@ fn a_service_behind_a_url_suffers_faults() {
         "#,
         server.address
     );
-    let done = desk
-        .tally(&["run", &desk.write("x.toml", &text)])
+    let done = sandbox
+        .tally(&["run", &sandbox.write("x.toml", &text)])
         .expect_of_run(0);
     assert!(done.out.contains("`proof` holds"), "{}", done.out);
     let without_folder = text.replace("\"on\"", "\"{{ folder }}/on\"");
-    desk.tally(&["validate", &desk.write("y.toml", &without_folder)])
+    sandbox
+        .tally(&["validate", &sandbox.write("y.toml", &without_folder)])
         .expect(2);
 }
 
 /// A majority and a named member of the platform are hit in turns. A turn that is due before the repair is skipped.
 #[test]
 fn faults_of_a_schedule_never_overlap() {
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let play = |measure: &str, times: &str| {
         let turns = format!("schedule = \"s\"\nat = \"0s\"\n{times}");
         let text = format!(
@@ -116,7 +117,13 @@ fn faults_of_a_schedule_never_overlap() {
              [[fault]]\nname = \"most\"\nkind = \"pause\"\nrole = \"follower\"\npick = \"majority\"\noperation = \"add\"\n{turns}\n\
              [[fault]]\nname = \"named\"\nkind = \"kill\"\nmember = \"mul-1/replica-0\"\n{turns}\n"
         );
-        desk.tally(&["run", &desk.write("x.toml", &text), "--target", "sim", "--json"])
+        sandbox.tally(&[
+            "run",
+            &sandbox.write("x.toml", &text),
+            "--target",
+            "sim",
+            "--json",
+        ])
     };
     let told = play("6s", "for = \"1s\"\nevery = \"3s\"").expect(0).json();
     let faults = told["experiments"][0]["report"]["trials"][0]["faults"]

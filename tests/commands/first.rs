@@ -1,26 +1,26 @@
 //! Tests what new users see first, outside a checkout: the catalog, explanations, help, short output.
 
 use super::SMALL;
-use super::program::{Desk, turn};
+use super::program::{Sandbox, turn};
 
 /// The catalog is part of the program: every command that takes an experiment accepts its names. Files with such a name
 /// take precedence.
 #[test]
 fn the_catalog_needs_no_checkout() {
-    let desk = Desk::new();
-    let told = desk.tally(&["validate", "burst", "smoke"]).expect(0).out;
+    let sandbox = Sandbox::new();
+    let told = sandbox.tally(&["validate", "burst", "smoke"]).expect(0).out;
     assert!(
         told.contains("ok     burst") && told.contains("ok     smoke"),
         "{told}"
     );
-    let told = desk.tally(&["explain", "burst"]).expect(0).out;
+    let told = sandbox.tally(&["explain", "burst"]).expect(0).out;
     assert!(
         told.contains("Load patterns") && told.contains("Timeline of one trial"),
         "{told}"
     );
-    let told = desk.tally(&["run", "burst", "--dry-run"]).expect(0).out;
+    let told = sandbox.tally(&["run", "burst", "--dry-run"]).expect(0).out;
     assert!(told.starts_with("burst: "), "{told}");
-    let unknown = desk.tally(&["run", "brust"]).expect(2).err;
+    let unknown = sandbox.tally(&["run", "brust"]).expect(2).err;
     for part in [
         "no file `brust`",
         "did you mean `burst`?",
@@ -29,8 +29,8 @@ fn the_catalog_needs_no_checkout() {
     ] {
         assert!(unknown.contains(part), "{part}: {unknown}");
     }
-    desk.write("burst", SMALL);
-    let own = desk.tally(&["run", "burst", "--dry-run"]).expect(0);
+    sandbox.write("burst", SMALL);
+    let own = sandbox.tally(&["run", "burst", "--dry-run"]).expect(0);
     assert!(own.out.starts_with("small: "), "{}", own.out);
     assert!(own.err.contains("the file in this folder"), "{}", own.err);
 }
@@ -38,37 +38,37 @@ fn the_catalog_needs_no_checkout() {
 /// `sim` plays an experiment of the catalog, and the commands that the demo recommends work.
 #[test]
 fn an_experiment_of_the_catalog_is_played() {
-    let desk = Desk::new();
-    desk.tally(&["sim", "smoke"]).expect(0);
-    assert!(desk.path("runs/smoke/latest/report.html").exists());
+    let sandbox = Sandbox::new();
+    sandbox.tally(&["sim", "smoke"]).expect(0);
+    assert!(sandbox.path("runs/smoke/latest/report.html").exists());
 }
 
 /// `init --from` copies an experiment of the catalog, with the schema where editors look for it.
 #[test]
 fn init_begins_with_an_experiment_of_the_catalog() {
-    let desk = Desk::new();
-    desk.tally(&["init", "own", "--from", "burst"]).expect(0);
-    let text = std::fs::read_to_string(desk.path("own/burst.toml")).unwrap();
+    let sandbox = Sandbox::new();
+    sandbox.tally(&["init", "own", "--from", "burst"]).expect(0);
+    let text = std::fs::read_to_string(sandbox.path("own/burst.toml")).unwrap();
     let schema = text
         .lines()
         .next()
         .and_then(|line| line.strip_prefix("#:schema ./"));
-    assert!(desk.path("own").join(schema.unwrap()).exists(), "{text}");
-    desk.tally(&["validate", "own/burst.toml"]).expect(0);
-    let listed = desk.tally(&["init", "--list"]).expect(0).out;
+    assert!(sandbox.path("own").join(schema.unwrap()).exists(), "{text}");
+    sandbox.tally(&["validate", "own/burst.toml"]).expect(0);
+    let listed = sandbox.tally(&["init", "--list"]).expect(0).out;
     assert!(
         listed.contains("--from NAME") && listed.contains("  chaos-leader "),
         "{listed}"
     );
-    let unknown = desk.tally(&["init", "--from", "brust"]).expect(2).err;
+    let unknown = sandbox.tally(&["init", "--from", "brust"]).expect(2).err;
     assert!(unknown.contains("did you mean `burst`?"), "{unknown}");
 }
 
 /// Every name is explained, and without a name all are listed.
 #[test]
 fn every_name_is_explained() {
-    let desk = Desk::new();
-    let all = desk.tally(&["explain"]).expect(0).out;
+    let sandbox = Sandbox::new();
+    let all = sandbox.tally(&["explain"]).expect(0).out;
     for name in [
         "kalman",
         "pbft",
@@ -86,16 +86,16 @@ fn every_name_is_explained() {
                 .any(|line| line.trim_start().starts_with(&format!("{name} "))),
             "{name}:\n{all}"
         );
-        desk.tally(&["explain", name]).expect(0);
+        sandbox.tally(&["explain", name]).expect(0);
     }
-    let key = desk.tally(&["explain", "platform.protocol"]).expect(0).out;
+    let key = sandbox.tally(&["explain", "platform.protocol"]).expect(0).out;
     assert!(
         key.contains("How a replica set agrees") && key.contains("collect "),
         "{key}"
     );
-    let near = desk.tally(&["explain", "kalmann"]).expect(2).err;
+    let near = sandbox.tally(&["explain", "kalmann"]).expect(2).err;
     assert!(near.contains("did you mean `kalman`?"), "{near}");
-    let schema = desk.tally(&["schema"]).expect(0).json();
+    let schema = sandbox.tally(&["schema"]).expect(0).json();
     let protocol = &schema["properties"]["platform"]["properties"]["protocol"]["description"];
     let line = all
         .lines()
@@ -111,8 +111,8 @@ fn every_name_is_explained() {
 /// The help of a command is short, begins with its own flags, and names the folder of a platform's state.
 #[test]
 fn help_is_short_and_in_order() {
-    let desk = Desk::new();
-    let page = desk.tally(&["run", "--help"]).expect(0).out;
+    let sandbox = Sandbox::new();
+    let page = sandbox.tally(&["run", "--help"]).expect(0).out;
     assert!(
         page.lines().count() <= 50,
         "{} lines:\n{page}",
@@ -126,7 +126,8 @@ fn help_is_short_and_in_order() {
     assert!(at("--junit") < at("\nGlobal options:") && at("\nGlobal options:") < at("--runs-dir"));
     for command in ["up", "down", "status", "calc"] {
         assert!(
-            desk.tally(&[command, "--help"])
+            sandbox
+                .tally(&[command, "--help"])
                 .expect(0)
                 .out
                 .contains("TALLY_STATE_DIR"),
@@ -134,7 +135,8 @@ fn help_is_short_and_in_order() {
         );
     }
     assert!(
-        desk.tally(&["help", "run"])
+        sandbox
+            .tally(&["help", "run"])
             .expect(0)
             .out
             .contains("`+` joins several")
@@ -145,12 +147,12 @@ fn help_is_short_and_in_order() {
 /// failure.
 #[test]
 fn several_experiments_close_with_a_table() {
-    let desk = Desk::new();
-    desk.write("good.toml", &SMALL.replace("\"small\"", "\"good\""));
+    let sandbox = Sandbox::new();
+    sandbox.write("good.toml", &SMALL.replace("\"small\"", "\"good\""));
     let bad = format!("{SMALL}\n[[expect]]\nthat = \"answered < 1\"\n").replace("\"small\"", "\"bad\"");
-    desk.write("bad.toml", &bad);
+    sandbox.write("bad.toml", &bad);
     let line = ["run", "bad.toml", "good.toml", "--target", "sim"];
-    let quiet = desk.tally(&[&line[..], &["--quiet"]].concat()).expect(1);
+    let quiet = sandbox.tally(&[&line[..], &["--quiet"]].concat()).expect(1);
     let lines: Vec<&str> = quiet.out.lines().collect();
     assert_eq!(lines.len(), 2, "{}", quiet.out);
     assert!(
@@ -164,13 +166,13 @@ fn several_experiments_close_with_a_table() {
         lines[1]
     );
     assert_eq!(quiet.err, "");
-    let whole = desk.tally(&line).expect(1).out;
+    let whole = sandbox.tally(&line).expect(1).out;
     let last: Vec<&str> = whole.trim_end().rsplit('\n').take(2).collect();
     assert!(
         last[0].starts_with("PASS ") && last[1].starts_with("FAIL "),
         "{whole}"
     );
-    let first = desk
+    let first = sandbox
         .tally(&[&line[..], &["--quiet", "--fail-fast"]].concat())
         .expect(1)
         .out;
@@ -180,19 +182,22 @@ fn several_experiments_close_with_a_table() {
 /// JUnit files have a suite per experiment and a case per expectation, also for files that cannot be read.
 #[test]
 fn verdicts_are_written_for_ci() {
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let text = format!("{SMALL}\n[[expect]]\nthat = \"answered < 1 && p50(latency) < 9s\"\n");
-    desk.write("small.toml", &text);
-    desk.tally(&["run", "small.toml", "--target", "sim", "--junit", "out.xml"])
+    sandbox.write("small.toml", &text);
+    sandbox
+        .tally(&["run", "small.toml", "--target", "sim", "--junit", "out.xml"])
         .expect(1);
-    let written = std::fs::read_to_string(desk.path("out.xml")).unwrap();
+    let written = std::fs::read_to_string(sandbox.path("out.xml")).unwrap();
     assert!(
         written.contains("<testsuite name=\"small\" tests=\"2\" failures=\"1\" errors=\"0\""),
         "{written}"
     );
     assert!(written.contains("answered &lt; 1 &amp;&amp; p50"), "{written}");
-    desk.tally(&["run", "gone.toml", "--junit", "out.xml"]).expect(2);
-    let written = std::fs::read_to_string(desk.path("out.xml")).unwrap();
+    sandbox
+        .tally(&["run", "gone.toml", "--junit", "out.xml"])
+        .expect(2);
+    let written = std::fs::read_to_string(sandbox.path("out.xml")).unwrap();
     assert!(
         written.contains("name=\"gone.toml\"") && written.contains("<error "),
         "{written}"
@@ -202,9 +207,9 @@ fn verdicts_are_written_for_ci() {
 /// `latest` is the newest run or comparison for every command.
 #[test]
 fn latest_has_one_meaning() {
-    let desk = Desk::new();
-    desk.write("small.toml", SMALL);
-    desk.tally(&["run", "small.toml", "--target", "sim"]).expect(0);
+    let sandbox = Sandbox::new();
+    sandbox.write("small.toml", SMALL);
+    sandbox.tally(&["run", "small.toml", "--target", "sim"]).expect(0);
     let line = [
         "run",
         "small.toml",
@@ -214,14 +219,14 @@ fn latest_has_one_meaning() {
         "fixed-2",
         "--json",
     ];
-    let compared = desk.tally(&line).json();
+    let compared = sandbox.tally(&line).json();
     let directory = compared["comparisons"][0]["directory"]
         .as_str()
         .unwrap()
         .to_owned();
     for command in ["report", "check"] {
         for name in ["latest", "small/latest", "small"] {
-            let told = desk.tally(&[command, name]).expect(0);
+            let told = sandbox.tally(&[command, name]).expect(0);
             assert!(
                 told.err
                     .contains(&format!("`{name}` is the comparison {directory}")),
@@ -230,17 +235,17 @@ fn latest_has_one_meaning() {
             );
         }
     }
-    let whole = desk.tally(&["check", "latest", "--json"]).expect(0).json();
+    let whole = sandbox.tally(&["check", "latest", "--json"]).expect(0).json();
     assert_eq!(whole["runs"].as_array().map(Vec::len), Some(2), "{whole}");
-    desk.tally(&["compare", "latest", "--into", "one"]).expect(0);
-    desk.tally(&["run", "small.toml", "--target", "sim"]).expect(0);
-    let alone = desk.tally(&["compare", "latest"]).expect(2).err;
+    sandbox.tally(&["compare", "latest", "--into", "one"]).expect(0);
+    sandbox.tally(&["run", "small.toml", "--target", "sim"]).expect(0);
+    let alone = sandbox.tally(&["compare", "latest"]).expect(2).err;
     assert!(
         alone.contains("is the run small/") && alone.contains(&directory),
         "{alone}"
     );
     assert_eq!(
-        desk.tally(&["check", "--json"]).expect(0).json()["runs"]
+        sandbox.tally(&["check", "--json"]).expect(0).json()["runs"]
             .as_array()
             .map(Vec::len),
         Some(1)
@@ -251,45 +256,45 @@ fn latest_has_one_meaning() {
 #[test]
 fn a_platform_for_an_experiment_fits_it() {
     let _turn = turn();
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let text = SMALL.replace(
         "scaler = \"fixed-1\"",
         "scaler = \"fixed-2\"\ntask-timeout = \"3s\"",
     );
-    let file = desk.write("small.toml", &text);
-    let up = desk.tally(&["up", &file]).expect(0);
+    let file = sandbox.write("small.toml", &text);
+    let up = sandbox.tally(&["up", &file]).expect(0);
     assert!(up.err.contains("run --attach"), "{}", up.err);
-    desk.tally(&["run", "--attach", &file]).expect_of_run(0);
-    let second = desk.tally(&["up", &file]).expect(2).err;
+    sandbox.tally(&["run", "--attach", &file]).expect_of_run(0);
+    let second = sandbox.tally(&["up", &file]).expect(2).err;
     assert!(second.contains("TALLY_STATE_DIR"), "{second}");
-    desk.tally(&["down"]).expect(0);
-    desk.is_deserted();
+    sandbox.tally(&["down"]).expect(0);
+    sandbox.is_deserted();
 }
 
 /// The demo draws from the seed that it is given.
 #[test]
 fn the_demo_takes_a_seed() {
     let _turn = turn();
-    let desk = Desk::new();
-    let mut job = desk.start(&["demo", "--seed", "4711"]);
+    let sandbox = Sandbox::new();
+    let mut job = sandbox.start(&["demo", "--seed", "4711"]);
     job.says("seed 4711");
     super::program::send(job.process(), rustix::process::Signal::TERM);
     assert_ne!(job.wait().code, 0);
-    desk.is_deserted();
+    sandbox.is_deserted();
 }
 
 /// Only a sample of certificates is verified, unless all are asked for.
 #[test]
 fn an_audit_of_all_looks_at_every_certificate() {
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let many = SMALL
         .replace("protocol = \"none\"", "protocol = \"vote\"")
         .replace("measure = \"1s\"", "measure = \"3s\"")
         .replace("rate = \"20/s\"", "rate = \"700/s\"");
-    desk.write("small.toml", &many);
-    desk.tally(&["run", "small.toml", "--target", "sim"]).expect(0);
+    sandbox.write("small.toml", &many);
+    sandbox.tally(&["run", "small.toml", "--target", "sim"]).expect(0);
     let audited = |flags: &[&str]| {
-        let document = desk.tally(&[&["check", "--json"], flags].concat()).json();
+        let document = sandbox.tally(&[&["check", "--json"], flags].concat()).json();
         let trial = &document["runs"][0]["trials"][0];
         trial["audit"].to_string()
     };
@@ -299,7 +304,7 @@ fn an_audit_of_all_looks_at_every_certificate() {
 /// Words that reports use are explained, too.
 #[test]
 fn words_of_the_glossary_are_explained() {
-    let told = Desk::new().tally(&["explain", "void"]).expect(0).out;
+    let told = Sandbox::new().tally(&["explain", "void"]).expect(0).out;
     assert!(
         told.contains("its times do not count") && !told.contains(".md"),
         "{told}"

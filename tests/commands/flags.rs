@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::SMALL;
-use super::program::{Desk, Done};
+use super::program::{Done, Sandbox};
 
 /// How a flag is shown to have an effect.
 enum Proof {
@@ -164,16 +164,16 @@ fn said(Done { code, out, err }: Done) -> (i32, String, String) {
 /// Every flag in the help has a row here, and its proof succeeds.
 #[test]
 fn every_flag_acts_or_is_refused() {
-    let desk = Desk::new();
-    desk.write("small.toml", SMALL);
-    let page = desk.tally(&["--help"]).expect(0).out;
+    let sandbox = Sandbox::new();
+    sandbox.write("small.toml", SMALL);
+    let page = sandbox.tally(&["--help"]).expect(0).out;
     let known = |command: &str, flag: &str| FLAGS.iter().any(|(of, name, _)| (*of, *name) == (command, flag));
     let mut seen = 0;
     for command in commands(&page)
         .iter()
         .filter(|command| !APART.contains(&command.as_str()))
     {
-        let page = desk.tally(&[command, "--help"]).expect(0).out;
+        let page = sandbox.tally(&[command, "--help"]).expect(0).out;
         for flag in flags(&page)
             .iter()
             .filter(|flag| !GLOBAL.contains(&flag.as_str()))
@@ -194,16 +194,20 @@ fn every_flag_acts_or_is_refused() {
     for (command, flag, proof) in FLAGS {
         match proof {
             Changes(line, more) => {
-                let without = said(desk.tally(line));
-                assert_eq!(without, said(desk.tally(line)), "{line:?} is not the same twice");
+                let without = said(sandbox.tally(line));
+                assert_eq!(
+                    without,
+                    said(sandbox.tally(line)),
+                    "{line:?} is not the same twice"
+                );
                 assert_ne!(
                     without,
-                    said(desk.tally(&[*line, *more].concat())),
+                    said(sandbox.tally(&[*line, *more].concat())),
                     "{command} --{flag}"
                 );
             }
             Refused(line) => {
-                let done = desk.tally(line).expect(2);
+                let done = sandbox.tally(line).expect(2);
                 let named = done.err.contains(&format!("--{flag}")) || done.err.contains(flag);
                 assert!(named, "{line:?} does not name it:\n{}", done.err);
             }
@@ -213,5 +217,5 @@ fn every_flag_acts_or_is_refused() {
             ),
         }
     }
-    assert!(desk.members().is_empty());
+    assert!(sandbox.members().is_empty());
 }

@@ -6,12 +6,12 @@ use std::process::{Command, Stdio};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 
 use super::SMALL;
-use super::program::{Desk, turn};
+use super::program::{Sandbox, turn};
 
 /// `tally run small.toml`, with files limited to `kib` KiB. The signal for too large files is ignored, so `write` returns
 /// an error.
-fn limited(desk: &Desk, kib: Option<u32>, flags: &[&str]) -> Command {
-    let file = desk.write("small.toml", SMALL);
+fn limited(sandbox: &Sandbox, kib: Option<u32>, flags: &[&str]) -> Command {
+    let file = sandbox.write("small.toml", SMALL);
     // In units of 512 bytes.
     let limit = kib.map_or_else(String::new, |kib| format!("ulimit -f {};", kib * 2));
     let mut command = Command::new("sh");
@@ -19,9 +19,9 @@ fn limited(desk: &Desk, kib: Option<u32>, flags: &[&str]) -> Command {
         .args(["-c", &format!("trap '' XFSZ; {limit} exec \"$0\" run \"$@\"")])
         .args([env!("CARGO_BIN_EXE_tally"), &file])
         .args(flags)
-        .current_dir(desk.path(""))
-        .env("TALLY_STATE_DIR", desk.path("state"))
-        .env("TMPDIR", desk.path("temporary"))
+        .current_dir(sandbox.path(""))
+        .env("TALLY_STATE_DIR", sandbox.path("state"))
+        .env("TMPDIR", sandbox.path("temporary"))
         .stdin(Stdio::null());
     command
 }
@@ -29,9 +29,9 @@ fn limited(desk: &Desk, kib: Option<u32>, flags: &[&str]) -> Command {
 /// Plan and settings can be written, but not the record: a problem of the environment, not of the platform.
 #[test]
 fn a_simulated_trial_that_cannot_be_recorded_ends_with_5() {
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let flags = ["--target", "sim", "--set", "platform.protocol=pbft"];
-    let done = limited(&desk, Some(8), &flags).output().unwrap();
+    let done = limited(&sandbox, Some(8), &flags).output().unwrap();
     let told = String::from_utf8_lossy(&done.stderr);
     assert_eq!(done.status.code(), Some(5), "{told}");
     assert!(told.contains("the trial could not be recorded"), "{told}");
@@ -41,8 +41,8 @@ fn a_simulated_trial_that_cannot_be_recorded_ends_with_5() {
 #[test]
 fn a_trial_whose_disk_is_full_ends_with_5_and_leaves_nothing() {
     let _turn = turn();
-    let desk = Desk::new();
-    let mut job = limited(&desk, None, &["--set", "phases.measure=3s"])
+    let sandbox = Sandbox::new();
+    let mut job = limited(&sandbox, None, &["--set", "phases.measure=3s"])
         .stdout(Stdio::null())
         // The limit on file sizes does not apply to a pipe.
         .stderr(Stdio::piped())
@@ -63,5 +63,5 @@ fn a_trial_whose_disk_is_full_ends_with_5_and_leaves_nothing() {
         .iter()
         .any(|line| line.contains("the trial could not be recorded"));
     assert!(named, "{told:#?}");
-    desk.is_deserted();
+    sandbox.is_deserted();
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::answering::{Answering, response};
-use super::program::{Desk, Done, service_turn};
+use super::program::{Done, Sandbox, service_turn};
 use super::{service, shop};
 
 /// The server for the other tests: they run this test binary with only this test, and pass it a port. Without a port it does
@@ -22,8 +22,8 @@ fn serves() {
 }
 
 /// The experiment of the manual with that server, and a shorter load.
-fn experiment(desk: &Desk, lossy: &str) -> String {
-    desk.write("orders.proto", shop::PROTO);
+fn experiment(sandbox: &Sandbox, lossy: &str) -> String {
+    sandbox.write("orders.proto", shop::PROTO);
     let program = std::env::current_exe().unwrap();
     let command = format!(
         r#"command = ["{}", "grpc::serves", "--exact", "--nocapture"]
@@ -44,7 +44,7 @@ environment = {{ ORDERS_PORT = "{{{{ port }}}}", ORDERS_FILE = "{{{{ folder }}}}
         assert!(text.contains(from), "the page has no `{from}`");
         text = text.replace(from, to);
     }
-    desk.write("orders.toml", &text)
+    sandbox.write("orders.toml", &text)
 }
 
 /// A server that stores each order before acknowledging it passes; one that stores them in batches of a hundred loses orders,
@@ -52,14 +52,14 @@ environment = {{ ORDERS_PORT = "{{{{ port }}}}", ORDERS_FILE = "{{{{ folder }}}}
 #[test]
 fn lost_orders_are_found() {
     let _turn = service_turn();
-    let desk = Desk::new();
-    let lossy = experiment(&desk, "yes");
-    let done = desk.tally(&["run", &lossy]).expect(4);
+    let sandbox = Sandbox::new();
+    let lossy = experiment(&sandbox, "yes");
+    let done = sandbox.tally(&["run", &lossy]).expect(4);
     assert!(done.out.contains("the status is NOT_FOUND"), "{}", done.out);
     assert!(done.out.contains("before `crash`"), "{}", done.out);
-    desk.tally(&["check", "latest"]).expect(4);
-    let safe = experiment(&desk, "no");
-    let done = desk.tally(&["run", &safe]).expect_of_run(0);
+    sandbox.tally(&["check", "latest"]).expect(4);
+    let safe = experiment(&sandbox, "no");
+    let done = sandbox.tally(&["run", &safe]).expect_of_run(0);
     assert!(done.out.contains(" 0 lost"), "{}", done.out);
 }
 
@@ -67,15 +67,15 @@ fn lost_orders_are_found() {
 #[test]
 fn a_server_is_asked_for_its_methods() {
     let _turn = service_turn();
-    let desk = Desk::new();
-    let file = experiment(&desk, "no");
+    let sandbox = Sandbox::new();
+    let file = experiment(&sandbox, "no");
     let text = std::fs::read_to_string(&file).unwrap();
     let text = text.replace("proto = \"orders.proto\"\n", "");
     assert!(!text.contains("orders.proto"));
-    let file = desk.write("orders.toml", &text);
-    let done = desk.tally(&["run", &file]).expect_of_run(0);
+    let file = sandbox.write("orders.toml", &text);
+    let done = sandbox.tally(&["run", &file]).expect_of_run(0);
     assert!(done.out.contains(" 0 lost"), "{}", done.out);
-    let done = desk
+    let done = sandbox
         .tally(&[
             "run",
             &file,
@@ -84,15 +84,15 @@ fn a_server_is_asked_for_its_methods() {
         ])
         .expect(2);
     assert!(done.err.contains("did you mean `Create`?"), "{}", done.err);
-    desk.is_deserted();
+    sandbox.is_deserted();
 }
 
 /// A refused call is reported with the server's message.
 #[test]
 fn a_refusal_has_its_reason() {
     let _turn = service_turn();
-    let desk = Desk::new();
-    let file = experiment(&desk, "no");
+    let sandbox = Sandbox::new();
+    let file = experiment(&sandbox, "no");
     let changes = [
         "phases.measure=1s",
         "fault.crash.at=500ms",
@@ -101,7 +101,7 @@ fn a_refusal_has_its_reason() {
     ];
     let changes = changes.iter().flat_map(|change| ["--set", change]);
     let words: Vec<&str> = ["run", &file].into_iter().chain(changes).collect();
-    let done = desk.tally(&words);
+    let done = sandbox.tally(&words);
     let told = "the status is FAILED_PRECONDITION, not 'OK': nobody is paid for an order: 100 %";
     assert!(
         done.out.contains("refused: request") && done.out.contains(told),
@@ -118,8 +118,8 @@ fn etcd_keeps_what_it_acknowledged() {
         return;
     }
     let _turn = service_turn();
-    let desk = Desk::new();
-    let done = service::run(&desk, "etcd-calls", &[]).expect_of_run(0);
+    let sandbox = Sandbox::new();
+    let done = service::run(&sandbox, "etcd-calls", &[]).expect_of_run(0);
     assert!(done.out.contains(" 0 lost"), "{}", done.out);
 }
 
@@ -127,26 +127,27 @@ fn etcd_keeps_what_it_acknowledged() {
 #[test]
 fn a_run_keeps_what_its_service_imports() {
     let _turn = service_turn();
-    let desk = Desk::new();
-    let file = experiment(&desk, "no");
+    let sandbox = Sandbox::new();
+    let file = experiment(&sandbox, "no");
     let (head, messages) = shop::PROTO.split_at(shop::PROTO.find("message").unwrap());
     let time = "import \"google/protobuf/timestamp.proto\";\n";
-    std::fs::create_dir_all(desk.path("proto/shop")).unwrap();
+    std::fs::create_dir_all(sandbox.path("proto/shop")).unwrap();
     let head = head.replace(time, "import \"shop/messages.proto\";\n");
-    desk.write("proto/orders.proto", &head);
-    desk.write(
+    sandbox.write("proto/orders.proto", &head);
+    sandbox.write(
         "proto/shop/messages.proto",
         &format!("syntax = \"proto3\";\npackage shop;\n{time}{messages}"),
     );
     let text = std::fs::read_to_string(&file).unwrap();
     let text = text.replace("\"orders.proto\"", "\"proto/orders.proto\"");
-    let file = desk.write("orders.toml", &text);
+    let file = sandbox.write("orders.toml", &text);
     let short = ["--set", "phases.measure=1s", "--set", "fault.crash.at=0s"];
-    desk.tally(&[&["run", &file][..], &short].concat())
+    sandbox
+        .tally(&[&["run", &file][..], &short].concat())
         .expect_of_run(0);
-    std::fs::remove_dir_all(desk.path("proto")).unwrap();
+    std::fs::remove_dir_all(sandbox.path("proto")).unwrap();
     let again = std::process::Command::new("sh")
-        .arg(desk.path("runs/orders/latest/repro.sh"))
+        .arg(sandbox.path("runs/orders/latest/repro.sh"))
         .env_remove("TALLY_RUNS_DIR")
         .output()
         .unwrap();
@@ -155,7 +156,7 @@ fn a_run_keeps_what_its_service_imports() {
 }
 
 /// Runs `tally load` on a method, with the extra flags `more`.
-fn call(desk: &Desk, url: &str, more: &[&str]) -> Done {
+fn call(sandbox: &Sandbox, url: &str, more: &[&str]) -> Done {
     let words = [
         "load",
         url,
@@ -166,14 +167,14 @@ fn call(desk: &Desk, url: &str, more: &[&str]) -> Done {
         "--proto",
         "orders.proto",
     ];
-    desk.tally(&[&words, more].concat())
+    sandbox.tally(&[&words, more].concat())
 }
 
 /// An invalid call is reported before anything is sent, with its name and the alternatives.
 #[test]
 fn what_cannot_be_called_is_told() {
-    let desk = Desk::new();
-    desk.write("orders.proto", shop::PROTO);
+    let sandbox = Sandbox::new();
+    sandbox.write("orders.proto", shop::PROTO);
     let server = Answering::on("127.0.0.1:0", |_| response("400 Bad Request", "", b""));
     let at = |method: &str| format!("grpc://{}/{method}", server.address);
     for (method, body, told) in [
@@ -188,17 +189,17 @@ fn what_cannot_be_called_is_told() {
         ("shop.Orders/Create", r#"{"amount": "much"}"#, "`amount`"),
         ("shop.Orders/Create", r#"{"amount": 1"#, "it is not JSON"),
     ] {
-        let done = call(&desk, &at(method), &["-d", body]).expect(2);
+        let done = call(&sandbox, &at(method), &["-d", body]).expect(2);
         assert!(done.err.contains(told), "{method} {body}: {}", done.err);
     }
     let url = at("shop.Orders/Create");
-    let done = call(&desk, &url, &["--check", "status == 200"]).expect(2);
+    let done = call(&sandbox, &url, &["--check", "status == 200"]).expect(2);
     assert!(done.err.contains("status == 'OK'"), "{}", done.err);
-    desk.write(
+    sandbox.write(
         "orders.proto",
         "syntax = \"proto3\";\nimport \"shop/money.proto\";\n",
     );
-    let done = call(&desk, &url, &[]).expect(2);
+    let done = call(&sandbox, &url, &[]).expect(2);
     assert!(
         done.err.contains("orders.proto:2:1") && done.err.contains("--import-path"),
         "{}",
@@ -210,11 +211,11 @@ fn what_cannot_be_called_is_told() {
 /// An HTTP/1.1 server is not mistaken for an unreachable one.
 #[test]
 fn a_server_of_another_version_is_told() {
-    let desk = Desk::new();
-    desk.write("orders.proto", shop::PROTO);
+    let sandbox = Sandbox::new();
+    sandbox.write("orders.proto", shop::PROTO);
     let server = Answering::on("127.0.0.1:0", |_| response("400 Bad Request", "", b""));
     let done = call(
-        &desk,
+        &sandbox,
         &format!("grpc://{}/shop.Orders/Create", server.address),
         &[],
     )

@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use super::answering::{Answering, response};
-use super::program::{Desk, turn};
+use super::program::{Sandbox, turn};
 
 /// A browser's recording of a shop at `HOST`.
 const RECORDED: &str = r#"{"log": {"version": "1.2", "entries": [
@@ -31,14 +31,14 @@ fn shop() -> Answering {
 #[test]
 fn a_recording_is_played_without_its_secrets() {
     let _turn = turn();
-    let (desk, server) = (Desk::new(), shop());
+    let (sandbox, server) = (Sandbox::new(), shop());
     let text = RECORDED.replace("HOST", &server.address.to_string());
     let wide: Vec<u8> = format!("\u{feff}{text}")
         .encode_utf16()
         .flat_map(u16::to_le_bytes)
         .collect();
-    std::fs::write(desk.path("Shop 1.har"), wide).unwrap();
-    let told = desk
+    std::fs::write(sandbox.path("Shop 1.har"), wide).unwrap();
+    let told = sandbox
         .tally(&[
             "import",
             "Shop 1.har",
@@ -58,25 +58,25 @@ fn a_recording_is_played_without_its_secrets() {
     ] {
         assert!(told.err.contains(part), "{part}: {}", told.err);
     }
-    let file = std::fs::read_to_string(desk.path("shop.toml")).unwrap();
+    let file = std::fs::read_to_string(sandbox.path("shop.toml")).unwrap();
     assert!(
         !file.contains("it's") && file.contains("{{ env.COOKIE }}"),
         "{file}"
     );
-    let lines = std::fs::read_to_string(desk.path("shop.env")).unwrap();
+    let lines = std::fs::read_to_string(sandbox.path("shop.env")).unwrap();
     assert_eq!(lines, "export COOKIE='id=it'\\''s'\n");
-    let mode = std::fs::metadata(desk.path("shop.env"))
+    let mode = std::fs::metadata(sandbox.path("shop.env"))
         .unwrap()
         .permissions()
         .mode();
     assert_eq!(mode & 0o777, 0o600);
-    let unset = desk.tally(&["run", "shop.toml"]).expect(2);
+    let unset = sandbox.tally(&["run", "shop.toml"]).expect(2);
     assert!(
         unset.err.contains("the environment has no `COOKIE`"),
         "{}",
         unset.err
     );
-    let run = desk.start_with(&["run", "shop.toml"], &[("COOKIE", Path::new("id=it's"))]);
+    let run = sandbox.start_with(&["run", "shop.toml"], &[("COOKIE", Path::new("id=it's"))]);
     run.wait().expect_of_run(0);
     let asked = server.asked();
     let posted = asked
@@ -87,7 +87,7 @@ fn a_recording_is_played_without_its_secrets() {
         posted.ends_with("\r\n\r\n{\"sku\": 7,\n \"tpl\": \"{{x}}\"}"),
         "{posted}"
     );
-    let recorded = desk.files("runs").into_iter().filter(|path| path.is_file());
+    let recorded = sandbox.files("runs").into_iter().filter(|path| path.is_file());
     for file in recorded {
         let text = std::fs::read(&file).unwrap();
         assert!(
@@ -102,19 +102,19 @@ fn a_recording_is_played_without_its_secrets() {
 #[test]
 fn a_command_of_curl_is_a_load() {
     let _turn = turn();
-    let (desk, server) = (Desk::new(), shop());
+    let (sandbox, server) = (Sandbox::new(), shop());
     let command = format!(
         "curl 'http://{}/a?b=1' \\\n  -H 'accept: */*' \\\n  -b \"$SESSION\" --compressed\n",
         server.address
     );
-    let file = desk.write("request.txt", &command);
-    let text = desk.tally(&["import", &file, "--for", "1s"]).expect(0).out;
+    let file = sandbox.write("request.txt", &command);
+    let text = sandbox.tally(&["import", &file, "--for", "1s"]).expect(0).out;
     assert!(
         text.contains("request = \"GET /a?b=1\"") && text.contains("{{ env.SESSION }}"),
         "{text}"
     );
-    let experiment = desk.write("request.toml", &text);
-    let run = desk.start_with(&["run", &experiment], &[("SESSION", Path::new("id=it's"))]);
+    let experiment = sandbox.write("request.toml", &text);
+    let run = sandbox.start_with(&["run", &experiment], &[("SESSION", Path::new("id=it's"))]);
     run.wait().expect_of_run(0);
     assert!(
         server
@@ -122,18 +122,18 @@ fn a_command_of_curl_is_a_load() {
             .iter()
             .any(|request| request.starts_with("GET /a?b=1 "))
     );
-    let file = desk.write(
+    let file = sandbox.write(
         "form.txt",
         "# upload\ncurl http://127.0.0.1:80/ \\\n  -F 'a=@b'\n",
     );
-    let told = desk.tally(&["import", &file]).expect(2);
+    let told = sandbox.tally(&["import", &file]).expect(2);
     assert!(
         told.err.contains("form.txt: line 3: `--form` is not taken over"),
         "{}",
         told.err
     );
     for flags in [["--minutes", "5"], ["--host", "other"]] {
-        let told = desk.tally(&["import", &experiment.replace(".toml", ".txt"), flags[0], flags[1]]);
+        let told = sandbox.tally(&["import", &experiment.replace(".toml", ".txt"), flags[0], flags[1]]);
         assert_eq!(told.code, 2, "{flags:?}: {}", told.err);
     }
 }

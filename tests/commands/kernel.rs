@@ -7,7 +7,7 @@ use rustix::process::{PidfdFlags, getpid, pidfd_open};
 use seccompiler::{BpfProgram, SeccompAction, SeccompFilter, apply_filter};
 
 use super::SMALL;
-use super::program::{Desk, turn};
+use super::program::{Sandbox, turn};
 
 /// Calls of Linux 5.1 and later, which have the same numbers everywhere. RHEL 8 has 4.18, Debian 11 and Ubuntu 20.04 lack those from 5.11 on.
 const NEWER: std::ops::Range<i64> = 424..480;
@@ -18,8 +18,8 @@ const ENOSYS: u32 = 38;
 #[test]
 fn a_run_wants_no_newer_linux() {
     let _turn = turn();
-    let desk = Desk::new();
-    let small = desk.write("small.toml", SMALL);
+    let sandbox = Sandbox::new();
+    let small = sandbox.write("small.toml", SMALL);
     // A filter belongs to a thread and to everything that it starts.
     let older = std::thread::spawn(move || {
         let calls: BTreeMap<i64, _> = NEWER.map(|call| (call, Vec::new())).collect();
@@ -30,8 +30,8 @@ fn a_run_wants_no_newer_linux() {
         apply_filter(&filter).unwrap();
         let newer = pidfd_open(getpid(), PidfdFlags::empty());
         assert_eq!(newer.err(), Some(Errno::NOSYS), "the filter holds");
-        let done = desk.tally(&["run", &small]);
-        desk.is_deserted();
+        let done = sandbox.tally(&["run", &small]);
+        sandbox.is_deserted();
         done
     });
     older.join().unwrap().expect_of_run(0);

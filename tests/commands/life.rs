@@ -4,7 +4,7 @@ use rustix::process::{getpid, set_child_subreaper};
 use serde_json::Value;
 
 use super::SMALL;
-use super::program::{Desk, turn};
+use super::program::{Sandbox, turn};
 
 /// Makes this process adopt orphans instead of process 1, as a user's service manager does.
 fn adopt_orphans() {
@@ -15,27 +15,27 @@ fn adopt_orphans() {
 #[test]
 fn calc_answers_with_certificates_and_leaves_nothing() {
     let _turn = turn();
-    let desk = Desk::new();
-    let done = desk.tally(&["calc", "((3+5)*(4/2))", "--trace"]).expect(0);
+    let sandbox = Sandbox::new();
+    let done = sandbox.tally(&["calc", "((3+5)*(4/2))", "--trace"]).expect(0);
     let lines: Vec<&str> = done.out.lines().collect();
     assert_eq!(lines[0], "16");
     assert_eq!(lines.len(), 4, "{}", done.out);
     for line in &lines[1..] {
         assert!(line.contains("certified by replicas "), "{line}");
     }
-    desk.is_deserted();
-    assert!(desk.files("temporary").is_empty() && desk.files("state").is_empty());
+    sandbox.is_deserted();
+    assert!(sandbox.files("temporary").is_empty() && sandbox.files("state").is_empty());
 }
 
 /// A platform that does not start in time is a failed set-up, and `down` removes what is left.
 #[test]
 fn a_platform_that_is_late_ends_with_6() {
     let _turn = turn();
-    let desk = Desk::new();
-    desk.tally(&["up", "--wait", "0"]).expect(6);
-    desk.tally(&["down"]).expect(0);
-    desk.is_deserted();
-    assert!(desk.files("state").is_empty());
+    let sandbox = Sandbox::new();
+    sandbox.tally(&["up", "--wait", "0"]).expect(6);
+    sandbox.tally(&["down"]).expect(0);
+    sandbox.is_deserted();
+    assert!(sandbox.files("state").is_empty());
 }
 
 /// `down` looks only at processes that use its own folder, and without a state file removes nothing that they still use.
@@ -43,60 +43,60 @@ fn a_platform_that_is_late_ends_with_6() {
 fn down_minds_its_own_platform_only() {
     let _turn = turn();
     adopt_orphans();
-    let (desk, other) = (Desk::new(), Desk::new());
-    desk.tally(&["up", "--protocol", "none"]).expect(0);
+    let (sandbox, other) = (Sandbox::new(), Sandbox::new());
+    sandbox.tally(&["up", "--protocol", "none"]).expect(0);
     other.tally(&["up", "--wait", "0"]).expect(6);
     other.tally(&["down"]).expect(0);
     assert!(other.files("state").is_empty(), "{:?}", other.files("state"));
 
-    let mut files = desk.files("state").into_iter();
+    let mut files = sandbox.files("state").into_iter();
     let file = files.find(|path| path.ends_with("platform.json")).unwrap();
     let known = std::fs::read(&file).unwrap();
     std::fs::remove_file(&file).unwrap();
-    let refused = desk.tally(&["down"]).expect(7);
+    let refused = sandbox.tally(&["down"]).expect(7);
     assert!(refused.err.contains("may still use"), "{}", refused.err);
     std::fs::write(&file, known).unwrap();
-    assert_eq!(desk.tally(&["calc", "1+2"]).expect(0).out, "3\n");
-    desk.tally(&["down"]).expect(0);
-    desk.is_deserted();
+    assert_eq!(sandbox.tally(&["calc", "1+2"]).expect(0).out, "3\n");
+    sandbox.tally(&["down"]).expect(0);
+    sandbox.is_deserted();
 }
 
 /// Every command finds the platform of `up`, `run --attach` uses it, and `down` removes it completely.
 #[test]
 fn a_platform_lives_from_up_to_down() {
     let _turn = turn();
-    let desk = Desk::new();
-    let small = desk.write("small.toml", SMALL);
-    let up = desk
+    let sandbox = Sandbox::new();
+    let small = sandbox.write("small.toml", SMALL);
+    let up = sandbox
         .tally(&["up", "--protocol", "none", "--json"])
         .expect(0)
         .json();
     assert!(up["http"].is_string(), "{up}");
-    let names: Vec<String> = desk.members().into_iter().map(|member| member.name).collect();
+    let names: Vec<String> = sandbox.members().into_iter().map(|member| member.name).collect();
     assert_eq!(
         names.len(),
         6,
         "supervisor, control plane and four workers: {names:?}"
     );
 
-    let status = desk.tally(&["status", "--json"]).expect(0).json();
+    let status = sandbox.tally(&["status", "--json"]).expect(0).json();
     assert_eq!(
         (&status["running"], &status["http"]),
         (&Value::Bool(true), &up["http"])
     );
-    assert!(desk.tally(&["status"]).expect(0).out.contains("control plane"));
-    desk.tally(&["up"]).expect(2);
+    assert!(sandbox.tally(&["status"]).expect(0).out.contains("control plane"));
+    sandbox.tally(&["up"]).expect(2);
 
-    assert_eq!(desk.tally(&["calc", "((3+5)*(4/2))"]).expect(0).out, "16\n");
-    let failed = desk.tally(&["calc", "1/(2-2)", "--json"]).expect(1).json();
+    assert_eq!(sandbox.tally(&["calc", "((3+5)*(4/2))"]).expect(0).out, "16\n");
+    let failed = sandbox.tally(&["calc", "1/(2-2)", "--json"]).expect(1).json();
     assert_eq!(failed["outcome"], "error:div_by_zero", "{failed}");
     assert_eq!(
-        desk.tally(&["calc", "1/(2-2)"]).expect(1).out,
+        sandbox.tally(&["calc", "1/(2-2)"]).expect(1).out,
         "error:div_by_zero\n"
     );
 
     // Results would be recorded under the wrong settings, so each differing one is named before anything is sent.
-    let other = desk.tally(&["run", &small, "--attach", "--set", "platform.task-timeout=3s"]);
+    let other = sandbox.tally(&["run", &small, "--attach", "--set", "platform.task-timeout=3s"]);
     let told = other.expect(2).err;
     for differs in [
         "scaler: threshold runs, the experiment asks for fixed-1",
@@ -106,10 +106,10 @@ fn a_platform_lives_from_up_to_down() {
         assert!(told.contains(differs), "`{differs}` is not in\n{told}");
     }
     assert!(
-        !std::fs::exists(desk.path("runs")).unwrap(),
+        !std::fs::exists(sandbox.path("runs")).unwrap(),
         "what was refused is no run"
     );
-    let run = desk
+    let run = sandbox
         .tally(&[
             "run",
             &small,
@@ -125,23 +125,24 @@ fn a_platform_lives_from_up_to_down() {
         "{experiment:#}"
     );
     assert_eq!(
-        desk.members().len(),
+        sandbox.members().len(),
         6,
         "a run that attaches leaves the platform alone"
     );
 
     assert!(
-        desk.tally(&["down", "--dry-run"])
+        sandbox
+            .tally(&["down", "--dry-run"])
             .expect(0)
             .out
             .contains("would stop")
     );
-    assert_eq!(desk.members().len(), 6);
-    desk.tally(&["down"]).expect(0);
-    desk.is_deserted();
-    assert!(desk.files("state").is_empty(), "{:?}", desk.files("state"));
-    assert!(desk.tally(&["status"]).expect(0).out.contains("nothing runs"));
-    assert!(desk.tally(&["down"]).expect(0).out.contains("nothing runs"));
+    assert_eq!(sandbox.members().len(), 6);
+    sandbox.tally(&["down"]).expect(0);
+    sandbox.is_deserted();
+    assert!(sandbox.files("state").is_empty(), "{:?}", sandbox.files("state"));
+    assert!(sandbox.tally(&["status"]).expect(0).out.contains("nothing runs"));
+    assert!(sandbox.tally(&["down"]).expect(0).out.contains("nothing runs"));
 }
 
 /// A platform without a state file is a leak: exit code 7, and the process is named.
@@ -149,15 +150,15 @@ fn a_platform_lives_from_up_to_down() {
 fn a_platform_that_nobody_owns_is_a_leak() {
     let _turn = turn();
     adopt_orphans();
-    let desk = Desk::new();
-    desk.tally(&["up", "--protocol", "none"]).expect(0);
-    let supervisor = desk
+    let sandbox = Sandbox::new();
+    sandbox.tally(&["up", "--protocol", "none"]).expect(0);
+    let supervisor = sandbox
         .members()
         .into_iter()
         .find(|member| member.name == "supervisor")
         .unwrap();
-    let elsewhere = desk.path("temporary");
-    let done = desk
+    let elsewhere = sandbox.path("temporary");
+    let done = sandbox
         .start_with(
             &["status", "--leaks", "--json"],
             &[("TALLY_STATE_DIR", &elsewhere)],
@@ -170,43 +171,44 @@ fn a_platform_that_nobody_owns_is_a_leak() {
         .iter()
         .any(|leak| leak["process"] == supervisor.process);
     assert!(named, "{}", done.out);
-    let owned = desk.tally(&["status", "--leaks", "--json"]).json();
+    let owned = sandbox.tally(&["status", "--leaks", "--json"]).json();
     let named = owned["leaks"]
         .as_array()
         .unwrap()
         .iter()
         .any(|leak| leak["process"] == supervisor.process);
     assert!(!named, "{owned}");
-    desk.tally(&["down"]).expect(0);
+    sandbox.tally(&["down"]).expect(0);
 }
 
 /// `report` and `check` give the same bytes every time, and agree with the run itself.
 #[test]
 fn a_stored_run_gives_the_same_bytes_again() {
     let _turn = turn();
-    let desk = Desk::new();
-    let small = desk.write("small.toml", SMALL);
-    let run = desk.tally(&["run", &small]).expect_of_run(0);
-    desk.is_deserted();
-    let text = std::fs::read_to_string(desk.path("runs/small/latest/summary.txt")).unwrap();
+    let sandbox = Sandbox::new();
+    let small = sandbox.write("small.toml", SMALL);
+    let run = sandbox.tally(&["run", &small]).expect_of_run(0);
+    sandbox.is_deserted();
+    let text = std::fs::read_to_string(sandbox.path("runs/small/latest/summary.txt")).unwrap();
     assert!(run.out.contains(text.trim()), "{}\n{text}", run.out);
 
-    let read = |name: &str| std::fs::read(desk.path(&format!("runs/small/latest/{name}"))).unwrap();
+    let read = |name: &str| std::fs::read(sandbox.path(&format!("runs/small/latest/{name}"))).unwrap();
     let made = (read("report.html"), read("check.json"));
     let mut outputs = Vec::new();
     for _ in 0..2 {
-        let report = desk.tally(&["report", "small/latest"]).expect(0).out;
-        let check = desk.tally(&["check", "small/latest"]).expect(0).out;
+        let report = sandbox.tally(&["report", "small/latest"]).expect(0).out;
+        let check = sandbox.tally(&["check", "small/latest"]).expect(0).out;
         assert!(check.contains("lost 0"), "{check}");
-        outputs.push((report, check, desk.tally(&["check", "--json"]).expect(0).out));
+        outputs.push((report, check, sandbox.tally(&["check", "--json"]).expect(0).out));
         assert!(
             made == (read("report.html"), read("check.json")),
             "the files differ from those of the run"
         );
     }
     assert_eq!(outputs[0], outputs[1]);
-    let page = desk.path("page.html").display().to_string();
-    desk.tally(&["report", "latest", "--html", &page, "--json"])
+    let page = sandbox.path("page.html").display().to_string();
+    sandbox
+        .tally(&["report", "latest", "--html", &page, "--json"])
         .expect(0)
         .json();
     assert_eq!(std::fs::read(page).unwrap(), made.0);

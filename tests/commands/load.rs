@@ -3,19 +3,19 @@
 use std::io::Write as _;
 
 use super::answering::{Answering, response};
-use super::program::{Desk, Done, service_turn};
+use super::program::{Done, Sandbox, service_turn};
 
 /// Runs a second of load, with the extra flags `more`.
-fn load(desk: &Desk, url: &str, more: &[&str]) -> Done {
+fn load(sandbox: &Sandbox, url: &str, more: &[&str]) -> Done {
     let words = ["load", url, "--rate", "20/s", "--for", "1s"];
-    desk.tally(&[&words, more].concat())
+    sandbox.tally(&[&words, more].concat())
 }
 
 /// A redirect counts as the answer, or is followed on request; a redirect to another server is not followed.
 #[test]
 fn redirects_are_followed_when_asked() {
     let _turn = service_turn();
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let elsewhere = Answering::on("127.0.0.1:0", |_| response("200 OK", "", b""));
     let away = format!("Location: http://{}/\r\n", elsewhere.address);
     let server = Answering::on("127.0.0.1:0", move |request| match request.split(' ').nth(1) {
@@ -24,15 +24,20 @@ fn redirects_are_followed_when_asked() {
         _ => response("200 OK", "", b"here"),
     });
     let old = format!("http://{}/old", server.address);
-    load(&desk, &old, &["--check", "status == 301"]).expect_of_run(0);
+    load(&sandbox, &old, &["--check", "status == 301"]).expect_of_run(0);
     assert!(
         server
             .asked()
             .iter()
             .all(|request| !request.starts_with("GET /new"))
     );
-    load(&desk, &old, &["-L", "--check", "status == 200 && body == 'here'"]).expect_of_run(0);
-    let told = load(&desk, &format!("http://{}/away", server.address), &["-L"]).expect_of_run(1);
+    load(
+        &sandbox,
+        &old,
+        &["-L", "--check", "status == 200 && body == 'here'"],
+    )
+    .expect_of_run(0);
+    let told = load(&sandbox, &format!("http://{}/away", server.address), &["-L"]).expect_of_run(1);
     assert!(told.out.contains("another server"), "{}", told.out);
     assert!(elsewhere.asked().is_empty());
 }
@@ -41,7 +46,7 @@ fn redirects_are_followed_when_asked() {
 #[test]
 fn a_server_is_reached_by_any_name() {
     let _turn = service_turn();
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let first = Answering::on("127.0.0.1:0", |_| response("200 OK", "", b""));
     let name = format!("localhost:{}", first.address.port());
     let host = format!("\r\nHost: {name}\r\n");
@@ -55,24 +60,29 @@ fn a_server_is_reached_by_any_name() {
     });
     let url = format!("http://{name}/");
     for place in [second.address.to_string(), format!("{name}:{}", second.address)] {
-        load(&desk, &url, &["--connect-to", &place]).expect_of_run(0);
+        load(&sandbox, &url, &["--connect-to", &place]).expect_of_run(0);
     }
     assert!(first.asked().is_empty() && !second.asked().is_empty());
-    let told = load(&desk, &url, &["--connect-to", "nowhere"]).expect(2);
+    let told = load(&sandbox, &url, &["--connect-to", "nowhere"]).expect(2);
     assert!(told.err.contains("HOST:PORT"), "{}", told.err);
     if std::net::TcpListener::bind("[::1]:0").is_err() {
         return eprintln!("there is no IPv6: NOT tested here");
     }
     let newer = Answering::on("[::1]:0", |_| response("200 OK", "", b""));
-    load(&desk, &format!("http://{}/", newer.address), &[]).expect_of_run(0);
-    load(&desk, &format!("http://localhost:{}/", newer.address.port()), &[]).expect_of_run(0);
+    load(&sandbox, &format!("http://{}/", newer.address), &[]).expect_of_run(0);
+    load(
+        &sandbox,
+        &format!("http://localhost:{}/", newer.address.port()),
+        &[],
+    )
+    .expect_of_run(0);
 }
 
 /// Checks see the decoded body, however it is compressed; one that is too long or damaged is reported as such.
 #[test]
 fn answers_are_read_as_they_are_meant() {
     let _turn = service_turn();
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
     packed.write_all(b"{\"user\": \"ann\"}").unwrap();
     let packed = packed.finish().unwrap();
@@ -85,27 +95,27 @@ fn answers_are_read_as_they_are_meant() {
     });
     let url = |path: &str| format!("http://{}{path}", server.address);
     let is_ann = ["--check", "json('$.user') == 'ann'"];
-    load(&desk, &url("/packed"), &is_ann).expect_of_run(0);
+    load(&sandbox, &url("/packed"), &is_ann).expect_of_run(0);
     for (path, reason) in [("/damaged", "not valid gzip"), ("/", "not JSON")] {
-        let told = load(&desk, &url(path), &is_ann).expect_of_run(1);
+        let told = load(&sandbox, &url(path), &is_ann).expect_of_run(1);
         assert!(told.out.contains(reason), "{path}: {}", told.out);
     }
-    let told = load(&desk, &url("/long"), &[]).expect_of_run(1);
+    let told = load(&sandbox, &url("/long"), &[]).expect_of_run(1);
     assert!(told.out.contains("max_answer"), "{}", told.out);
-    let file = desk.path("long.toml").display().to_string();
-    load(&desk, &url("/long"), &["--save", &file]).expect(0);
+    let file = sandbox.path("long.toml").display().to_string();
+    load(&sandbox, &url("/long"), &["--save", &file]).expect(0);
     let longer = "target.max_answer=\"4MiB\"";
-    desk.tally(&["run", &file, "--set", longer]).expect_of_run(0);
+    sandbox.tally(&["run", &file, "--set", longer]).expect_of_run(0);
 }
 
 /// Invalid input is reported with its position before any request is sent.
 #[test]
 fn bad_input_is_told_with_its_place() {
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let server = Answering::on("127.0.0.1:0", |_| response("200 OK", "", b""));
     let url = |path: &str| format!("http://{}/{path}", server.address);
-    let good = desk.write("users.csv", "user,age\nann,31\nbob,42\n");
-    let broken = desk.write("broken.csv", "user,age\nann,31\nbob,42,7\n");
+    let good = sandbox.write("users.csv", "user,age\nann,31\nbob,42\n");
+    let broken = sandbox.write("broken.csv", "user,age\nann,31\nbob,42,7\n");
     let user = url("{{ row.user }}");
     for (words, told) in [
         (vec![url("{{ nope }}")], "`nope` names nothing"),
@@ -125,13 +135,13 @@ fn bad_input_is_told_with_its_place() {
         ),
     ] {
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
-        let done = load(&desk, words[0], &words[1..]).expect(2);
+        let done = load(&sandbox, words[0], &words[1..]).expect(2);
         assert!(done.err.contains(told), "{told}: {}", done.err);
     }
-    let file = desk.path("queue.toml").display().to_string();
-    load(&desk, &user, &["--data", &good, "--save", &file]).expect(0);
+    let file = sandbox.path("queue.toml").display().to_string();
+    load(&sandbox, &user, &["--data", &good, "--save", &file]).expect(0);
     let once = "load.load.rows=\"queue\"";
-    let done = desk.tally(&["run", &file, "--set", once]).expect(2);
+    let done = sandbox.tally(&["run", &file, "--set", once]).expect(2);
     assert!(done.err.contains("2 rows for 20 requests"), "{}", done.err);
     assert!(server.asked().is_empty());
 }
@@ -140,7 +150,7 @@ fn bad_input_is_told_with_its_place() {
 #[test]
 fn a_server_that_is_not_there_is_named() {
     let _turn = service_turn();
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let held = rustix::net::socket(
         rustix::net::AddressFamily::INET,
         rustix::net::SocketType::STREAM,
@@ -152,7 +162,7 @@ fn a_server_that_is_not_there_is_named() {
     let port = std::net::SocketAddr::try_from(rustix::net::getsockname(&held).unwrap())
         .unwrap()
         .port();
-    let told = load(&desk, &format!("http://127.0.0.1:{port}/"), &[]).expect(6);
+    let told = load(&sandbox, &format!("http://127.0.0.1:{port}/"), &[]).expect(6);
     assert!(
         told.err.contains(&port.to_string()) && told.err.contains(" tries: "),
         "{}",
@@ -165,10 +175,10 @@ fn a_server_that_is_not_there_is_named() {
 #[test]
 fn a_run_is_printed_in_other_formats() {
     let _turn = service_turn();
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let server = Answering::on("127.0.0.1:0", |_| response("200 OK", "", b""));
-    load(&desk, &format!("http://{}/", server.address), &[]).expect_of_run(0);
-    let text = desk
+    load(&sandbox, &format!("http://{}/", server.address), &[]).expect_of_run(0);
+    let text = sandbox
         .tally(&["report", "latest", "--format", "openmetrics"])
         .expect(0)
         .out;
@@ -181,7 +191,7 @@ fn a_run_is_printed_in_other_formats() {
         assert!(text.contains(part), "{part}:\n{text}");
     }
     assert!(text.ends_with("\n# EOF\n"), "{text}");
-    let text = desk
+    let text = sandbox
         .tally(&["report", "latest", "--format", "markdown"])
         .expect(0)
         .out;
@@ -196,16 +206,16 @@ fn a_run_is_printed_in_other_formats() {
 #[test]
 fn a_stored_run_is_played_again_with_its_files() {
     let _turn = service_turn();
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let server = Answering::on("127.0.0.1:0", |_| response("200 OK", "", b""));
-    let users = desk.write("users.csv", "user\nann\nbob\n");
+    let users = sandbox.write("users.csv", "user\nann\nbob\n");
     let url = format!("http://{}/{{{{ row.user }}}}", server.address);
-    load(&desk, &url, &["--data", &users]).expect_of_run(0);
-    let again = desk
+    load(&sandbox, &url, &["--data", &users]).expect_of_run(0);
+    let again = sandbox
         .path("runs/load/latest/experiment.toml")
         .display()
         .to_string();
-    desk.tally(&["run", &again]).expect_of_run(0);
+    sandbox.tally(&["run", &again]).expect_of_run(0);
     assert!(server.asked().iter().any(|request| request.contains("/bob")));
 }
 
@@ -216,7 +226,7 @@ fn a_program_is_not_started_on_the_port_of_another() {
         format!("http://{}", other.address),
         other.address.port().to_string(),
     );
-    let done = load(&Desk::new(), &url, &["--", "sleep", &port]).expect(6);
+    let done = load(&Sandbox::new(), &url, &["--", "sleep", &port]).expect(6);
     assert!((done.out + &done.err).contains("already listens"));
     assert!(other.asked().is_empty());
 }
@@ -225,7 +235,7 @@ fn a_program_is_not_started_on_the_port_of_another() {
 #[test]
 fn a_slow_service_is_ready_and_read_back() {
     let _turn = service_turn();
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let server = Answering::on("127.0.0.1:0", |request| {
         let millis = match request.split(' ').nth(1) {
             Some("/") => 1_200,
@@ -244,8 +254,8 @@ fn a_slow_service_is_ready_and_read_back() {
         check = [{{ name = "kept", when = "after", request = "GET /read", that = "status == 200" }}]"#,
         server.address
     );
-    let file = desk.write("slow.toml", &experiment);
-    desk.tally(&["run", &file]).expect_of_run(0);
+    let file = sandbox.write("slow.toml", &experiment);
+    sandbox.tally(&["run", &file]).expect_of_run(0);
     let reads = server
         .asked()
         .into_iter()

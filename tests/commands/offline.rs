@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::SMALL;
 use super::flags::commands;
-use super::program::{Desk, Done};
+use super::program::{Done, Sandbox};
 
 /// Four mistakes in four places.
 const BAD: &str = r#"
@@ -25,8 +25,8 @@ expr = { kind = "flat" }
 "#;
 
 /// Every command there is, as clap lists them.
-fn all_commands(desk: &Desk) -> Vec<String> {
-    let mut all = commands(&desk.tally(&["--help"]).expect(0).out);
+fn all_commands(sandbox: &Sandbox) -> Vec<String> {
+    let mut all = commands(&sandbox.tally(&["--help"]).expect(0).out);
     all.retain(|command| command != "help");
     for known in ["run", "load", "import", "hpa-replay"] {
         assert!(all.iter().any(|command| command == known), "{known}: {all:?}");
@@ -37,8 +37,8 @@ fn all_commands(desk: &Desk) -> Vec<String> {
 /// `--help` has every exit code, and every command has a line there and help of its own.
 #[test]
 fn help_lists_every_exit_code_and_every_command() {
-    let desk = Desk::new();
-    let help = desk.tally(&["--help"]).expect(0).out;
+    let sandbox = Sandbox::new();
+    let help = sandbox.tally(&["--help"]).expect(0).out;
     let table = help.split("Exit codes:").nth(1).unwrap();
     for code in ["0", "1", "2", "3", "4", "5", "6", "7", "70", "130"] {
         let listed = table
@@ -47,12 +47,12 @@ fn help_lists_every_exit_code_and_every_command() {
         assert!(listed, "{code} is not in\n{table}");
     }
     assert!(table.contains("143"));
-    for command in all_commands(&desk) {
+    for command in all_commands(&sandbox) {
         let told = help
             .lines()
             .find_map(|line| line.strip_prefix(&format!("  {command} ")));
         assert!(told.is_some_and(|told| told.trim().len() > 10), "{command}");
-        let own = desk.tally(&[&command, "--help"]).expect(0).out;
+        let own = sandbox.tally(&[&command, "--help"]).expect(0).out;
         assert!(own.contains(&format!("Usage: tally {command}")), "{own}");
     }
 }
@@ -60,10 +60,10 @@ fn help_lists_every_exit_code_and_every_command() {
 /// All errors of a file are reported at once, each with its line, and nothing is run.
 #[test]
 fn a_bad_file_is_told_all_its_mistakes_at_once() {
-    let desk = Desk::new();
-    let file = desk.write("bad.toml", BAD);
+    let sandbox = Sandbox::new();
+    let file = sandbox.write("bad.toml", BAD);
     for command in ["validate", "run", "explain"] {
-        let done = desk.tally(&[command, &file]).expect(2);
+        let done = sandbox.tally(&[command, &file]).expect(2);
         for place in ["bad.toml:5:", "bad.toml:8:", "bad.toml:9:", "bad.toml:14:"] {
             assert!(
                 done.err.contains(place),
@@ -73,16 +73,16 @@ fn a_bad_file_is_told_all_its_mistakes_at_once() {
         }
         assert!(done.err.contains("protocol"), "no remedy in\n{}", done.err);
     }
-    let told = desk.tally(&["validate", &file, "--json"]).expect(2).json();
+    let told = sandbox.tally(&["validate", &file, "--json"]).expect(2).json();
     assert!(told.to_string().matches("\"line\"").count() >= 4, "{told:#}");
-    assert!(!desk.path("runs").exists());
+    assert!(!sandbox.path("runs").exists());
 }
 
 /// Bad input ends with exit code 2 and an error on standard error; standard output stays empty.
 #[test]
 fn bad_input_ends_with_2_and_a_remedy() {
-    let desk = Desk::new();
-    let small = desk.write("small.toml", SMALL);
+    let sandbox = Sandbox::new();
+    let small = sandbox.write("small.toml", SMALL);
     let cases: &[&[&str]] = &[
         &[],
         &["frobnicate"],
@@ -108,7 +108,7 @@ fn bad_input_ends_with_2_and_a_remedy() {
         &["-C", "nowhere", "status"],
     ];
     for case in cases {
-        let done = desk.tally(case);
+        let done = sandbox.tally(case);
         assert_eq!(done.code, 2, "{case:?}\n{}", done.err);
         assert!(
             done.out.is_empty(),
@@ -117,13 +117,13 @@ fn bad_input_ends_with_2_and_a_remedy() {
         );
         assert!(!done.err.trim().is_empty(), "{case:?} says nothing");
     }
-    assert!(desk.members().is_empty() && !desk.path("runs").exists());
+    assert!(sandbox.members().is_empty() && !sandbox.path("runs").exists());
 }
 
 /// A typographic minus sign is named, with the character to use instead.
 #[test]
 fn a_look_alike_of_an_operator_is_named() {
-    let done = Desk::new().tally(&["calc", "1\u{2212}1"]).expect(2);
+    let done = Sandbox::new().tally(&["calc", "1\u{2212}1"]).expect(2);
     assert!(done.err.contains("U+2212"), "{}", done.err);
     assert!(
         done.err.contains("use '-'") || done.err.contains("`-`"),
@@ -135,24 +135,24 @@ fn a_look_alike_of_an_operator_is_named() {
 /// An expression may begin with a sign, before and after flags, and is no flag then.
 #[test]
 fn an_expression_may_begin_with_a_minus() {
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     for (arguments, answer) in [
         (&["calc", "-1+2", "--reference"][..], "1\n"),
         (&["calc", "--reference", "-(1/3)+1"], "2/3\n"),
         (&["-q", "calc", "--reference", "--1"], "1\n"),
     ] {
-        assert_eq!(desk.tally(arguments).expect(0).out, answer, "{arguments:?}");
+        assert_eq!(sandbox.tally(arguments).expect(0).out, answer, "{arguments:?}");
     }
-    let told = desk.tally(&["explain", "--expr", "-(1/3)+1"]).expect(0).out;
+    let told = sandbox.tally(&["explain", "--expr", "-(1/3)+1"]).expect(0).out;
     assert!(told.contains("= 2/3"), "{told}");
-    desk.tally(&["calc", "--reference", "--", "-1+2"]).expect(0);
-    desk.tally(&["calc", "--refrence", "1+2"]).expect(2);
+    sandbox.tally(&["calc", "--reference", "--", "-1+2"]).expect(0);
+    sandbox.tally(&["calc", "--refrence", "1+2"]).expect(2);
 }
 
 /// A file with an impossible name is refused, and every accepted name works.
 #[test]
 fn names_are_those_that_runs_can_have() {
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let long = "a".repeat(41);
     for name in [
         "latest",
@@ -175,9 +175,10 @@ fn names_are_those_that_runs_can_have() {
             experiment: b"",
         };
         let environment = tally_capture::Environment::observe("test");
-        let made = tally_capture::RunWriter::create(&desk.path("runs"), name, start, "", "", environment);
+        let made = tally_capture::RunWriter::create(&sandbox.path("runs"), name, start, "", "", environment);
         let code = i32::from(made.is_err()) * 2;
-        desk.tally(&["validate", &desk.write("named.toml", &text)])
+        sandbox
+            .tally(&["validate", &sandbox.write("named.toml", &text)])
             .expect(code);
     }
 }
@@ -185,8 +186,8 @@ fn names_are_those_that_runs_can_have() {
 /// With `--json` there is exactly one document on standard output, however the command ends.
 #[test]
 fn json_is_one_document_whatever_happens() {
-    let desk = Desk::new();
-    let (small, bad) = (desk.write("small.toml", SMALL), desk.write("bad.toml", BAD));
+    let sandbox = Sandbox::new();
+    let (small, bad) = (sandbox.write("small.toml", SMALL), sandbox.write("bad.toml", BAD));
     let cases: &[(&[&str], i32)] = &[
         (&["validate", &small], 0),
         (&["validate", &small, &bad, &bad], 2),
@@ -217,7 +218,7 @@ fn json_is_one_document_whatever_happens() {
         (&["-C", "nowhere", "status"], 2),
     ];
     for (case, code) in cases {
-        let done = desk.tally(&[&["--json"], *case].concat());
+        let done = sandbox.tally(&[&["--json"], *case].concat());
         assert_eq!(done.code, *code, "{case:?}\n{}{}", done.out, done.err);
         let document = done.json();
         let empty = document.is_null() || document == Value::Array(Vec::new());
@@ -228,10 +229,10 @@ fn json_is_one_document_whatever_happens() {
 /// `explain` knows codes, metrics, files and expressions.
 #[test]
 fn explain_knows_codes_metrics_files_and_expressions() {
-    let desk = Desk::new();
-    let small = desk.write("small.toml", SMALL);
+    let sandbox = Sandbox::new();
+    let small = sandbox.write("small.toml", SMALL);
     let says = |arguments: &[&str], words: &[&str]| {
-        let Done { out, .. } = desk.tally(arguments).expect(0);
+        let Done { out, .. } = sandbox.tally(arguments).expect(0);
         for word in words {
             assert!(out.contains(word), "`{word}` is not in\n{out}");
         }
@@ -257,7 +258,7 @@ fn explain_knows_codes_metrics_files_and_expressions() {
 /// Verdicts are explained by name, as a summary writes them, and by exit code, from where exit codes are defined.
 #[test]
 fn verdicts_and_exit_codes_are_explained() {
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     for (asked, told) in [
         (&["inconclusive"][..], "inconclusive: a fault had no effect"),
         (&["UNSAFE"], "unsafe: an answer was lost"),
@@ -269,20 +270,20 @@ fn verdicts_and_exit_codes_are_explained() {
         (&["exit"], "  130  interrupted"),
         (&["exit", "codes"], "  3  inconclusive"),
     ] {
-        let out = desk.tally(&[&["explain"], asked].concat()).expect(0).out;
+        let out = sandbox.tally(&[&["explain"], asked].concat()).expect(0).out;
         assert!(out.contains(told), "{asked:?}: {out}");
     }
-    desk.tally(&["explain", "8"]).expect(2);
-    let help = desk.tally(&["--help"]).expect(0).out;
-    assert!(help.contains(desk.tally(&["explain", "exit"]).expect(0).out.trim()));
+    sandbox.tally(&["explain", "8"]).expect(2);
+    let help = sandbox.tally(&["--help"]).expect(0).out;
+    assert!(help.contains(sandbox.tally(&["explain", "exit"]).expect(0).out.trim()));
 }
 
 /// `init` writes valid files, and overwrites none unless told to.
 #[test]
 fn what_init_writes_is_valid() {
-    let desk = Desk::new();
-    desk.tally(&["init", "new"]).expect(0);
-    let files = desk.files("new");
+    let sandbox = Sandbox::new();
+    sandbox.tally(&["init", "new"]).expect(0);
+    let files = sandbox.files("new");
     let experiments: Vec<String> = files
         .iter()
         .filter(|path| path.extension().is_some_and(|end| end == "toml"))
@@ -292,22 +293,22 @@ fn what_init_writes_is_valid() {
     let arguments: Vec<&str> = std::iter::once("validate")
         .chain(experiments.iter().map(String::as_str))
         .collect();
-    desk.tally(&arguments).expect(0);
-    let written = std::fs::read_to_string(desk.path("new/tally.schema.json")).unwrap();
-    assert_eq!(written, desk.tally(&["schema"]).expect(0).out);
-    desk.tally(&["init", "new"]).expect(2);
-    desk.tally(&["init", "new", "--force"]).expect(0);
+    sandbox.tally(&arguments).expect(0);
+    let written = std::fs::read_to_string(sandbox.path("new/tally.schema.json")).unwrap();
+    assert_eq!(written, sandbox.tally(&["schema"]).expect(0).out);
+    sandbox.tally(&["init", "new"]).expect(2);
+    sandbox.tally(&["init", "new", "--force"]).expect(0);
 }
 
 /// The schema is JSON and knows the sections of an experiment; the completions are a script.
 #[test]
 fn schema_and_completions_are_what_they_say() {
-    let desk = Desk::new();
-    let schema = desk.tally(&["schema"]).expect(0).json();
+    let sandbox = Sandbox::new();
+    let schema = sandbox.tally(&["schema"]).expect(0).json();
     for section in ["platform", "load", "fault", "expect", "phases"] {
         assert!(schema["properties"][section].is_object(), "{section}");
     }
-    let script = desk.tally(&["completions", "bash"]).expect(0).out;
+    let script = sandbox.tally(&["completions", "bash"]).expect(0).out;
     assert!(
         script.contains("complete -F") && script.contains("validate"),
         "{script}"
@@ -317,46 +318,48 @@ fn schema_and_completions_are_what_they_say() {
 /// There is a manual page for the program and for each command, and it says what the command's help says.
 #[test]
 fn every_command_has_a_manual_page() {
-    let desk = Desk::new();
-    let folder = desk.path("pages/man1");
-    desk.tally(&["manual", folder.to_str().unwrap()]).expect(0);
+    let sandbox = Sandbox::new();
+    let folder = sandbox.path("pages/man1");
+    sandbox.tally(&["manual", folder.to_str().unwrap()]).expect(0);
     let page = |name: &str| std::fs::read_to_string(folder.join(name)).unwrap();
     assert!(page("tally.1").starts_with(".ie"), "{}", page("tally.1"));
-    for command in all_commands(&desk) {
+    for command in all_commands(&sandbox) {
         assert!(
             page(&format!("tally-{command}.1")).contains(".SH SYNOPSIS"),
             "{command}"
         );
     }
-    desk.write("file", "");
-    desk.tally(&["manual", "file"]).expect(2);
+    sandbox.write("file", "");
+    sandbox.tally(&["manual", "file"]).expect(2);
 }
 
 /// A dry run prints the timeline and leaves no file, folder or process.
 #[test]
 fn a_dry_run_touches_nothing() {
-    let desk = Desk::new();
-    let small = desk.write("small.toml", SMALL);
-    let out = desk.tally(&["run", &small, "--dry-run"]).expect(0).out;
+    let sandbox = Sandbox::new();
+    let small = sandbox.write("small.toml", SMALL);
+    let out = sandbox.tally(&["run", &small, "--dry-run"]).expect(0).out;
     assert!(out.contains("listed"), "{out}");
-    assert!(!desk.path("runs").exists());
-    assert!(desk.files("state").is_empty() && desk.files("temporary").is_empty());
-    assert!(desk.members().is_empty());
+    assert!(!sandbox.path("runs").exists());
+    assert!(sandbox.files("state").is_empty() && sandbox.files("temporary").is_empty());
+    assert!(sandbox.members().is_empty());
 }
 
 /// An unwritable folder and a damaged state file are problems of the environment.
 #[test]
 fn a_broken_environment_ends_with_5() {
-    let desk = Desk::new();
-    let small = desk.write("small.toml", SMALL);
-    let in_the_way = desk.write("occupied", "a file where a folder should be\n");
-    desk.tally(&["run", &small, "--runs-dir", &in_the_way]).expect(5);
-    desk.write("state/platform.json", "no JSON");
+    let sandbox = Sandbox::new();
+    let small = sandbox.write("small.toml", SMALL);
+    let in_the_way = sandbox.write("occupied", "a file where a folder should be\n");
+    sandbox
+        .tally(&["run", &small, "--runs-dir", &in_the_way])
+        .expect(5);
+    sandbox.write("state/platform.json", "no JSON");
     for command in ["status", "up", "down"] {
-        let done = desk.tally(&[command]).expect(5);
+        let done = sandbox.tally(&[command]).expect(5);
         assert!(!done.err.is_empty(), "{command}");
     }
-    assert!(desk.members().is_empty());
+    assert!(sandbox.members().is_empty());
 }
 
 /// For a platform of another user, the error names the owner and the remedy, not only that access is denied.

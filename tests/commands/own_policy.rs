@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 
 use crate::SMALL;
 use crate::policies::STEP;
-use crate::program::{Desk, turn};
+use crate::program::{Sandbox, turn};
 
 /// The program in the manual.
 fn of_the_manual() -> String {
@@ -14,17 +14,17 @@ fn of_the_manual() -> String {
     rest.split_once("```").unwrap().0.to_owned()
 }
 
-fn program(desk: &Desk, text: &str) {
-    desk.write("mine.py", text);
-    std::fs::set_permissions(desk.path("mine.py"), Permissions::from_mode(0o755)).unwrap();
+fn program(sandbox: &Sandbox, text: &str) {
+    sandbox.write("mine.py", text);
+    std::fs::set_permissions(sandbox.path("mine.py"), Permissions::from_mode(0o755)).unwrap();
 }
 
 /// Claim: the manual's autoscaler drives the number of sets in virtual time, and is compared with others.
 #[test]
 fn the_autoscaler_of_the_manual_decides() {
-    let desk = Desk::new();
-    program(&desk, &of_the_manual());
-    let file = desk.write("step.toml", STEP);
+    let sandbox = Sandbox::new();
+    program(&sandbox, &of_the_manual());
+    let file = sandbox.write("step.toml", STEP);
     let run = [
         "run",
         &file,
@@ -33,13 +33,13 @@ fn the_autoscaler_of_the_manual_decides() {
         "--set",
         "platform.scaler=./mine.py",
     ];
-    let done = desk.tally(&run).expect(0);
+    let done = sandbox.tally(&run).expect(0);
     assert!(!done.out.contains("did not decide"), "{}", done.out);
     let events =
-        std::fs::read_to_string(desk.path("runs/little-step/latest/trials/0001/events.jsonl")).unwrap();
+        std::fs::read_to_string(sandbox.path("runs/little-step/latest/trials/0001/events.jsonl")).unwrap();
     assert!(events.contains("the program answered"), "{events}");
     let sim = ["sim", &file, "--policies", "./mine.py,hpa", "--seeds", "1"];
-    let done = desk.tally(&sim).expect(0);
+    let done = sandbox.tally(&sim).expect(0);
     assert!(done.out.contains("program"), "{}", done.out);
 }
 
@@ -47,13 +47,13 @@ fn the_autoscaler_of_the_manual_decides() {
 #[test]
 fn an_autoscaler_that_breaks_down_is_told() {
     let _turn = turn();
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     program(
-        &desk,
+        &sandbox,
         "#!/bin/sh\nread a; echo 2; read b; echo lots; read c; echo 'no more ideas' >&2; exit 3\n",
     );
-    let file = desk.write("small.toml", SMALL);
-    let done = desk
+    let file = sandbox.write("small.toml", SMALL);
+    let done = sandbox
         .tally(&["run", &file, "--set", "platform.scaler=./mine.py"])
         .expect_of_run(0);
     assert!(
@@ -66,14 +66,14 @@ fn an_autoscaler_that_breaks_down_is_told() {
 /// Claim: a missing or non-executable program is refused by name before anything starts.
 #[test]
 fn an_autoscaler_that_cannot_run_is_refused() {
-    let desk = Desk::new();
-    desk.write("mine.py", "print(1)");
-    let file = desk.write("small.toml", SMALL);
+    let sandbox = Sandbox::new();
+    sandbox.write("mine.py", "print(1)");
+    let file = sandbox.write("small.toml", SMALL);
     for (name, says) in [("./mine.py", "chmod +x"), ("./other.py", "No such file")] {
         let change = format!("platform.scaler={name}");
-        let done = desk.tally(&["run", &file, "--set", &change]).expect(2);
+        let done = sandbox.tally(&["run", &file, "--set", &change]).expect(2);
         assert!(done.err.contains(says), "{}", done.err);
-        let done = desk.tally(&["sim", &file, "--policies", name]).expect(2);
+        let done = sandbox.tally(&["sim", &file, "--policies", name]).expect(2);
         assert!(done.err.contains(says), "{}", done.err);
     }
     let kind = [
@@ -84,6 +84,6 @@ fn an_autoscaler_that_cannot_run_is_refused() {
         "--set",
         "platform.scaler=./mine.py",
     ];
-    let done = desk.tally(&kind).expect(2);
+    let done = sandbox.tally(&kind).expect(2);
     assert!(done.err.contains("runs on this machine"), "{}", done.err);
 }

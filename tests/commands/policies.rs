@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::program::Desk;
+use crate::program::Sandbox;
 
 /// A short step on one layer.
 pub(crate) const STEP: &str = r#"
@@ -34,9 +34,11 @@ expr = { kind = "flat", ops = ["+"] }
 /// Without requests no policy has a score.
 #[test]
 fn policies_are_not_compared_on_nothing() {
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let rare = STEP.replace("\"5/s\"", "\"1/h\"").replace("\"60/s\"", "\"1/h\"");
-    let done = desk.tally(&["sim", &desk.write("rare.toml", &rare)]).expect(3);
+    let done = sandbox
+        .tally(&["sim", &sandbox.write("rare.toml", &rare)])
+        .expect(3);
     assert!(
         done.err.contains("cannot tell: no request was due"),
         "{}",
@@ -48,8 +50,8 @@ fn policies_are_not_compared_on_nothing() {
 /// Every bad flag is reported with its remedy before anything is played.
 #[test]
 fn bad_policies_and_sweeps_are_refused() {
-    let desk = Desk::new();
-    let file = desk.write("step.toml", STEP);
+    let sandbox = Sandbox::new();
+    let file = sandbox.write("step.toml", STEP);
     let bad = [
         "sim",
         &file,
@@ -58,7 +60,7 @@ fn bad_policies_and_sweeps_are_refused() {
         "--sweep",
         "platform.max",
     ];
-    let done = desk.tally(&bad).expect(2);
+    let done = sandbox.tally(&bad).expect(2);
     for told in [
         "`kalmann`, `fixed-0`",
         "there are threshold,",
@@ -66,19 +68,19 @@ fn bad_policies_and_sweeps_are_refused() {
     ] {
         assert!(done.err.contains(told), "{told}: {}", done.err);
     }
-    let wrong = desk
+    let wrong = sandbox
         .tally(&["sim", &file, "--sweep", "platform.maxx=3"])
         .expect(2);
     assert!(wrong.err.contains("maxx"), "{}", wrong.err);
-    assert!(desk.files("runs").is_empty());
+    assert!(sandbox.files("runs").is_empty());
 }
 
 /// The file's policies on two seeds and two points give one page, the same scores every time, and the regret against the
 /// clairvoyant policy.
 #[test]
 fn a_comparison_of_policies_is_one_page_and_the_same_again() {
-    let desk = Desk::new();
-    let file = desk.write("step.toml", STEP);
+    let sandbox = Sandbox::new();
+    let file = sandbox.write("step.toml", STEP);
     let line = [
         "sim",
         &file,
@@ -88,7 +90,7 @@ fn a_comparison_of_policies_is_one_page_and_the_same_again() {
         "platform.start-delay=100ms,2s",
         "--json",
     ];
-    let document = desk.tally(&line).expect(0).json();
+    let document = sandbox.tally(&line).expect(0).json();
     let cases = document["comparison"]["cases"].as_array().unwrap();
     let names: Vec<&str> = cases.iter().filter_map(|case| case["name"].as_str()).collect();
     assert_eq!(
@@ -116,7 +118,7 @@ fn a_comparison_of_policies_is_one_page_and_the_same_again() {
         let worst = &arms[1]["runs"][0]["scores"]["violations"];
         assert!(worst.as_f64().unwrap() > 30.0, "{worst}");
     }
-    let page = std::fs::read_to_string(desk.path(document["page"].as_str().unwrap())).unwrap();
+    let page = std::fs::read_to_string(sandbox.path(document["page"].as_str().unwrap())).unwrap();
     for part in [
         "missed more than the ideal, points",
         "Workers against demand over time",
@@ -125,14 +127,14 @@ fn a_comparison_of_policies_is_one_page_and_the_same_again() {
     ] {
         assert!(page.contains(part), "{part}");
     }
-    let again = desk.tally(&line).expect(0).json();
+    let again = sandbox.tally(&line).expect(0).json();
     assert_eq!(again["comparison"]["cases"], document["comparison"]["cases"]);
 }
 
 /// An Azure Functions trace of 2019 becomes an experiment for comparing policies; another file is refused line by line.
 #[test]
 fn an_imported_trace_is_compared_on() {
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let traces = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../workloads/traces");
     let [invocations, durations] =
         ["invocations.csv", "durations.csv"].map(|name| traces.join(name).display().to_string());
@@ -153,7 +155,7 @@ fn an_imported_trace_is_compared_on() {
         "--out",
         "trace.toml",
     ];
-    desk.tally(&line).expect(0);
+    sandbox.tally(&line).expect(0);
     let line = [
         "sim",
         "trace.toml",
@@ -163,7 +165,7 @@ fn an_imported_trace_is_compared_on() {
         "platform.protocol=none",
         "--json",
     ];
-    let document = desk.tally(&line).expect(0).json();
+    let document = sandbox.tally(&line).expect(0).json();
     let case = &document["comparison"]["cases"][0];
     let arms = case["arms"].as_array().unwrap();
     let costs: Vec<f64> = arms
@@ -175,13 +177,13 @@ fn an_imported_trace_is_compared_on() {
         costs.iter().all(|cost| *cost >= 60.0),
         "a set for a minute: {costs:?}"
     );
-    let file = desk.write(
+    let file = sandbox.write(
         "broken.csv",
         "HashOwner,HashApp,HashFunction,Trigger,1\no,a,f,http,many\n",
     );
-    let refused = desk.tally(&["import", &file]).expect(2);
+    let refused = sandbox.tally(&["import", &file]).expect(2);
     assert!(refused.err.contains("broken.csv"), "{}", refused.err);
-    let nobody = desk
+    let nobody = sandbox
         .tally(&["import", &invocations, "--function", "nobody"])
         .expect(2);
     assert!(nobody.err.contains("the first of the file are"), "{}", nobody.err);

@@ -9,14 +9,14 @@ use std::process::Command;
 use serde_json::Value;
 
 use super::SMALL;
-use super::program::{Desk, Done, turn};
+use super::program::{Done, Sandbox, turn};
 
 /// Runs `tally` with arguments that need not be text.
-fn raw(desk: &Desk, arguments: &[&OsStr]) -> Done {
+fn raw(sandbox: &Sandbox, arguments: &[&OsStr]) -> Done {
     let done = Command::new(env!("CARGO_BIN_EXE_tally"))
         .args(arguments)
-        .current_dir(desk.path(""))
-        .env("TALLY_STATE_DIR", desk.path("state"))
+        .current_dir(sandbox.path(""))
+        .env("TALLY_STATE_DIR", sandbox.path("state"))
         .output()
         .unwrap();
     Done {
@@ -29,11 +29,11 @@ fn raw(desk: &Desk, arguments: &[&OsStr]) -> Done {
 /// File names may have any bytes, and none of them acts on the terminal.
 #[test]
 fn odd_file_names_are_only_names() {
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let odd = OsString::from_vec(b"inv\xff.toml".to_vec());
-    std::fs::write(desk.path("").join(&odd), SMALL).unwrap();
+    std::fs::write(sandbox.path("").join(&odd), SMALL).unwrap();
     let arguments = ["run", "--target", "sim"].map(OsStr::new);
-    let done = raw(&desk, &[&arguments[..], &[&odd]].concat()).expect(0);
+    let done = raw(&sandbox, &[&arguments[..], &[&odd]].concat()).expect(0);
     assert!(done.out.contains("PASS"), "{}", done.out);
     for arguments in [
         &["validate", "no\u{1b}]0;T\u{7}.toml"][..],
@@ -41,7 +41,7 @@ fn odd_file_names_are_only_names() {
         &["frobnicate\u{1b}[2J"],
         &["explain", "\u{1b}[2J"],
     ] {
-        let done = desk.tally(arguments).expect(2);
+        let done = sandbox.tally(arguments).expect(2);
         // clap's own messages drop escape characters.
         let is_shown = done.err.contains("\\u{1b}") || arguments.len() == 1;
         assert!(
@@ -51,9 +51,9 @@ fn odd_file_names_are_only_names() {
         );
     }
     let titled = SMALL.replace("The smallest whole run", "\\u001B]0;T\\u0007");
-    desk.write("titled.toml", &titled);
+    sandbox.write("titled.toml", &titled);
     for arguments in [&["validate", "titled.toml"][..], &["explain", "titled.toml"]] {
-        let done = desk
+        let done = sandbox
             .tally(&[&["--color", "always"], arguments].concat())
             .expect(0);
         assert!(!done.out.contains('\u{1b}'), "{}", done.out);
@@ -63,11 +63,11 @@ fn odd_file_names_are_only_names() {
 /// Log lines follow `--color` and `--progress`, as all output on standard error does.
 #[test]
 fn log_lines_look_as_asked_for() {
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     // A role without settings logs an error and ends.
     let log = |flags: &[&str]| {
         let line = [flags, &["serve", "worker"]].concat();
-        let done = desk.start_with(&line, &[("NO_COLOR", Path::new(""))]).wait();
+        let done = sandbox.start_with(&line, &[("NO_COLOR", Path::new(""))]).wait();
         assert!(done.err.contains("ERROR"), "{line:?}: {}", done.err);
         done.err
     };
@@ -77,7 +77,7 @@ fn log_lines_look_as_asked_for() {
     for line in log(&["--progress", "json"]).lines() {
         let _: Value = serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}"));
     }
-    let refused = desk
+    let refused = sandbox
         .tally(&["--progress", "json", "run", "gone.toml"])
         .expect(2)
         .err;
@@ -89,35 +89,35 @@ fn log_lines_look_as_asked_for() {
 /// With `--json` there is a document even if the command line is wrong, or if the output is not JSON.
 #[test]
 fn json_is_a_document_for_any_command_line() {
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     for line in [
         &["frobnicate"][..],
         &["run"],
         &["up", "--no-build"],
         &["up", "--protocol", "x"],
     ] {
-        let document = desk.tally(&[&["--json"], line].concat()).expect(2).json();
+        let document = sandbox.tally(&[&["--json"], line].concat()).expect(2).json();
         assert!(
             document["errors"][0]["message"].is_string(),
             "{line:?}: {document}"
         );
     }
-    let script = desk.tally(&["--json", "completions", "bash"]).expect(0).json();
+    let script = sandbox.tally(&["--json", "completions", "bash"]).expect(0).json();
     assert!(script["script"].as_str().unwrap().contains("complete -F"));
 }
 
 /// `run` plays the arms of a file, unless others are named; commands that do not compare name the one that does.
 #[test]
 fn a_comparison_in_a_file_is_not_passed_over() {
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let text = SMALL.replace("seed = 7", "seed = 7\ntrials = 6");
-    desk.write(
+    sandbox.write(
         "small.toml",
         &format!("{text}\n[compare]\narms = [\"hpa\", \"fixed-2\"]\norder = \"blocked\"\n"),
     );
     let plan = |more: &[&str]| {
         let line = [&["run", "small.toml", "--dry-run"], more].concat();
-        desk.tally(&line).expect(0).out
+        sandbox.tally(&line).expect(0).out
     };
     let own = plan(&[]);
     assert!(own.contains("on 3 arms: hpa, fixed-2, fixed-1"), "{own}");
@@ -128,18 +128,18 @@ fn a_comparison_in_a_file_is_not_passed_over() {
     let named = plan(&["--against", "kpa", "--trials", "1"]);
     assert!(named.contains("on 2 arms: kpa, fixed-1"), "{named}");
     assert!(!plan(&["--no-compare"]).contains("arms"));
-    let done = desk.tally(&["sim", "small.toml"]).expect(2);
+    let done = sandbox.tally(&["sim", "small.toml"]).expect(2);
     assert!(
         done.err.contains("[compare]") && done.err.contains("tally run"),
         "{}",
         done.err
     );
-    desk.tally(&["validate", "small.toml"]).expect(0);
-    desk.write(
+    sandbox.tally(&["validate", "small.toml"]).expect(0);
+    sandbox.write(
         "small.toml",
         &format!("{text}\n[compare.arms]\nold.platform.replicas = 6\n"),
     );
-    let wrong = desk.tally(&["validate", "small.toml"]).expect(2).err;
+    let wrong = sandbox.tally(&["validate", "small.toml"]).expect(2).err;
     assert!(
         wrong.contains("replicas") && wrong.contains("arm `old`"),
         "{wrong}"
@@ -149,50 +149,50 @@ fn a_comparison_in_a_file_is_not_passed_over() {
 /// A port in use is reported before anything is started.
 #[test]
 fn a_port_in_use_is_told_at_once() {
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port().to_string();
-    let done = desk.tally(&["up", "--port", &port]).expect(6);
+    let done = sandbox.tally(&["up", "--port", &port]).expect(6);
     assert!(done.err.contains(&format!("port {port} is used")), "{}", done.err);
-    assert!(desk.files("state").is_empty(), "{:?}", desk.files("state"));
+    assert!(sandbox.files("state").is_empty(), "{:?}", sandbox.files("state"));
 }
 
 /// If the state file cannot be written, no platform is started, or it is stopped again.
 #[test]
 fn up_leaves_nothing_that_nobody_finds() {
     let _turn = turn();
-    let desk = Desk::new();
-    let occupied = desk.write("occupied", "a file where a folder should be\n");
+    let sandbox = Sandbox::new();
+    let occupied = sandbox.write("occupied", "a file where a folder should be\n");
     let nowhere = Path::new(&occupied).join("state");
-    let done = desk
+    let done = sandbox
         .start_with(&["up"], &[("TALLY_STATE_DIR", &nowhere)])
         .wait()
         .expect(5);
     assert!(done.err.contains("TALLY_STATE_DIR"), "{}", done.err);
     // A folder is in the way of the new state file, which is first written beside the old one.
-    std::fs::create_dir_all(desk.path("state/platform.json.new")).unwrap();
-    let done = desk.tally(&["up", "--protocol", "none"]).expect(5);
+    std::fs::create_dir_all(sandbox.path("state/platform.json.new")).unwrap();
+    let done = sandbox.tally(&["up", "--protocol", "none"]).expect(5);
     assert!(done.err.contains("platform.json"), "{}", done.err);
-    desk.is_deserted();
-    desk.tally(&["down"]).expect(0);
+    sandbox.is_deserted();
+    sandbox.tally(&["down"]).expect(0);
 }
 
 /// The files that an experiment names are validated too; environment variables that only the run needs may be unset.
 #[test]
 fn the_files_of_an_experiment_are_validated() {
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let orders = |column: &str| {
         let text = format!(
             "version = 1\nname = \"orders\"\nphases = {{ measure = \"1s\" }}\n\
              [target]\nurl = \"http://127.0.0.1:9\"\nheaders = {{ authorization = \"Bearer {{{{ env.NOBODY_HAS_THIS }}}}\" }}\n\
              [[load]]\nname = \"create\"\npattern = \"constant\"\nrate = \"2/s\"\ndata = \"users.csv\"\nrequest = \"GET /{{{{ row.{column} }}}}\"\n"
         );
-        desk.write("orders.toml", &text)
+        sandbox.write("orders.toml", &text)
     };
-    let told = desk.tally(&["validate", &orders("user")]).expect(2);
+    let told = sandbox.tally(&["validate", &orders("user")]).expect(2);
     assert!(told.err.contains("users.csv cannot be read"), "{}", told.err);
-    desk.write("users.csv", "user\nann\n");
-    desk.tally(&["validate", &orders("user")]).expect(0);
-    let told = desk.tally(&["validate", &orders("name")]).expect(2);
+    sandbox.write("users.csv", "user\nann\n");
+    sandbox.tally(&["validate", &orders("user")]).expect(0);
+    let told = sandbox.tally(&["validate", &orders("name")]).expect(2);
     assert!(told.err.contains("no column `name`"), "{}", told.err);
 }

@@ -1,7 +1,7 @@
 //! Tests that `tally replay` repeats simulations exactly, and reports records that differ.
 
 use super::SMALL;
-use super::program::Desk;
+use super::program::Sandbox;
 
 /// The lines that begin with a moment of virtual time.
 fn events(out: &str) -> usize {
@@ -15,17 +15,21 @@ fn events(out: &str) -> usize {
 /// A recorded trial is repeated event by event with the same trace; changed records and runs on real processes are refused.
 #[test]
 fn a_trial_is_played_again_and_held_against_its_record() {
-    let desk = Desk::new();
-    let file = desk.write("small.toml", SMALL);
-    desk.tally(&["run", &file, "--target", "sim"]).expect(0);
-    let again = desk.tally(&["replay", "latest"]).expect(0);
+    let sandbox = Sandbox::new();
+    let file = sandbox.write("small.toml", SMALL);
+    sandbox.tally(&["run", &file, "--target", "sim"]).expect(0);
+    let again = sandbox.tally(&["replay", "latest"]).expect(0);
     assert!(events(&again.out) > 100, "{}", again.out);
     assert!(again.out.contains("as recorded"), "{}", again.out);
-    let document = desk.tally(&["replay", "latest", "--json"]).expect(0).json();
+    let document = sandbox.tally(&["replay", "latest", "--json"]).expect(0).json();
     assert_eq!(document["trace"], document["expected"]);
 
     let change = |name: &str, from: &str, to: &str| {
-        let path = desk.path("runs/small/latest").canonicalize().unwrap().join(name);
+        let path = sandbox
+            .path("runs/small/latest")
+            .canonicalize()
+            .unwrap()
+            .join(name);
         let text = std::fs::read_to_string(&path).unwrap();
         assert!(text.contains(from), "{text}");
         std::fs::write(&path, text.replacen(from, to, 1)).unwrap();
@@ -33,32 +37,33 @@ fn a_trial_is_played_again_and_held_against_its_record() {
     let trace = document["trace"].as_str().unwrap();
     let other = "0".repeat(trace.len());
     change("trials/0001/simulation.json", trace, &other);
-    let told = desk.tally(&["replay", "latest"]).expect(1);
+    let told = sandbox.tally(&["replay", "latest"]).expect(1);
     assert!(
         told.err.contains(trace) && told.err.contains(&other),
         "{}",
         told.err
     );
-    desk.tally(&["replay", "latest", "--trial", "2"]).expect(2);
+    sandbox.tally(&["replay", "latest", "--trial", "2"]).expect(2);
     change("run.json", "\"sim\"", "\"local\"");
-    let told = desk.tally(&["replay", "latest"]).expect(2);
+    let told = sandbox.tally(&["replay", "latest"]).expect(2);
     assert!(told.err.contains("virtual time"), "{}", told.err);
 }
 
 /// A seed always gives the same trace; without an expected one it is played twice.
 #[test]
 fn a_seed_is_played_again() {
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let twice = ["replay", "--seed", "3", "--protocols", "none"];
-    let told = desk.tally(&twice).expect(0);
+    let told = sandbox.tally(&twice).expect(0);
     assert!(events(&told.out) > 100);
     let trace = told.out.lines().last().unwrap();
     let trace = trace.split("trace ").nth(1).unwrap().split(',').next().unwrap();
     let same = [&twice[..], &["--expect", trace]].concat();
-    desk.tally(&same).expect(0);
+    sandbox.tally(&same).expect(0);
     let other = [&twice[..], &["--expect", "00"]].concat();
-    desk.tally(&other).expect(1);
-    desk.tally(&["replay", "--seed", "3", "--protocols", "paxos"])
+    sandbox.tally(&other).expect(1);
+    sandbox
+        .tally(&["replay", "--seed", "3", "--protocols", "paxos"])
         .expect(2);
-    desk.tally(&["replay"]).expect(2);
+    sandbox.tally(&["replay"]).expect(2);
 }

@@ -1,7 +1,7 @@
 //! Tests experiments and traces in other encodings, and what is refused before anything is written.
 
 use crate::SMALL;
-use crate::program::Desk;
+use crate::program::Sandbox;
 
 const INVOCATIONS: &str =
     "HashFunction,HashApp,HashOwner,minute_1,minute_2\nfa,aa,oa,100,1\nfb,ab,ob,200,5\n";
@@ -15,14 +15,14 @@ fn utf_16(text: &str) -> Vec<u8> {
 
 #[test]
 fn an_experiment_may_be_saved_by_windows() {
-    let desk = Desk::new();
-    std::fs::write(desk.path("wide.toml"), utf_16(SMALL)).unwrap();
-    std::fs::write(desk.path("marked.toml"), format!("\u{feff}{SMALL}")).unwrap();
-    desk.tally(&["validate", "wide.toml", "marked.toml"]).expect(0);
+    let sandbox = Sandbox::new();
+    std::fs::write(sandbox.path("wide.toml"), utf_16(SMALL)).unwrap();
+    std::fs::write(sandbox.path("marked.toml"), format!("\u{feff}{SMALL}")).unwrap();
+    sandbox.tally(&["validate", "wide.toml", "marked.toml"]).expect(0);
     let old = SMALL.replace("The smallest", "Z\u{fc}rich").into_bytes();
     let old: Vec<u8> = old.into_iter().filter(|byte| *byte != 0xc3).collect();
-    std::fs::write(desk.path("old.toml"), old).unwrap();
-    let refused = desk.tally(&["validate", "old.toml"]).expect(2);
+    std::fs::write(sandbox.path("old.toml"), old).unwrap();
+    let refused = sandbox.tally(&["validate", "old.toml"]).expect(2);
     for told in ["old.toml: line 4", "not UTF-8", "save the file as UTF-8"] {
         assert!(refused.err.contains(told), "{told}: {}", refused.err);
     }
@@ -31,21 +31,21 @@ fn an_experiment_may_be_saved_by_windows() {
 /// The same trace gives the same experiment, whatever program saved it.
 #[test]
 fn a_trace_may_be_saved_by_a_spreadsheet() {
-    let desk = Desk::new();
-    desk.write("inv.csv", INVOCATIONS);
-    desk.write("run.csv", DURATIONS);
-    let clean = desk.tally(&["import", "inv.csv", "run.csv"]).expect(0).out;
+    let sandbox = Sandbox::new();
+    sandbox.write("inv.csv", INVOCATIONS);
+    sandbox.write("run.csv", DURATIONS);
+    let clean = sandbox.tally(&["import", "inv.csv", "run.csv"]).expect(0).out;
     assert!(
         clean.contains("counts = [300, 6]") && clean.contains("mean = \"5000.000ms\""),
         "{clean}"
     );
-    std::fs::write(desk.path("wide.csv"), utf_16(&INVOCATIONS.replace(',', "\t"))).unwrap();
-    desk.write(
+    std::fs::write(sandbox.path("wide.csv"), utf_16(&INVOCATIONS.replace(',', "\t"))).unwrap();
+    sandbox.write(
         "german.csv",
         &DURATIONS.replace(',', ";").replace("5000", "5,00E+03"),
     );
     assert_eq!(
-        desk.tally(&["import", "wide.csv", "german.csv"]).expect(0).out,
+        sandbox.tally(&["import", "wide.csv", "german.csv"]).expect(0).out,
         clean
     );
 }
@@ -53,8 +53,8 @@ fn a_trace_may_be_saved_by_a_spreadsheet() {
 /// Flags that would lead to an invalid file are refused.
 #[test]
 fn an_import_writes_what_can_be_run_or_nothing() {
-    let desk = Desk::new();
-    desk.write("inv.csv", INVOCATIONS);
+    let sandbox = Sandbox::new();
+    sandbox.write("inv.csv", INVOCATIONS);
     for (flag, value) in [
         ("--bucket", "0"),
         ("--bucket", "nan"),
@@ -63,13 +63,14 @@ fn an_import_writes_what_can_be_run_or_nothing() {
         ("--scale", "1e9"),
         ("--minutes", "0"),
     ] {
-        let refused = desk
+        let refused = sandbox
             .tally(&["import", "inv.csv", flag, value, "--out", "t.toml"])
             .expect(2);
         assert!(refused.err.contains(flag), "{flag} {value}: {}", refused.err);
-        assert!(!desk.path("t.toml").exists(), "{flag} {value}");
+        assert!(!sandbox.path("t.toml").exists(), "{flag} {value}");
     }
-    desk.tally(&["import", "inv.csv", "--bucket", "0.1", "--out", "t.toml"])
+    sandbox
+        .tally(&["import", "inv.csv", "--bucket", "0.1", "--out", "t.toml"])
         .expect(0);
-    desk.tally(&["validate", "t.toml"]).expect(0);
+    sandbox.tally(&["validate", "t.toml"]).expect(0);
 }

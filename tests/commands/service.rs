@@ -5,7 +5,7 @@ use std::path::Path;
 use rustix::process::Signal;
 
 use super::answering::{Answering, response};
-use super::program::{Desk, Done, send, service_turn, until};
+use super::program::{Done, Sandbox, send, service_turn, until};
 
 fn root() -> std::path::PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
@@ -27,10 +27,11 @@ pub(crate) fn are_there(programs: &[&str]) -> bool {
 }
 
 /// Runs an experiment of `tests/service`.
-pub(crate) fn run(desk: &Desk, name: &str, environment: &[(&str, &Path)]) -> Done {
+pub(crate) fn run(sandbox: &Sandbox, name: &str, environment: &[(&str, &Path)]) -> Done {
     let file = root().join("tests/service").join(format!("{name}.toml"));
     let file = file.display().to_string();
-    desk.start_with(&["run", "--progress", "plain", &file], environment)
+    sandbox
+        .start_with(&["run", "--progress", "plain", &file], environment)
         .wait()
 }
 
@@ -50,14 +51,14 @@ fn the_lost_writes_of_the_page_are_found() {
         return;
     }
     let _turn = service_turn();
-    let desk = Desk::new();
-    desk.write("orders.py", &blocks("your-own-service.md", "python")[0]);
-    let file = desk.write("orders.toml", &blocks("your-own-service.md", "toml")[0]);
-    let done = desk.tally(&["run", &file]).expect(4);
+    let sandbox = Sandbox::new();
+    sandbox.write("orders.py", &blocks("your-own-service.md", "python")[0]);
+    let file = sandbox.write("orders.toml", &blocks("your-own-service.md", "toml")[0]);
+    let done = sandbox.tally(&["run", &file]).expect(4);
     assert!(done.out.contains("before `crash`"), "{}", done.out);
-    let again = desk.tally(&["check", "latest"]).expect(4);
+    let again = sandbox.tally(&["check", "latest"]).expect(4);
     assert!(again.out.contains("lost: request "), "{}", again.out);
-    desk.tally(&["report", "latest"]).expect(0);
+    sandbox.tally(&["report", "latest"]).expect(0);
 }
 
 /// etcd loses nothing that it acknowledged, although it is killed repeatedly.
@@ -67,8 +68,8 @@ fn etcd_keeps_what_it_acknowledged() {
         return;
     }
     let _turn = service_turn();
-    let desk = Desk::new();
-    let done = run(&desk, "etcd", &[]).expect_of_run(0);
+    let sandbox = Sandbox::new();
+    let done = run(&sandbox, "etcd", &[]).expect_of_run(0);
     assert!(done.out.contains(" 0 lost"), "{}", done.out);
 }
 
@@ -95,7 +96,7 @@ fn what_an_answer_names_is_asked_for() {
             }
         })
     };
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let file = |address| {
         let text = format!(
             "version = 1\nname = \"links\"\nphases = {{ warmup = \"0s\", measure = \"1s\", drain = \"5s\" }}\n\
@@ -105,11 +106,11 @@ fn what_an_answer_names_is_asked_for() {
              [[check]]\nname = \"kept\"\nwhen = \"after\"\nrequest = \"GET /links/{{{{ captured }}}}\"\n\
              that = \"status == 200 && json('$.to') contains n\"\n"
         );
-        desk.write("links.toml", &text)
+        sandbox.write("links.toml", &text)
     };
-    let done = desk.tally(&["run", &file(links(true).address)]).expect(4);
+    let done = sandbox.tally(&["run", &file(links(true).address)]).expect(4);
     assert!(done.out.contains("of 20 acknowledged, 1 lost"), "{}", done.out);
-    let done = desk.tally(&["run", &file(links(false).address)]);
+    let done = sandbox.tally(&["run", &file(links(false).address)]);
     assert!(done.out.contains("nothing to capture"), "{}", done.out);
 }
 
@@ -120,10 +121,10 @@ fn redis_keeps_what_it_is_told_to_keep() {
         return;
     }
     let _turn = service_turn();
-    let desk = Desk::new();
-    let lossy = run(&desk, "redis", &[("APPENDONLY", Path::new("no"))]).expect(4);
+    let sandbox = Sandbox::new();
+    let lossy = run(&sandbox, "redis", &[("APPENDONLY", Path::new("no"))]).expect(4);
     assert!(lossy.out.contains("before `crash`"), "{}", lossy.out);
-    redis_kept_all(run(&desk, "redis", &[("APPENDONLY", Path::new("yes"))]));
+    redis_kept_all(run(&sandbox, "redis", &[("APPENDONLY", Path::new("yes"))]));
 }
 
 /// While Redis loads its file it refuses commands, and webdis passes that on with status 200. A request that meets this moment fails its
@@ -135,8 +136,8 @@ pub(crate) fn redis_kept_all(done: Done) {
 }
 
 /// The server and an experiment of the manual, with changes.
-fn with_orders(desk: &Desk, experiment: &str, changes: &[(&str, &str)]) -> String {
-    desk.write("orders.py", &blocks("your-own-service.md", "python")[0]);
+fn with_orders(sandbox: &Sandbox, experiment: &str, changes: &[(&str, &str)]) -> String {
+    sandbox.write("orders.py", &blocks("your-own-service.md", "python")[0]);
     let pages = ["your-own-service.md", "comparisons.md"];
     let mut all = pages.into_iter().flat_map(|page| blocks(page, "toml"));
     let named = format!("name = \"{experiment}\"");
@@ -145,7 +146,7 @@ fn with_orders(desk: &Desk, experiment: &str, changes: &[(&str, &str)]) -> Strin
         assert!(text.contains(from), "the page has no `{from}`");
         text.replace(from, to)
     });
-    desk.write(&format!("{experiment}.toml"), &text)
+    sandbox.write(&format!("{experiment}.toml"), &text)
 }
 
 /// A loss is found right after the fault, and ends a trial with `abort`.
@@ -155,20 +156,20 @@ fn a_loss_is_seen_while_the_load_goes_on() {
         return;
     }
     let _turn = service_turn();
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let changes = [
         ("measure = \"10s\"", "measure = \"10m\""),
         ("that = \"lost == 0", "abort = true\nthat = \"lost == 0"),
     ];
-    let file = with_orders(&desk, "orders", &changes);
-    let done = desk
+    let file = with_orders(&sandbox, "orders", &changes);
+    let done = sandbox
         .tally(&["run", &file, "--quiet", "--junit", "verdicts.xml"])
         .expect(4);
     assert!(done.out.starts_with("UNSAFE"), "{}", done.out);
     assert_eq!(done.out.lines().count(), 1, "{}", done.out);
-    let verdicts = std::fs::read_to_string(desk.path("verdicts.xml")).unwrap();
+    let verdicts = std::fs::read_to_string(sandbox.path("verdicts.xml")).unwrap();
     assert!(verdicts.contains("lost = "), "{verdicts}");
-    desk.is_deserted();
+    sandbox.is_deserted();
 }
 
 /// The arms of the manual are played in turns and compared by the metrics of services.
@@ -178,10 +179,10 @@ fn versions_of_a_service_are_compared() {
         return;
     }
     let _turn = service_turn();
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let changes = [("measure = \"4s\"", "measure = \"1s\"")];
-    let file = with_orders(&desk, "versions", &changes);
-    let done = desk.tally(&["run", &file, "--trials", "1"]);
+    let file = with_orders(&sandbox, "versions", &changes);
+    let done = sandbox.tally(&["run", &file, "--trials", "1"]);
     assert!(matches!(done.code, 0 | 3), "{}{}", done.out, done.err);
     for said in [
         "versions: old, new and again",
@@ -189,9 +190,9 @@ fn versions_of_a_service_are_compared() {
     ] {
         assert!(done.out.contains(said), "{}", done.out);
     }
-    assert_eq!(desk.directories("runs/comparisons/versions").len(), 1);
+    assert_eq!(sandbox.directories("runs/comparisons/versions").len(), 1);
     // `repro.sh` repeats one trial, not the whole comparison.
-    let again = desk.files("runs/comparisons/versions");
+    let again = sandbox.files("runs/comparisons/versions");
     let script = again.iter().find(|file| file.ends_with("repro.sh")).unwrap();
     let again = std::process::Command::new("sh")
         .arg(script)
@@ -208,8 +209,8 @@ fn versions_of_a_service_are_compared() {
 }
 
 /// All processes in the folder of a test: the harness, keepers, programs and their children.
-fn inside(desk: &Desk) -> Vec<String> {
-    let folder = desk.path("");
+fn inside(sandbox: &Sandbox) -> Vec<String> {
+    let folder = sandbox.path("");
     let all = std::fs::read_dir("/proc").unwrap().flatten();
     let inside = all.filter(|process| {
         std::fs::read_link(process.path().join("cwd")).is_ok_and(|place| place.starts_with(&folder))
@@ -225,16 +226,16 @@ fn nothing_of_a_service_stays() {
         return;
     }
     let _turn = service_turn();
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let stubborn = "\"sh\", \"-c\", \"trap '' TERM; sleep 1000 & python3 orders.py $0 $1\"";
     let changes = [
         ("measure = \"10s\"", "measure = \"10m\""),
         ("\"python3\", \"orders.py\"", stubborn),
     ];
-    let file = with_orders(&desk, "orders", &changes);
-    let mut job = desk.start(&["run", &file]);
+    let file = with_orders(&sandbox, "orders", &changes);
+    let mut job = sandbox.start(&["run", &file]);
     job.says("load ");
-    assert!(inside(&desk).len() >= 5, "{:?}", inside(&desk));
+    assert!(inside(&sandbox).len() >= 5, "{:?}", inside(&sandbox));
     // Signals in quick succession can merge into one.
     until("its end", || {
         send(job.process(), Signal::INT);
@@ -243,9 +244,9 @@ fn nothing_of_a_service_stays() {
     let done = job.wait();
     assert_eq!(done.code, 130, "{}", done.err);
     until("the end of every program", || {
-        inside(&desk).is_empty().then_some(())
+        inside(&sandbox).is_empty().then_some(())
     });
-    assert!(!desk.path("runs/orders/latest/data-0001").exists());
+    assert!(!sandbox.path("runs/orders/latest/data-0001").exists());
 }
 
 /// `tally load` gives a verdict: a pass, a failure, or a server that does not answer.
@@ -255,7 +256,7 @@ fn a_line_loads_a_service() {
         return;
     }
     let _turn = service_turn();
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let port = free_port();
     let url = format!("http://127.0.0.1:{port}/");
     let port = port.to_string();
@@ -263,7 +264,7 @@ fn a_line_loads_a_service() {
         let mut words = vec!["load", &url, "--rate", "50/s", "--for", "2s"];
         words.extend(more);
         words.extend(["--", "python3", "-m", "http.server", "--bind", "127.0.0.1", &port]);
-        desk.tally(&words)
+        sandbox.tally(&words)
     };
     load(&[]).expect_of_run(0);
     let failed = load(&["--check", "status == 201"]).expect_of_run(1);
@@ -272,7 +273,7 @@ fn a_line_loads_a_service() {
         "{}",
         failed.out
     );
-    let nobody = desk.tally(&["load", &url, "--for", "1s"]).expect(6);
+    let nobody = sandbox.tally(&["load", &url, "--for", "1s"]).expect(6);
     assert!(nobody.err.contains("tries"), "{}", nobody.err);
 }
 
@@ -296,26 +297,26 @@ target = { url = "http://ADDRESS" }
 load = [{ name = "a", pattern = "constant", rate = "5/s", request = "PUT /", body = "{{ id }}" }]
 check = [{ name = "same", that = "body == id" }]
 "#;
-    let desk = Desk::new();
-    let file = desk.write("echo.toml", &text.replace("ADDRESS", &server.address.to_string()));
-    desk.tally(&["run", &file]).expect_of_run(0);
+    let sandbox = Sandbox::new();
+    let file = sandbox.write("echo.toml", &text.replace("ADDRESS", &server.address.to_string()));
+    sandbox.tally(&["run", &file]).expect_of_run(0);
     assert!(!server.asked().concat().contains("json"));
 }
 
 /// Manifests and patches of all arms are read without a cluster.
 #[test]
 fn arms_of_a_workload_are_validated() {
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let head = format!("trials = 6\n{}", blocks("your-workload.md", "toml")[0]);
-    desk.write("secret.yaml", "kind: Secret");
+    sandbox.write("secret.yaml", "kind: Secret");
     for (arm, code, told) in [
         ("manifest = 'none.yaml'", 2, "none.yaml"),
         ("manifest = 'secret.yaml'", 2, "`Secret`"),
         ("patch = 'spec: {maxReplicas: 9'", 2, "YAML"),
         ("patch = 'spec: {maxReplicas: 9}'", 0, ""),
     ] {
-        let file = desk.write("arms.toml", &format!("{head}[compare.arms.other]\n{arm}\n"));
-        let done = desk.tally(&["validate", &file]).expect(code);
+        let file = sandbox.write("arms.toml", &format!("{head}[compare.arms.other]\n{arm}\n"));
+        let done = sandbox.tally(&["validate", &file]).expect(code);
         assert!(done.err.contains(told), "{}", done.err);
     }
 }

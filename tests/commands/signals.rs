@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use super::program::{Desk, Job, send, turn, until};
+use super::program::{Job, Sandbox, send, turn, until};
 
 /// A minute of requests that take ten seconds each, so that an interruption always finds unanswered ones.
 const LONG: &str = r#"
@@ -34,12 +34,13 @@ when = "always"
 "#;
 
 /// Starts the run and waits until requests were accepted.
-fn begun(desk: &Desk) -> Job {
-    let file = desk.write("long.toml", LONG);
-    let mut job = desk.start(&["run", &file, "--json"]);
+fn begun(sandbox: &Sandbox) -> Job {
+    let file = sandbox.write("long.toml", LONG);
+    let mut job = sandbox.start(&["run", &file, "--json"]);
     job.says("load ");
     until("requests that wait for their answers", || {
-        let series = std::fs::read_to_string(desk.path("runs/long/latest/trials/0001/series.jsonl")).ok()?;
+        let series =
+            std::fs::read_to_string(sandbox.path("runs/long/latest/trials/0001/series.jsonl")).ok()?;
         let last: Value = series
             .lines()
             .rev()
@@ -47,15 +48,15 @@ fn begun(desk: &Desk) -> Job {
         (last["pending"].as_u64()? > 8).then_some(())
     });
     assert_eq!(
-        desk.members().len(),
+        sandbox.members().len(),
         6,
         "supervisor, control plane and four workers"
     );
     job
 }
 
-fn record(desk: &Desk) -> Value {
-    let text = std::fs::read(desk.path("runs/long/latest/run.json")).unwrap();
+fn record(sandbox: &Sandbox) -> Value {
+    let text = std::fs::read(sandbox.path("runs/long/latest/run.json")).unwrap();
     serde_json::from_slice(&text).unwrap()
 }
 
@@ -64,24 +65,24 @@ fn record(desk: &Desk) -> Value {
 fn the_first_signal_ends_the_run_and_keeps_the_record() {
     let _turn = turn();
     for (signal, code) in [(Signal::INT, 130), (Signal::TERM, 143)] {
-        let desk = Desk::new();
-        let job = begun(&desk);
+        let sandbox = Sandbox::new();
+        let job = begun(&sandbox);
         send(job.process(), signal);
         let done = job.wait().expect(code);
         assert_eq!(done.json()["exit_code"], code);
-        let record = record(&desk);
+        let record = record(&sandbox);
         assert_eq!(
             (&record["status"], &record["exit_code"]),
             (&"interrupted".into(), &code.into())
         );
-        assert!(desk.path("runs/long/latest/report.html").exists());
+        assert!(sandbox.path("runs/long/latest/report.html").exists());
         // Answers that were not awaited are not lost: such a run is inconclusive, not unsafe.
-        let checked = desk.tally(&["check", "--json"]).expect(3).json();
+        let checked = sandbox.tally(&["check", "--json"]).expect(3).json();
         assert!(
             checked["runs"][0]["trials"][0]["lost"]["count"].as_u64().unwrap() >= 8,
             "{checked}"
         );
-        desk.is_deserted();
+        sandbox.is_deserted();
     }
 }
 
@@ -91,10 +92,10 @@ fn a_signal_ends_the_wait_for_a_service() {
     const NEVER: &str = "version = 1\nname = \"never\"\nphases = { measure = \"1s\" }\n\
         [target]\ncommand = [\"sh\", \"-c\", \"echo up; exec sleep 1000\", \"{{ port }}\"]\npatience = \"10m\"\n\
         [[load]]\nname = \"one\"\npattern = \"constant\"\nrate = \"1/s\"\nrequest = \"GET /\"\n";
-    let desk = Desk::new();
-    let file = desk.write("never.toml", NEVER);
-    let job = desk.start(&["run", &file]);
-    let log = desk.path("runs/never/latest/trials/0001/logs/service.log");
+    let sandbox = Sandbox::new();
+    let file = sandbox.write("never.toml", NEVER);
+    let job = sandbox.start(&["run", &file]);
+    let log = sandbox.path("runs/never/latest/trials/0001/logs/service.log");
     until("the program", || {
         std::fs::read_to_string(&log)
             .is_ok_and(|log| log.contains("up"))
@@ -103,15 +104,15 @@ fn a_signal_ends_the_wait_for_a_service() {
     send(job.process(), Signal::INT);
     let done = job.wait().expect(130);
     assert!(done.err.contains("not ready"), "{}", done.err);
-    desk.is_deserted();
+    sandbox.is_deserted();
 }
 
 /// The second signal ends the process and its platform at once, without a verdict.
 #[test]
 fn the_second_signal_leaves_at_once() {
     let _turn = turn();
-    let desk = Desk::new();
-    let mut job = begun(&desk);
+    let sandbox = Sandbox::new();
+    let mut job = begun(&sandbox);
     // Equal signals in quick succession can merge, so it is sent until the process ends.
     until("the end of the run", || {
         send(job.process(), Signal::INT);
@@ -120,12 +121,12 @@ fn the_second_signal_leaves_at_once() {
     let said = job.wait().expect(130).err;
     assert!(said.contains("interrupted twice"), "{said}");
     assert_eq!(
-        record(&desk)["status"],
+        record(&sandbox)["status"],
         "running",
         "the run took the time to write a verdict"
     );
-    desk.is_deserted();
-    let store = desk
+    sandbox.is_deserted();
+    let store = sandbox
         .files("runs")
         .into_iter()
         .find(|path| path.to_string_lossy().contains("tally.redb"));
@@ -136,12 +137,12 @@ fn the_second_signal_leaves_at_once() {
 #[test]
 fn a_killed_run_leaves_no_process() {
     let _turn = turn();
-    let desk = Desk::new();
-    let job = begun(&desk);
+    let sandbox = Sandbox::new();
+    let job = begun(&sandbox);
     send(job.process(), Signal::KILL);
     job.wait().expect(137);
-    desk.is_deserted();
-    let checked = desk.tally(&["check", "--json"]).expect(3).json();
+    sandbox.is_deserted();
+    let checked = sandbox.tally(&["check", "--json"]).expect(3).json();
     assert_eq!(checked["runs"][0]["status"], "crashed", "{checked}");
 }
 
@@ -149,28 +150,28 @@ fn a_killed_run_leaves_no_process() {
 #[test]
 fn an_interrupted_calc_leaves_nothing() {
     let _turn = turn();
-    let desk = Desk::new();
-    let job = desk.start(&["calc", "1+2"]);
+    let sandbox = Sandbox::new();
+    let job = sandbox.start(&["calc", "1+2"]);
     until("the platform of calc", || {
-        (desk.members().len() > 2).then_some(())
+        (sandbox.members().len() > 2).then_some(())
     });
     send(job.process(), Signal::INT);
     job.wait().expect(130);
-    desk.is_deserted();
+    sandbox.is_deserted();
     assert!(
-        desk.files("temporary").is_empty(),
+        sandbox.files("temporary").is_empty(),
         "{:?}",
-        desk.files("temporary")
+        sandbox.files("temporary")
     );
 }
 
 /// A process whose parent was killed while starting it ends by itself.
 #[test]
 fn an_orphan_does_not_begin() {
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     // Process 1 is never the real parent here.
     let config = tally_local::SupervisorConfig {
-        data: desk.path("orphan"),
+        data: sandbox.path("orphan"),
         platform: tally_model::PlatformConfig::default(),
         http: "127.0.0.1:0".parse().unwrap(),
         grpc: "127.0.0.1:0".parse().unwrap(),
@@ -197,5 +198,5 @@ fn an_orphan_does_not_begin() {
         !done.status.success() && said.contains("the parent process is gone"),
         "{said}"
     );
-    assert!(!desk.path("orphan").exists());
+    assert!(!sandbox.path("orphan").exists());
 }

@@ -6,14 +6,14 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use super::SMALL;
-use super::program::{Desk, Done, send, turn, until};
+use super::program::{Done, Sandbox, send, turn, until};
 
 fn report(done: &Done) -> Value {
     done.json()["experiments"][0]["report"].clone()
 }
 
-fn edit(desk: &Desk, name: &str, from: &str, to: &str) {
-    let path = desk.path(&format!("runs/small/latest/{name}"));
+fn edit(sandbox: &Sandbox, name: &str, from: &str, to: &str) {
+    let path = sandbox.path(&format!("runs/small/latest/{name}"));
     let text = std::fs::read_to_string(&path).unwrap();
     assert!(text.contains(from), "`{from}` is not in {name}");
     std::fs::write(&path, text.replace(from, to)).unwrap();
@@ -23,14 +23,14 @@ fn edit(desk: &Desk, name: &str, from: &str, to: &str) {
 #[test]
 fn a_harness_that_stood_still_is_no_slow_platform() {
     let _turn = turn();
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let text = SMALL.replace("measure = \"1s\"", "measure = \"4s\"")
         + "\n[[expect]]\nthat = \"p90(latency) < 1us\"\n";
-    let file = desk.write("small.toml", &text);
-    let job = desk.start(&["run", &file, "--json"]);
+    let file = sandbox.write("small.toml", &text);
+    let job = sandbox.start(&["run", &file, "--json"]);
     // Requests are under way, and more are due.
     until("the first answers", || {
-        let series = desk.path("runs/small/latest/trials/0001/series.jsonl");
+        let series = sandbox.path("runs/small/latest/trials/0001/series.jsonl");
         let text = std::fs::read_to_string(series).ok()?;
         (text.lines().count() > 2).then_some(())
     });
@@ -47,15 +47,15 @@ fn a_harness_that_stood_still_is_no_slow_platform() {
         "{sentence}"
     );
     assert!(!sentence.contains("slowest"), "{sentence}");
-    desk.is_deserted();
+    sandbox.is_deserted();
 }
 
 /// With no requests nothing is lost, but the run does not pass.
 #[test]
 fn nothing_holds_of_nothing() {
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let rare = SMALL.replace("20/s", "1/h").replace("when = \"always\"", "");
-    let done = desk.tally(&["run", &desk.write("small.toml", &rare), "--target", "sim"]);
+    let done = sandbox.tally(&["run", &sandbox.write("small.toml", &rare), "--target", "sim"]);
     let done = done.expect(3);
     assert!(done.out.contains("no request was due"), "{}", done.out);
     assert!(!done.out.contains("took longer than"), "{}", done.out);
@@ -64,10 +64,10 @@ fn nothing_holds_of_nothing() {
 /// Each trial in virtual time has its own seed, so six trials are independent.
 #[test]
 fn trials_are_drawn_each_from_its_own_seed() {
-    let desk = Desk::new();
-    let file = desk.write("small.toml", &SMALL.replace("\"constant\"", "\"poisson\""));
+    let sandbox = Sandbox::new();
+    let file = sandbox.write("small.toml", &SMALL.replace("\"constant\"", "\"poisson\""));
     let run = ["run", &file, "--target", "sim", "--trials", "6", "--json"];
-    let told = report(&desk.tally(&run).expect(0));
+    let told = report(&sandbox.tally(&run).expect(0));
     let draws: Vec<&Value> = told["trials"]
         .as_array()
         .unwrap()
@@ -79,16 +79,16 @@ fn trials_are_drawn_each_from_its_own_seed() {
     let plans: std::collections::BTreeSet<&str> =
         draws.iter().filter_map(|draw| draw["plan"].as_str()).collect();
     assert_eq!(plans.len(), 6);
-    desk.tally(&["check", "latest"]).expect(0);
-    desk.tally(&["replay", "latest", "--trial", "6"]).expect(0);
+    sandbox.tally(&["check", "latest"]).expect(0);
+    sandbox.tally(&["replay", "latest", "--trial", "6"]).expect(0);
 }
 
 /// `repro.sh` plays the stored experiment with the changed values, from any folder, also if the original file is gone.
 /// `explain` and `run` show the same hash of the plan.
 #[test]
 fn a_run_is_repeated_from_anywhere() {
-    let desk = Desk::new();
-    let file = desk.write("small.toml", SMALL);
+    let sandbox = Sandbox::new();
+    let file = sandbox.write("small.toml", SMALL);
     let run = [
         "run",
         &file,
@@ -100,20 +100,20 @@ fn a_run_is_repeated_from_anywhere() {
         "platform.max=3",
         "--json",
     ];
-    let first = report(&desk.tally(&run).expect(0));
+    let first = report(&sandbox.tally(&run).expect(0));
     let plan = first["plan"].as_str().unwrap();
-    let explained = desk
+    let explained = sandbox
         .tally(&["run", &file, "--seed", "9", "--dry-run"])
         .expect(0)
         .out;
     assert!(explained.contains(&format!("plan {plan}")), "{explained}");
-    desk.write("small.toml", &SMALL.replace("20/s", "5/s"));
-    let script = desk.path("runs/small/latest/repro.sh");
+    sandbox.write("small.toml", &SMALL.replace("20/s", "5/s"));
+    let script = sandbox.path("runs/small/latest/repro.sh");
     let done = Command::new("sh")
         .arg(script.canonicalize().unwrap())
         .arg("--json")
-        .current_dir(desk.path("temporary"))
-        .env("TALLY_STATE_DIR", desk.path("state"))
+        .current_dir(sandbox.path("temporary"))
+        .env("TALLY_STATE_DIR", sandbox.path("state"))
         .env_remove("TALLY_RUNS_DIR")
         .output()
         .unwrap();
@@ -123,11 +123,11 @@ fn a_run_is_repeated_from_anywhere() {
     let again = &again["experiments"][0]["report"];
     assert_eq!((&again["plan"], &again["seed"]), (&first["plan"], &first["seed"]));
     assert_eq!(
-        desk.directories("runs/small").len(),
+        sandbox.directories("runs/small").len(),
         2,
         "it is recorded beside the first"
     );
-    let settings = std::fs::read_to_string(desk.path("runs/small/latest/resolved.json")).unwrap();
+    let settings = std::fs::read_to_string(sandbox.path("runs/small/latest/resolved.json")).unwrap();
     let settings: Value = serde_json::from_str(&settings).unwrap();
     assert_eq!(settings["platform"]["bounds"]["max"], 3);
 }
@@ -135,9 +135,9 @@ fn a_run_is_repeated_from_anywhere() {
 /// The report of an experiment that never ran says why.
 #[test]
 fn a_run_that_never_ran_says_why() {
-    let desk = Desk::new();
-    let file = desk.write("small.toml", SMALL);
-    let done = desk.tally(&["run", &file, "--attach", "--json"]).expect(6);
+    let sandbox = Sandbox::new();
+    let file = sandbox.write("small.toml", SMALL);
+    let done = sandbox.tally(&["run", &file, "--attach", "--json"]).expect(6);
     let told = report(&done);
     let sentence = told["sentence"].as_str().unwrap();
     assert!(
@@ -145,21 +145,22 @@ fn a_run_that_never_ran_says_why() {
         "{sentence}"
     );
     assert_eq!(told["expectations"][0]["shown"], "nothing was played");
-    let page = std::fs::read_to_string(desk.path("runs/small/latest/report.html")).unwrap();
+    let page = std::fs::read_to_string(sandbox.path("runs/small/latest/report.html")).unwrap();
     assert!(!page.contains("expects nothing") && page.contains("no platform runs"));
 }
 
 /// Every command that shows an edited run names the changed files.
 #[test]
 fn an_edited_run_is_not_believed() {
-    let desk = Desk::new();
-    let file = desk.write("small.toml", SMALL);
+    let sandbox = Sandbox::new();
+    let file = sandbox.write("small.toml", SMALL);
     for scaler in ["fixed-1", "fixed-2"] {
         let set = format!("platform.scaler={scaler}");
-        desk.tally(&["run", &file, "--target", "sim", "--set", &set])
+        sandbox
+            .tally(&["run", &file, "--target", "sim", "--set", &set])
             .expect(0);
     }
-    let runs = desk.directories("runs/small");
+    let runs = sandbox.directories("runs/small");
     let runs: Vec<String> = runs.iter().map(|run| run.display().to_string()).collect();
     let all = |told: bool, code: i32| {
         let compare = ["compare", &runs[0], &runs[1]];
@@ -169,7 +170,7 @@ fn an_edited_run_is_not_believed() {
             (&compare, 0),
             (&["check", "latest"], code),
         ] {
-            let done = desk.tally(arguments).expect(code);
+            let done = sandbox.tally(arguments).expect(code);
             assert_eq!(
                 done.out.contains("after it ended"),
                 told,
@@ -179,9 +180,9 @@ fn an_edited_run_is_not_believed() {
         }
     };
     all(false, 0);
-    edit(&desk, "results.json", "\"PASS\"", "\"FAIL\"");
+    edit(&sandbox, "results.json", "\"PASS\"", "\"FAIL\"");
     all(true, 0);
     all(true, 0);
-    edit(&desk, "plan.json", "\"seed\": 7", "\"seed\":  7");
+    edit(&sandbox, "plan.json", "\"seed\": 7", "\"seed\":  7");
     all(true, 3);
 }

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::program::{Desk, Done, turn};
+use super::program::{Done, Sandbox, turn};
 
 /// Two minutes of load with a fault near its beginning and one much later.
 const LONG: &str = r#"
@@ -42,12 +42,12 @@ for = "2s"
 const NEVER: [&str; 2] = ["wrong > 0", "p50(latency) < 1us"];
 
 /// Runs an experiment that must end with `code`; returns its output and what was recorded.
-fn stopped(desk: &Desk, expectation: &str, target: &str, code: i32) -> (Done, Vec<Value>) {
-    let file = desk.write("long.toml", &format!("{LONG}{expectation}"));
-    let done = desk
+fn stopped(sandbox: &Sandbox, expectation: &str, target: &str, code: i32) -> (Done, Vec<Value>) {
+    let file = sandbox.write("long.toml", &format!("{LONG}{expectation}"));
+    let done = sandbox
         .tally(&["run", &file, "--target", target, "--json"])
         .expect(code);
-    let faults = std::fs::read_to_string(desk.path("runs/long/latest/trials/0001/faults.jsonl")).unwrap();
+    let faults = std::fs::read_to_string(sandbox.path("runs/long/latest/trials/0001/faults.jsonl")).unwrap();
     let faults = faults.lines().map(|line| serde_json::from_str(line).unwrap());
     (done, faults.collect())
 }
@@ -68,9 +68,9 @@ fn warning(done: &Done) -> String {
 fn an_expectation_that_aborts_ends_the_trial() {
     let _turn = turn();
     for (target, that) in ["local", "sim"].into_iter().zip(NEVER) {
-        let desk = Desk::new();
+        let sandbox = Sandbox::new();
         let expectation = format!("\n[[expect]]\nthat = \"{that}\"\nabort = true\ngrace = \"1s\"\n");
-        let (done, faults) = stopped(&desk, &expectation, target, 1);
+        let (done, faults) = stopped(&sandbox, &expectation, target, 1);
         let names: Vec<_> = faults.iter().map(|fault| fault["name"].clone()).collect();
         assert_eq!(names, ["early"], "{target}");
         assert!(faults[0]["healed"]["at"].is_u64(), "{target}: {}", faults[0]);
@@ -87,7 +87,7 @@ fn an_expectation_that_aborts_ends_the_trial() {
             .as_u64()
             .unwrap();
         assert!((20..1_200).contains(&sent), "{target}: {sent} of 2,400 were sent");
-        desk.is_deserted();
+        sandbox.is_deserted();
     }
 }
 
@@ -97,11 +97,11 @@ fn an_expectation_that_aborts_ends_the_trial() {
 fn a_platform_that_is_not_well_is_not_broken() {
     let _turn = turn();
     for (target, that) in ["local", "sim"].into_iter().zip(NEVER) {
-        let desk = Desk::new();
+        let sandbox = Sandbox::new();
         let expectation = format!(
             "\n[[expect]]\nthat = \"{that}\"\nwhen = \"before\"\n\n[[expect]]\nthat = \"success_rate == 1\"\n"
         );
-        let (done, faults) = stopped(&desk, &expectation, target, 6);
+        let (done, faults) = stopped(&sandbox, &expectation, target, 6);
         assert!(faults.is_empty(), "{target}: {faults:?}");
         let told = warning(&done);
         let metric = that.split(' ').next().unwrap();
@@ -111,22 +111,24 @@ fn a_platform_that_is_not_well_is_not_broken() {
         assert!(told.contains(&reason), "{target}: {told}");
         assert_eq!(report(&done)["verdict"], "SETUP FAILED", "{target}");
         assert!(done.err.contains(&reason), "{target}: {}", done.err);
-        desk.is_deserted();
+        sandbox.is_deserted();
     }
 }
 
 /// A healthy platform is not stopped. In virtual time a trial is stopped at the same instant every time, also in `replay`.
 #[test]
 fn stopping_is_repeatable_in_virtual_time() {
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let well = "\n[[expect]]\nthat = \"success_rate >= 99%\"\nwhen = \"before\"\n";
-    let file = desk.write("long.toml", &format!("{LONG}{well}"));
-    let done = desk.tally(&["run", &file, "--target", "sim", "--json"]).expect(0);
+    let file = sandbox.write("long.toml", &format!("{LONG}{well}"));
+    let done = sandbox
+        .tally(&["run", &file, "--target", "sim", "--json"])
+        .expect(0);
     assert_eq!(report(&done)["warnings"].as_array().map(Vec::len), Some(0));
     let slow = "\n[[expect]]\nthat = \"p50(latency) < 1us\"\nabort = true\ngrace = \"3s\"\n";
-    let run = || warning(&stopped(&desk, slow, "sim", 1).0);
+    let run = || warning(&stopped(&sandbox, slow, "sim", 1).0);
     assert_eq!(run(), run());
-    desk.tally(&["replay", "long"]).expect(0);
+    sandbox.tally(&["replay", "long"]).expect(0);
 }
 
 /// Users that ask for as long as the measure phase lasts.
@@ -157,9 +159,9 @@ that = "answered > 30 && lost == 0"
 fn time_ends_a_closed_load() {
     let _turn = turn();
     for target in ["local", "sim"] {
-        let desk = Desk::new();
-        let file = desk.write("users.toml", USERS);
-        let done = desk.tally(&["run", &file, "--target", target, "--json"]);
+        let sandbox = Sandbox::new();
+        let file = sandbox.write("users.toml", USERS);
+        let done = sandbox.tally(&["run", &file, "--target", target, "--json"]);
         let done = done.expect_of_run(0);
         assert!(!done.out.contains("closed load"), "{target}: {}", done.out);
     }

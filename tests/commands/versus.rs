@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::SMALL;
-use crate::program::{Desk, turn};
+use crate::program::{Sandbox, turn};
 
 /// Twelve concurrent tasks of one second each: too much for one worker.
 const SURGE: &str = r#"
@@ -41,9 +41,9 @@ fn an_arm_that_cannot_start_ends_the_comparison() {
         [target]\ncommand = [\"./nothing\", \"{{ port }}\"]\n\
         [[load]]\nname = \"one\"\npattern = \"constant\"\nrate = \"1/s\"\nrequest = \"GET /\"\n\
         [compare.arms]\nold = {}\nnew = { target.patience = \"9s\" }\n";
-    let desk = Desk::new();
-    let file = desk.write("missing.toml", MISSING);
-    let done = desk.tally(&["run", &file]);
+    let sandbox = Sandbox::new();
+    let file = sandbox.write("missing.toml", MISSING);
+    let done = sandbox.tally(&["run", &file]);
     assert_ne!(done.code, 0);
     assert_eq!(done.err.matches("run 1 of 12").count(), 1, "{}", done.err);
     assert!(!done.err.contains("run 2 of 12"), "{}", done.err);
@@ -53,8 +53,8 @@ fn an_arm_that_cannot_start_ends_the_comparison() {
 /// Every bad list of arms ends with 2, names the arm and the remedy, and leaves no run.
 #[test]
 fn bad_arms_are_refused_before_anything_runs() {
-    let desk = Desk::new();
-    let file = desk.write("small.toml", SMALL);
+    let sandbox = Sandbox::new();
+    let file = sandbox.write("small.toml", SMALL);
     for (arms, more, told) in [
         ("hpa-cpu", vec![], "needs a cluster"),
         ("kubelet,whole", vec![], "`kubelet`"),
@@ -72,30 +72,30 @@ fn bad_arms_are_refused_before_anything_runs() {
     ] {
         let mut arguments = vec!["run", &file, "--against", arms];
         arguments.extend(more);
-        let done = desk.tally(&arguments).expect(2);
+        let done = sandbox.tally(&arguments).expect(2);
         assert!(done.err.contains(told), "{arms}: {}", done.err);
     }
-    assert!(desk.files("runs").is_empty());
+    assert!(sandbox.files("runs").is_empty());
 }
 
 /// Names without a run end with exit code 2; a single run cannot be compared.
 #[test]
 fn what_cannot_be_compared_is_named() {
-    let desk = Desk::new();
-    let done = desk.tally(&["compare", "nothing", "a=neither"]).expect(2);
+    let sandbox = Sandbox::new();
+    let done = sandbox.tally(&["compare", "nothing", "a=neither"]).expect(2);
     assert!(
         done.err.contains("nothing") && done.err.contains("neither"),
         "{}",
         done.err
     );
-    assert!(desk.files("runs").is_empty());
+    assert!(sandbox.files("runs").is_empty());
 }
 
 /// A dry run prints the order of a comparison: every arm once per trial, one seed per trial.
 #[test]
 fn a_rehearsal_tells_arms_and_seeds() {
-    let desk = Desk::new();
-    let file = desk.write("small.toml", SMALL);
+    let sandbox = Sandbox::new();
+    let file = sandbox.write("small.toml", SMALL);
     let arguments = [
         "run",
         &file,
@@ -106,7 +106,7 @@ fn a_rehearsal_tells_arms_and_seeds() {
         "--dry-run",
         "--json",
     ];
-    let document = desk.tally(&arguments).expect(0).json();
+    let document = sandbox.tally(&arguments).expect(0).json();
     let order = document["comparisons"][0]["order"].as_array().unwrap().clone();
     assert_eq!(order.len(), 12, "the file's own settings take part");
     for (number, trial) in order.chunks(3).enumerate() {
@@ -118,16 +118,16 @@ fn a_rehearsal_tells_arms_and_seeds() {
             "{trial:?}"
         );
     }
-    assert!(desk.files("runs").is_empty());
+    assert!(sandbox.files("runs").is_empty());
 }
 
 /// In a comparison with a live autoscaler, `[live]` changes every arm, and the user is told; with a model of one it does
 /// not.
 #[test]
 fn a_live_arm_changes_the_experiment_for_all() {
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let live = format!("{SMALL}\n[live]\nphases.measure = \"75s\"\n");
-    let file = desk.write("small.toml", &live);
+    let file = sandbox.write("small.toml", &live);
     let rehearse = |against: &str| {
         let arguments = [
             "run",
@@ -138,7 +138,7 @@ fn a_live_arm_changes_the_experiment_for_all() {
             against,
             "--dry-run",
         ];
-        desk.tally(&arguments).expect(0)
+        sandbox.tally(&arguments).expect(0)
     };
     let (changed, own) = (rehearse("hpa-cpu"), rehearse("hpa"));
     assert!(changed.out.contains("measure for 75 s"), "{}", changed.out);
@@ -155,10 +155,10 @@ fn a_live_arm_changes_the_experiment_for_all() {
 /// pages.
 #[test]
 fn a_comparison_can_be_made_again() {
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let _turn = turn();
-    let file = desk.write("small.toml", SMALL);
-    let done = desk.tally(&["run", &file, "--against", "fixed-2", "--json"]);
+    let file = sandbox.write("small.toml", SMALL);
+    let done = sandbox.tally(&["run", &file, "--against", "fixed-2", "--json"]);
     let document = done.json();
     let compared = &document["comparisons"][0];
     assert!(matches!(done.code, 0 | 3), "{}", done.err);
@@ -171,20 +171,20 @@ fn a_comparison_can_be_made_again() {
     let labels: Vec<&str> = arms.iter().filter_map(|arm| arm["label"].as_str()).collect();
     assert_eq!(labels, ["fixed-2", "fixed-1"]);
     let page = |place: &str| {
-        let page = std::fs::read_to_string(desk.path(place).join("comparison.html")).unwrap();
+        let page = std::fs::read_to_string(sandbox.path(place).join("comparison.html")).unwrap();
         let links = page
             .split("<a href=\"")
             .map(|part| part.split_once("\">").map_or(part, |(_, text)| text));
         links.collect::<String>()
     };
     for place in ["again", "and-again"] {
-        desk.tally(&["compare", "latest", "--into", place]).expect(0);
+        sandbox.tally(&["compare", "latest", "--into", place]).expect(0);
         assert!(page(&directory) == page(place), "{place}");
     }
     // The same by the names of the runs.
     let run = |arm: usize| format!("{directory}/{}", arms[arm]["trials"][0]["run"].as_str().unwrap());
     let (one, two) = (run(0), run(1));
-    let named = desk
+    let named = sandbox
         .tally(&["compare", &format!("a={one}"), &two, "--into", "named"])
         .expect(0);
     assert!(
@@ -192,15 +192,15 @@ fn a_comparison_can_be_made_again() {
         "{}",
         named.out
     );
-    let alone = desk.tally(&["compare", &one]).expect(2);
+    let alone = sandbox.tally(&["compare", &one]).expect(2);
     assert!(alone.err.contains("only one arm"), "{}", alone.err);
-    desk.is_deserted();
+    sandbox.is_deserted();
 }
 
 /// The surge on one set, which is too few, and on three.
-fn too_few_sets(desk: &Desk) -> String {
+fn too_few_sets(sandbox: &Sandbox) -> String {
     let expected = "\n[[expect]]\nthat = \"p90(latency) < 1s\"\n";
-    desk.write(
+    sandbox.write(
         "surge.toml",
         &format!("{SURGE}{expected}").replace("\"threshold\"", "\"fixed-3\""),
     )
@@ -210,8 +210,8 @@ fn too_few_sets(desk: &Desk) -> String {
 /// trial.
 #[test]
 fn a_comparison_names_the_arm_that_failed() {
-    let desk = Desk::new();
-    let file = too_few_sets(&desk);
+    let sandbox = Sandbox::new();
+    let file = too_few_sets(&sandbox);
     let line = [
         "run",
         &file,
@@ -222,7 +222,7 @@ fn a_comparison_names_the_arm_that_failed() {
         "--trials",
         "2",
     ];
-    let told = desk.tally(&line).expect(1).out;
+    let told = sandbox.tally(&line).expect(1).out;
     for part in [
         "failed on fixed-1 in all 2 trials: p90(latency) = ",
         "held on fixed-3",
@@ -233,7 +233,7 @@ fn a_comparison_names_the_arm_that_failed() {
         .lines()
         .find_map(|line| line.trim().strip_prefix("see "))
         .unwrap();
-    let folder = desk.path("runs/comparisons/latest");
+    let folder = sandbox.path("runs/comparisons/latest");
     assert!(folder.join(way).is_file(), "{way}");
     // The page escapes `/` in attributes as a character reference.
     let page = |folder: &std::path::Path| {
@@ -244,7 +244,7 @@ fn a_comparison_names_the_arm_that_failed() {
         page(&folder).contains(&format!("<a href=\"{way}\">p90(latency) = ")),
         "{way}"
     );
-    let marked = desk
+    let marked = sandbox
         .tally(&["compare", "latest", "--format", "markdown"])
         .expect(0)
         .out;
@@ -252,29 +252,30 @@ fn a_comparison_names_the_arm_that_failed() {
         marked.contains("failed in all 2 trials | p90(latency) &lt; 1s"),
         "{marked}"
     );
-    let told = desk.tally(&["compare", "latest", "--json"]).expect(0).json();
+    let told = sandbox.tally(&["compare", "latest", "--json"]).expect(0).json();
     let outcome = &told["comparison"]["expectations"][1]["arms"][0][0];
     assert_eq!(outcome["held"], false, "{outcome}");
     // Compared elsewhere, the links lead to the same pages.
-    desk.tally(&["compare", "latest", "--into", "else/where"])
+    sandbox
+        .tally(&["compare", "latest", "--into", "else/where"])
         .expect(0);
-    let page = page(&desk.path("else/where"));
+    let page = page(&sandbox.path("else/where"));
     let way = page
         .split("<a href=\"")
         .nth(1)
         .and_then(|rest| rest.split('"').next())
         .unwrap();
-    assert!(desk.path("else/where").join(way).is_file(), "{way}");
+    assert!(sandbox.path("else/where").join(way).is_file(), "{way}");
 }
 
 /// Every arm is a suite, with a case per expectation; if the arms cannot be played, an error replaces the earlier verdicts.
 #[test]
 fn a_comparison_writes_a_suite_per_arm() {
-    let desk = Desk::new();
-    let file = too_few_sets(&desk);
+    let sandbox = Sandbox::new();
+    let file = too_few_sets(&sandbox);
     let line = ["run", &file, "--target", "sim", "--junit", "out.xml", "--against"];
-    desk.tally(&[&line[..], &["fixed-1"]].concat()).expect(1);
-    let written = std::fs::read_to_string(desk.path("out.xml")).unwrap();
+    sandbox.tally(&[&line[..], &["fixed-1"]].concat()).expect(1);
+    let written = std::fs::read_to_string(sandbox.path("out.xml")).unwrap();
     for part in [
         "<testsuites name=\"tally\" tests=\"4\" failures=\"1\" errors=\"0\">",
         "<testsuite name=\"surge: fixed-1\" tests=\"2\" failures=\"1\"",
@@ -283,8 +284,8 @@ fn a_comparison_writes_a_suite_per_arm() {
     ] {
         assert!(written.contains(part), "{part}: {written}");
     }
-    desk.tally(&[&line[..], &["kalmann"]].concat()).expect(2);
-    let written = std::fs::read_to_string(desk.path("out.xml")).unwrap();
+    sandbox.tally(&[&line[..], &["kalmann"]].concat()).expect(2);
+    let written = std::fs::read_to_string(sandbox.path("out.xml")).unwrap();
     assert!(
         written.contains("<error ") && !written.contains("fixed-1"),
         "{written}"
@@ -294,20 +295,21 @@ fn a_comparison_writes_a_suite_per_arm() {
 /// Without names, `compare` shows the newest comparison, or compares a newer run with the previous run of the same experiment.
 #[test]
 fn compare_alone_takes_what_was_run_last() {
-    let desk = Desk::new();
-    let file = desk.write("small.toml", SMALL);
-    let none = desk.tally(&["compare"]).expect(2).err;
+    let sandbox = Sandbox::new();
+    let file = sandbox.write("small.toml", SMALL);
+    let none = sandbox.tally(&["compare"]).expect(2).err;
     assert!(
         none.contains("no runs to compare yet") && none.contains("--against"),
         "{none}"
     );
     let run = ["run", &file, "--target", "sim"];
-    desk.tally(&run).expect(0);
-    let one = desk.tally(&["compare"]).expect(2).err;
+    sandbox.tally(&run).expect(0);
+    let one = sandbox.tally(&["compare"]).expect(2).err;
     assert!(one.contains("is the only run of `small`"), "{one}");
-    desk.tally(&[&run[..], &["--set", "platform.scaler=fixed-2"]].concat())
+    sandbox
+        .tally(&[&run[..], &["--set", "platform.scaler=fixed-2"]].concat())
         .expect(0);
-    let two = desk.tally(&["compare", "--json"]).expect(0).json();
+    let two = sandbox.tally(&["compare", "--json"]).expect(0).json();
     let labels = |told: &Value| -> Vec<String> {
         let arms = told["comparison"]["arms"].as_array().unwrap();
         arms.iter()
@@ -315,19 +317,20 @@ fn compare_alone_takes_what_was_run_last() {
             .collect()
     };
     assert_eq!(labels(&two), ["before: fixed-1", "now: fixed-2"]);
-    desk.tally(&[&run[..], &["--against", "fixed-3"]].concat())
+    sandbox
+        .tally(&[&run[..], &["--against", "fixed-3"]].concat())
         .expect(0);
-    let newest = desk.tally(&["compare", "--json"]).expect(0).json();
+    let newest = sandbox.tally(&["compare", "--json"]).expect(0).json();
     assert_eq!(labels(&newest), ["fixed-3: fixed-3", "fixed-1: fixed-1"]);
 }
 
 /// Virtual time can be an arm, and the comparison shows how far it is from the measured one.
 #[test]
 fn virtual_time_is_an_arm() {
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let _turn = turn();
-    let file = desk.write("small.toml", SMALL);
-    let done = desk.tally(&["run", &file, "--against", "sim", "--json"]);
+    let file = sandbox.write("small.toml", SMALL);
+    let done = sandbox.tally(&["run", &file, "--against", "sim", "--json"]);
     assert!(matches!(done.code, 0 | 3), "{}", done.err);
     let comparison = &done.json()["comparisons"][0]["comparison"];
     let found = &comparison["calibrations"][0];
@@ -343,17 +346,17 @@ fn virtual_time_is_an_arm() {
         names.contains(&"p50 latency") && names.contains(&"p50 critical path"),
         "{names:?}"
     );
-    desk.is_deserted();
+    sandbox.is_deserted();
 }
 
 /// A surge that one worker cannot handle leads to all nine stages of a scale-up, in order.
 #[test]
 fn a_scale_up_shows_nine_stages_in_order() {
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let _turn = turn();
-    let file = desk.write("surge.toml", SURGE);
-    desk.tally(&["run", &file]).expect_of_run(0);
-    let results = desk.path("runs/latest/results.json");
+    let file = sandbox.write("surge.toml", SURGE);
+    sandbox.tally(&["run", &file]).expect_of_run(0);
+    let results = sandbox.path("runs/latest/results.json");
     let results: Value = serde_json::from_slice(&std::fs::read(results).unwrap()).unwrap();
     let scale_ups = results["trials"][0]["summary"]["scale_ups"]
         .as_array()
@@ -370,5 +373,5 @@ fn a_scale_up_shows_nine_stages_in_order() {
     let whole = whole.unwrap_or_else(|| panic!("no scale-up came to its end: {scale_ups:?}"));
     assert_eq!(whole.len(), 9);
     assert!(whole.is_sorted(), "{whole:?}");
-    desk.is_deserted();
+    sandbox.is_deserted();
 }

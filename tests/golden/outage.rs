@@ -3,7 +3,7 @@
 use serde_json::Value;
 use tally_capture::{FrameDecoder, FrameReader, HistoryLine, parse_line, split_lines};
 
-use super::program::{Desk, turn_alone};
+use super::program::{Sandbox, turn_alone};
 use super::{MS, close, judged};
 
 /// One set of four replicas, of which two are killed at once.
@@ -42,8 +42,8 @@ for = "2s"
 "#;
 
 /// When the platform put answers together, by its own clock, and when clients had them, each in nanoseconds and in order.
-fn answers(desk: &Desk) -> (Vec<u64>, Vec<u64>) {
-    let path = desk.path("runs/outage/latest/trials/0001/history.jsonl.zst");
+fn answers(sandbox: &Sandbox) -> (Vec<u64>, Vec<u64>) {
+    let path = sandbox.path("runs/outage/latest/trials/0001/history.jsonl.zst");
     let mut frames = FrameReader::open(&path).unwrap();
     let mut decoder = FrameDecoder::new().unwrap();
     let (mut folded, mut done) = (Vec::new(), Vec::new());
@@ -69,8 +69,9 @@ fn longest_gap(times: &[u64]) -> (f64, f64) {
 
 /// When the platform last recorded the repair of a set before `end`: it is ready, has new members, or answers for the first
 /// time.
-fn repaired(desk: &Desk, end: f64) -> f64 {
-    let events = std::fs::read_to_string(desk.path("runs/outage/latest/trials/0001/events.jsonl")).unwrap();
+fn repaired(sandbox: &Sandbox, end: f64) -> f64 {
+    let events =
+        std::fs::read_to_string(sandbox.path("runs/outage/latest/trials/0001/events.jsonl")).unwrap();
     let events = events
         .lines()
         .map(|line| serde_json::from_str::<Value>(line).unwrap());
@@ -90,15 +91,15 @@ fn two_of_four_replicas_are_missed_until_they_are_made_up_for() {
     judged(
         "outage",
         |_| TWO_OF_FOUR.to_owned(),
-        |desk, trial| {
-            let (folded, done) = answers(desk);
+        |sandbox, trial| {
+            let (folded, done) = answers(sandbox);
             let (truth, _) = longest_gap(&folded);
             let (_, end) = longest_gap(&done);
             let faults = trial["summary"]["faults"].as_array().unwrap();
             let gap = |fault: &Value| fault["answer_gap"].as_f64().unwrap_or(0.0);
             let gap = faults.iter().map(gap).fold(0.0, f64::max) / MS;
             close("`answer_gap`", gap, truth, truth / 20.0)?;
-            close("the end of the outage", end, repaired(desk, end), 250.0)?;
+            close("the end of the outage", end, repaired(sandbox, end), 250.0)?;
             let recovered = trial["faults"].as_array().unwrap().iter();
             let recovered = recovered.filter_map(|fault| fault["recovered"]["at"].as_f64());
             close("the recovery", recovered.fold(0.0, f64::max) / MS, end, 1.0)

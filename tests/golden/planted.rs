@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use serde_json::Value;
 
 use super::answering::{Answering, response};
-use super::program::{Desk, turn_alone};
+use super::program::{Sandbox, turn_alone};
 
 /// Orders that the server forgets, and others that it changes.
 const FORGOTTEN: [u64; 3] = [7, 21, 40];
@@ -35,7 +35,7 @@ fn every_planted_loss_is_counted() {
             None => response("404 Not Found", "", b""),
         }
     });
-    let desk = Desk::new();
+    let sandbox = Sandbox::new();
     let text = format!(
         "version = 1\nname = \"planted\"\nphases = {{ measure = \"1s\", drain = \"10s\" }}\n\
          [target]\nurl = \"http://{}\"\nready = \"GET /\"\n\
@@ -43,8 +43,8 @@ fn every_planted_loss_is_counted() {
          [[check]]\nname = \"kept\"\nwhen = \"after\"\nrequest = \"GET /{{{{ id }}}}\"\nthat = \"status == 200 && body == n\"\n",
         server.address
     );
-    let file = desk.write("planted.toml", &text);
-    let said = desk.tally(&["run", &file, "--json"]).expect(4).json();
+    let file = sandbox.write("planted.toml", &text);
+    let said = sandbox.tally(&["run", &file, "--json"]).expect(4).json();
     let found: &Value = &said["experiments"][0]["report"]["trials"][0]["correctness"];
     assert_eq!(found["lost"], FORGOTTEN.len(), "{found:#}");
     assert_eq!(found["wrong"], CHANGED.len(), "{found:#}");

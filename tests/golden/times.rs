@@ -118,9 +118,9 @@ fn a_stop_reads_as_long_as_the_program_noted() {
         return eprintln!("python3 is not installed: NOT tested here");
     }
     let _turn = turn_alone();
-    let text = |desk: &super::Desk| {
-        let program = desk.write("writing.py", WRITING);
-        let notes = desk.path("answered").display().to_string();
+    let text = |sandbox: &super::Sandbox| {
+        let program = sandbox.write("writing.py", WRITING);
+        let notes = sandbox.path("answered").display().to_string();
         format!(
             "version = 1\nname = \"stop\"\nphases = {{ warmup = \"500ms\", measure = \"12s\", drain = \"5s\" }}\n\
              [target]\ncommand = [\"python3\", \"{program}\", \"{{{{ port }}}}\", \"{notes}\"]\ntimeout = \"30s\"\n\
@@ -128,8 +128,8 @@ fn a_stop_reads_as_long_as_the_program_noted() {
              [[fault]]\nname = \"stop\"\nkind = \"pause\"\nat = \"1s\"\nfor = \"10s\"\n"
         )
     };
-    judged("stop", text, |desk, trial| {
-        let notes = std::fs::read_to_string(desk.path("answered")).unwrap();
+    judged("stop", text, |sandbox, trial| {
+        let notes = std::fs::read_to_string(sandbox.path("answered")).unwrap();
         let mut times: Vec<f64> = notes.lines().map(|line| line.parse().unwrap()).collect();
         times.sort_by(f64::total_cmp);
         let gaps = times.windows(2).map(|pair| pair[1] - pair[0]);

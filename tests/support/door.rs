@@ -6,7 +6,7 @@ use std::net::{SocketAddr, TcpStream};
 use serde_json::Value;
 use tally_local::State;
 
-use super::program::{Desk, until};
+use super::program::{Sandbox, until};
 
 /// A complete response.
 pub(crate) struct Reply {
@@ -29,8 +29,8 @@ impl Reply {
 pub(crate) struct Door(SocketAddr);
 
 impl Door {
-    pub(crate) fn of(desk: &Desk) -> Self {
-        let text = std::fs::read(desk.path("state/platform.json")).unwrap();
+    pub(crate) fn of(sandbox: &Sandbox) -> Self {
+        let text = std::fs::read(sandbox.path("state/platform.json")).unwrap();
         Self(serde_json::from_slice::<State>(&text).unwrap().http)
     }
 

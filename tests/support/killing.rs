@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use tally_local::{MachineStatus, Operator, State};
 use tally_model::{MemberRole, NodeId, Operation, PodPhase, SetId, SetRecord, SetState};
 
-use super::program::{Desk, send, until};
+use super::program::{Sandbox, send, until};
 
 /// The kind of process to kill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,10 +24,10 @@ pub(crate) struct Killer {
 }
 
 impl Killer {
-    /// For the platform that `up` started on `desk`.
-    pub(crate) fn new(desk: &Desk, seed: u64) -> Self {
+    /// For the platform that `up` started on `sandbox`.
+    pub(crate) fn new(sandbox: &Sandbox, seed: u64) -> Self {
         let state: State =
-            serde_json::from_slice(&std::fs::read(desk.path("state/platform.json")).unwrap()).unwrap();
+            serde_json::from_slice(&std::fs::read(sandbox.path("state/platform.json")).unwrap()).unwrap();
         Self {
             operator: Operator::new(state.supervisor).unwrap(),
             state,

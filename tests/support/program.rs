@@ -1,6 +1,6 @@
 //! Runs the `tally` program as a user does, with a folder per test for its state, its runs and its temporary files.
 //!
-//! When the [`Desk`] is dropped, all processes of its folder are ended. A process belongs to a folder if its standard error
+//! When the [`Sandbox`] is dropped, all processes of its folder are ended. A process belongs to a folder if its standard error
 //! is a log there; this does not rely on the product.
 
 use std::fs::File;
@@ -207,12 +207,12 @@ pub(crate) struct Member {
 }
 
 /// The working folder of a test.
-pub(crate) struct Desk {
+pub(crate) struct Sandbox {
     folder: tempfile::TempDir,
     jobs: std::cell::Cell<u32>,
 }
 
-impl Desk {
+impl Sandbox {
     pub(crate) fn new() -> Self {
         let folder = tempfile::Builder::new().prefix("tally-desk-").tempdir().unwrap();
         for name in ["state", "temporary", "jobs"] {
@@ -321,7 +321,7 @@ impl Desk {
     }
 }
 
-impl Drop for Desk {
+impl Drop for Sandbox {
     fn drop(&mut self) {
         // The supervisor is killed last: until then it restarts the control plane, and afterwards the kernel ends the rest.
         for member in self.members() {

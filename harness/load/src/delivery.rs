@@ -59,14 +59,14 @@ pub(crate) struct Delivery {
 
 /// The end of the channel in the thread that builds responses.
 #[derive(Debug)]
-pub(crate) struct Checkout {
+pub(crate) struct ResponseBuilder {
     from: Receiver<Parcel>,
     empty: SyncSender<Parcel>,
     to: SyncSender<Exchange>,
 }
 
 /// Creates both ends; finished exchanges are sent to `to`.
-pub(crate) fn delivery(to: SyncSender<Exchange>) -> (Delivery, Checkout) {
+pub(crate) fn delivery(to: SyncSender<Exchange>) -> (Delivery, ResponseBuilder) {
     let (parcels, from) = sync_channel(PARCELS);
     let (back, empty) = sync_channel(PARCELS);
     for _ in 0..4 {
@@ -82,7 +82,7 @@ pub(crate) fn delivery(to: SyncSender<Exchange>) -> (Delivery, Checkout) {
         waiting: VecDeque::with_capacity(PARCELS),
         waiting_bytes: 0,
     };
-    let checkout = Checkout {
+    let checkout = ResponseBuilder {
         from,
         empty: back,
         to,
@@ -161,7 +161,7 @@ impl Delivery {
     }
 }
 
-impl Checkout {
+impl ResponseBuilder {
     /// Builds responses until the sending thread is done. Returns how many exchanges had no receiver.
     pub(crate) fn run(self) -> u64 {
         let mut unwanted = 0;

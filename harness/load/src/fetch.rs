@@ -44,7 +44,7 @@ pub fn fetch(endpoint: &Endpoint, request: &[u8], timeout: Duration) -> Result<R
     let refused = |reason| FetchError::Refused { address, reason };
     let stream = connect(address, timeout).map_err(|error| refused(error.to_string()))?;
     let end = Instant::now() + timeout;
-    let mut stream = Hurried { stream, end };
+    let mut stream = DeadlineStream { stream, end };
     let answer = match &endpoint.security {
         None => exchange(&mut stream, endpoint, request),
         Some(security) => {
@@ -166,12 +166,12 @@ pub(crate) fn receive(stream: &mut impl Read, headless: bool, received: &mut Vec
 }
 
 /// A socket whose reads and writes share one deadline.
-struct Hurried {
+struct DeadlineStream {
     stream: TcpStream,
     end: Instant,
 }
 
-impl Hurried {
+impl DeadlineStream {
     fn left(&self) -> io::Result<Option<Duration>> {
         let left = self.end.saturating_duration_since(Instant::now());
         if left.is_zero() {
@@ -181,14 +181,14 @@ impl Hurried {
     }
 }
 
-impl Read for Hurried {
+impl Read for DeadlineStream {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         self.stream.set_read_timeout(self.left()?)?;
         self.stream.read(bytes)
     }
 }
 
-impl Write for Hurried {
+impl Write for DeadlineStream {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.stream.set_write_timeout(self.left()?)?;
         self.stream.write(bytes)

@@ -11,7 +11,7 @@ use crate::dispatch::dispatch;
 use crate::handshake::handshakes;
 use crate::prefetch::prefetch;
 use crate::report::Report;
-use crate::sender::{Beside, Sender};
+use crate::sender::{Sender, SenderChannels};
 use crate::{Loop, Options, Source};
 
 /// Why a run could not start. Nothing was sent.
@@ -76,7 +76,7 @@ pub fn run(options: &Options, shots: &dyn Source, control: &Control) -> Result<R
                     Some(handshakes)
                 }
             };
-            let beside = Beside { delivery, handshakes };
+            let beside = SenderChannels { delivery, handshakes };
             // Built on its own thread, which thereby also touches all memory it will use.
             let send = move || {
                 Sender::new(options, control, shots, supply, beside)

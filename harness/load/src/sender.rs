@@ -46,7 +46,7 @@ pub(crate) enum Rest {
 
 /// The sending thread's channels to its auxiliary threads.
 #[derive(Debug, Default)]
-pub(crate) struct Beside {
+pub(crate) struct SenderChannels {
     /// Passes answers on for checking.
     pub(crate) delivery: Option<Delivery>,
     /// For https.
@@ -86,7 +86,7 @@ impl<'a> Sender<'a> {
         control: &'a Control,
         source: &'a dyn Source,
         mut supply: Supply,
-        beside: Beside,
+        beside: SenderChannels,
     ) -> io::Result<Self> {
         let pool = Pool::new(
             options.endpoint.address,

@@ -132,7 +132,7 @@ mod tests {
 
     use super::*;
     use crate::prefetch::prefetch;
-    use crate::sender::Beside;
+    use crate::sender::SenderChannels;
     use crate::{Control, Options, Shots};
 
     const SHOTS: u64 = 40;
@@ -157,7 +157,7 @@ mod tests {
         let (supply, preparing) = prefetch(&options, &shots, &control, 0, 1);
         thread::scope(|scope| {
             scope.spawn(|| preparing.run());
-            let sender = Sender::new(&options, &control, &shots, supply, Beside::default()).unwrap();
+            let sender = Sender::new(&options, &control, &shots, supply, SenderChannels::default()).unwrap();
             let clock = sender.clock;
             let shared = Mutex::new(sender);
             let watch = Watch::default();

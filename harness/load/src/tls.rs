@@ -13,7 +13,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{AlertDescription, CertificateError, ClientConfig, Error, RootCertStore};
 use thiserror::Error;
 
-use verifier::{Anybody, Known};
+use verifier::{InsecureVerifier, TrustedVerifier};
 
 /// Files that https may need, all in PEM.
 #[derive(Clone, Debug, Default)]
@@ -89,7 +89,7 @@ impl Tls {
         let authorities = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider())
             .build()
             .map_err(|_| TlsError::NoAuthorities)?;
-        let known = Known { authorities, named };
+        let known = TrustedVerifier { authorities, named };
         Self::build(name, files, |builder| {
             builder
                 .dangerous()
@@ -105,7 +105,7 @@ impl Tls {
         Self::build(name, files, |builder| {
             builder
                 .dangerous()
-                .with_custom_certificate_verifier(Arc::new(Anybody(provider())))
+                .with_custom_certificate_verifier(Arc::new(InsecureVerifier(provider())))
         })
     }
 

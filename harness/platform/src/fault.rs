@@ -5,23 +5,23 @@
 
 mod cluster;
 mod control_plane;
-mod field;
 mod ledger;
 mod local;
 mod member;
 mod planned;
+mod victims;
 
-use tally_local::GroundFault;
+use tally_local::DiskOrClockFault;
 use tally_model::{FaultType, NodeId, Operation};
 
 pub(crate) use cluster::{ClusterFault, ClusterField};
 pub(crate) use control_plane::ControlPlaneFault;
-pub use field::{Victim, choose};
 pub use ledger::{Answered, explain};
 pub(crate) use local::{LocalFault, LocalField};
 pub(crate) use member::MemberFault;
-pub use member::{Ill, evidence, harm_to};
+pub use member::{MessageFault, evidence, harm_to};
 pub use planned::order;
+pub use victims::{Victim, choose};
 
 /// An order for a fault of the platform.
 pub type Order = tally_chaos::Order<Aim>;
@@ -49,9 +49,9 @@ pub enum Does {
     /// The fault's kind names the action: the victim's process, pod or machine is killed, paused or replaced.
     AsNamed,
     /// The victims' messages are disturbed or falsified.
-    Messages(Ill),
+    Messages(MessageFault),
     /// The disk or the clock of the control plane fails.
-    Ground(GroundFault),
+    Ground(DiskOrClockFault),
     /// A neighbour uses processors of their machine.
     Neighbour {
         /// What the ledger calls the machine.
@@ -63,7 +63,7 @@ pub enum Does {
 
 impl Aim {
     /// What is wrong with the messages of the victims, if that is the fault.
-    pub const fn ill(&self) -> Option<&Ill> {
+    pub const fn ill(&self) -> Option<&MessageFault> {
         match &self.does {
             Does::Messages(ill) => Some(ill),
             _ => None,

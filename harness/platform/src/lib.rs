@@ -10,7 +10,6 @@ mod driver;
 mod events;
 mod fault;
 pub mod gateway;
-mod known;
 mod lanes;
 mod missed;
 pub mod own_policy;
@@ -18,6 +17,7 @@ mod patience;
 mod ready;
 mod recorder;
 mod rehearsal;
+mod request_ids;
 mod rereads;
 mod sampler;
 mod senders;
@@ -28,7 +28,7 @@ mod world;
 
 pub use attached::attached;
 pub use fault::{
-    Aim, Answered, Does, Ill, Order, Planned, Victim, choose, evidence, explain, harm_to, order,
+    Aim, Answered, Does, MessageFault, Order, Planned, Victim, choose, evidence, explain, harm_to, order,
 };
 pub use ready::wait_until_ready;
 pub use rehearsal::{Rehearsed, rehearse};

@@ -23,7 +23,7 @@ pub(super) enum Over {
 
 /// The state of the wait for missing answers.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Patience {
+pub(super) struct DrainDeadline {
     silence: Duration,
     last: Instant,
     until: Instant,
@@ -32,7 +32,7 @@ pub(super) struct Patience {
     hurried: bool,
 }
 
-impl Patience {
+impl DrainDeadline {
     /// Begins to wait at `now`.
     pub(super) fn new(now: Instant, drain: Duration, timing: &Timing) -> Self {
         let silence = drain.max(timing.visibility + timing.start_timeout);
@@ -70,13 +70,13 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    fn patience(now: Instant) -> Patience {
+    fn patience(now: Instant) -> DrainDeadline {
         let timing = Timing {
             visibility: SECOND * 6,
             start_timeout: SECOND * 4,
             ..Timing::default()
         };
-        Patience::new(now, SECOND, &timing)
+        DrainDeadline::new(now, SECOND, &timing)
     }
 
     /// The wait ends after a silence as long as the platform itself may wait.

@@ -9,7 +9,7 @@ use tally_model::{AnswerMessage, Outcome, RequestId};
 
 use super::fault::Answered;
 use super::gateway::Answer;
-use super::known::{Ids, Reservoir};
+use super::request_ids::{Ids, Reservoir};
 
 #[cfg(test)]
 pub(super) mod tests;

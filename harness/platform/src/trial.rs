@@ -18,7 +18,7 @@ use super::fault::{self, Order, Planned};
 use super::gateway::Answer;
 use super::lanes::Address;
 use super::missed::{Missed, Wakeups};
-use super::patience::{Over, Patience};
+use super::patience::{DrainDeadline, Over};
 use super::recorder::Recorder;
 use super::rereads::Rereader;
 use super::sampler::Sampler;
@@ -236,11 +236,11 @@ impl Playing<'_> {
         tally_chaos::run(&planned, self.zero.start, &|| self.is_ended(), &now, &make, &tell)
     }
 
-    /// Waits until every accepted request is answered, or as long as [`Patience`] allows.
+    /// Waits until every accepted request is answered, or as long as [`DrainDeadline`] allows.
     fn drain(&self, tend: &mut dyn FnMut() -> Option<String>) {
         let stage = self.setup.stage;
         let drain = self.setup.plan.phases.drain;
-        let mut patience = Patience::new(Instant::now(), drain, &self.setup.platform.timing);
+        let mut patience = DrainDeadline::new(Instant::now(), drain, &self.setup.platform.timing);
         let mut end = None;
         let hurried = || self.is_hurried();
         let mut rereader = Rereader::new(self.address.target, self.recorder, self.zero.start, &hurried);

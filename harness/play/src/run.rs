@@ -1,27 +1,27 @@
 //! Plays an experiment: its trials one after the other, each judged, and a report at the end.
 
-mod again;
 mod assess;
 mod broken;
 mod checking;
 mod conclusion;
 mod experiment;
 mod facts;
-mod held_back;
 mod interrupt;
 mod judge;
+mod nagle;
 mod outcome;
 mod repeat;
+mod repro;
 mod sentence;
 mod simulated;
 mod stage;
 mod watch;
 
-pub use again::sets;
 pub use checking::{check_options, is_unsafe_in_part, plan_of};
 pub use experiment::{Finished, Settings, play};
 pub use interrupt::Interrupt;
 pub use judge::is_only_owed;
 pub use outcome::{check_examples, check_line};
 pub use repeat::{seed, with_seed};
+pub use repro::sets;
 pub use watch::Watch;

@@ -35,13 +35,13 @@ struct Piece {
 }
 
 /// How the way treats this direction now.
-enum Mood {
+enum LinkState {
     Open,
     Slow(Course, Box<ChaCha8Rng>),
     Silent,
 }
 
-impl Mood {
+impl LinkState {
     fn of(state: &State, lane: Lane) -> Self {
         match state.harm {
             Some(harm) if harm.silences(lane.there) => Self::Silent,
@@ -74,15 +74,15 @@ pub(crate) async fn pass(
     mut to: WriteHalf<'_>,
 ) -> io::Result<()> {
     let mut state = way.state();
-    let mut mood = Mood::of(&state.borrow_and_update(), lane);
+    let mut mood = LinkState::of(&state.borrow_and_update(), lane);
     let mut held: VecDeque<Piece> = VecDeque::new();
     let (mut size, mut last, mut ended) = (0, 0, false);
     let mut buffer = vec![0; PIECE];
     loop {
         let due = held.front().map_or(u64::MAX, |piece| piece.due);
         let most = match &mood {
-            Mood::Slow(course, _) => course.piece(PIECE),
-            Mood::Open | Mood::Silent => PIECE,
+            LinkState::Slow(course, _) => course.piece(PIECE),
+            LinkState::Open | LinkState::Silent => PIECE,
         };
         tokio::select! {
             biased;
@@ -90,10 +90,10 @@ pub(crate) async fn pass(
                 if changed.is_err() {
                     return Ok(());
                 }
-                mood = Mood::of(&state.borrow_and_update(), lane);
+                mood = LinkState::of(&state.borrow_and_update(), lane);
                 last = 0;
                 // Buffered bytes are delivered now, or held until the silence is over.
-                let due = if matches!(mood, Mood::Silent) { u64::MAX } else { way.now() };
+                let due = if matches!(mood, LinkState::Silent) { u64::MAX } else { way.now() };
                 for piece in &mut held {
                     piece.due = due;
                 }
@@ -112,16 +112,16 @@ pub(crate) async fn pass(
                 ended = length == 0;
                 let now = way.now();
                 let due = match &mut mood {
-                    Mood::Open if held.is_empty() => {
+                    LinkState::Open if held.is_empty() => {
                         if ended {
                             return to.shutdown().await;
                         }
                         to.write_all(&buffer[..length]).await?;
                         continue;
                     }
-                    Mood::Open => now,
-                    Mood::Slow(course, rng) => way.arrival(course, lane, (now, length), &mut last, &mut **rng),
-                    Mood::Silent => u64::MAX,
+                    LinkState::Open => now,
+                    LinkState::Slow(course, rng) => way.arrival(course, lane, (now, length), &mut last, &mut **rng),
+                    LinkState::Silent => u64::MAX,
                 };
                 if due > now {
                     way.held(lane.connection, length);

@@ -2,8 +2,8 @@
 
 mod evaluate;
 mod parse;
-mod sense;
 mod token;
+mod vacuity;
 mod value;
 
 use std::time::Duration;
@@ -87,7 +87,7 @@ impl Check {
 
     fn read(text: &str, grpc: bool) -> Result<Self, Flaw> {
         let root = parse::parse(text)?;
-        sense::check(&root, text, grpc)?;
+        vacuity::check(&root, text, grpc)?;
         Ok(Self {
             text: text.to_owned(),
             root,

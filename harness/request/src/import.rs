@@ -36,7 +36,7 @@ pub struct Imported {
     /// Skipped entries, counted by reason.
     pub left_out: BTreeMap<&'static str, u32>,
     /// curl's connection options.
-    pub connection: Wishes,
+    pub connection: ConnectionOptions,
 }
 
 /// A request, and where it went.
@@ -50,7 +50,7 @@ pub struct Recorded {
 
 /// curl's connection options; unset where no flag was given.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Wishes {
+pub struct ConnectionOptions {
     /// Accept any certificate.
     pub insecure: bool,
     /// Speak HTTP/2.

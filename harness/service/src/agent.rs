@@ -14,7 +14,7 @@ use tally_trial::Problem;
 use crate::address;
 use crate::inputs::{self, Input};
 use crate::lane::Numbers;
-use crate::questions::Questions;
+use crate::questions::BoundLoads;
 use crate::running::RunningService;
 use crate::sender::Sender;
 
@@ -108,7 +108,7 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
     };
     let plan = Plan::expand(experiment);
     let authority = details.url.authority();
-    let questions = Questions::bind(
+    let questions = BoundLoads::bind(
         experiment,
         service,
         &plan,

@@ -6,8 +6,8 @@ use tally_capture::{Asked, Fate, Found};
 use tally_load::{Exchange, Response, SendError};
 use tally_request::{Answer, BoundCheck, Call, Headers, Meaning, Status, Values, Verdict};
 
-use crate::called;
-use crate::questions::{Questions, Which};
+use crate::grpc_answer;
+use crate::questions::{BoundLoads, Which};
 
 /// Maximum characters kept of a server's message beside the status.
 const LONGEST: usize = 200;
@@ -17,14 +17,14 @@ const LONGEST_NAME: usize = 1_024;
 /// The status of an answer, to a `call` if there is one.
 pub(crate) fn status(response: &Response, call: Option<&Call>) -> Status {
     match call {
-        Some(_) => Status::Grpc(called::code(response)),
+        Some(_) => Status::Grpc(grpc_answer::code(response)),
         None => Status::Http(response.status()),
     }
 }
 
 /// Captures the id that the server gave to what a request created.
 fn captured(
-    questions: &Questions,
+    questions: &BoundLoads,
     which: Which,
     answer: impl FnOnce(&mut dyn FnMut(&Answer<'_>)) -> Result<(), String>,
 ) -> Result<String, String> {
@@ -43,7 +43,7 @@ fn captured(
 }
 
 /// The record of a finished request, and the value captured from its answer for reading back.
-pub(crate) fn judged(questions: &Questions, which: Which, exchange: &Exchange) -> (Asked, String) {
+pub(crate) fn judged(questions: &BoundLoads, which: Which, exchange: &Exchange) -> (Asked, String) {
     let sent = &exchange.sent;
     let mut asked = Asked {
         n: sent.n,
@@ -113,7 +113,7 @@ pub(crate) fn judged(questions: &Questions, which: Which, exchange: &Exchange) -
                 Meaning::Unknown => {}
                 Meaning::Done => asked.unmet = Some(check),
             }
-            let text = call.map_or_else(String::new, |_| called::text(response));
+            let text = call.map_or_else(String::new, |_| grpc_answer::text(response));
             let text: String = text.chars().take(LONGEST).collect();
             asked.reason = Some(match text.as_str() {
                 "" => why,
@@ -183,7 +183,7 @@ pub(crate) fn with_answer<T>(
     with: impl FnOnce(&Answer<'_>) -> T,
 ) -> Result<T, String> {
     if let Some(call) = call {
-        return called::with_answer(response, call, took, with);
+        return grpc_answer::with_answer(response, call, took, with);
     }
     let body = response.body().map_err(|error| error.to_string())?;
     let headers: &Headers<'_> = &|name| response.header(name);

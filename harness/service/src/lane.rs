@@ -3,7 +3,7 @@
 use tally_load::{Loop, Shot, Source};
 use tally_plan::{Plan, Share};
 
-use crate::questions::{Questions, Which};
+use crate::questions::{BoundLoads, Which};
 
 /// The most requests of a closed load; beyond them the trial is inconclusive.
 const MOST_CLOSED: u32 = 1_000_000;
@@ -56,7 +56,7 @@ impl<'a> Numbers<'a> {
 /// What one run of the generator sends.
 #[derive(Debug)]
 pub(crate) struct Requests<'a> {
-    pub(crate) questions: &'a Questions,
+    pub(crate) questions: &'a BoundLoads,
     pub(crate) numbers: &'a Numbers<'a>,
     /// Which closed load; none for the open ones.
     closed: Option<usize>,
@@ -65,7 +65,7 @@ pub(crate) struct Requests<'a> {
 
 impl<'a> Requests<'a> {
     /// A source for the open loads together, and one for each closed load, as far as `share` has a part in them.
-    pub(crate) fn all(questions: &'a Questions, numbers: &'a Numbers<'a>, share: Share) -> Vec<Self> {
+    pub(crate) fn all(questions: &'a BoundLoads, numbers: &'a Numbers<'a>, share: Share) -> Vec<Self> {
         let one = |closed| Self {
             questions,
             numbers,

@@ -3,9 +3,9 @@
 mod address;
 mod agent;
 mod answers;
-mod called;
 mod disks;
 mod fault;
+mod grpc_answer;
 mod inputs;
 mod lane;
 mod probe;

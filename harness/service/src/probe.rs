@@ -10,7 +10,7 @@ use tally_programs::State;
 use tally_request::{Call, Code, Meaning, Request, Scope, Status, Values};
 
 use crate::questions::flawed;
-use crate::{address, called, schema};
+use crate::{address, grpc_answer, schema};
 use tally_trial::Problem;
 
 /// How long one question whether the service is ready may take, if its requests have a shorter timeout.
@@ -144,15 +144,15 @@ impl Probe {
             let why = || format!("it answers with status {}", answer.status());
             return is_ready.then_some(()).ok_or_else(why);
         };
-        if !called::speaks(answer) {
+        if !grpc_answer::speaks(answer) {
             return Err(format!(
                 "it speaks HTTP/2, but not gRPC: the status is {}, and there is none of gRPC",
                 answer.status()
             ));
         }
-        let code = called::code(answer);
+        let code = grpc_answer::code(answer);
         if code != Code::OK {
-            let text = called::text(answer);
+            let text = grpc_answer::text(answer);
             // A server that has no health service, or denies access to it, is still up.
             let is_there = self.undemanding && Status::Grpc(code).meaning() != Meaning::Unknown;
             return is_there
@@ -160,7 +160,7 @@ impl Probe {
                 .ok_or_else(|| format!("it answers with {}: {text}", code.name()));
         }
         if self.undemanding {
-            let health = called::with_answer(answer, call, Duration::ZERO, |answer| {
+            let health = grpc_answer::with_answer(answer, call, Duration::ZERO, |answer| {
                 let status = answer.json().and_then(|json| json.get("status"));
                 status.and_then(|status| status.as_str()).map(str::to_owned)
             })?;

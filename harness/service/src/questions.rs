@@ -13,7 +13,7 @@ use tally_trial::Problem;
 
 /// A check that reads back acknowledged requests.
 #[derive(Debug)]
-pub(crate) struct Again {
+pub(crate) struct ReadBackCheck {
     pub(crate) name: String,
     /// Its request as the experiment has it, without secrets.
     pub(crate) line: String,
@@ -24,14 +24,14 @@ pub(crate) struct Again {
 
 /// The requests of one load, with everything resolved that is the same for all of them.
 #[derive(Debug)]
-pub(crate) struct Asking {
+pub(crate) struct BoundLoad {
     requests: Vec<BoundRequest>,
     /// As the experiment has them, for the record.
     lines: Vec<String>,
     rows: Rows,
     /// The checks on its answers, each with its name.
     pub(crate) checks: Vec<(String, BoundCheck)>,
-    pub(crate) again: Vec<Again>,
+    pub(crate) again: Vec<ReadBackCheck>,
     /// The value to capture from an answer for reading back.
     pub(crate) capture: Option<BoundCheck>,
     register: Option<Bound>,
@@ -46,8 +46,8 @@ enum Bound {
 
 /// The requests of all loads.
 #[derive(Debug, Default)]
-pub(crate) struct Questions {
-    pub(crate) loads: Vec<Asking>,
+pub(crate) struct BoundLoads {
+    pub(crate) loads: Vec<BoundLoad>,
     /// Whether redirects are followed; if so, a redirect as the final answer is one that could not be followed.
     pub(crate) follows: bool,
     tag: String,
@@ -120,7 +120,7 @@ fn demand_ok(checks: &mut Vec<(String, BoundCheck)>) -> Result<(), Problem> {
     Ok(())
 }
 
-impl Questions {
+impl BoundLoads {
     /// Resolves everything that is the same for all requests of a load.
     pub(crate) fn bind(
         experiment: &Experiment,
@@ -172,7 +172,7 @@ impl Questions {
                 let after = check.after.as_ref()?;
                 let wrong = |flaw| flawed(&place(&format!("the check `{}`", check.name)), flaw);
                 Some((|| {
-                    Ok(Again {
+                    Ok(ReadBackCheck {
                         name: check.name.clone(),
                         line: after.request.line(),
                         request: after
@@ -190,7 +190,7 @@ impl Questions {
                 })())
             });
             let requests: Vec<BoundRequest> = requests.collect::<Result<_, _>>()?;
-            let again: Vec<Again> = again.collect::<Result<_, Problem>>()?;
+            let again: Vec<ReadBackCheck> = again.collect::<Result<_, Problem>>()?;
             for request in requests.iter().chain(again.iter().map(|again| &again.request)) {
                 let fits = messages(request, &rows, planned.requests);
                 fits.map_err(|flaw| flawed(&place("a request"), flaw))?;
@@ -206,7 +206,7 @@ impl Questions {
             if requests.iter().any(|request| request.call().is_some()) {
                 demand_ok(&mut checks)?;
             }
-            loads.push(Asking {
+            loads.push(BoundLoad {
                 requests,
                 lines: asked.iter().map(Request::line).collect(),
                 checks,
@@ -234,7 +234,7 @@ impl Questions {
         self.asking(load).register.is_some()
     }
 
-    pub(crate) fn asking(&self, load: u16) -> &Asking {
+    pub(crate) fn asking(&self, load: u16) -> &BoundLoad {
         &self.loads[usize::from(load)]
     }
 

@@ -10,7 +10,7 @@ use tally_load::{Control, Exchange, Loop, Options, RetryPolicy, Shot, Source};
 use tally_request::Meaning;
 
 use crate::answers::{found, status, with_answer};
-use crate::questions::Again;
+use crate::questions::ReadBackCheck;
 use crate::recorder::{Owed, Recorder};
 use crate::running::RunningService;
 use tally_trial::Problem;
@@ -53,7 +53,7 @@ pub(crate) struct ReadBack<'a> {
 impl ReadBack<'_> {
     /// Asks once for `owed` while the load goes on, and writes down only what is not as it was acknowledged.
     pub(crate) fn read_recent(&self, owed: Vec<Owed>, pace: Pace) -> Result<(), Problem> {
-        let missed = |again: &Again, one: Owed, (found, why): (Found, String)| {
+        let missed = |again: &ReadBackCheck, one: Owed, (found, why): (Found, String)| {
             if found != Found::Kept {
                 self.recorder.remember(one, |one| one.missed = true);
                 let kept = self.kept(again, one, found, &why);
@@ -122,7 +122,7 @@ impl ReadBack<'_> {
     fn each(
         &self,
         mut owed: Vec<Owed>,
-        mut ask: impl FnMut(&Again, Vec<Owed>) -> Result<Vec<Owed>, Problem>,
+        mut ask: impl FnMut(&ReadBackCheck, Vec<Owed>) -> Result<Vec<Owed>, Problem>,
     ) -> Result<Vec<Owed>, Problem> {
         let mut there = Vec::new();
         for (load, asking) in self.running.questions.loads.iter().enumerate() {
@@ -146,7 +146,7 @@ impl ReadBack<'_> {
     /// periodically.
     fn round(
         &self,
-        again: &Again,
+        again: &ReadBackCheck,
         open: &[Owed],
         pace: Pace,
         hear: &mut dyn FnMut(Owed, Option<(Found, String)>),
@@ -213,7 +213,7 @@ impl ReadBack<'_> {
     }
 
     /// What an answer says of what was acknowledged, and why; none if it says nothing.
-    fn found(&self, again: &Again, one: Owed, exchange: &Exchange) -> Option<(Found, String)> {
+    fn found(&self, again: &ReadBackCheck, one: Owed, exchange: &Exchange) -> Option<(Found, String)> {
         let response = exchange.response.as_ref()?;
         let call = again.request.call();
         let status = status(response, call);
@@ -246,7 +246,7 @@ impl ReadBack<'_> {
     }
 
     /// The record of what was found.
-    fn kept(&self, again: &Again, one: Owed, found: Found, why: &str) -> Kept {
+    fn kept(&self, again: &ReadBackCheck, one: Owed, found: Found, why: &str) -> Kept {
         let fault = culprit(self.faults, one).filter(|_| !matches!(found, Found::Kept | Found::Unknown));
         Kept {
             n: u64::from(one.which.n),
@@ -316,7 +316,7 @@ fn end(fault: &FaultRecord) -> u64 {
 struct Reading<'a> {
     running: &'a RunningService,
     recorder: &'a Recorder,
-    again: &'a Again,
+    again: &'a ReadBackCheck,
     open: &'a [Owed],
     pace: Pace,
 }

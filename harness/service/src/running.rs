@@ -14,7 +14,7 @@ use crate::disks;
 use crate::fault;
 use crate::inputs;
 use crate::probe::Probe;
-use crate::questions::Questions;
+use crate::questions::BoundLoads;
 use crate::questions::flawed;
 use crate::remote::RemoteTarget;
 use crate::runtime;
@@ -29,7 +29,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 #[derive(Debug)]
 pub(crate) struct RunningService {
     pub(crate) programs: Option<Programs>,
-    pub(crate) questions: Questions,
+    pub(crate) questions: BoundLoads,
     /// The proxied connections that faults will hit; all others go directly to their program.
     pub(crate) ways: Ways,
     /// The commands of command-based faults, by fault name.
@@ -96,12 +96,12 @@ impl RunningService {
         // All mistakes in the file are reported before anything is started.
         let bind = |scope: &Scope| {
             let inputs = inputs::read(service, plan, &url.authority())?;
-            Questions::bind(experiment, service, plan, inputs, scope, &url.authority(), tag)
+            BoundLoads::bind(experiment, service, plan, inputs, scope, &url.authority(), tag)
         };
         // Without a schema file, the methods must come from the running server by reflection.
         let needs_reflection = service.is_called() && scope.schema.is_none();
         let questions = if needs_reflection {
-            Questions::default()
+            BoundLoads::default()
         } else {
             bind(&scope)?
         };
@@ -284,7 +284,7 @@ pub fn check_files(experiment: &Experiment, service: &Service) -> Result<(), Pro
         tempfile::tempdir().map_err(|error| Problem::Setup(format!("no temporary folder: {error}")))?;
     fault::commands(service, None, &plan, &scope, scratch.path())?;
     let inputs = inputs::read(service, &plan, &authority)?;
-    Questions::bind(experiment, service, &plan, inputs, &scope, &authority, "0").map(drop)
+    BoundLoads::bind(experiment, service, &plan, inputs, &scope, &authority, "0").map(drop)
 }
 
 /// The address of the last program.

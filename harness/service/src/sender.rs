@@ -11,7 +11,7 @@ use tally_trial::{LaneReport, Problem};
 
 use crate::answers::judged;
 use crate::lane::{Numbers, Requests};
-use crate::questions::{Questions, Which};
+use crate::questions::{BoundLoads, Which};
 
 /// Interval for polling whether the load should end.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -35,7 +35,7 @@ pub(crate) struct Sender<'a> {
     pub(crate) service: &'a Service,
     pub(crate) plan: &'a Plan,
     pub(crate) numbers: &'a Numbers<'a>,
-    pub(crate) questions: &'a Questions,
+    pub(crate) questions: &'a BoundLoads,
     pub(crate) endpoint: &'a Endpoint,
     pub(crate) share: Share,
     pub(crate) start: Instant,

@@ -190,7 +190,7 @@ impl Axis {
         let reach = finite.fold(1.15f64, |most, value| most.max(value).max(1.0 / value)) * 1.02;
         let inside = NAMED.into_iter().filter(|(factor, _)| *factor <= reach);
         let named: Vec<(f64, &str)> = inside
-            .filter(|(factor, _)| crowded(*factor, reach, narrow))
+            .filter(|(factor, _)| has_room(*factor, reach, narrow))
             .collect();
         let below = named
             .iter()
@@ -252,7 +252,7 @@ impl Axis {
 
 /// True if a tick at `factor` has room on an axis that reaches `reach`. Ticks near the middle are left out, more of them on a
 /// narrow axis, and a long axis keeps only the powers of ten.
-fn crowded(factor: f64, reach: f64, narrow: bool) -> bool {
+fn has_room(factor: f64, reach: f64, narrow: bool) -> bool {
     let share = factor.ln() / reach.ln();
     let decade = factor >= 10.0 && (factor.log10() - factor.log10().round()).abs() < 1e-9;
     share >= if narrow { 0.3 } else { 0.12 }

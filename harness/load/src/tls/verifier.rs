@@ -11,12 +11,12 @@ use rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
 
 /// Accepts a certificate issued by a trusted authority, or one that is itself listed as trusted.
 #[derive(Debug)]
-pub(super) struct Known {
+pub(super) struct TrustedVerifier {
     pub(super) authorities: Arc<WebPkiServerVerifier>,
     pub(super) named: Vec<CertificateDer<'static>>,
 }
 
-impl ServerCertVerifier for Known {
+impl ServerCertVerifier for TrustedVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -65,9 +65,9 @@ impl ServerCertVerifier for Known {
 
 /// Accepts any server certificate.
 #[derive(Debug)]
-pub(super) struct Anybody(pub(super) Arc<CryptoProvider>);
+pub(super) struct InsecureVerifier(pub(super) Arc<CryptoProvider>);
 
-impl ServerCertVerifier for Anybody {
+impl ServerCertVerifier for InsecureVerifier {
     fn verify_server_cert(
         &self,
         _end_entity: &CertificateDer<'_>,

@@ -3,8 +3,8 @@
 use tally_model::Span;
 
 use crate::diagnose::{Problems, did_you_mean};
-use crate::meaning::Places;
 use crate::read::Reader;
+use crate::validate::Places;
 use crate::{Expectation, When, parse_condition};
 
 /// Reads all of them, in the order of the file.

@@ -5,10 +5,10 @@ use std::time::Duration;
 use tally_model::PlatformConfig;
 
 use crate::diagnose::{Place, Problems};
-use crate::meaning::{self, FaultPlaces, LoadPlaces, Places};
 use crate::read::{
     Document, Node, Reader, Value, compare, expectations, faults, loads, platform, scaling, target, workload,
 };
+use crate::validate::{self, FaultPlaces, LoadPlaces, Places};
 use crate::{Experiment, Fault, FaultKind, Load, Phases, Safety, Service};
 
 /// Reads everything; `None` if a required part is missing, which was reported then.
@@ -71,7 +71,7 @@ pub(crate) fn read(document: &Document, problems: &mut Problems) -> Option<Exper
         compare,
         safety,
     };
-    meaning::check(&experiment, &places, problems);
+    validate::check(&experiment, &places, problems);
     Some(experiment)
 }
 

@@ -17,8 +17,8 @@ use tally_cluster::{Operator, PodFact, SYSTEM, WORKERS};
 use tally_model::{FaultType, SetRecord};
 
 use super::Order;
-use super::field::{Victim, choose, replaced};
 use super::local::process_state;
+use super::victims::{Victim, choose, replaced};
 use harm::{Process, is_down, kill, kill_machine, outlive};
 use place::{is_at, serves, successor, told_of};
 

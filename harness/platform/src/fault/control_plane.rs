@@ -4,12 +4,12 @@ use std::time::{Duration, Instant};
 
 use tally_capture::Effect;
 use tally_chaos::{Fault, Problem, wait_until};
-use tally_local::{DiskFault, GroundFault, Vitals};
+use tally_local::{DiskFault, DiskOrClockFault, Vitals};
 use tally_model::PodPhase;
 
 use super::Order;
-use super::field::Field;
 use super::local::LocalField;
+use super::victims::SetSource;
 
 /// How long the effect of a restart may take to be seen.
 const EFFECT: Duration = Duration::from_secs(10);
@@ -22,7 +22,7 @@ const EXACT: i64 = 500;
 pub(crate) struct ControlPlaneFault<'a> {
     field: LocalField,
     order: Order,
-    fault: GroundFault,
+    fault: DiskOrClockFault,
     now: &'a (dyn Fn() -> u64 + Sync),
     /// The control plane's state before the fault.
     before: Vitals,
@@ -44,7 +44,7 @@ impl<'a> ControlPlaneFault<'a> {
     pub(crate) fn new(
         field: LocalField,
         order: Order,
-        fault: GroundFault,
+        fault: DiskOrClockFault,
         now: &'a (dyn Fn() -> u64 + Sync),
     ) -> Self {
         Self {
@@ -63,19 +63,19 @@ impl<'a> ControlPlaneFault<'a> {
         let vitals = self.field.status()?.vitals;
         let before = &self.before;
         let (count, what) = match self.fault {
-            GroundFault::Disk(DiskFault::Full) => (
+            DiskOrClockFault::Disk(DiskFault::Full) => (
                 vitals.refused.saturating_sub(before.refused),
                 "a write was refused for lack of space".to_owned(),
             ),
-            GroundFault::Disk(DiskFault::Fail) => (
+            DiskOrClockFault::Disk(DiskFault::Fail) => (
                 vitals.failed.saturating_sub(before.failed),
                 "a sync failed".to_owned(),
             ),
-            GroundFault::Disk(DiskFault::Slow(delay)) => (
+            DiskOrClockFault::Disk(DiskFault::Slow(delay)) => (
                 vitals.delayed.saturating_sub(before.delayed),
                 format!("a sync was {delay:?} late"),
             ),
-            GroundFault::Disk(DiskFault::PowerLoss { .. }) => {
+            DiskOrClockFault::Disk(DiskFault::PowerLoss { .. }) => {
                 let lost = vitals.lost.saturating_sub(before.lost);
                 if vitals.outages > before.outages && lost == 0 {
                     return Err(Problem::from(
@@ -84,7 +84,7 @@ impl<'a> ControlPlaneFault<'a> {
                 }
                 (lost, format!("{lost} bytes that were not synced are lost"))
             }
-            GroundFault::Clock(ahead) => {
+            DiskOrClockFault::Clock(ahead) => {
                 let is_wrong = (vitals.clock_millis - ahead).abs() < EXACT;
                 let seconds = vitals.clock_millis as f64 / 1e3;
                 let side = if seconds < 0.0 { "behind" } else { "ahead" };
@@ -107,12 +107,12 @@ impl<'a> ControlPlaneFault<'a> {
             return Ok(None);
         }
         Ok(match self.fault {
-            GroundFault::Disk(DiskFault::PowerLoss { .. }) => {
+            DiskOrClockFault::Disk(DiskFault::PowerLoss { .. }) => {
                 (process != self.process).then(|| format!("process {process} serves in its place"))
             }
-            GroundFault::Disk(_) => (status.vitals.durable > self.before.durable)
+            DiskOrClockFault::Disk(_) => (status.vitals.durable > self.before.durable)
                 .then(|| format!("a write of process {process} is durable again")),
-            GroundFault::Clock(_) => (status.vitals.clock_millis.abs() < EXACT)
+            DiskOrClockFault::Clock(_) => (status.vitals.clock_millis.abs() < EXACT)
                 .then(|| format!("the clock of process {process} is right")),
         })
     }
@@ -128,16 +128,16 @@ impl Fault for ControlPlaneFault<'_> {
         self.asked = (self.now)();
         self.process = self
             .field
-            .shake(&self.order.kind, self.fault, self.order.duration)?;
+            .inject_disk_or_clock(&self.order.kind, self.fault, self.order.duration)?;
         self.over = Instant::now() + self.order.duration;
         Ok(())
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, Problem> {
         let limit = match self.fault {
-            GroundFault::Disk(DiskFault::PowerLoss { cache, .. }) => cache + EFFECT,
-            GroundFault::Disk(_) => self.order.duration,
-            GroundFault::Clock(_) => EFFECT,
+            DiskOrClockFault::Disk(DiskFault::PowerLoss { cache, .. }) => cache + EFFECT,
+            DiskOrClockFault::Disk(_) => self.order.duration,
+            DiskOrClockFault::Clock(_) => EFFECT,
         };
         let now = self.now;
         let seen = wait_until(limit, &|| now(), || self.effect_seen())?;

@@ -5,12 +5,12 @@ use std::time::{Duration, Instant};
 
 use tally_capture::Effect;
 use tally_chaos::{Fault, Problem, wait_until};
-use tally_local::{GroundFault, HarmCount, MachineStatus, MemberHarm, Operator, OperatorError};
+use tally_local::{DiskOrClockFault, HarmCount, MachineStatus, MemberHarm, Operator, OperatorError};
 use tally_model::{FaultType, NodeId, PodPhase, SetRecord};
 
 use super::Order;
-use super::field::{Field, Victim, choose, replaced};
 use super::member::Members;
+use super::victims::{SetSource, Victim, choose, replaced};
 
 /// How long an effect may take to be seen.
 const EFFECT: Duration = Duration::from_secs(3);
@@ -46,13 +46,13 @@ impl LocalField {
     }
 
     /// Makes the disk or the clock of the control plane fail; returns its process.
-    pub(crate) fn shake(
+    pub(crate) fn inject_disk_or_clock(
         &mut self,
         kind: &str,
-        fault: GroundFault,
+        fault: DiskOrClockFault,
         duration: Duration,
     ) -> Result<u32, Problem> {
-        let shaken = self.operator.shake(kind, fault, duration);
+        let shaken = self.operator.inject_disk_or_clock(kind, fault, duration);
         shaken.map_err(|error| Problem(error.to_string()))
     }
 
@@ -61,7 +61,7 @@ impl LocalField {
     }
 }
 
-impl Field for LocalField {
+impl SetSource for LocalField {
     fn sets(&mut self) -> Result<Vec<SetRecord>, Problem> {
         (self.sets)()
     }

@@ -10,14 +10,14 @@ use tally_roles::lies::Lie;
 use tally_substrate::{Breach, Count, Harm};
 
 use super::Order;
-use super::field::{Field, Victim, choose, replaced};
+use super::victims::{SetSource, Victim, choose, replaced};
 
 /// How long after its end messages may take to pass again, or another member to be there in place of the victim.
 const HEALED: Duration = Duration::from_secs(30);
 
 /// What is wrong with the messages of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ill {
+pub enum MessageFault {
     /// A network fault disturbs their delivery.
     Network(Harm),
     /// The member lies.
@@ -25,7 +25,7 @@ pub enum Ill {
 }
 
 /// An environment whose members can be ordered to disturb their own messages.
-pub(crate) trait Members: Field {
+pub(crate) trait Members: SetSource {
     /// Applies `harms` to a member and returns each harm's counts so far. With no harms, only reads the counts.
     ///
     /// # Errors
@@ -37,7 +37,7 @@ pub(crate) trait Members: Field {
 pub(crate) struct MemberFault<'a, M> {
     members: M,
     order: Order,
-    ill: Ill,
+    ill: MessageFault,
     now: &'a (dyn Fn() -> u64 + Sync),
     hit: Vec<Victim>,
     asked: u64,
@@ -54,7 +54,12 @@ impl<M> std::fmt::Debug for MemberFault<'_, M> {
 
 impl<'a, M: Members> MemberFault<'a, M> {
     /// Creates the fault for `order`; `now` returns nanoseconds since the trial began.
-    pub(crate) fn new(members: M, order: Order, ill: Ill, now: &'a (dyn Fn() -> u64 + Sync)) -> Self {
+    pub(crate) fn new(
+        members: M,
+        order: Order,
+        ill: MessageFault,
+        now: &'a (dyn Fn() -> u64 + Sync),
+    ) -> Self {
         Self {
             members,
             order,
@@ -91,15 +96,15 @@ impl<'a, M: Members> MemberFault<'a, M> {
 }
 
 /// Describes the fault's effect for the ledger.
-pub fn evidence(ill: &Ill, count: Count) -> String {
+pub fn evidence(ill: &MessageFault, count: Count) -> String {
     let what = match ill {
-        Ill::Network(harm) => match harm.does {
+        MessageFault::Network(harm) => match harm.does {
             Breach::Held => "held back",
             Breach::Rough(_) => "late, lost or doubled",
         },
-        Ill::Lie(Lie::Mute | Lie::Withhold) => "not said",
-        Ill::Lie(Lie::Slow(_)) => "said late",
-        Ill::Lie(_) => "false",
+        MessageFault::Lie(Lie::Mute | Lie::Withhold) => "not said",
+        MessageFault::Lie(Lie::Slow(_)) => "said late",
+        MessageFault::Lie(_) => "false",
     };
     format!("{} of {} messages were {what}", count.hurt, count.seen)
 }
@@ -122,10 +127,10 @@ impl<M: Members> Fault for MemberFault<'_, M> {
 
     fn inject(&mut self) -> Result<(), Problem> {
         let told = match &self.ill {
-            Ill::Network(harm) => {
+            MessageFault::Network(harm) => {
                 serde_json::to_string(&harm_to(&self.order, harm, &self.hit)).map(What::Network)
             }
-            Ill::Lie(lie) => serde_json::to_string(lie).map(What::Lie),
+            MessageFault::Lie(lie) => serde_json::to_string(lie).map(What::Lie),
         };
         let told = told.map_err(|error| Problem(error.to_string()))?;
         self.asked = (self.now)();
@@ -170,7 +175,7 @@ impl<M: Members> Fault for MemberFault<'_, M> {
                 }
                 let count = self.count(&victim)?;
                 // A liar ends the fault itself and may send no further messages, so none are awaited.
-                let is_honest = count.is_over && matches!(self.ill, Ill::Lie(_));
+                let is_honest = count.is_over && matches!(self.ill, MessageFault::Lie(_));
                 match &end {
                     _ if is_honest => {
                         all.seen += count.seen;
@@ -191,8 +196,8 @@ impl<M: Members> Fault for MemberFault<'_, M> {
         }
         if all.seen > 0 {
             let back = match self.ill {
-                Ill::Network(_) => "messages pass again",
-                Ill::Lie(_) => "it tells the truth again",
+                MessageFault::Network(_) => "messages pass again",
+                MessageFault::Lie(_) => "it tells the truth again",
             };
             gone.push(format!("{back}; {}", evidence(&self.ill, all)));
         }

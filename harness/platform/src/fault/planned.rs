@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use tally_local::{DiskFault, GroundFault};
+use tally_local::{DiskFault, DiskOrClockFault};
 use tally_model::{FaultType, PlatformConfig};
 use tally_plan::{Breach, Disk, FaultKind, Neighbour, Network, Pick, PlannedFault, Way};
 use tally_roles::lies::Lie;
 use tally_substrate::{Breach as Harms, Flow, Harm, LinkConditions};
 
-use super::{Aim, Does, Ill, Order, Planned};
+use super::{Aim, Does, MessageFault, Order, Planned};
 
 /// Delay of a message that is to be reordered: longer than members need to agree.
 const HOLD: Duration = Duration::from_millis(20);
@@ -54,7 +54,7 @@ fn does(fault: &PlannedFault) -> Does {
         return Does::Messages(ill);
     }
     match &fault.kind {
-        FaultKind::Disk(disk) => Does::Ground(GroundFault::Disk(match *disk {
+        FaultKind::Disk(disk) => Does::Ground(DiskOrClockFault::Disk(match *disk {
             Disk::Full => DiskFault::Full,
             Disk::Slow(delay) => DiskFault::Slow(delay),
             Disk::Fail => DiskFault::Fail,
@@ -64,7 +64,7 @@ fn does(fault: &PlannedFault) -> Does {
                 seed: fault.choice,
             },
         })),
-        FaultKind::Clock(clock) => Does::Ground(GroundFault::Clock(clock.ahead)),
+        FaultKind::Clock(clock) => Does::Ground(DiskOrClockFault::Clock(clock.ahead)),
         FaultKind::Neighbour(Neighbour::Busy(cores)) => Does::Neighbour {
             machine: fault.program.clone().unwrap_or_default(),
             cores: *cores,
@@ -74,9 +74,9 @@ fn does(fault: &PlannedFault) -> Does {
 }
 
 /// What is wrong with the messages of a victim; none if something else is the fault.
-fn ill(fault: &PlannedFault) -> Option<Ill> {
+fn ill(fault: &PlannedFault) -> Option<MessageFault> {
     let lie = match &fault.kind {
-        FaultKind::Network(network) => return Some(Ill::Network(harm(network))),
+        FaultKind::Network(network) => return Some(MessageFault::Network(harm(network))),
         // A worker needs no lie: a signal makes it compute wrong results.
         FaultKind::Corrupt if fault.role != FaultType::Worker => Lie::Wrong,
         FaultKind::Lie(lie) => match lie {
@@ -90,7 +90,7 @@ fn ill(fault: &PlannedFault) -> Option<Ill> {
         },
         _ => return None,
     };
-    Some(Ill::Lie(lie))
+    Some(MessageFault::Lie(lie))
 }
 
 fn harm(Network { does, way, .. }: &Network) -> Harm {

@@ -5,11 +5,11 @@ use tally_check::CheckReport;
 use tally_plan::{Experiment, Plan};
 use tally_reports::{RunReport, TrialReport, Warning};
 
-use super::again;
 use super::experiment::{Finished, Settings};
-use super::held_back::held_back;
 use super::judge::Judged;
+use super::nagle::held_back;
 use super::outcome::{environment_lines, expectation_line, merge, not_played};
+use super::repro;
 use super::sentence::sentence;
 use tally_output::{Exit, Output};
 
@@ -151,6 +151,6 @@ fn assemble(
         warnings,
         environment,
         next,
-        repro: again::command(run.directory()),
+        repro: repro::command(run.directory()),
     }
 }

@@ -12,10 +12,10 @@ use tally_reports::RunReport;
 use tally_simulated::Costs;
 use tally_trial::Problem;
 
-use super::again;
 use super::conclusion::{Played, conclude};
 use super::interrupt::Interrupt;
 use super::repeat::of_trial;
+use super::repro;
 use super::stage::Turn;
 use tally_output::{Exit, Output};
 
@@ -190,7 +190,7 @@ fn create(
         environment,
     );
     let written = run.and_then(|run| {
-        let script = again::script(&run.id(), &plan.fingerprint, experiment, settings);
+        let script = repro::script(&run.id(), &plan.fingerprint, experiment, settings);
         run.write_text(Document::Repro, &script)?;
         if let Some(service) = &experiment.service {
             let manifest = service

@@ -3,7 +3,7 @@
 use tally_capture::{Effect, FaultRecord};
 use tally_chaos::Aim as _;
 use tally_model::{FaultType, NodeId, SetState};
-use tally_platform::{Ill, Planned, Victim, choose, evidence, harm_to};
+use tally_platform::{MessageFault, Planned, Victim, choose, evidence, harm_to};
 use tally_simulated::World;
 use tally_substrate::{Count, PodIndex};
 
@@ -143,11 +143,13 @@ impl Fault {
         if let Some(ill) = order.aim.ill() {
             for victim in &self.victims {
                 let done = match ill {
-                    Ill::Network(harm) => {
+                    MessageFault::Network(harm) => {
                         let harm = harm_to(order, harm, &self.victims);
                         world.break_network(&victim.pod, &order.name, harm, order.duration)
                     }
-                    Ill::Lie(lie) => world.corrupt(&victim.pod, *lie).map(|liar| self.liars.push(liar)),
+                    MessageFault::Lie(lie) => {
+                        world.corrupt(&victim.pod, *lie).map(|liar| self.liars.push(liar))
+                    }
                 };
                 if let Err(problem) = done {
                     return self.fail(problem.to_string());
@@ -207,8 +209,8 @@ impl Fault {
             })
         });
         let counts: Vec<Option<Count>> = match ill {
-            Ill::Network(_) => broken.collect(),
-            Ill::Lie(_) => lies.collect(),
+            MessageFault::Network(_) => broken.collect(),
+            MessageFault::Lie(_) => lies.collect(),
         };
         let hurt = |all: Count, count: Option<Count>| {
             count.filter(|count| count.hurt > 0).map(|count| Count {

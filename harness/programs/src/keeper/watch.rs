@@ -30,7 +30,7 @@ const RESTART: Duration = Duration::from_secs(1);
 
 /// The desired state of the program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Wish {
+enum DesiredState {
     /// It runs.
     Run,
     /// All its processes are stopped until `until`; `told` is set once that was confirmed.
@@ -45,7 +45,7 @@ enum Wish {
 
 struct Watch {
     config: Config,
-    wish: Wish,
+    wish: DesiredState,
     disk: KeptDisk,
     /// The memory limit for all its processes in bytes, and when the limit ends.
     cap: Option<(u64, Instant)>,
@@ -75,7 +75,7 @@ pub(super) async fn keep(config: Config, mut orders: Receiver<Order>) -> io::Res
     };
     let mut watch = Watch {
         disk,
-        wish: Wish::Run,
+        wish: DesiredState::Run,
         cap: None,
         first: None,
         ended: None,
@@ -88,7 +88,7 @@ pub(super) async fn keep(config: Config, mut orders: Receiver<Order>) -> io::Res
     watch.start();
     loop {
         let due = watch.due().into_iter().chain(watch.disk.due()).min();
-        let ends = matches!(watch.wish, Wish::End { .. });
+        let ends = matches!(watch.wish, DesiredState::End { .. });
         tokio::select! {
             order = orders.recv(), if !ends => watch.obey(order),
             _ = terminate.recv(), if !ends => watch.obey(None),
@@ -137,11 +137,11 @@ impl Watch {
             Ok(process) => {
                 self.log.remark(&format!("started, process {process}"));
                 self.first = Pid::from_raw(process as i32);
-                self.wish = Wish::Run;
+                self.wish = DesiredState::Run;
                 tell(&Event::Started(process));
             }
             Err(error) => {
-                self.wish = Wish::Nothing;
+                self.wish = DesiredState::Nothing;
                 tell(&Event::Refused(refusal(&error)));
             }
         }
@@ -176,47 +176,49 @@ impl Watch {
         match (order, self.wish) {
             (None, wish) => {
                 Self::signal(Signal::TERM);
-                if matches!(wish, Wish::Pause { .. }) {
+                if matches!(wish, DesiredState::Pause { .. }) {
                     Self::signal(Signal::CONT);
                 }
-                self.wish = Wish::End { until: now + GRACE };
+                self.wish = DesiredState::End { until: now + GRACE };
             }
-            (Some(Order::Kill(millis)), Wish::Run | Wish::Pause { .. }) => {
-                self.wish = Wish::Down {
+            (Some(Order::Kill(millis)), DesiredState::Run | DesiredState::Pause { .. }) => {
+                self.wish = DesiredState::Down {
                     until: until(millis),
                     told: false,
                 };
             }
-            (Some(Order::PowerLoss(millis)), Wish::Run | Wish::Pause { .. }) => {
+            (Some(Order::PowerLoss(millis)), DesiredState::Run | DesiredState::Pause { .. }) => {
                 self.disk.cut_power();
                 self.obey(Some(Order::Kill(millis)));
             }
-            (Some(Order::Disk(harm, millis)), Wish::Run | Wish::Pause { .. }) => {
+            (Some(Order::Disk(harm, millis)), DesiredState::Run | DesiredState::Pause { .. }) => {
                 self.disk.hurt(harm, until(millis));
             }
-            (Some(Order::Pause(millis)), Wish::Run) => {
-                self.wish = Wish::Pause {
+            (Some(Order::Pause(millis)), DesiredState::Run) => {
+                self.wish = DesiredState::Pause {
                     until: until(millis),
                     told: false,
                 };
             }
             // Overlapping pauses merge into the one that ends later; a kill keeps the duration of its first order.
-            (Some(Order::Pause(millis)), Wish::Pause { until: before, .. }) => {
-                self.wish = Wish::Pause {
+            (Some(Order::Pause(millis)), DesiredState::Pause { until: before, .. }) => {
+                self.wish = DesiredState::Pause {
                     until: before.max(until(millis)),
                     told: false,
                 };
             }
-            (Some(Order::Cap(bytes, millis)), Wish::Run | Wish::Pause { .. }) => {
+            (Some(Order::Cap(bytes, millis)), DesiredState::Run | DesiredState::Pause { .. }) => {
                 self.cap = Some((bytes, until(millis)));
             }
-            (Some(Order::Heal), Wish::Run) => self.cap = None,
-            (Some(Order::Heal), Wish::Pause { told, .. }) => self.wish = Wish::Pause { until: now, told },
-            (Some(Order::Heal), Wish::Down { told, .. }) => {
-                self.cap = None;
-                self.wish = Wish::Down { until: now, told };
+            (Some(Order::Heal), DesiredState::Run) => self.cap = None,
+            (Some(Order::Heal), DesiredState::Pause { told, .. }) => {
+                self.wish = DesiredState::Pause { until: now, told }
             }
-            (Some(_), Wish::Down { .. } | Wish::Nothing | Wish::End { .. }) => {}
+            (Some(Order::Heal), DesiredState::Down { told, .. }) => {
+                self.cap = None;
+                self.wish = DesiredState::Down { until: now, told };
+            }
+            (Some(_), DesiredState::Down { .. } | DesiredState::Nothing | DesiredState::End { .. }) => {}
         }
     }
 
@@ -224,14 +226,14 @@ impl Watch {
     fn due(&self) -> Option<Instant> {
         let fails = self.ended.is_some_and(|ended| !ended.success());
         match self.wish {
-            Wish::Run if fails => Some(Instant::now() + POLL_INTERVAL),
-            Wish::Run if self.cap.is_some() => Some(Instant::now() + WEIGH),
-            Wish::Run | Wish::Nothing => None,
-            Wish::Pause { told: false, .. } | Wish::Down { told: false, .. } => {
+            DesiredState::Run if fails => Some(Instant::now() + POLL_INTERVAL),
+            DesiredState::Run if self.cap.is_some() => Some(Instant::now() + WEIGH),
+            DesiredState::Run | DesiredState::Nothing => None,
+            DesiredState::Pause { told: false, .. } | DesiredState::Down { told: false, .. } => {
                 Some(Instant::now() + POLL_INTERVAL)
             }
-            Wish::Pause { until, .. } | Wish::Down { until, .. } => Some(until),
-            Wish::End { until } => Some(until.max(Instant::now() + POLL_INTERVAL)),
+            DesiredState::Pause { until, .. } | DesiredState::Down { until, .. } => Some(until),
+            DesiredState::End { until } => Some(until.max(Instant::now() + POLL_INTERVAL)),
         }
     }
 
@@ -244,45 +246,48 @@ impl Watch {
         }
         let wish = self.wish;
         match wish {
-            Wish::Run | Wish::Pause { .. } if self.is_over(is_empty) => {}
+            DesiredState::Run | DesiredState::Pause { .. } if self.is_over(is_empty) => {}
             // Even a short pause lasts until it is confirmed, unless a process cannot be stopped.
-            Wish::Pause { until, told } if now >= until && (told || now >= until + GONE) => {
+            DesiredState::Pause { until, told } if now >= until && (told || now >= until + GONE) => {
                 Self::signal(Signal::CONT);
-                self.wish = Wish::Run;
+                self.wish = DesiredState::Run;
                 tell(&Event::Resumed);
             }
-            Wish::Pause { until, told: false } => {
+            DesiredState::Pause { until, told: false } => {
                 let tree = kept();
                 if tree.iter().all(|process| process.state == 'T') {
-                    self.wish = Wish::Pause { until, told: true };
+                    self.wish = DesiredState::Pause { until, told: true };
                     tell(&Event::Paused(tree.len()));
                 } else {
                     send(&tree, Signal::STOP);
                 }
             }
-            Wish::Run if self.cap.is_some() => self.weigh(now),
-            Wish::Down { until, told } if is_empty => {
+            DesiredState::Run if self.cap.is_some() => self.weigh(now),
+            DesiredState::Down { until, told } if is_empty => {
                 if !told {
                     self.disk.program_is_gone();
                     let ended = self.ended.map_or_else(String::new, describe);
                     self.log.remark(&format!("killed ({ended})"));
                     tell(&Event::Killed(ended, self.config.port.is_some_and(port::is_open)));
-                    self.wish = Wish::Down { until, told: true };
+                    self.wish = DesiredState::Down { until, told: true };
                 }
                 if now >= until {
                     self.start();
                 }
             }
-            Wish::Down { .. } => Self::signal(Signal::KILL),
-            Wish::End { .. } if is_empty => return true,
-            Wish::End { until } if now >= until + GONE => {
+            DesiredState::Down { .. } => Self::signal(Signal::KILL),
+            DesiredState::End { .. } if is_empty => return true,
+            DesiredState::End { until } if now >= until + GONE => {
                 let left = kept().into_iter();
                 let named = left.map(|process| (process.id, tree::command(process.id)));
                 tell(&Event::Left(named.collect()));
                 return true;
             }
-            Wish::End { until } if now >= until => Self::signal(Signal::KILL),
-            Wish::Run | Wish::Pause { .. } | Wish::Nothing | Wish::End { .. } => {}
+            DesiredState::End { until } if now >= until => Self::signal(Signal::KILL),
+            DesiredState::Run
+            | DesiredState::Pause { .. }
+            | DesiredState::Nothing
+            | DesiredState::End { .. } => {}
         }
         false
     }
@@ -296,7 +301,7 @@ impl Watch {
             tell(&Event::Exceeded(held));
             self.log.remark(&format!("held {held} bytes, of {most}"));
             Self::signal(Signal::KILL);
-            self.wish = Wish::Down {
+            self.wish = DesiredState::Down {
                 until: now + RESTART,
                 told: false,
             };
@@ -318,10 +323,10 @@ impl Watch {
         self.log.remark(&format!("ended by itself: {text}"));
         // Exiting is a correct reaction to a failing disk: a later sync may succeed without the data.
         if let Some(until) = self.disk.restart_at(Instant::now()) {
-            self.wish = Wish::Down { until, told: true };
+            self.wish = DesiredState::Down { until, told: true };
             tell(&Event::GaveUp(text));
         } else {
-            self.wish = Wish::Nothing;
+            self.wish = DesiredState::Nothing;
             tell(&Event::Ended(text, self.log.last_lines()));
         }
         true

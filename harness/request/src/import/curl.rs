@@ -4,12 +4,12 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use super::call::Call;
-use super::flags::{self, Flag, Meaning, Wish};
+use super::flags::{self, ConnectionOption, Flag, Meaning};
 use super::secrets::Secrets;
 use super::shell::{self, Word};
 use super::text::Text;
 use super::url::encoded_value;
-use super::{Imported, Wishes, cmd};
+use super::{ConnectionOptions, Imported, cmd};
 use crate::flaw::{Flaw, suggest};
 
 /// Whether a word is the program's name, with or without its folder.
@@ -255,22 +255,22 @@ impl Calls<'_> {
     }
 }
 
-impl Wishes {
+impl ConnectionOptions {
     /// Records the connection option `--name value`.
-    fn note(&mut self, wish: Wish, name: &str, value: &Word) -> Result<(), Flaw> {
+    fn note(&mut self, wish: ConnectionOption, name: &str, value: &Word) -> Result<(), Flaw> {
         let text = || match value.text.plain() {
             Some(text) => Ok(text.to_owned()),
             None => Err(value.flaw(format!("`--{name}` is no variable here"), "write its value")),
         };
         match wish {
-            Wish::Insecure => self.insecure = true,
-            Wish::Http2 => self.http2 = true,
-            Wish::Location => self.location = true,
-            Wish::Authorities => self.authorities = Some(text()?),
-            Wish::Certificate => self.certificate = Some(text()?),
-            Wish::Key => self.key = Some(text()?),
-            Wish::ConnectTo => self.connect_to = Some(text()?),
-            Wish::Patience => {
+            ConnectionOption::Insecure => self.insecure = true,
+            ConnectionOption::Http2 => self.http2 = true,
+            ConnectionOption::Location => self.location = true,
+            ConnectionOption::Authorities => self.authorities = Some(text()?),
+            ConnectionOption::Certificate => self.certificate = Some(text()?),
+            ConnectionOption::Key => self.key = Some(text()?),
+            ConnectionOption::ConnectTo => self.connect_to = Some(text()?),
+            ConnectionOption::Patience => {
                 let seconds = text()?.parse().ok();
                 let patience = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
                 let wrong = || value.flaw("this is no time in seconds", "write `-m 5`");

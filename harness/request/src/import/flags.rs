@@ -21,7 +21,7 @@ pub(super) enum Meaning {
     /// The header of this name.
     Named(&'static str),
     Compressed,
-    Connect(Wish),
+    Connect(ConnectionOption),
     Next,
     Literal,
     /// Ignored: it affects only curl's output or internals.
@@ -32,7 +32,7 @@ pub(super) enum Meaning {
 
 /// How to connect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Wish {
+pub(super) enum ConnectionOption {
     Insecure,
     Http2,
     Location,
@@ -61,10 +61,10 @@ const FLAGS: &[Flag] = &[
     ("json", ' ', true, Json), ("url-query", ' ', true, Query), ("user", 'u', true, User),
     ("oauth2-bearer", ' ', true, Bearer), ("cookie", 'b', true, Cookie), ("user-agent", 'A', true, Named("User-Agent")),
     ("referer", 'e', true, Named("Referer")), ("range", 'r', true, Named("Range")),
-    ("compressed", ' ', false, Compressed), ("insecure", 'k', false, Connect(Wish::Insecure)), ("http2", ' ', false, Connect(Wish::Http2)),
-    ("http2-prior-knowledge", ' ', false, Connect(Wish::Http2)), ("location", 'L', false, Connect(Wish::Location)),
-    ("location-trusted", ' ', false, Connect(Wish::Location)), ("cacert", ' ', true, Connect(Wish::Authorities)), ("cert", 'E', true, Connect(Wish::Certificate)),
-    ("key", ' ', true, Connect(Wish::Key)), ("max-time", 'm', true, Connect(Wish::Patience)), ("connect-to", ' ', true, Connect(Wish::ConnectTo)),
+    ("compressed", ' ', false, Compressed), ("insecure", 'k', false, Connect(ConnectionOption::Insecure)), ("http2", ' ', false, Connect(ConnectionOption::Http2)),
+    ("http2-prior-knowledge", ' ', false, Connect(ConnectionOption::Http2)), ("location", 'L', false, Connect(ConnectionOption::Location)),
+    ("location-trusted", ' ', false, Connect(ConnectionOption::Location)), ("cacert", ' ', true, Connect(ConnectionOption::Authorities)), ("cert", 'E', true, Connect(ConnectionOption::Certificate)),
+    ("key", ' ', true, Connect(ConnectionOption::Key)), ("max-time", 'm', true, Connect(ConnectionOption::Patience)), ("connect-to", ' ', true, Connect(ConnectionOption::ConnectTo)),
     ("next", ':', false, Next), ("globoff", 'g', false, Literal),
     ("basic", ' ', false, Nothing), ("http1.1", ' ', false, Nothing), ("silent", 's', false, Nothing),
     ("show-error", 'S', false, Nothing), ("verbose", 'v', false, Nothing), ("include", 'i', false, Nothing),

@@ -8,7 +8,7 @@ use tally_load::{Endpoint, fetch};
 use tally_plan::{Service, Url};
 use tally_request::{Code, Files, Request, Schema, Scope, Template, Values};
 
-use crate::called;
+use crate::grpc_answer;
 use tally_trial::Problem;
 
 /// How long one answer may take, if other calls have a shorter timeout.
@@ -28,7 +28,7 @@ pub(crate) fn ask(
 ) -> Result<Schema, Problem> {
     let mut told = Err(String::new());
     for version in VERSIONS {
-        let asking = Asking {
+        let asking = BoundLoad {
             service,
             url,
             endpoint,
@@ -64,7 +64,7 @@ impl From<String> for Refusal {
     }
 }
 
-struct Asking<'a> {
+struct BoundLoad<'a> {
     service: &'a Service,
     url: &'a Url,
     endpoint: &'a Endpoint,
@@ -72,7 +72,7 @@ struct Asking<'a> {
     line: String,
 }
 
-impl Asking<'_> {
+impl BoundLoad<'_> {
     /// All files of all services, and what they import.
     fn schema(&self) -> Result<Schema, Refusal> {
         let answer = self.question(&json!({ "listServices": "*" }))?;
@@ -134,12 +134,13 @@ impl Asking<'_> {
         let Some(call) = request.call() else {
             return Err(Refusal::Unknown);
         };
-        match called::code(&answer) {
+        match grpc_answer::code(&answer) {
             Code::OK => {}
             Code::UNIMPLEMENTED => return Err(Refusal::Unknown),
-            code => return Err(format!("{}: {}", code.name(), called::text(&answer)).into()),
+            code => return Err(format!("{}: {}", code.name(), grpc_answer::text(&answer)).into()),
         }
-        let json = called::with_answer(&answer, call, self.scope.timeout, |answer| answer.json().cloned())?;
+        let json =
+            grpc_answer::with_answer(&answer, call, self.scope.timeout, |answer| answer.json().cloned())?;
         let json = json.ok_or_else(|| "its answer cannot be read".to_owned())?;
         match json
             .pointer("/errorResponse/errorMessage")

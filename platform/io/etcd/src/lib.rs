@@ -9,7 +9,7 @@ mod error;
 mod etcd;
 mod lease;
 mod range;
-mod room;
+mod reclaim;
 mod store;
 mod watch;
 

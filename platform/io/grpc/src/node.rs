@@ -83,7 +83,7 @@ impl Node for NodeServer {
         &self,
         request: Request<Streaming<Frame>>,
     ) -> Result<Response<Self::ExchangeStream>, Status> {
-        if !self.streams.is_among(request.metadata()) {
+        if !self.streams.is_authorized(request.metadata()) {
             return Err(Status::unauthenticated(
                 "only members of this platform are heard here",
             ));
@@ -92,7 +92,7 @@ impl Node for NodeServer {
     }
 
     async fn harm(&self, request: Request<HarmRequest>) -> Result<Response<HarmReply>, Status> {
-        if !self.streams.is_among(request.metadata()) {
+        if !self.streams.is_authorized(request.metadata()) {
             return Err(Status::unauthenticated(
                 "only members of this platform can do that",
             ));

@@ -101,7 +101,7 @@ impl Streams {
     }
 
     /// Whether the caller may open a stream: it has the secret, or none is set.
-    pub(crate) fn is_among(&self, told: &MetadataMap) -> bool {
+    pub(crate) fn is_authorized(&self, told: &MetadataMap) -> bool {
         self.shared
             .secret
             .get()

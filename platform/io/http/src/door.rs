@@ -11,10 +11,10 @@ use tally_roles::gateway::{CallId, GatewayCommand, GatewayEvent, Gauge, Response
 use tally_roles::port::PortCommand;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::audience::Audience;
 use crate::journal::Journal;
 use crate::metrics::Metrics;
 use crate::status::StatusSource;
+use crate::subscribers::Subscribers;
 
 /// The gateway's own events, so that nothing is converted.
 pub type DoorEvent = GatewayEvent;
@@ -32,7 +32,7 @@ pub(crate) struct Inner {
     pub(crate) limits: Limits,
     pub(crate) now: Now,
     pub(crate) source: Arc<dyn StatusSource>,
-    pub(crate) audience: Audience,
+    pub(crate) audience: Subscribers,
     pub(crate) journal: Journal,
     pub(crate) metrics: Metrics,
     pub(crate) connections: Arc<Connections>,
@@ -53,7 +53,7 @@ impl fmt::Debug for Door {
 
 /// The gateway cannot be asked: its queue is full, it is gone, or the door is closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Deaf;
+pub(crate) struct GatewayUnavailable;
 
 impl Door {
     /// The handle, and the receiver that the gateway's driver reads. At most `limits.connections` events wait in between;
@@ -64,7 +64,7 @@ impl Door {
             limits,
             now,
             source,
-            audience: Audience::default(),
+            audience: Subscribers::default(),
             journal: Journal::default(),
             metrics: Metrics::default(),
             connections: Arc::default(),
@@ -153,7 +153,7 @@ impl Door {
         key: Option<String>,
         tag: Option<String>,
         work_key: Option<u64>,
-    ) -> Result<Response, Deaf> {
+    ) -> Result<Response, GatewayUnavailable> {
         self.ask(|call| {
             DoorEvent::Submit(Submission {
                 call,
@@ -168,16 +168,16 @@ impl Door {
     }
 
     /// What is known about a request.
-    pub(crate) async fn lookup(&self, id: RequestId) -> Result<Response, Deaf> {
+    pub(crate) async fn lookup(&self, id: RequestId) -> Result<Response, GatewayUnavailable> {
         self.ask(|call| DoorEvent::Lookup { call, id }).await
     }
 
     /// The answer to a request, if it comes before `until`.
-    pub(crate) async fn wait(&self, id: RequestId, until: Instant) -> Result<Response, Deaf> {
+    pub(crate) async fn wait(&self, id: RequestId, until: Instant) -> Result<Response, GatewayUnavailable> {
         self.ask(|call| DoorEvent::Wait { call, id, until }).await
     }
 
-    async fn ask(&self, event: impl FnOnce(CallId) -> DoorEvent) -> Result<Response, Deaf> {
+    async fn ask(&self, event: impl FnOnce(CallId) -> DoorEvent) -> Result<Response, GatewayUnavailable> {
         let id = self.inner.next.fetch_add(1, Ordering::Relaxed);
         let (sender, receiver) = oneshot::channel();
         self.calls().insert(id, sender);
@@ -189,11 +189,11 @@ impl Door {
         if self.closed().is_some() || self.inner.events.try_send(event(id)).is_err() {
             call.done.store(true, Ordering::Relaxed);
             self.calls().remove(&id);
-            return Err(Deaf);
+            return Err(GatewayUnavailable);
         }
         let response = receiver.await;
         call.done.store(true, Ordering::Relaxed);
-        response.map_err(|_| Deaf)
+        response.map_err(|_| GatewayUnavailable)
     }
 }
 

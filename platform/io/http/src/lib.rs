@@ -43,7 +43,6 @@
 //!
 //! Observations of the other roles go to [`Door::observe`], so that `/v1/observations` shows the whole platform.
 
-mod audience;
 mod door;
 mod health;
 mod input;
@@ -57,6 +56,7 @@ mod serve;
 mod status;
 mod streams;
 mod submit;
+mod subscribers;
 mod unread;
 
 pub use door::{Door, DoorEvent, Now};

@@ -13,11 +13,11 @@ use serde_json::json;
 use tally_roles::gateway::Response;
 use tokio_util::sync::CancellationToken;
 
-use crate::audience::Item;
 use crate::problem::Problem;
 use crate::read;
 use crate::routes::App;
 use crate::submit::MOST_TAG;
+use crate::subscribers::Item;
 
 /// Interval of keep-alives on an idle stream.
 const ALIVE: Duration = Duration::from_secs(10);

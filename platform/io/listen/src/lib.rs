@@ -7,7 +7,7 @@ mod exposition;
 #[cfg(feature = "tls")]
 mod secure;
 mod serve;
-mod turn;
+mod timeouts;
 
 pub use exposition::exposition;
 pub use hyper::body::Incoming;

@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tower::Service;
 
-use crate::turn::{Paced, Turn};
+use crate::timeouts::{TimeoutSocket, Turn};
 
 /// How long requests under way may take after shutdown was asked for.
 const GRACE: Duration = Duration::from_secs(5);
@@ -174,7 +174,7 @@ where
     // Small responses must not wait for more data. A socket that cannot do it still works.
     let _best_effort = socket.set_nodelay(true);
     let turn = Turn::new(limits);
-    let io = TokioIo::new(Paced::new(socket, Arc::clone(&turn)));
+    let io = TokioIo::new(TimeoutSocket::new(socket, Arc::clone(&turn)));
     let service = hyper::service::service_fn(move |request: Request<Incoming>| {
         answer(request, service.clone(), ambiguous, Arc::clone(&turn))
     });

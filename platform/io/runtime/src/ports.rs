@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tally_model::{Change, Entry, Precondition, Put};
 use tally_ports::{Cluster, Failure, Joint, MetadataStore, Queue, Source, Watch};
-use tally_roles::port::{PortCommand, PortEvent, Trouble};
+use tally_roles::port::{PortCommand, PortError, PortEvent};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -277,7 +277,7 @@ impl<Q: Queue, M: MetadataStore, C: Cluster, E: Send + 'static> PortRunner<Q, M,
 async fn put_and_send<Q: Queue, M: MetadataStore, C>(
     ports: &Ports<Q, M, C>,
     entry: Entry,
-) -> Result<Put, Trouble> {
+) -> Result<Put, PortError> {
     if let Some(joint) = &ports.joint {
         let put = joint.put_and_send(entry).await;
         return put.map_err(|error| trouble(&*error));
@@ -331,8 +331,8 @@ async fn follow<M: MetadataStore, E>(
     }
 }
 
-fn trouble(error: &(impl Failure + ?Sized)) -> Trouble {
-    Trouble {
+fn trouble(error: &(impl Failure + ?Sized)) -> PortError {
+    PortError {
         transient: error.is_transient(),
         message: error.to_string(),
     }

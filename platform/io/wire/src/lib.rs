@@ -3,11 +3,11 @@
 //! [`encode`] and [`decode`] convert a [`Packet`]; [`services`] is the generated code of the gRPC services. A field beyond its
 //! limit gives an [`Error`] that names it; no input makes the decoder panic or allocate more than it was given.
 
+mod decode;
+mod encode;
 mod error;
-mod inward;
-mod noun;
-mod outward;
 mod set_message;
+mod types;
 
 use prost::Message as _;
 use tally_roles::packet::Packet;
@@ -50,7 +50,7 @@ pub const MAX_PACKET: usize = 1024 * 1024;
 
 /// The bytes of a packet.
 pub fn encode(packet: &Packet) -> Vec<u8> {
-    outward::packet(packet).encode_to_vec()
+    encode::packet(packet).encode_to_vec()
 }
 
 /// Decodes a packet.
@@ -61,5 +61,5 @@ pub fn decode(bytes: &[u8]) -> Result<Packet, Error> {
     if bytes.len() > MAX_PACKET {
         return Err(Error::TooLarge(bytes.len()));
     }
-    inward::packet(proto::Packet::decode(bytes)?)
+    decode::packet(proto::Packet::decode(bytes)?)
 }

@@ -7,9 +7,9 @@ use tally_consensus::{
 use tally_model::{Epoch, Outcome};
 
 use crate::error::Error;
-use crate::noun::{job, set_id, to_job, to_outcome, to_set_id, u8_of};
 use crate::proto;
 use crate::proto::set_message::Body as Wire;
+use crate::types::{job, set_id, to_job, to_outcome, to_set_id, u8_of};
 
 mod pbft;
 

@@ -22,7 +22,7 @@ use tally_model::{
 };
 
 use crate::load::{LOAD_KEY, LOAD_PREFIX, LoadReport};
-use crate::port::{PortCommand, PortEvent, Token, Trouble};
+use crate::port::{PortCommand, PortError, PortEvent, Token};
 use layer::Layer;
 
 /// Where decisions are written, one key per operation.
@@ -240,7 +240,7 @@ impl Autoscaler {
         }
     }
 
-    fn put_done(&mut self, token: Token, answer: &Result<Put, Trouble>, out: &mut Vec<Command>) {
+    fn put_done(&mut self, token: Token, answer: &Result<Put, PortError>, out: &mut Vec<Command>) {
         let written = matches!(answer, Ok(Put::Written(_)));
         for layer in &mut self.layers {
             layer.put_done(token, written);

@@ -33,7 +33,7 @@ pub use keys::{
     lock_holder, lock_key, lock_of, record_key, repair_key,
 };
 use keys::{incarnation_in, next_key, places_key};
-use ledger::Ledger;
+use ledger::StoreWriter;
 use pass::Alarm;
 use pods::{PodBook, Turn};
 use set::Set;
@@ -115,7 +115,7 @@ pub struct Fleet {
     repairs: BTreeMap<NodeId, Asked>,
     drained: BTreeMap<SetId, u64>,
     leaders: BTreeMap<SetId, (u64, Led)>,
-    ledger: Ledger,
+    ledger: StoreWriter,
     pods: PodBook,
     alarm: Alarm,
 }
@@ -155,7 +155,7 @@ impl Fleet {
             repairs: BTreeMap::new(),
             drained: BTreeMap::new(),
             leaders: BTreeMap::new(),
-            ledger: Ledger::default(),
+            ledger: StoreWriter::default(),
             pods: PodBook::default(),
             alarm: Alarm::default(),
         }

@@ -30,7 +30,7 @@ use tally_model::{
 
 pub use interface::{CallId, GatewayCommand, GatewayEvent, Gauge, Response, Submission};
 
-use crate::port::{PortCommand, PortEvent, Token, Trouble};
+use crate::port::{PortCommand, PortError, PortEvent, Token};
 use admission::Admission;
 use collector::{Collected, Collector};
 use ledger::{Ledger, Purpose, respond_all};
@@ -171,7 +171,7 @@ impl Gateway {
         &mut self,
         now: Instant,
         token: Token,
-        result: Result<Option<Versioned>, Trouble>,
+        result: Result<Option<Versioned>, PortError>,
         out: &mut Vec<GatewayCommand>,
     ) {
         match self.ledger.answered(token) {
@@ -200,13 +200,13 @@ impl Gateway {
         &mut self,
         now: Instant,
         id: RequestId,
-        result: Result<Option<Versioned>, Trouble>,
+        result: Result<Option<Versioned>, PortError>,
         out: &mut Vec<GatewayCommand>,
-    ) -> Result<Option<Arc<AnswerMessage>>, Trouble> {
+    ) -> Result<Option<Arc<AnswerMessage>>, PortError> {
         let Some(stored) = result? else {
             return Ok(None);
         };
-        let answer: AnswerMessage = serde_json::from_str(&stored.value).map_err(|error| Trouble {
+        let answer: AnswerMessage = serde_json::from_str(&stored.value).map_err(|error| PortError {
             transient: false,
             message: format!("the stored answer cannot be read: {error}"),
         })?;

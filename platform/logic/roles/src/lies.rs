@@ -12,12 +12,12 @@ use tally_model::{Instant, NodeId, Outcome};
 use crate::packet::Packet;
 
 mod forge;
-mod giant;
+mod oversized;
 /// A replica that can be made to lie.
 pub mod replica;
 
 use forge::forge;
-use giant::giant;
+use oversized::giant;
 
 /// How a member lies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,14 +85,14 @@ impl Told {
 
 /// The nodes that a lying member can impersonate or reach.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Around {
+pub struct Peers {
     /// The number of replicas in its set.
     pub replicas: u64,
     /// A member of another set, if it can reach one.
     pub stranger: Option<NodeId>,
 }
 
-impl Around {
+impl Peers {
     /// A replica of the same set, chosen by the random `word`.
     fn another(&self, from: NodeId, word: u64) -> NodeId {
         match from.set() {
@@ -199,14 +199,7 @@ impl Liar {
     }
 
     /// What is sent in place of a packet. `word` is random; `of_twin` says that the second machine wants to send it.
-    pub fn tell(
-        &mut self,
-        now: Instant,
-        word: u64,
-        truth: Told,
-        of_twin: bool,
-        around: &Around,
-    ) -> Vec<Told> {
+    pub fn tell(&mut self, now: Instant, word: u64, truth: Told, of_twin: bool, around: &Peers) -> Vec<Told> {
         self.count.said += 1;
         let told = self.told(now, word, truth.clone(), of_twin, around);
         let lies = match self.lie {
@@ -235,7 +228,7 @@ impl Liar {
         truth
     }
 
-    fn told(&mut self, now: Instant, word: u64, truth: Told, of_twin: bool, around: &Around) -> Vec<Told> {
+    fn told(&mut self, now: Instant, word: u64, truth: Told, of_twin: bool, around: &Peers) -> Vec<Told> {
         let (from, to) = (truth.from, truth.to);
         let nothing = match self.lie {
             Lie::Mute => true,
@@ -286,7 +279,7 @@ impl Liar {
 
     /// Remembers messages, and now and then replays one: to its original receiver, to another member of the set, or to a member
     /// of another set.
-    fn replay(&mut self, truth: &Told, word: u64, around: &Around) -> Option<Told> {
+    fn replay(&mut self, truth: &Told, word: u64, around: &Peers) -> Option<Told> {
         if self.said.len() == SAID_MAX {
             self.said.remove((word % SAID_MAX as u64) as usize);
         }

@@ -17,7 +17,7 @@ pub const LONG_WAIT: Duration = Duration::from_secs(20);
 
 /// A failed port call.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Trouble {
+pub struct PortError {
     /// Trying again may help.
     pub transient: bool,
     /// For the log.
@@ -132,27 +132,27 @@ pub enum PortCommand {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PortEvent {
     /// Answers [`PortCommand::Send`].
-    Sent(Token, Result<(), Trouble>),
+    Sent(Token, Result<(), PortError>),
     /// Answers [`PortCommand::Receive`].
-    Received(QueueName, Result<Vec<Delivery>, Trouble>),
+    Received(QueueName, Result<Vec<Delivery>, PortError>),
     /// Answers [`PortCommand::Delete`]: how many receipts were stale.
-    Deleted(QueueName, Result<usize, Trouble>),
+    Deleted(QueueName, Result<usize, PortError>),
     /// Answers [`PortCommand::Depth`].
-    Depth(QueueName, Result<Depth, Trouble>),
+    Depth(QueueName, Result<Depth, PortError>),
     /// Answers [`PortCommand::Get`].
-    Got(Token, Result<Option<Versioned>, Trouble>),
+    Got(Token, Result<Option<Versioned>, PortError>),
     /// Answers [`PortCommand::List`]: keys and their values.
-    Listed(Token, Result<Vec<(String, Versioned)>, Trouble>),
+    Listed(Token, Result<Vec<(String, Versioned)>, PortError>),
     /// Answers [`PortCommand::Put`] and [`PortCommand::PutAndSend`].
-    PutDone(Token, Result<Put, Trouble>),
+    PutDone(Token, Result<Put, PortError>),
     /// Answers [`PortCommand::DeleteKey`]: whether the precondition held.
-    KeyDeleted(Token, Result<bool, Trouble>),
+    KeyDeleted(Token, Result<bool, PortError>),
     /// From a watch of the prefix.
     Changed(String, Vec<Change>),
     /// Answers [`PortCommand::CreatePod`], with the pod's name.
-    PodCreated(String, Result<Pod, Trouble>),
+    PodCreated(String, Result<Pod, PortError>),
     /// Answers [`PortCommand::DeletePod`], with the pod's name.
-    PodDeleted(String, Result<(), Trouble>),
+    PodDeleted(String, Result<(), PortError>),
     /// From the pod watch: the pods that changed (all of them the first time). A pod that vanished has phase `Gone`.
     Pods(Vec<Pod>),
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use tally_model::{NodeId, PlatformConfig};
 use tally_process::Error;
 
-use crate::ground::DiskOrder;
+use crate::disk_and_clock::DiskOrder;
 
 /// A secret that only the members of a platform know, and that they need to open streams to each other. Every supervisor
 /// makes a new one. It is passed on through pipes and stored nowhere.

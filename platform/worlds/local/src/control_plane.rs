@@ -23,7 +23,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::announce::{Announcement, announce, die_with_parent, read_config, say};
 use crate::config::{ControlPlaneConfig, PodConfig, cluster_bytes};
-use crate::ground::{Ground, Told};
+use crate::disk_and_clock::{Ground, Told};
 use crate::private::CONTROL_PLANE_LOG;
 
 /// Stream events that may wait.

@@ -11,7 +11,7 @@ use tally_wire::services::{
 };
 use tonic::transport::{Channel, Endpoint};
 
-use crate::GroundFault;
+use crate::DiskOrClockFault;
 
 /// Longest any call may take.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -129,10 +129,10 @@ impl Operator {
     ///
     /// # Errors
     /// As for [`Operator::inject`].
-    pub fn shake(
+    pub fn inject_disk_or_clock(
         &mut self,
         kind: &str,
-        fault: GroundFault,
+        fault: DiskOrClockFault,
         duration: Duration,
     ) -> Result<u32, OperatorError> {
         let settings =

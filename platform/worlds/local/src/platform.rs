@@ -12,9 +12,9 @@ use tally_model::PlatformConfig;
 
 use crate::announce::Announcement;
 use crate::config::SupervisorConfig;
-use crate::made_with::MadeWith;
 use crate::private::{SUPERVISOR_LOG, append_to, create_folder, take_folder};
 use crate::state::State;
+use crate::stored_settings::MadeWith;
 
 /// How long a stopped supervisor may take.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);

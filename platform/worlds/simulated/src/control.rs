@@ -15,7 +15,7 @@ use crate::world_event::{Life, Role, RoleEvent, WorldEvent};
 
 /// A command of any role.
 #[derive(Debug)]
-pub(crate) enum Wish {
+pub(crate) enum RoleRequest {
     Port(PortCommand),
     Observe(Observation),
     Respond(CallId, Response),
@@ -28,7 +28,7 @@ pub(crate) enum Wish {
     Nothing,
 }
 
-impl From<GatewayCommand> for Wish {
+impl From<GatewayCommand> for RoleRequest {
     fn from(command: GatewayCommand) -> Self {
         match command {
             GatewayCommand::Port(command) => Self::Port(command),
@@ -40,7 +40,7 @@ impl From<GatewayCommand> for Wish {
     }
 }
 
-impl From<scheduler::Command> for Wish {
+impl From<scheduler::Command> for RoleRequest {
     fn from(command: scheduler::Command) -> Self {
         match command {
             scheduler::Command::Port(command) => Self::Port(command),
@@ -53,7 +53,7 @@ impl From<scheduler::Command> for Wish {
     }
 }
 
-impl From<fleet::Command> for Wish {
+impl From<fleet::Command> for RoleRequest {
     fn from(command: fleet::Command) -> Self {
         match command {
             fleet::Command::Port(command) => Self::Port(command),
@@ -67,7 +67,7 @@ impl From<fleet::Command> for Wish {
     }
 }
 
-impl From<admin::Command> for Wish {
+impl From<admin::Command> for RoleRequest {
     fn from(command: admin::Command) -> Self {
         match command {
             admin::Command::Port(command) => Self::Port(command),
@@ -82,7 +82,7 @@ impl From<admin::Command> for Wish {
     }
 }
 
-impl From<autoscaler::Command> for Wish {
+impl From<autoscaler::Command> for RoleRequest {
     fn from(command: autoscaler::Command) -> Self {
         match command {
             autoscaler::Command::Port(command) => Self::Port(command),
@@ -185,13 +185,13 @@ impl Control {
     }
 
     /// Collects the scheduler's initial commands. Requests enter with one write if store and queue are `joint`.
-    pub(crate) fn start(&mut self, now: Instant, joint: bool, wishes: &mut Vec<Wish>) {
+    pub(crate) fn start(&mut self, now: Instant, joint: bool, wishes: &mut Vec<RoleRequest>) {
         if joint {
             self.gateway.enter_at_once();
         }
         let now = self.look(now);
         self.scheduler.start(now, &mut self.scheduler_out);
-        wishes.extend(self.scheduler_out.drain(..).map(Wish::from));
+        wishes.extend(self.scheduler_out.drain(..).map(RoleRequest::from));
     }
 
     /// Reads its clock.
@@ -207,7 +207,7 @@ impl Control {
     }
 
     /// Hands an event to its role.
-    pub(crate) fn handle(&mut self, now: Instant, event: RoleEvent, wishes: &mut Vec<Wish>) {
+    pub(crate) fn handle(&mut self, now: Instant, event: RoleEvent, wishes: &mut Vec<RoleRequest>) {
         let now = self.look(now);
         match event {
             RoleEvent::Gateway(event) => {
@@ -237,7 +237,7 @@ impl Control {
     }
 
     /// Wakes a role that is due.
-    pub(crate) fn wake(&mut self, now: Instant, role: Role, wishes: &mut Vec<Wish>) {
+    pub(crate) fn wake(&mut self, now: Instant, role: Role, wishes: &mut Vec<RoleRequest>) {
         let now = self.look(now);
         match role {
             Role::Gateway => turn(&mut self.gateway, now, None, &mut self.gateway_out, wishes),
@@ -272,13 +272,13 @@ fn turn<M: Machine>(
     now: Instant,
     event: Option<M::Event>,
     out: &mut Vec<M::Command>,
-    wishes: &mut Vec<Wish>,
+    wishes: &mut Vec<RoleRequest>,
 ) where
-    Wish: From<M::Command>,
+    RoleRequest: From<M::Command>,
 {
     match event {
         Some(event) => machine.handle(now, event, out),
         None => machine.wake(now, out),
     }
-    wishes.extend(out.drain(..).map(Wish::from));
+    wishes.extend(out.drain(..).map(RoleRequest::from));
 }

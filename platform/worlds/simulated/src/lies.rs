@@ -2,12 +2,12 @@
 //! has to see to that.
 
 use tally_model::NodeId;
-use tally_roles::lies::{Around, Count, Liar, Lie, Told};
+use tally_roles::lies::{Count, Liar, Lie, Peers, Told};
 use tally_roles::packet::Packet;
 use tally_substrate::PodIndex;
 
 use crate::coverage::Sometimes;
-use crate::pods::{PodEvent, Tenant};
+use crate::pods::{PodEvent, PodMachine};
 use crate::world::World;
 
 /// The coverage counter of a lie.
@@ -33,7 +33,7 @@ const fn counts_as(lie: Lie) -> Sometimes {
 #[derive(Debug)]
 pub(crate) struct Lying {
     pub(crate) liar: Liar,
-    pub(crate) twin: Option<Tenant>,
+    pub(crate) twin: Option<PodMachine>,
 }
 
 impl World {
@@ -70,11 +70,11 @@ impl World {
     }
 
     /// A second machine with the same identity and an empty state.
-    fn twin_of(&mut self, index: PodIndex) -> Option<Tenant> {
+    fn twin_of(&mut self, index: PodIndex) -> Option<PodMachine> {
         let life = &self.pods[index.0 as usize];
         let now = self.now + life.ahead;
         let (node, incarnation, keys) = (life.node, life.incarnation, life.keys.clone()?);
-        let mut twin = Tenant::new(&self.config, self.cluster_id, node, incarnation, keys).ok()?;
+        let mut twin = PodMachine::new(&self.config, self.cluster_id, node, incarnation, keys).ok()?;
         let set = node.set()?;
         if let Some(record) = self.records.get(&set).cloned() {
             let event = PodEvent::Packet(NodeId::Control, Packet::Configure(record));
@@ -112,7 +112,7 @@ impl World {
         }
         let word = self.draw();
         let set = self.pods[pod.0 as usize].set;
-        let around = Around {
+        let around = Peers {
             replicas: self.places[set].replicas.len() as u64,
             stranger: self.stranger(set, word >> 16),
         };

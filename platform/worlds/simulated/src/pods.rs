@@ -14,13 +14,13 @@ use crate::world_event::WorldEvent;
 
 /// A command of a pod.
 #[derive(Debug)]
-pub(crate) enum PodWish {
+pub(crate) enum PodRequest {
     Send(NodeId, Packet),
     Observe(Observation),
     Spin(TaskId, Duration),
 }
 
-impl From<WorkerCommand> for PodWish {
+impl From<WorkerCommand> for PodRequest {
     fn from(command: WorkerCommand) -> Self {
         match command {
             WorkerCommand::Send { to, packet } => Self::Send(to, packet),
@@ -30,7 +30,7 @@ impl From<WorkerCommand> for PodWish {
     }
 }
 
-impl From<ReplicaCommand> for PodWish {
+impl From<ReplicaCommand> for PodRequest {
     fn from(command: ReplicaCommand) -> Self {
         match command {
             ReplicaCommand::Send { to, packet } => Self::Send(to, packet),
@@ -41,7 +41,7 @@ impl From<ReplicaCommand> for PodWish {
 
 /// The state machine in a pod.
 #[derive(Debug)]
-pub(crate) enum Tenant {
+pub(crate) enum PodMachine {
     Worker(Box<WorkerRole>),
     Replica(Box<ReplicaRole>),
 }
@@ -71,7 +71,7 @@ impl PodEvent {
     }
 }
 
-impl Tenant {
+impl PodMachine {
     /// Creates the state machine of a node.
     pub(crate) fn new(
         config: &PlatformConfig,
@@ -100,7 +100,13 @@ impl Tenant {
     }
 
     /// Handles one event; the resulting commands go into `wishes`.
-    pub(crate) fn turn(&mut self, now: Instant, event: PodEvent, out: &mut Out, wishes: &mut Vec<PodWish>) {
+    pub(crate) fn turn(
+        &mut self,
+        now: Instant,
+        event: PodEvent,
+        out: &mut Out,
+        wishes: &mut Vec<PodRequest>,
+    ) {
         match self {
             Self::Worker(worker) => {
                 match event {
@@ -118,7 +124,7 @@ impl Tenant {
                     }
                     PodEvent::Wake => worker.wake(now, &mut out.worker),
                 }
-                wishes.extend(out.worker.drain(..).map(PodWish::from));
+                wishes.extend(out.worker.drain(..).map(PodRequest::from));
             }
             Self::Replica(replica) => {
                 match event {
@@ -134,7 +140,7 @@ impl Tenant {
                     PodEvent::SpinDone(_) => {}
                     PodEvent::Wake => replica.wake(now, &mut out.replica),
                 }
-                wishes.extend(out.replica.drain(..).map(PodWish::from));
+                wishes.extend(out.replica.drain(..).map(PodRequest::from));
             }
         }
     }
@@ -174,7 +180,7 @@ pub(crate) struct PodLife {
     /// The index of its set among all sets that ever existed.
     pub(crate) set: usize,
     /// None before it listens and after it is gone.
-    pub(crate) tenant: Option<Tenant>,
+    pub(crate) tenant: Option<PodMachine>,
     pub(crate) public_key: String,
     pub(crate) paused: bool,
     /// Events that came while it was paused.
@@ -200,7 +206,7 @@ impl PodLife {
     /// The next deadline of its machines, by the world's clock.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let twin = self.liar.as_deref().and_then(|lying| lying.twin.as_ref());
-        let deadlines = self.tenant.iter().chain(twin).filter_map(Tenant::deadline);
+        let deadlines = self.tenant.iter().chain(twin).filter_map(PodMachine::deadline);
         deadlines.min().map(|at| at - self.ahead)
     }
 
@@ -243,7 +249,7 @@ pub(crate) fn supported(config: &PlatformConfig) -> Result<(), Unsupported> {
         number: 0,
     };
     let keys = Keys::generate(Suite::Modern, [1; 32]).map_err(|_| Unsupported(config.protocol))?;
-    Tenant::new(config, [0; 16], NodeId::Worker(set), 1, keys).map(drop)
+    PodMachine::new(config, [0; 16], NodeId::Worker(set), 1, keys).map(drop)
 }
 
 /// The present members of a set.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tally_model::{NodeId, QueueName};
-use tally_roles::port::{PortCommand, PortEvent, Trouble};
+use tally_roles::port::{PortCommand, PortError, PortEvent};
 
 use crate::coverage::Sometimes;
 use crate::world::World;
@@ -161,7 +161,7 @@ impl World {
 }
 
 fn failure(command: &PortCommand) -> Option<PortEvent> {
-    let trouble = || Trouble {
+    let trouble = || PortError {
         transient: true,
         message: "the port did not answer in time".to_owned(),
     };

@@ -9,7 +9,7 @@ use tally_model::Instant;
 use tally_substrate::PodIndex;
 
 use crate::costs::Machine;
-use crate::pods::{PodEvent, PodWish};
+use crate::pods::{PodEvent, PodRequest};
 use crate::processors::Processors;
 use crate::world::World;
 use crate::world_event::{Role, RoleEvent, Station, WorldEvent};
@@ -37,7 +37,7 @@ pub(crate) enum Job {
     /// A pod gets an event.
     Turn(PodIndex, PodEvent),
     /// A pod has signed its messages; the flag is set for the twin machine of a liar.
-    Say(PodIndex, Vec<PodWish>, bool),
+    Say(PodIndex, Vec<PodRequest>, bool),
     /// A pod was started, and comes up.
     Start(PodIndex),
 }
@@ -121,7 +121,7 @@ impl World {
     }
 
     /// A pod spends `takes` on signing its messages before it does anything else.
-    pub(crate) fn sign(&mut self, pod: PodIndex, takes: Duration, wishes: Vec<PodWish>, of_twin: bool) {
+    pub(crate) fn sign(&mut self, pod: PodIndex, takes: Duration, wishes: Vec<PodRequest>, of_twin: bool) {
         let Some(shared) = &mut self.shared else { return };
         let job = Job::Say(pod, wishes, of_twin);
         shared

@@ -13,7 +13,7 @@ use tally_substrate::{PodIndex, Transit};
 
 use crate::control::Route;
 use crate::coverage::Sometimes;
-use crate::pods::{PodLife, Tenant};
+use crate::pods::{PodLife, PodMachine};
 use crate::world::World;
 use crate::world_event::{Describe, Life, Probe, RoleEvent, WorldEvent};
 
@@ -347,7 +347,7 @@ impl World {
         };
         let made = keys.map_err(|error| error.to_string()).and_then(|keys| {
             let public_key = keys.public_key().to_string();
-            Tenant::new(&self.config, self.cluster_id, node, incarnation, keys.clone())
+            PodMachine::new(&self.config, self.cluster_id, node, incarnation, keys.clone())
                 .map(|tenant| (tenant, public_key, keys))
                 .map_err(|error| error.to_string())
         });

@@ -3,8 +3,8 @@
 use tally_model::{NodeId, Observation, Step};
 use tally_substrate::PodIndex;
 
-use crate::control::Wish;
-use crate::pods::{PodEvent, PodWish, Tenant};
+use crate::control::RoleRequest;
+use crate::pods::{PodEvent, PodMachine, PodRequest};
 use crate::sharing::{Job, Thread};
 use crate::world::World;
 use crate::world_event::{Role, RoleEvent, Station, WorldEvent};
@@ -104,33 +104,35 @@ impl World {
     }
 
     /// Carries out a role's commands, and schedules its next wake-up.
-    pub(crate) fn obey(&mut self, role: Role, wishes: &mut Vec<Wish>) {
+    pub(crate) fn obey(&mut self, role: Role, wishes: &mut Vec<RoleRequest>) {
         for wish in wishes.drain(..) {
             match wish {
-                Wish::Port(command) => self.ask(role, command),
-                Wish::Observe(observation) => self.observe(observation),
-                Wish::Respond(call, response) => {
+                RoleRequest::Port(command) => self.ask(role, command),
+                RoleRequest::Observe(observation) => self.observe(observation),
+                RoleRequest::Respond(call, response) => {
                     if self.control.calls.remove(&call).is_some() {
                         let at = self.now + self.costs.door;
                         self.agenda.push(at, WorldEvent::Reply(call, response));
                     }
                 }
-                Wish::Publish(answer) => {
+                RoleRequest::Publish(answer) => {
                     let event = crate::clients::ClientEvent::Answer(answer);
                     self.agenda
                         .push(self.now + self.costs.door, WorldEvent::Client(event));
                 }
-                Wish::Route(node, address) => self.route(node, address.as_deref()),
-                Wish::Send(to, packet) => self.send_outward(to, packet),
-                Wish::Enqueued(operation, count) => {
+                RoleRequest::Route(node, address) => self.route(node, address.as_deref()),
+                RoleRequest::Send(to, packet) => self.send_outward(to, packet),
+                RoleRequest::Enqueued(operation, count) => {
                     let event = tally_roles::autoscaler::Event::Enqueued { operation, count };
                     self.note(RoleEvent::Autoscaler(event));
                 }
-                Wish::Probe(node, incarnation, address, timeout) => {
+                RoleRequest::Probe(node, incarnation, address, timeout) => {
                     self.ask_health(node, incarnation, &address, timeout);
                 }
-                Wish::Describe(node, incarnation, address) => self.ask_identity(node, incarnation, address),
-                Wish::Nothing => {}
+                RoleRequest::Describe(node, incarnation, address) => {
+                    self.ask_identity(node, incarnation, address)
+                }
+                RoleRequest::Nothing => {}
             }
         }
         self.arm_role(role);
@@ -245,7 +247,7 @@ impl World {
         self.arm_pod(pod);
     }
 
-    pub(crate) fn turn_of(&mut self, pod: PodIndex, tenant: &mut Tenant, event: PodEvent, of_twin: bool) {
+    pub(crate) fn turn_of(&mut self, pod: PodIndex, tenant: &mut PodMachine, event: PodEvent, of_twin: bool) {
         let now = self.now;
         let life = &mut self.pods[pod.0 as usize];
         self.work.turns += 1;
@@ -269,16 +271,16 @@ impl World {
     pub(crate) fn grant(
         &mut self,
         pod: PodIndex,
-        wishes: &mut Vec<PodWish>,
+        wishes: &mut Vec<PodRequest>,
         leaves: tally_model::Instant,
         of_twin: bool,
     ) {
         let from = self.pods[pod.0 as usize].node;
         for wish in wishes.drain(..) {
             match wish {
-                PodWish::Send(to, packet) => self.say(pod, from, to, packet, leaves, of_twin),
-                PodWish::Observe(observation) => self.observe(observation),
-                PodWish::Spin(task, duration) => {
+                PodRequest::Send(to, packet) => self.say(pod, from, to, packet, leaves, of_twin),
+                PodRequest::Observe(observation) => self.observe(observation),
+                PodRequest::Spin(task, duration) => {
                     self.spins(pod, true);
                     self.agenda
                         .push(self.now + duration, WorldEvent::SpinDone(pod, task));

@@ -13,10 +13,10 @@ use tally_substrate::{Agenda, Cluster, Harms, Link, LinkConditions, PodIndex, Qu
 
 use crate::checker::{Checker, Oracle};
 use crate::clients::Clients;
-use crate::control::{Control, Wish};
+use crate::control::{Control, RoleRequest};
 use crate::costs::Costs;
 use crate::disk::Disk;
-use crate::pods::{Out, Places, PodEvent, PodLife, PodWish};
+use crate::pods::{Out, Places, PodEvent, PodLife, PodRequest};
 use crate::port_faults::{HeldLinks, PortFaults};
 use crate::receivers::Receivers;
 use crate::sharing::Shared;
@@ -115,8 +115,8 @@ pub struct World {
     pub(crate) port_faults: PortFaults,
     /// Messages that were sent and are not visible yet.
     pub(crate) late: usize,
-    pub(crate) wishes: Vec<Wish>,
-    pub(crate) pod_wishes: Vec<PodWish>,
+    pub(crate) wishes: Vec<RoleRequest>,
+    pub(crate) pod_wishes: Vec<PodRequest>,
     pub(crate) pod_out: Out,
     /// The machine that all processes share, if they do.
     pub(crate) shared: Option<Shared>,

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use tally_plan::Url;
 use tally_request::Template;
-use tally_request::import::{Recorded, Wishes};
+use tally_request::import::{ConnectionOptions, Recorded};
 use toml::{Table, Value};
 
 use crate::args::Import;
@@ -15,7 +15,11 @@ use crate::commands::writing::{USUAL, Wrong, connect_to, file, table, text};
 type Pair = (String, Template);
 
 /// The experiment file that sends `requests`, all to one server, in turns.
-pub(super) fn experiment(args: &Import, wishes: &Wishes, requests: &[&Recorded]) -> Result<String, Wrong> {
+pub(super) fn experiment(
+    args: &Import,
+    wishes: &ConnectionOptions,
+    requests: &[&Recorded],
+) -> Result<String, Wrong> {
     // Headers common to all requests are written once.
     let common: Vec<&Pair> = match requests {
         [first, _, ..] => {
@@ -70,7 +74,7 @@ pub(super) fn experiment(args: &Import, wishes: &Wishes, requests: &[&Recorded])
     ])
 }
 
-fn target(origin: &str, common: &[&Pair], wishes: &Wishes) -> Result<Value, Wrong> {
+fn target(origin: &str, common: &[&Pair], wishes: &ConnectionOptions) -> Result<Value, Wrong> {
     let url = Url::parse(origin).map_err(|(problem, help)| (format!("`{origin}`: {problem}"), help))?;
     let mut target = Table::new();
     let mut put = |key: &str, value: Value| drop(target.insert(key.to_owned(), value));

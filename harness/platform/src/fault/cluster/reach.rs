@@ -10,8 +10,8 @@ use tally_cluster::{Operator, PodFact, WORKERS};
 use tally_local::{HarmCount, MemberHarm, harm_member};
 use tally_model::SetRecord;
 
-use super::super::field::{Field, Victim};
 use super::super::member::Members;
+use super::super::victims::{SetSource, Victim};
 use super::Sets;
 use super::place::is_at;
 
@@ -98,7 +98,7 @@ impl ClusterField {
     }
 }
 
-impl Field for ClusterField {
+impl SetSource for ClusterField {
     fn sets(&mut self) -> Result<Vec<SetRecord>, Problem> {
         (self.sets)()
     }

@@ -11,7 +11,7 @@ use tally_model::{
     RequestMessage, SetRecord, Timing, Versioned,
 };
 use tally_roles::gateway::{Gateway, GatewayCommand, GatewayEvent};
-use tally_roles::port::{PortCommand, PortEvent, Trouble};
+use tally_roles::port::{PortCommand, PortError, PortEvent};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
@@ -215,7 +215,7 @@ impl Fake {
             version: 1,
         };
         let broken = *self.broken.lock().unwrap();
-        let trouble = || Trouble {
+        let trouble = || PortError {
             transient: false,
             message: "the disk is on fire".into(),
         };

@@ -9,9 +9,9 @@ use tally_model::Epoch;
 
 use super::{MAX_MEMBERS, at_most, items, texts, to_items, to_outcomes, to_signature, to_votes, vote};
 use crate::error::Error;
-use crate::noun::u8_of;
 use crate::proto;
 use crate::proto::set_message::Body as Wire;
+use crate::types::u8_of;
 
 pub(super) fn body(body: &Body) -> Wire {
     match body {

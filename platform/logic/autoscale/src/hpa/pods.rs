@@ -95,7 +95,7 @@ pub struct Pod {
 
 /// Grace periods of a newly started pod; both are flags of the controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Youth {
+pub struct GracePeriods {
     /// While a pod is younger than this, its samples count only if all of their window lies after it became ready.
     pub cpu_initialization_period: Duration,
     /// An older pod that is not ready counts, unless it became unready within this time of its start: then it never
@@ -103,7 +103,7 @@ pub struct Youth {
     pub initial_readiness_delay: Duration,
 }
 
-impl Default for Youth {
+impl Default for GracePeriods {
     fn default() -> Self {
         Self {
             cpu_initialization_period: Duration::from_mins(5),
@@ -114,7 +114,7 @@ impl Default for Youth {
 
 impl Pod {
     /// How a metric treats this pod. `is_cpu`: the metric is the resource `cpu`, the only one that waits for readiness.
-    pub fn state(&self, is_cpu: bool, now: Instant, youth: &Youth) -> PodState {
+    pub fn state(&self, is_cpu: bool, now: Instant, youth: &GracePeriods) -> PodState {
         if self.deleting || self.phase == Phase::Failed {
             return PodState::Ignored;
         }
@@ -132,7 +132,7 @@ impl Pod {
     }
 
     /// This pod as a metric sees it.
-    pub fn observed(&self, is_cpu: bool, now: Instant, youth: &Youth) -> PodSample {
+    pub fn observed(&self, is_cpu: bool, now: Instant, youth: &GracePeriods) -> PodSample {
         PodSample {
             state: self.state(is_cpu, now, youth),
             usage: self.sample.map(|sample| sample.usage),
@@ -140,7 +140,7 @@ impl Pod {
         }
     }
 
-    fn is_settling(&self, sample: &Sample, now: Instant, youth: &Youth) -> bool {
+    fn is_settling(&self, sample: &Sample, now: Instant, youth: &GracePeriods) -> bool {
         let (Some(ready), Some(started)) = (self.ready, self.started) else {
             return true;
         };

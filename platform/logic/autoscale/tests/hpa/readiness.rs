@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tally_autoscale::hpa::PodState::{self, Counted, Ignored, Missing, Unready};
-use tally_autoscale::hpa::pods::{Phase, Pod, Ready, Sample, Youth};
+use tally_autoscale::hpa::pods::{GracePeriods, Phase, Pod, Ready, Sample};
 
 use crate::at;
 
@@ -35,7 +35,7 @@ type Row = (&'static str, Pod, PodState, PodState);
 
 fn hold(table: &[Row]) {
     for (why, pod, cpu, other) in table {
-        let youth = Youth::default();
+        let youth = GracePeriods::default();
         assert_eq!(pod.state(true, at(NOW), &youth), *cpu, "{why}, CPU");
         assert_eq!(pod.state(false, at(NOW), &youth), *other, "{why}, another metric");
     }
@@ -96,6 +96,6 @@ fn an_unknown_condition_counts() {
         holds: None,
         since: at(NOW - 1_000),
     });
-    let observed = pod.observed(true, at(NOW), &Youth::default());
+    let observed = pod.observed(true, at(NOW), &GracePeriods::default());
     assert_eq!((observed.state, observed.usage), (Counted, Some(1)));
 }

@@ -7,7 +7,7 @@ use tally_model::{Deadline, Instant, NodeId, SetRecord};
 
 use super::early::Early;
 use super::flight::Flight;
-use super::patience::Patience;
+use super::patience::QuorumTimeout;
 use super::{SLOTS, Signer, is_news, resend_after, wrap};
 use crate::Signature;
 use crate::client::{Client, ClientEvent};
@@ -28,7 +28,7 @@ pub(crate) struct CollectClient {
     waiting: VecDeque<Item>,
     flights: BTreeMap<u8, Flight>,
     timestamp: u64,
-    patience: Patience,
+    patience: QuorumTimeout,
     suspected: BTreeMap<NodeId, (u32, Instant)>,
     /// Members that the leader reported as silent, and since when.
     silent: BTreeMap<u8, Instant>,
@@ -41,7 +41,7 @@ pub(crate) struct CollectClient {
 impl CollectClient {
     pub(crate) fn new(seat: Seat) -> Self {
         Self {
-            patience: Patience::new(seat.config.timing.quorum_timeout),
+            patience: QuorumTimeout::new(seat.config.timing.quorum_timeout),
             signer: Signer {
                 seat,
                 effort: Effort::default(),

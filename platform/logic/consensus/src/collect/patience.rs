@@ -17,7 +17,7 @@ pub(super) type Occupant = (u8, u32);
 
 /// The worker's timeout, and what it knows of leaders without a quorum.
 #[derive(Debug)]
-pub(super) struct Patience {
+pub(super) struct QuorumTimeout {
     base: Duration,
     doublings: u32,
     /// A timeout ran out in this epoch, and nothing was certified since.
@@ -26,7 +26,7 @@ pub(super) struct Patience {
     without_quorum: Option<(Occupant, Epoch)>,
 }
 
-impl Patience {
+impl QuorumTimeout {
     pub(super) const fn new(base: Duration) -> Self {
         Self {
             base,
@@ -95,7 +95,7 @@ mod tests {
     /// halve it.
     #[test]
     fn patience_doubles_with_what_achieved_nothing_and_comes_back() {
-        let mut patience = Patience::new(BASE);
+        let mut patience = QuorumTimeout::new(BASE);
         patience.turn(true);
         assert_eq!(patience.timeout(), BASE, "somebody else was replaced");
         patience.give_up();
@@ -118,7 +118,7 @@ mod tests {
     /// A leader that reports no quorum is believed in one epoch only; an answer or a new leader resets that.
     #[test]
     fn a_leader_without_a_quorum_is_believed_once() {
-        let mut patience = Patience::new(BASE);
+        let mut patience = QuorumTimeout::new(BASE);
         assert!(!patience.no_quorum((2, 0), Epoch(5)));
         assert!(!patience.no_quorum((2, 0), Epoch(5)), "the same report again");
         assert!(patience.no_quorum((2, 0), Epoch(6)));

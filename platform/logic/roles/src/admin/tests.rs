@@ -3,7 +3,7 @@
 use tally_model::{Epoch, Operation, Versioned};
 
 use super::*;
-use crate::port::Trouble;
+use crate::port::PortError;
 
 const SET: SetId = SetId {
     operation: Operation::Add,
@@ -120,7 +120,7 @@ impl Bench {
                     if self.bus {
                         self.faults.push(serde_json::from_str(&bodies[0]).unwrap());
                     }
-                    let trouble = Trouble {
+                    let trouble = PortError {
                         transient: true,
                         message: String::new(),
                     };

@@ -89,7 +89,7 @@ impl Bench {
             if key == scale_key(Operation::Add) {
                 written.push(serde_json::from_str::<ScaleTarget>(&value).unwrap().wanted);
             }
-            let trouble = Trouble {
+            let trouble = PortError {
                 transient: true,
                 message: String::new(),
             };
@@ -217,7 +217,7 @@ fn trouble_neither_loses_nor_changes_a_decision() {
     assert_eq!(bench.written(false), [1]);
     bench.depth(101, 20);
     assert_eq!(bench.written(true), [5]);
-    let trouble = Trouble {
+    let trouble = PortError {
         transient: true,
         message: String::new(),
     };

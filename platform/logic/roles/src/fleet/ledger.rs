@@ -9,7 +9,7 @@ use tally_model::{Instant, Precondition, Put, Versioned};
 
 use super::backoff::Backoff;
 use super::pass::Alarm;
-use crate::port::{PortCommand, PortEvent, Token, Trouble};
+use crate::port::{PortCommand, PortError, PortEvent, Token};
 
 /// The desired and the stored state of one key.
 #[derive(Debug, Default)]
@@ -59,13 +59,13 @@ struct Erasure {
 
 /// The fleet's pending and confirmed writes, by key.
 #[derive(Debug, Default)]
-pub(super) struct Ledger {
+pub(super) struct StoreWriter {
     entries: BTreeMap<String, Entry>,
     erasures: BTreeMap<(String, u64), Erasure>,
     tokens: Token,
 }
 
-impl Ledger {
+impl StoreWriter {
     /// Records what the store has at the start.
     pub(super) fn load(&mut self, key: &str, value: &str) {
         let entry = self.entries.entry(key.to_owned()).or_default();
@@ -177,8 +177,8 @@ impl Ledger {
         None
     }
 
-    fn refused() -> Trouble {
-        Trouble {
+    fn refused() -> PortError {
+        PortError {
             transient: true,
             message: "an unconditional write was refused".to_owned(),
         }
@@ -190,7 +190,7 @@ impl Ledger {
         self.entries.values_mut().find(sent)
     }
 
-    fn wrote(&mut self, now: Instant, token: Token, trouble: Option<&Trouble>) {
+    fn wrote(&mut self, now: Instant, token: Token, trouble: Option<&PortError>) {
         let Some(entry) = self.sent(token) else {
             return;
         };
@@ -210,7 +210,7 @@ impl Ledger {
 }
 
 /// Delays the next attempt, depending on the error.
-pub(super) fn postpone(backoff: &mut Backoff, now: Instant, trouble: &Trouble) {
+pub(super) fn postpone(backoff: &mut Backoff, now: Instant, trouble: &PortError) {
     if trouble.transient {
         backoff.fail(now);
     } else {

@@ -3,7 +3,7 @@
 use tally_model::{Deadline, Instant, Observation};
 
 use super::Command;
-use super::ledger::Ledger;
+use super::ledger::StoreWriter;
 use super::pods::PodBook;
 
 /// The earliest time at which another pass has something to do.
@@ -29,7 +29,7 @@ impl Alarm {
 #[derive(Debug)]
 pub(super) struct Pass<'a> {
     pub(super) now: Instant,
-    pub(super) ledger: &'a mut Ledger,
+    pub(super) ledger: &'a mut StoreWriter,
     pub(super) pods: &'a mut PodBook,
     pub(super) alarm: &'a mut Alarm,
     pub(super) out: &'a mut Vec<Command>,

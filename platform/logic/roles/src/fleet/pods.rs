@@ -7,7 +7,7 @@ use tally_model::{Instant, NodeId, Pod, PodPhase, PodSpec, SetId};
 use super::backoff::Backoff;
 use super::ledger::postpone;
 use super::pass::Alarm;
-use crate::port::{PortCommand, Trouble};
+use crate::port::{PortCommand, PortError};
 
 /// A call that is retried until it succeeds.
 #[derive(Clone, Copy, Debug, Default)]
@@ -139,7 +139,7 @@ impl PodBook {
         &mut self,
         now: Instant,
         name: &str,
-        answer: Result<Pod, Trouble>,
+        answer: Result<Pod, PortError>,
     ) -> Option<NodeId> {
         let slot = self.slots.get_mut(name)?;
         match answer {
@@ -159,7 +159,7 @@ impl PodBook {
     }
 
     /// Handles the answer to a deletion.
-    pub(super) fn deleted(&mut self, now: Instant, name: &str, answer: Result<(), Trouble>) {
+    pub(super) fn deleted(&mut self, now: Instant, name: &str, answer: Result<(), PortError>) {
         let Some(slot) = self.slots.get_mut(name) else {
             return;
         };

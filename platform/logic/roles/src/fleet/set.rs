@@ -10,7 +10,7 @@ use super::{Led, lock_holder, lock_key, next_key, places_key, record_key};
 
 /// How far the deletion of a set has got.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Going {
+enum DeletionStage {
     /// Not being deleted yet. If the set is draining, it has waited for its last tasks since this time.
     No(Instant),
     /// Its pods are being deleted.
@@ -24,7 +24,7 @@ enum Going {
 pub(super) struct Set {
     record: SetRecord,
     places: Vec<Place>,
-    going: Going,
+    going: DeletionStage,
     /// Record or incarnations changed since they were last written.
     dirty: bool,
     /// The newest epoch and state that were observed in the store.
@@ -56,7 +56,7 @@ impl Set {
                 ready: None,
             },
             places: incarnations.places(id),
-            going: Going::No(now),
+            going: DeletionStage::No(now),
             dirty: true,
             announced: (Epoch(0), SetState::Starting),
         }
@@ -80,7 +80,7 @@ impl Set {
         }
         let mut set = Self {
             places: all.places(record.id),
-            going: Going::No(now),
+            going: DeletionStage::No(now),
             dirty: false,
             announced: (record.epoch, record.state),
             record,
@@ -105,14 +105,14 @@ impl Set {
     /// True if the pod is a member of this set.
     pub(super) fn keeps(&self, node: NodeId, incarnation: u32) -> bool {
         let mut places = self.places.iter();
-        matches!(self.going, Going::No(_))
+        matches!(self.going, DeletionStage::No(_))
             && places.any(|place| place.node == node && place.incarnation == incarnation)
     }
 
     /// True once the record is deleted for good.
     pub(super) fn is_over(&self, pass: &Pass<'_>) -> bool {
         let id = self.record.id;
-        self.going == Going::Record
+        self.going == DeletionStage::Record
             && pass.ledger.settled(&record_key(id))
             && pass.ledger.settled(&lock_key(id))
     }
@@ -179,7 +179,7 @@ impl Set {
     /// Stops taking new tasks; the set is deleted when it has none left.
     pub(super) fn drain(&mut self, pass: &mut Pass<'_>) {
         self.record.state = SetState::Draining;
-        self.going = Going::No(pass.now);
+        self.going = DeletionStage::No(pass.now);
         self.dirty = true;
         pass.observe(Observation::new(pass.now, Step::DrainStarted).with_set(self.record.id));
     }
@@ -251,7 +251,7 @@ impl Set {
     fn is_locked(&self, plan: &Plan, pass: &mut Pass<'_>) -> bool {
         let id = self.record.id;
         let leads = self.member(NodeId::Replica(id, self.record.leader));
-        match leads.filter(|_| plan.locks && self.dirty && self.going != Going::Record) {
+        match leads.filter(|_| plan.locks && self.dirty && self.going != DeletionStage::Record) {
             Some(leader) => {
                 let (key, holder) = (lock_key(id), lock_holder(leader));
                 // A write of the record that names the current leader may still be under way.
@@ -309,24 +309,24 @@ impl Set {
 
     fn leave(&mut self, drained: bool, plan: &Plan, pass: &mut Pass<'_>) {
         let id = self.record.id;
-        if let Going::No(since) = self.going {
+        if let DeletionStage::No(since) = self.going {
             // A set that was never ready has no tasks to wait for.
             let late = since + plan.drain_timeout;
             if drained || self.record.ready.is_none() || pass.alarm.due(pass.now, late, "drain timeout") {
-                self.going = Going::Pods;
+                self.going = DeletionStage::Pods;
             }
         }
         // The record is deleted only once the next number is stored, so that no number is used twice.
         let may_forget = !pass.pods.any_of(id) && pass.ledger.settled(&next_key(id.operation));
-        if self.going == Going::Pods && may_forget {
-            self.going = Going::Record;
+        if self.going == DeletionStage::Pods && may_forget {
+            self.going = DeletionStage::Record;
             pass.ledger.write(record_key(id), None);
             pass.ledger.write(lock_key(id), None);
         }
     }
 
     fn persist(&mut self, pass: &mut Pass<'_>) {
-        if self.going == Going::Record || !std::mem::take(&mut self.dirty) {
+        if self.going == DeletionStage::Record || !std::mem::take(&mut self.dirty) {
             return;
         }
         let (record, places) = (
@@ -342,7 +342,7 @@ impl Set {
     /// Reports changes once they are stored.
     fn announce(&mut self, pass: &mut Pass<'_>) {
         let current = (self.record.epoch, self.record.state);
-        if self.going == Going::Record
+        if self.going == DeletionStage::Record
             || self.announced == current
             || !pass.ledger.settled(&record_key(self.record.id))
         {

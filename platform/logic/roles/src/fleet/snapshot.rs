@@ -7,7 +7,7 @@ use tally_model::{Change, Operation, SetId, SetRecord};
 use super::keys::{
     DRAINED_PREFIX, FLEET_PREFIX, LEADER_PREFIX, REPAIR_PREFIX, SETS_PREFIX, lock_of, next_of, places_of,
 };
-use super::ledger::Ledger;
+use super::ledger::StoreWriter;
 use super::place::Incarnations;
 use crate::autoscaler::SCALE_PREFIX;
 
@@ -58,7 +58,7 @@ impl Snapshot {
 
     /// Reads the keys that a watch reports. Unreadable ones are deleted: only the fleet writes here, and a set without a
     /// record is useless.
-    pub(super) fn read(&mut self, prefix: &str, changes: Vec<Change>, ledger: &mut Ledger) {
+    pub(super) fn read(&mut self, prefix: &str, changes: Vec<Change>, ledger: &mut StoreWriter) {
         self.missing.remove(prefix);
         if prefix != SETS_PREFIX && prefix != FLEET_PREFIX {
             return;

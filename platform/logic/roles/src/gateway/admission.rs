@@ -14,7 +14,7 @@ use tally_model::{Entry, Instant, Precondition, Put, QueueName, RequestId, Reque
 use super::interface::{CallId, GatewayCommand, Response, Submission};
 use super::ledger::{Ledger, Pending, Purpose, RETRY_AFTER, backoff, respond_all};
 use super::naming::{RequestRecord, body_digest, default_work_key, request_id, request_key, text_digest};
-use crate::port::{PortCommand, Trouble};
+use crate::port::{PortCommand, PortError};
 
 /// The most messages in one send.
 const GROUP: usize = 256;
@@ -182,7 +182,7 @@ impl Admission {
     pub(crate) fn entered(
         &mut self,
         id: RequestId,
-        result: Result<Put, Trouble>,
+        result: Result<Put, PortError>,
         ledger: &mut Ledger,
         out: &mut Vec<GatewayCommand>,
     ) {
@@ -202,7 +202,7 @@ impl Admission {
     pub(crate) fn recorded(
         &mut self,
         id: RequestId,
-        result: Result<Put, Trouble>,
+        result: Result<Put, PortError>,
         ledger: &mut Ledger,
         out: &mut Vec<GatewayCommand>,
     ) {
@@ -264,7 +264,7 @@ impl Admission {
         &mut self,
         now: Instant,
         ids: Vec<RequestId>,
-        result: Result<(), Trouble>,
+        result: Result<(), PortError>,
         ledger: &mut Ledger,
         out: &mut Vec<GatewayCommand>,
     ) {

@@ -12,7 +12,7 @@ use tally_model::{AnswerMessage, Delivery, Instant, Precondition, Put, QueueName
 use super::interface::GatewayCommand;
 use super::ledger::{Ledger, Purpose, backoff};
 use super::naming::answer_key;
-use crate::port::{LONG_WAIT, PortCommand, Trouble};
+use crate::port::{LONG_WAIT, PortCommand, PortError};
 
 /// Messages held at most.
 const HELD: usize = 1024;
@@ -102,7 +102,7 @@ impl Collector {
     pub(crate) fn received(
         &mut self,
         now: Instant,
-        result: Result<Vec<Delivery>, Trouble>,
+        result: Result<Vec<Delivery>, PortError>,
         ledger: &mut Ledger,
         out: &mut Vec<GatewayCommand>,
     ) {
@@ -156,7 +156,7 @@ impl Collector {
         &mut self,
         now: Instant,
         number: u64,
-        result: Result<Put, Trouble>,
+        result: Result<Put, PortError>,
         ledger: &mut Ledger,
     ) -> Option<Collected> {
         let outcome = match result {
@@ -210,7 +210,7 @@ impl Collector {
     }
 
     /// The queue answered a delete.
-    pub(crate) fn deleted(&mut self, now: Instant, result: Result<usize, Trouble>, ledger: &mut Ledger) {
+    pub(crate) fn deleted(&mut self, now: Instant, result: Result<usize, PortError>, ledger: &mut Ledger) {
         let receipts = std::mem::take(&mut self.deleting);
         match result {
             Ok(_) => self.delete_failures = 0,

@@ -7,7 +7,7 @@ use tally_model::{Instant, Limits, RequestId, Timing};
 
 use super::interface::{CallId, GatewayCommand, Gauge, Response};
 use super::recent::Recent;
-use crate::port::{PortCommand, Token, Trouble};
+use crate::port::{PortCommand, PortError, Token};
 
 /// Answers kept in memory.
 const RECENT: usize = 10_000;
@@ -172,7 +172,7 @@ impl Ledger {
     }
 
     /// Counts a failed call, and describes it for the client.
-    pub(crate) fn unavailable(&mut self, trouble: &Trouble) -> Response {
+    pub(crate) fn unavailable(&mut self, trouble: &PortError) -> Response {
         self.gauge.troubles += 1;
         Response::Unavailable {
             retry_after: RETRY_AFTER,

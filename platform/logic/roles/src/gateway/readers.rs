@@ -11,7 +11,7 @@ use tally_model::{AnswerMessage, Instant, RequestId, Versioned};
 use super::interface::{CallId, GatewayCommand, Response};
 use super::ledger::{Ledger, Purpose, RETRY_AFTER, respond_all};
 use super::naming::{answer_key, request_key};
-use crate::port::Trouble;
+use crate::port::PortError;
 
 /// The calls that wait for one answer.
 #[derive(Debug, Default)]
@@ -81,7 +81,7 @@ impl Readers {
         &mut self,
         now: Instant,
         id: RequestId,
-        result: Result<Option<Arc<AnswerMessage>>, Trouble>,
+        result: Result<Option<Arc<AnswerMessage>>, PortError>,
         ledger: &mut Ledger,
         out: &mut Vec<GatewayCommand>,
     ) {
@@ -104,7 +104,7 @@ impl Readers {
         &mut self,
         now: Instant,
         id: RequestId,
-        result: Result<Option<Versioned>, Trouble>,
+        result: Result<Option<Versioned>, PortError>,
         ledger: &mut Ledger,
         out: &mut Vec<GatewayCommand>,
     ) {

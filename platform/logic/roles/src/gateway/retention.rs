@@ -17,7 +17,7 @@ use super::interface::GatewayCommand;
 use super::ledger::{Ledger, Purpose, Stale};
 use super::naming::{RequestRecord, answer_key, request_key};
 use super::sweep::{Page, Sweep};
-use crate::port::{PortCommand, Trouble};
+use crate::port::{PortCommand, PortError};
 
 /// Answers remembered for removal (24 MB); older ones beyond it are left to the sweep.
 const REMEMBERED: usize = 1_000_000;
@@ -85,7 +85,7 @@ impl Retention {
     pub(crate) fn listed(
         &mut self,
         now: Instant,
-        result: Result<Page, Trouble>,
+        result: Result<Page, PortError>,
         admission: &Admission,
         ledger: &mut Ledger,
         out: &mut Vec<GatewayCommand>,
@@ -111,7 +111,7 @@ impl Retention {
         &mut self,
         now: Instant,
         purpose: Purpose,
-        result: Result<Option<Versioned>, Trouble>,
+        result: Result<Option<Versioned>, PortError>,
         admission: &Admission,
         ledger: &mut Ledger,
         out: &mut Vec<GatewayCommand>,
@@ -148,7 +148,7 @@ impl Retention {
         &mut self,
         now: Instant,
         purpose: Purpose,
-        result: Result<bool, Trouble>,
+        result: Result<bool, PortError>,
         admission: &Admission,
         ledger: &mut Ledger,
         out: &mut Vec<GatewayCommand>,

@@ -10,7 +10,7 @@ use rand_chacha::ChaCha8Rng;
 use tally_consensus::{Seat, Unsupported};
 use tally_model::{Deadline, Instant, Machine, NodeId, SetRecord};
 
-use super::{Around, Count, Liar, Lie, Told};
+use super::{Count, Liar, Lie, Peers, Told};
 use crate::packet::Packet;
 use crate::replica::{ReplicaCommand, ReplicaEvent, ReplicaRole};
 
@@ -167,7 +167,7 @@ impl ByzantineReplica {
     /// Passes on the commands of one of the machines, as changed by the liar.
     fn say(&mut self, now: Instant, of_twin: bool, out: &mut Vec<Command>) {
         let replicas = self.record.as_ref().map_or(0, |record| record.replicas.len());
-        let around = Around {
+        let around = Peers {
             replicas: replicas as u64,
             stranger: None,
         };

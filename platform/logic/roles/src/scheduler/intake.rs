@@ -11,7 +11,7 @@ use super::receipts::Receipts;
 use super::requests::{Admitted, Held, Progress};
 use super::sending::Sending;
 use super::{BATCH, Command, Scheduler, delete};
-use crate::port::{LONG_WAIT, PortCommand, Trouble};
+use crate::port::{LONG_WAIT, PortCommand, PortError};
 
 impl Scheduler {
     /// Receives from every queue for which there is room.
@@ -79,7 +79,7 @@ impl Scheduler {
         &mut self,
         now: Instant,
         queue: QueueName,
-        result: Result<Vec<Delivery>, Trouble>,
+        result: Result<Vec<Delivery>, PortError>,
         out: &mut Vec<Command>,
     ) {
         self.receiving[queue.index()] = false;

@@ -4,7 +4,7 @@ use tally_model::{Instant, Operation, QueueName, Receipt, RequestId};
 
 use super::answer::Answer;
 use super::{Command, RETRY, Scheduler, delete};
-use crate::port::{PortCommand, Trouble};
+use crate::port::{PortCommand, PortError};
 
 /// Answers still to be made durable, and sends still to be confirmed, by token.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ impl Scheduler {
         &mut self,
         now: Instant,
         token: u64,
-        result: Result<(), Trouble>,
+        result: Result<(), PortError>,
         out: &mut Vec<Command>,
     ) {
         let Some(mut sending) = self.sending.remove(&token) else {

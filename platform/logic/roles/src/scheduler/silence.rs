@@ -31,17 +31,17 @@ impl Silence {
 impl Scheduler {
     /// A task expired at `set`, one timeout after it was assigned.
     pub(super) fn let_expire(&mut self, now: Instant, set: SetId, out: &mut Vec<Command>) {
-        self.unhelped(now, set, PATIENCE - 1, out);
+        self.rebuild_if_silent(now, set, PATIENCE - 1, out);
     }
 
     /// `set` had no room for a task.
     pub(super) fn turned_away(&mut self, now: Instant, set: SetId, out: &mut Vec<Command>) {
-        self.unhelped(now, set, PATIENCE, out);
+        self.rebuild_if_silent(now, set, PATIENCE, out);
     }
 
     /// Replaces a set that answered nothing for `timeouts` task timeouts: it reports one replica more than the protocol
     /// tolerates, so that the fleet drains the set and makes another.
-    fn unhelped(&mut self, now: Instant, set: SetId, timeouts: u32, out: &mut Vec<Command>) {
+    fn rebuild_if_silent(&mut self, now: Instant, set: SetId, timeouts: u32, out: &mut Vec<Command>) {
         if mutant::is(Mutant::NoJoin) {
             return; // Rebuilding the set would hide this planted bug from the checks.
         }

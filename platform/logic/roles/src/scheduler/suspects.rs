@@ -17,7 +17,7 @@ use super::answer::Answer;
 use super::receipts::Receipts;
 use super::requests::{Admitted, Held, Progress, Requests};
 use super::{BATCH, Command, Scheduler};
-use crate::port::{PortCommand, Trouble};
+use crate::port::{PortCommand, PortError};
 
 /// Prefix of the keys that count the test runs that began and did not end, by request.
 const NOTES: &str = "hearing/";
@@ -145,7 +145,7 @@ impl Scheduler {
     }
 
     /// The store answered the record of the test run.
-    pub(super) fn noted(&mut self, now: Instant, result: Result<Put, Trouble>, out: &mut Vec<Command>) {
+    pub(super) fn noted(&mut self, now: Instant, result: Result<Put, PortError>, out: &mut Vec<Command>) {
         let Some((_, mut suspect)) = self.suspects.noting.take() else {
             return;
         };

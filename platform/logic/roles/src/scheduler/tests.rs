@@ -15,7 +15,7 @@ use tally_model::{
 };
 
 use super::*;
-use crate::port::Trouble;
+use crate::port::PortError;
 use bench::{Bench, deleted};
 
 /// The two independent tasks go out first, the dependent one when both are known, and the answer is theirs folded.
@@ -63,7 +63,7 @@ fn an_inbound_message_outlives_everything_but_its_durable_answer() {
         _ => None,
     });
     assert!(deleted(&commands, QueueName::Inbound).is_empty());
-    let trouble = Trouble {
+    let trouble = PortError {
         transient: true,
         message: "disk".into(),
     };

@@ -17,7 +17,7 @@ use super::faults::{DURATION_MAX, Faults, Kind, is_corrupt};
 use super::keeper::Keeper;
 use super::processes::Processes;
 use crate::config::Secret;
-use crate::ground::GroundFault;
+use crate::disk_and_clock::DiskOrClockFault;
 
 /// How long a process may take to obey a signal.
 const OBEY: Duration = Duration::from_secs(2);
@@ -72,7 +72,7 @@ impl Calls {
     fn ground(
         &self,
         request: &InjectRequest,
-        fault: GroundFault,
+        fault: DiskOrClockFault,
         process: u32,
         until: Instant,
     ) -> Result<(), Status> {
@@ -82,13 +82,13 @@ impl Calls {
             ));
         }
         match fault {
-            GroundFault::Disk(fault) => {
+            DiskOrClockFault::Disk(fault) => {
                 if matches!(fault, DiskFault::PowerLoss { .. }) {
                     self.keeper.hold(until);
                 }
                 self.keeper.disk(fault, until);
             }
-            GroundFault::Clock(millis) => self.keeper.clock(millis, until),
+            DiskOrClockFault::Clock(millis) => self.keeper.clock(millis, until),
         }
         self.faults
             .list_until(&request.kind, &request.pod, process, until);

@@ -15,7 +15,7 @@ use tokio_util::task::TaskTracker;
 use super::process::{Process, signal};
 use crate::announce::Announcement;
 use crate::config::ControlPlaneConfig;
-use crate::ground::{DiskOrder, Told, wall_clock};
+use crate::disk_and_clock::{DiskOrder, Told, wall_clock};
 
 /// After a shorter run the control plane is restarted with growing pauses.
 const SHORT_LIFE: Duration = Duration::from_secs(2);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use tally_consensus::Outgoing;
 use tally_consensus::pbft::{Body, Standing};
+use tally_model::SetRecord;
 
 use super::{Facts, Invariant};
 
@@ -12,9 +13,15 @@ pub struct Recovery {
     learning: BTreeMap<usize, bool>,
     /// The checkpoint from which a copy votes.
     point: BTreeMap<usize, u64>,
+    /// Replicas in the set.
+    size: u32,
 }
 
 impl Invariant for Recovery {
+    fn learn(&mut self, record: &SetRecord) {
+        self.size = record.replicas.len() as u32;
+    }
+
     fn step(&mut self, facts: &Facts<'_>, out: &[Outgoing]) -> Result<(), String> {
         let replica = &facts.copy.replica;
         let learns = replica.standing() == Standing::Learner;
@@ -27,7 +34,7 @@ impl Invariant for Recovery {
                 continue;
             };
             let place = match &**body {
-                Body::PrePrepare(order) if replica.view() % 4 == u32::from(facts.copy.index) => {
+                Body::PrePrepare(order) if replica.view() % self.size == u32::from(facts.copy.index) => {
                     order.sequence
                 }
                 Body::Prepare(vote) => vote.sequence,

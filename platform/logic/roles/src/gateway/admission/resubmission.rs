@@ -12,7 +12,7 @@ use super::super::interface::{GatewayCommand, Response};
 use super::super::ledger::{Ledger, Purpose, RETRY_AFTER};
 use super::super::naming::{RequestRecord, answer_key, request_key, text_digest};
 use super::{Admission, Stage, clash};
-use crate::port::Trouble;
+use crate::port::PortError;
 
 /// The most queries under way about submissions for which there is no room.
 const ASKING: usize = 1024;
@@ -63,7 +63,7 @@ impl Admission {
     pub(crate) fn asked(
         &mut self,
         id: RequestId,
-        result: Result<Option<Versioned>, Trouble>,
+        result: Result<Option<Versioned>, PortError>,
         ledger: &mut Ledger,
         out: &mut Vec<GatewayCommand>,
     ) {
@@ -105,7 +105,7 @@ impl Admission {
         }
         let record = earlier.and_then(|v| serde_json::from_str::<RequestRecord>(&v.value).ok());
         let Some(record) = record else {
-            let trouble = Trouble {
+            let trouble = PortError {
                 transient: true,
                 message: "the record of the request changed meanwhile".into(),
             };
@@ -131,7 +131,7 @@ impl Admission {
     pub(crate) fn replayed(
         &mut self,
         id: RequestId,
-        result: Result<Option<Arc<AnswerMessage>>, Trouble>,
+        result: Result<Option<Arc<AnswerMessage>>, PortError>,
         ledger: &mut Ledger,
         out: &mut Vec<GatewayCommand>,
     ) {

@@ -9,7 +9,7 @@ use tally_model::{
 };
 
 use crate::gateway::{CallId, Gateway, GatewayCommand, GatewayEvent, Response, Submission};
-use crate::port::{PortCommand, PortEvent, Trouble};
+use crate::port::{PortCommand, PortError, PortEvent};
 
 /// The world around one gateway.
 pub(super) struct World {
@@ -209,7 +209,7 @@ impl World {
 
     /// Fails the oldest held command.
     pub(super) fn fail(&mut self, transient: bool) {
-        let trouble = Trouble {
+        let trouble = PortError {
             transient,
             message: "no space".into(),
         };

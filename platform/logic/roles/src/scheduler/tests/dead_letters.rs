@@ -7,7 +7,7 @@ use tally_model::{
 
 use super::bench::{Bench, deleted};
 use super::*;
-use crate::port::Trouble;
+use crate::port::PortError;
 
 fn request() -> String {
     let message = RequestMessage {
@@ -128,7 +128,7 @@ fn a_record_that_was_written_after_all_counts_once() {
     bench.port(PortEvent::PutDone(token, Ok(earlier("1", 3))));
     let (token, value, _) = begun(&mut bench);
     assert_eq!(value, "2");
-    let trouble = Trouble {
+    let trouble = PortError {
         transient: true,
         message: "disk".into(),
     };
@@ -157,7 +157,7 @@ fn a_request_that_ends_its_schedulers_is_given_up() {
     assert_eq!(answers.len(), 1);
     assert!(answers[0].1.contains("error:dead_lettered"), "{}", answers[0].1);
     bench.deliver(QueueName::Dead, request());
-    let trouble = Trouble {
+    let trouble = PortError {
         transient: true,
         message: "disk".into(),
     };
@@ -194,7 +194,7 @@ fn one_request_is_heard_at_a_time() {
             .replace(&RequestId(5).to_string(), &RequestId(6).to_string()),
     );
     assert_eq!(notes(&bench.take()).len(), 0);
-    let trouble = Trouble {
+    let trouble = PortError {
         transient: true,
         message: "disk".into(),
     };

@@ -37,7 +37,7 @@ fn run(
             match command {
                 Command::Port(PortCommand::Send { token, queue, bodies }) => {
                     let taken = bodies.iter().all(|body| takes(queue, body));
-                    let refusal = Trouble {
+                    let refusal = PortError {
                         transient: false,
                         message: "not this".into(),
                     };

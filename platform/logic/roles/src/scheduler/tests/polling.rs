@@ -61,7 +61,7 @@ fn a_failed_look_waits_for_the_next_tick() {
     bench.set(Operation::Add, 0, SetState::Ready);
     bench.pass(RETRY * 3);
     assert_eq!(waits(&mut bench), [Duration::ZERO]);
-    let trouble = Trouble {
+    let trouble = PortError {
         transient: true,
         message: "lost".into(),
     };

@@ -5,12 +5,12 @@ use std::time::Duration;
 use rand::RngExt;
 use tally_model::{Depth, FaultEvent, Precondition, Put, QueueName};
 use tally_roles::fleet;
-use tally_roles::port::{PortCommand, PortEvent, Trouble};
+use tally_roles::port::{PortCommand, PortError, PortEvent};
 
 use super::{Happening, Role, World};
 
-fn trouble() -> Trouble {
-    Trouble {
+fn trouble() -> PortError {
+    PortError {
         transient: true,
         message: "lost".to_owned(),
     }

@@ -21,7 +21,7 @@ const ENDS: usize = 64;
 /// A fault of the control plane's disk or clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum GroundFault {
+pub enum DiskOrClockFault {
     /// Its store's disk fails.
     Disk(DiskFault),
     /// It is restarted with a wall clock that is this many milliseconds ahead; behind, if negative.

@@ -8,21 +8,21 @@ use tally_roles::packet::{Packet, TaskDone};
 
 use crate::error::Error;
 use crate::proto::packet::Kind;
-use crate::{noun, proto, set_message};
+use crate::{proto, set_message, types};
 
 /// Bytes of a certificate: seven members' worth of RSA votes and the longest outcome fit several times.
 const MAX_CERTIFICATE: usize = 32 * 1024;
 
 pub(crate) fn packet(packet: proto::Packet) -> Result<Packet, Error> {
     Ok(match packet.kind.ok_or(Error::Missing("kind"))? {
-        Kind::Configure(record) => Packet::Configure(noun::to_record(record)?),
-        Kind::Assign(task) => Packet::Assign(noun::to_task(task)?),
-        Kind::Busy(task) => Packet::Busy(noun::to_task_id(Some(task))?),
+        Kind::Configure(record) => Packet::Configure(types::to_record(record)?),
+        Kind::Assign(task) => Packet::Assign(types::to_task(task)?),
+        Kind::Busy(task) => Packet::Busy(types::to_task_id(Some(task))?),
         Kind::Done(done) => Packet::Done(Box::new(task_done(done)?)),
-        Kind::Suspect(fault) => Packet::Suspect(noun::to_fault(fault)?),
+        Kind::Suspect(fault) => Packet::Suspect(types::to_fault(fault)?),
         Kind::Led(led) => Packet::Led(Led {
             epoch: Epoch(led.epoch),
-            leader: noun::u8_of(led.leader, "leader")?,
+            leader: types::u8_of(led.leader, "leader")?,
         }),
         Kind::Set(message) => Packet::Set(set_message::to_message(message)?),
     })
@@ -37,11 +37,11 @@ fn task_done(done: proto::TaskDone) -> Result<TaskDone, Error> {
         return Err(Error::OutOfRange("certificate"));
     }
     Ok(TaskDone {
-        job: noun::to_job(done.job)?,
-        outcome: noun::to_outcome(done.outcome)?,
+        job: types::to_job(done.job)?,
+        outcome: types::to_outcome(done.outcome)?,
         certificate: done.certificate,
-        votes: noun::u8_of(done.votes, "votes")?,
-        members: noun::u8_of(done.members, "members")?,
+        votes: types::u8_of(done.votes, "votes")?,
+        members: types::u8_of(done.members, "members")?,
         worked: Duration::from_nanos(done.worked),
         waited: Duration::from_nanos(done.waited),
     })

@@ -130,7 +130,7 @@ fn is_unambiguous(head: &[u8], method: &str) -> bool {
 
 /// A socket with these timeouts.
 #[derive(Debug)]
-pub(crate) struct Paced<S> {
+pub(crate) struct TimeoutSocket<S> {
     socket: S,
     turn: Arc<Turn>,
     reading: Pin<Box<Sleep>>,
@@ -138,7 +138,7 @@ pub(crate) struct Paced<S> {
     stalled: bool,
 }
 
-impl<S> Paced<S> {
+impl<S> TimeoutSocket<S> {
     /// Takes over a socket.
     pub(crate) fn new(socket: S, turn: Arc<Turn>) -> Self {
         let now = Instant::now();
@@ -174,7 +174,7 @@ fn late(message: &'static str) -> io::Error {
     io::Error::new(io::ErrorKind::TimedOut, message)
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Paced<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for TimeoutSocket<S> {
     fn poll_read(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -198,7 +198,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Paced<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Paced<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for TimeoutSocket<S> {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         let result = Pin::new(&mut this.socket).poll_write(cx, bytes);

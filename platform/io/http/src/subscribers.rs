@@ -17,7 +17,7 @@ const OWN_BYTES: usize = 64 << 10;
 
 /// All subscribers. Their number is limited by the number of connections. A slow one uses memory but keeps no other out.
 #[derive(Debug, Default)]
-pub(crate) struct Audience {
+pub(crate) struct Subscribers {
     subscribers: Mutex<Vec<Subscriber>>,
     /// Bytes buffered for all subscribers together.
     waiting: Arc<AtomicUsize>,
@@ -85,7 +85,7 @@ pub(crate) enum Item {
     Lost(u64),
 }
 
-impl Audience {
+impl Subscribers {
     /// Subscribes to the answers of `tag` from now on.
     pub(crate) fn subscribe(&self, tag: String) -> Subscription {
         let mut subscribers = self.subscribers.lock().unwrap_or_else(PoisonError::into_inner);
@@ -173,7 +173,7 @@ mod tests {
     /// For a slow subscriber, the received answers and the reported losses add up to all answers of its tag.
     #[tokio::test]
     async fn nothing_is_lost_without_being_counted() {
-        let audience = Audience::default();
+        let audience = Subscribers::default();
         let mut subscription = audience.subscribe("a".into());
         for _ in 0..BUFFER + 7 {
             audience.publish(&answer("a"));
@@ -190,7 +190,7 @@ mod tests {
     /// Subscribers that do not read block no others: a new one is accepted and gets its answers, within the same memory limit.
     #[tokio::test]
     async fn unread_streams_keep_nobody_out() {
-        let audience = Audience::default();
+        let audience = Subscribers::default();
         let large = AnswerMessage {
             outcome: Outcome::Value("1".repeat(1 << 20)),
             ..answer("a")

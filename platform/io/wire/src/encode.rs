@@ -3,15 +3,15 @@
 use tally_roles::packet::{Packet, TaskDone};
 
 use crate::proto::packet::Kind;
-use crate::{noun, proto, set_message};
+use crate::{proto, set_message, types};
 
 pub(crate) fn packet(packet: &Packet) -> proto::Packet {
     let kind = match packet {
-        Packet::Configure(record) => Kind::Configure(noun::record(record)),
-        Packet::Assign(task) => Kind::Assign(noun::task(task)),
-        Packet::Busy(task) => Kind::Busy(noun::task_id(*task)),
+        Packet::Configure(record) => Kind::Configure(types::record(record)),
+        Packet::Assign(task) => Kind::Assign(types::task(task)),
+        Packet::Busy(task) => Kind::Busy(types::task_id(*task)),
         Packet::Done(done) => Kind::Done(task_done(done)),
-        Packet::Suspect(fault) => Kind::Suspect(noun::fault(fault)),
+        Packet::Suspect(fault) => Kind::Suspect(types::fault(fault)),
         Packet::Led(led) => Kind::Led(proto::Led {
             epoch: led.epoch.0,
             leader: u32::from(led.leader),
@@ -23,7 +23,7 @@ pub(crate) fn packet(packet: &Packet) -> proto::Packet {
 
 fn task_done(done: &TaskDone) -> proto::TaskDone {
     proto::TaskDone {
-        job: Some(noun::job(&done.job)),
+        job: Some(types::job(&done.job)),
         outcome: done.outcome.to_string(),
         certificate: done.certificate.clone(),
         votes: u32::from(done.votes),

@@ -24,7 +24,7 @@ pub struct Victim {
 }
 
 /// The environment in which faults are injected; lists the sets that victims are chosen from.
-pub(crate) trait Field {
+pub(crate) trait SetSource {
     /// The sets as they are now.
     ///
     /// # Errors
