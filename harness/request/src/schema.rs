@@ -79,8 +79,30 @@ impl Files {
     pub fn schema(self) -> Result<Schema, String> {
         let pool = DescriptorPool::from_file_descriptor_set(FileDescriptorSet { file: self.all });
         let pool = pool.map_err(|error| error.to_string())?;
+        // prost-reflect builds a pool with such a map, and panics when a message uses it.
+        if let Some(entry) = pool.all_messages().find(is_malformed_map) {
+            return Err(format!(
+                "the map entry `{}` needs a key that is a whole number, boolean or string as field 1, and one value as field 2",
+                entry.full_name()
+            ));
+        }
         Ok(Schema { pool })
     }
+}
+
+fn is_malformed_map(entry: &MessageDescriptor) -> bool {
+    let single = |number| {
+        entry
+            .get_field(number)
+            .filter(|field| !field.is_list() && !field.is_map())
+    };
+    let is_key = |kind| {
+        !matches!(
+            kind,
+            Kind::Double | Kind::Float | Kind::Bytes | Kind::Message(_) | Kind::Enum(_)
+        )
+    };
+    entry.is_map_entry() && !(single(1).is_some_and(|key| is_key(key.kind())) && single(2).is_some())
 }
 
 impl Schema {

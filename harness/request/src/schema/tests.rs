@@ -166,6 +166,23 @@ fn a_file_of_an_edition_is_read() {
     assert_eq!(bytes[5..], [0x0a, 0]);
 }
 
+/// Some of these bytes are the numbers and types of a map's key and value.
+#[test]
+fn a_damaged_map_is_refused() {
+    let whole = descriptors(true);
+    let mut refused = 0;
+    for (place, byte) in (0..whole.len()).flat_map(|place| [(place, 1), (place, 3)]) {
+        let mut set = whole.clone();
+        set[place] = byte;
+        match Schema::decode(&set).map(|schema| schema.call("shop.Orders/Create")) {
+            Ok(Ok(call)) => drop(call.read(&[0x0a, 0])),
+            Ok(Err(_)) => {}
+            Err(why) => refused += usize::from(why.contains("the map entry")),
+        }
+    }
+    assert!(refused >= 3, "{refused}");
+}
+
 proptest! {
     /// A damaged set is refused, or read as something else.
     #[test]
