@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use aws_sdk_sqs::types::BatchResultErrorEntry;
+use futures::future::try_join_all;
 
 use crate::Error;
 use crate::error::{is_later, short};
@@ -11,7 +12,7 @@ use crate::pacing::{ROUNDS, pause};
 /// Entries of one batch call.
 pub(crate) const ENTRIES: usize = 10;
 /// Concurrent batches of one list.
-pub(crate) const ABREAST: usize = 8;
+const ABREAST: usize = 8;
 
 /// Consecutive ranges of at most [`ENTRIES`] items and at most `limit` bytes together. An item above the limit gets a range
 /// of its own.
@@ -30,6 +31,27 @@ pub(crate) fn cut(sizes: &[usize], limit: usize) -> Vec<Range<usize>> {
         ranges.push(start..sizes.len());
     }
     ranges
+}
+
+/// Calls `batch` for each range of a list, several at a time; returns the entries that failed, by their position in the list.
+pub(crate) async fn in_batches<F>(
+    ranges: &[Range<usize>],
+    batch: impl Fn(Range<usize>) -> F,
+) -> Result<Vec<Failed>, Error>
+where
+    F: Future<Output = Result<Vec<Failed>, Error>>,
+{
+    let mut all = Vec::new();
+    for ranges in ranges.chunks(ABREAST) {
+        let calls: Vec<F> = ranges.iter().cloned().map(&batch).collect();
+        for (range, failed) in ranges.iter().zip(try_join_all(calls).await?) {
+            all.extend(failed.into_iter().map(|entry| Failed {
+                index: range.start + entry.index,
+                ..entry
+            }));
+        }
+    }
+    Ok(all)
 }
 
 /// An entry that failed.

@@ -8,6 +8,7 @@ mod config;
 mod connect;
 mod depth;
 mod error;
+mod group;
 mod pacing;
 mod queue;
 mod receipts;

@@ -1,13 +1,13 @@
 //! Deleting and extending by receipt, in concurrent batches of ten; stale receipts are counted as far as SQS reports them.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use aws_sdk_sqs::types::{ChangeMessageVisibilityBatchRequestEntry, DeleteMessageBatchRequestEntry};
-use futures::future::try_join_all;
 use tally_model::{QueueName, Receipt};
 
 use crate::Error;
-use crate::batch::{ABREAST, ENTRIES, Failed, entries, failures, persist};
+use crate::batch::{Failed, cut, entries, failures, in_batches, persist};
 use crate::error::short;
 use crate::sqs::Inner;
 
@@ -45,30 +45,17 @@ impl Act {
 
 /// Applies the action to all receipts; returns how many SQS reported as stale.
 pub(crate) async fn apply(
-    sqs: &Inner,
+    sqs: &Arc<Inner>,
     queue: QueueName,
-    receipts: &[Receipt],
+    receipts: Vec<Receipt>,
     act: Act,
 ) -> Result<usize, Error> {
-    let mut stale = 0;
-    for batches in receipts.chunks(ENTRIES * ABREAST) {
-        let batches = batches
-            .chunks(ENTRIES)
-            .map(|batch| apply_batch(sqs, queue, batch, act));
-        stale += try_join_all(batches).await?.into_iter().sum::<usize>();
-    }
-    Ok(stale)
-}
-
-async fn apply_batch(sqs: &Inner, queue: QueueName, receipts: &[Receipt], act: Act) -> Result<usize, Error> {
-    let name = sqs.name(queue);
-    let refused = persist(act.call(), name, receipts.len(), |left| async move {
-        match act {
-            Act::Delete => delete(sqs, queue, receipts, left).await,
-            Act::Extend(seconds) => extend(sqs, queue, receipts, left, seconds).await,
-        }
-    })
-    .await?;
+    let (name, shared) = (sqs.name(queue), Arc::clone(sqs));
+    let call = move |receipts| call(Arc::clone(&shared), queue, receipts, act);
+    let refused = match act {
+        Act::Delete => sqs.deletes[queue.index()].join(receipts, call).await?,
+        Act::Extend(_) => call(receipts).await?,
+    };
     let (stale, wrong): (Vec<_>, Vec<_>) = refused
         .into_iter()
         .partition(|entry| STALE.contains(&short(&entry.code)));
@@ -77,6 +64,32 @@ async fn apply_batch(sqs: &Inner, queue: QueueName, receipts: &[Receipt], act: A
     } else {
         Err(entries(act.call(), name, &wrong, false))
     }
+}
+
+/// Returns the receipts that SQS refused for good.
+async fn call(
+    sqs: Arc<Inner>,
+    queue: QueueName,
+    receipts: Vec<Receipt>,
+    act: Act,
+) -> Result<Vec<Failed>, Error> {
+    let (sqs, receipts) = (&*sqs, &receipts);
+    // Receipts have no limit of size.
+    in_batches(&cut(&vec![0; receipts.len()], 0), |range| {
+        let receipts = &receipts[range];
+        persist(
+            act.call(),
+            sqs.name(queue),
+            receipts.len(),
+            move |left| async move {
+                match act {
+                    Act::Delete => delete(sqs, queue, receipts, left).await,
+                    Act::Extend(seconds) => extend(sqs, queue, receipts, left, seconds).await,
+                }
+            },
+        )
+    })
+    .await
 }
 
 async fn delete(

@@ -1,43 +1,47 @@
 //! Sending: concurrent batches under both size limits, until every message is stored.
 
+use std::sync::Arc;
+
 use aws_sdk_sqs::types::SendMessageBatchRequestEntry;
-use futures::future::try_join_all;
 use tally_model::QueueName;
 
 use crate::Error;
-use crate::batch::{ABREAST, Failed, cut, entries, failures, persist};
+use crate::batch::{Failed, cut, entries, failures, in_batches, persist};
 use crate::sqs::Inner;
 
 const CALL: &str = "SendMessageBatch";
 
 /// Stores all messages. After an error some may be stored; sent again they are there twice, which queues allow.
-pub(crate) async fn send(sqs: &Inner, queue: QueueName, bodies: Vec<String>) -> Result<(), Error> {
-    let sizes: Vec<usize> = bodies.iter().map(String::len).collect();
+pub(crate) async fn send(sqs: &Arc<Inner>, queue: QueueName, bodies: Vec<String>) -> Result<(), Error> {
     let limit = sqs.config.message_bytes;
-    if let Some(&bytes) = sizes.iter().find(|&&bytes| bytes > limit) {
+    if let Some(bytes) = bodies.iter().map(String::len).find(|bytes| *bytes > limit) {
         return Err(Error::TooLarge {
             queue: sqs.name(queue).to_owned(),
             bytes,
             limit,
         });
     }
-    for ranges in cut(&sizes, sqs.config.batch_bytes).chunks(ABREAST) {
-        let batches = ranges
-            .iter()
-            .map(|range| send_batch(sqs, queue, &bodies[range.clone()]));
-        try_join_all(batches).await?;
-    }
-    Ok(())
-}
-
-async fn send_batch(sqs: &Inner, queue: QueueName, bodies: &[String]) -> Result<(), Error> {
-    let name = sqs.name(queue);
-    let refused = persist(CALL, name, bodies.len(), |left| attempt(sqs, queue, bodies, left)).await?;
+    let shared = Arc::clone(sqs);
+    let call = move |bodies| store(Arc::clone(&shared), queue, bodies);
+    let refused = sqs.sends[queue.index()].join(bodies, call).await?;
     if refused.is_empty() {
         Ok(())
     } else {
-        Err(entries(CALL, name, &refused, false))
+        Err(entries(CALL, sqs.name(queue), &refused, false))
     }
+}
+
+/// Returns the messages that can never be stored.
+async fn store(sqs: Arc<Inner>, queue: QueueName, bodies: Vec<String>) -> Result<Vec<Failed>, Error> {
+    let sizes: Vec<usize> = bodies.iter().map(String::len).collect();
+    let (sqs, bodies) = (&*sqs, &bodies);
+    in_batches(&cut(&sizes, sqs.config.batch_bytes), |range| {
+        let bodies = &bodies[range];
+        persist(CALL, sqs.name(queue), bodies.len(), move |left| {
+            attempt(sqs, queue, bodies, left)
+        })
+    })
+    .await
 }
 
 async fn attempt(

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use aws_sdk_sqs::Client;
 use aws_sdk_sqs::config::http::HttpResponse;
 use aws_sdk_sqs::error::{ProvideErrorMetadata, SdkError};
-use tally_model::QueueName;
+use tally_model::{QueueName, Receipt};
 use tokio::time::Instant;
 
 use crate::depth::Depths;
+use crate::group::Group;
 use crate::{Error, SqsConfig, connect, setup};
 
 /// The queues of one platform at an SQS service. Clones share connections.
@@ -25,6 +26,9 @@ pub(crate) struct Inner {
     /// When the queues were created or found.
     connected: Instant,
     pub(crate) depths: Depths,
+    /// By [`QueueName::index`].
+    pub(crate) sends: [Group<String>; QueueName::ALL.len()],
+    pub(crate) deletes: [Group<Receipt>; QueueName::ALL.len()],
 }
 
 impl Sqs {
@@ -44,6 +48,8 @@ impl Sqs {
             names,
             connected: Instant::now(),
             depths: Depths::default(),
+            sends: Default::default(),
+            deletes: Default::default(),
         })))
     }
 
