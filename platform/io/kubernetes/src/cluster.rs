@@ -13,9 +13,9 @@ use kube::runtime::wait::{await_condition, conditions::is_pod_running};
 use kube::{Api, Client, Resource};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tally_model::{Pod, PodEvent, PodPhase, PodSpec, Service};
+use tally_model::{Operation, Pod, PodEvent, PodPhase, PodSpec, Service};
 use tally_ports::{BoxSource, Cluster};
-use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{Mutex, OnceCell, OwnedSemaphorePermit, Semaphore};
 
 use crate::Error;
 use crate::labels::{COMPONENT, NODE, PART_OF, PLATFORM};
@@ -52,6 +52,8 @@ pub struct Kubernetes {
     settings: Settings,
     owner: Arc<OnceCell<Option<OwnerReference>>>,
     starting: Arc<Semaphore>,
+    /// By operation. Only one pod of each waits for `starting`, so they take turns, and no layer waits until another has all its pods.
+    turns: Arc<[Mutex<()>; Operation::ALL.len()]>,
 }
 
 impl Debug for Kubernetes {
@@ -70,6 +72,7 @@ impl Kubernetes {
             settings,
             owner: Arc::default(),
             starting: Arc::new(Semaphore::new(STARTING)),
+            turns: Arc::default(),
         }
     }
 
@@ -175,8 +178,11 @@ impl Cluster for Kubernetes {
 
     async fn create_pod(&self, spec: &PodSpec) -> Result<Pod, Error> {
         let wanted = self.settings.template.fill(spec, self.owner().await?);
+        let layer = spec.node.set().map_or(0, |set| set.operation.index());
+        let turn = self.turns[layer].lock().await;
         // The semaphore is never closed, so a permit comes eventually.
         let place = Arc::clone(&self.starting).acquire_owned().await.ok();
+        drop(turn);
         let made = self.create("pod", &spec.name(), &wanted).await?;
         self.until_started(spec.name(), place);
         // An admission plugin may have removed the labels, or the pod may be somebody else's.
