@@ -160,7 +160,7 @@ pub(crate) const ARROWS: &[(&str, &[&str])] = &[
             "tally-trial",
         ],
     ),
-    ("tally-capture", &[]),
+    ("tally-capture", &["tally-expression"]),
     // The checker shares wire types and certificates with the platform, not its evaluator.
     ("tally-check", &["tally-consensus", "tally-capture"]),
     // Output for people and programs.
