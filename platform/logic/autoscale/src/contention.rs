@@ -18,6 +18,10 @@ pub(crate) struct Contention {
     starting: Option<Instant>,
     /// When starts last slowed tasks down.
     slowed: Option<Instant>,
+    /// Since when the present sets have been on trial, and the backlog then.
+    trial: Option<(Instant, u64)>,
+    /// They did not reduce the backlog.
+    is_short: bool,
 }
 
 impl Contention {
@@ -25,21 +29,39 @@ impl Contention {
     const SLOWER: f64 = 1.25;
     /// How long reports after a start still have tasks that it slowed down.
     const SETTLE: Duration = Duration::from_secs(3);
+    /// How long the sets then get to reduce a backlog.
+    const TRIAL: Duration = Duration::from_secs(6);
     /// How long the machine is taken to be full after that.
     const MEMORY: Duration = Duration::from_mins(1);
 
-    pub(crate) fn observe(&mut self, signal: &Signal, service: &ServiceFilter) {
+    pub(crate) fn observe(&mut self, signal: &Signal, backlog: u64, service: &ServiceFilter) {
+        let now = signal.now;
         if signal.starting > 0 {
-            self.starting = Some(signal.now);
+            self.starting = Some(now);
         }
-        if !self.is_starting(signal.now) {
+        let is_crowded = signal.is_crowded(backlog);
+        if self.is_starting(now) {
+            (self.trial, self.is_short) = (None, false);
+            let usual = self.before.service(1.0) + self.before.path();
+            if self.before.is_measured() && service.service(-1.0) + service.path() > Self::SLOWER * usual {
+                self.slowed = Some(now);
+            }
+            return;
+        }
+        // Starts of other layers, and the work on a backlog, slow tasks down as well.
+        if !is_crowded || self.undisturbed(now).is_none() {
             self.before = service.clone();
-        } else if self.before.is_measured()
-            && service.service(-1.0) + service.path()
-                > Self::SLOWER * (self.before.service(1.0) + self.before.path())
-        {
-            self.slowed = Some(signal.now);
         }
+        let (since, then) = *self.trial.get_or_insert((now, backlog));
+        if now.since(since) >= Self::TRIAL {
+            self.is_short = is_crowded && backlog >= then;
+            self.trial = Some((now, backlog));
+        }
+    }
+
+    /// Whether the ready sets have had their time, undisturbed by starts, and a backlog did not shrink.
+    pub(crate) const fn is_short(&self) -> bool {
+        self.is_short
     }
 
     fn is_starting(&self, now: Instant) -> bool {

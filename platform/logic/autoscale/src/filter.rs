@@ -82,7 +82,7 @@ impl LoadFilter {
     /// How much of the trend is left after an interval.
     const FADE: f64 = 0.9;
     /// Variances of what the logarithm and the trend gain per interval.
-    const DRIFT: [f64; 2] = [0.02 * 0.02, 0.005 * 0.005];
+    const DRIFT: [f64; 2] = [0.02 * 0.02, 0.01 * 0.01];
     /// Variances at the start.
     const START: [f64; 2] = [1.0, 0.01];
     /// Weight of the newest count in the dispersion.

@@ -11,13 +11,16 @@ pub mod hpa;
 mod layer_forecast;
 mod observed;
 mod panel;
+mod peak;
 mod policy;
+mod reserve;
 mod rules;
 mod scale_down;
 pub mod service;
 mod signal;
 pub mod station;
 mod strain;
+mod surge;
 
 pub use layer_forecast::LayerForecast;
 pub use panel::{Panel, Verdict};

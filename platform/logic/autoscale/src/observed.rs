@@ -1,11 +1,11 @@
 //! What a policy with a model has learned about its layer.
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
 use tally_model::Instant;
 
 use crate::filter::LoadFilter;
+use crate::peak::Peak;
 use crate::service::{Answered, ServiceFilter};
 use crate::station::Station;
 use crate::{Interval, Rules, Signal};
@@ -16,11 +16,9 @@ pub(crate) struct Observed {
     pub(crate) load: LoadFilter,
     pub(crate) service: ServiceFilter,
     interval: Duration,
-    /// Rates of the intervals of the last minute: end and tasks per second, the larger first.
-    peaks: VecDeque<(Instant, f64)>,
+    /// Rates of the intervals of the last minute, in tasks per second.
+    peaks: Peak<f64>,
     reported: Option<Instant>,
-    /// Arrivals since the newest report, counted from the signals.
-    news: u64,
 }
 
 impl Observed {
@@ -36,9 +34,8 @@ impl Observed {
             load: LoadFilter::new(),
             service: ServiceFilter::new(),
             interval: rules.interval,
-            peaks: VecDeque::new(),
+            peaks: Peak::default(),
             reported: None,
-            news: 0,
         }
     }
 
@@ -47,7 +44,6 @@ impl Observed {
     /// # Errors
     /// Why no decision is possible: the report is unusable, or there has been none for long.
     pub(crate) fn learn(&mut self, signal: &Signal) -> Result<Option<Interval>, String> {
-        self.news = self.news.saturating_add(signal.arrivals);
         if let Some(interval) = signal.usable_interval()? {
             self.take(signal.now, &interval);
             return Ok(Some(interval));
@@ -73,41 +69,19 @@ impl Observed {
             unqueued: interval.response.saturating_sub(interval.waiting).as_secs_f64(),
         });
         let rate = interval.arrivals as f64 / length;
-        while self.peaks.back().is_some_and(|(_, peak)| *peak <= rate) {
-            self.peaks.pop_back();
-        }
-        self.peaks.push_back((now, rate));
-        while self
-            .peaks
-            .front()
-            .is_some_and(|(at, _)| now.since(*at) > Self::PEAK_WINDOW)
-        {
-            self.peaks.pop_front();
-        }
+        self.peaks.add(now, rate, Self::PEAK_WINDOW);
         self.reported = Some(now);
-        self.news = 0;
     }
 
     /// Expected tasks per second after so many intervals, limited by the rates of the last minute.
     pub(crate) fn rate(&self, steps: u32, deviations: f64) -> f64 {
-        let peak = self.peaks.front().map_or(0.0, |(_, peak)| *peak);
+        let peak = self.peaks.largest().unwrap_or(0.0);
         if peak == 0.0 {
             // Nothing came for a minute. The filter works with logarithms, so it cannot say zero itself.
             return 0.0;
         }
         let most = (Self::PEAK_FACTOR * peak).max(1.0);
         self.load.rate(steps, deviations).min(most)
-    }
-
-    /// The rate of a surge that no report contains yet: more tasks came since the last report than chance explains. They
-    /// are taken to have come over at least a quarter of an interval.
-    pub(crate) fn surge(&self, now: Instant) -> Option<f64> {
-        let elapsed = now.since(self.reported?).as_secs_f64();
-        let (news, expected) = (self.news as f64, self.load.rate(0, 0.0) * elapsed);
-        let scatter = (expected * self.load.dispersion().max(1.0)).sqrt();
-        let surprising = news > expected + 4.0 * scatter + 4.0;
-        let over = elapsed.max(self.interval.as_secs_f64() / 4.0);
-        surprising.then(|| (news - news.sqrt()) / over)
     }
 
     /// The queueing model of the layer at this rate, with so many standard deviations added to its service time.

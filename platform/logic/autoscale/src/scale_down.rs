@@ -1,16 +1,16 @@
 //! Limits how fast a policy removes sets: late, in steps, and to zero only after a long time without work.
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
 use tally_model::Instant;
+
+use crate::peak::Peak;
 
 /// Keeps the largest number of sets that was needed within a window, halves it at most every 15 s, and keeps the last set
 /// for a minute without work. Adding sets is not limited.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ScaleDown {
-    /// Numbers that were needed, the largest first. A number is dropped when a later one is at least as large.
-    needed: VecDeque<(Instant, u32)>,
+    needed: Peak<u32>,
     last_down: Option<Instant>,
     last_busy: Option<Instant>,
 }
@@ -33,14 +33,7 @@ impl ScaleDown {
         if busy || self.last_busy.is_none() {
             self.last_busy = Some(now);
         }
-        while self.needed.back().is_some_and(|(_, sets)| *sets <= needed) {
-            self.needed.pop_back();
-        }
-        self.needed.push_back((now, needed));
-        while self.needed.front().is_some_and(|(at, _)| now.since(*at) > window) {
-            self.needed.pop_front();
-        }
-        let most = self.needed.front().map_or(needed, |(_, sets)| *sets);
+        let most = self.needed.add(now, needed, window);
         if most >= wanted {
             return needed.max(wanted);
         }

@@ -8,10 +8,12 @@ use std::time::Duration;
 use crate::contention::Contention;
 use crate::demand::Demand;
 use crate::observed::Observed;
+use crate::peak::Peak;
+use crate::reserve::Reserve;
 use crate::scale_down::ScaleDown;
-use crate::service::ServiceFilter;
 use crate::station::Station;
 use crate::strain::Strain;
+use crate::surge::Surge;
 use crate::{Decision, Policy, Rules, Signal};
 
 /// See the module.
@@ -19,7 +21,13 @@ use crate::{Decision, Policy, Rules, Signal};
 pub struct Kalman {
     rules: Rules,
     observed: Observed,
+    surge: Surge,
+    reserve: Reserve,
+    /// Sets for the expected rate, and how they are removed.
+    steady: u32,
     scale_down: ScaleDown,
+    /// Sets that were needed lately, those for a backlog included.
+    recent: Peak<u32>,
     strain: Strain,
     contention: Contention,
     wanted: u32,
@@ -32,6 +40,8 @@ struct Outlook {
     lead: Duration,
     /// Tasks per second then, on the high side.
     rate: f64,
+    /// The rate of a surge that the filter does not know yet; otherwise 0.
+    surge: f64,
     /// Tasks that will wait then.
     backlog: f64,
     /// Sets are idle beside waiting tasks: what these wait for is not a set.
@@ -39,17 +49,22 @@ struct Outlook {
 }
 
 impl Kalman {
-    /// Standard deviations added to the estimates of rate and service time, so that each is too low in one case of five.
-    /// The load is their product, which is too low in one case of eight if both are as uncertain.
-    const CAUTION: f64 = 0.84;
-    /// Seconds that a backlog may last on a full machine.
-    const SLOW_DRAIN: f64 = 15.0;
+    /// Standard deviations added to the forecast of the rate, and to the estimate of the service time. More of either misses the
+    /// objective less often, and costs more sets.
+    const RATE_CAUTION: f64 = 0.45;
+    const SERVICE_CAUTION: f64 = 0.6;
+    /// How many times `scale-down-after` the sets for a past surge are kept.
+    const RESERVE: u32 = 5;
 
     /// Starts at the minimum.
     pub fn new(rules: Rules) -> Self {
         Self {
             observed: Observed::new(&rules),
+            surge: Surge::default(),
+            reserve: Reserve::default(),
+            steady: rules.min(),
             scale_down: ScaleDown::default(),
+            recent: Peak::default(),
             strain: Strain::default(),
             contention: Contention::default(),
             wanted: rules.min(),
@@ -57,13 +72,12 @@ impl Kalman {
         }
     }
 
-    fn outlook(&self, signal: &Signal, backlog: u64) -> Outlook {
+    fn outlook(&self, signal: &Signal, backlog: u64, surge: f64) -> Outlook {
         let interval = self.rules.interval;
         let start = signal.start_delay.unwrap_or(interval);
         let lead = start.saturating_add(interval.saturating_mul(2));
         let steps = lead.as_secs_f64() / interval.as_secs_f64();
         let steps = (steps.ceil() as u32).min(MOST_STEPS);
-        let surge = self.observed.surge(signal.now).unwrap_or(0.0);
         let service = self.observed.service.service(0.0);
         let mut waiting = backlog as f64 - f64::from(signal.ready);
         for step in 0..steps {
@@ -79,14 +93,17 @@ impl Kalman {
         }
         Outlook {
             lead,
-            rate: self.observed.rate(steps, Self::CAUTION).max(surge),
+            rate: self.observed.rate(steps, Self::RATE_CAUTION),
+            surge,
             backlog: waiting,
             elsewhere: self.strain.is_elsewhere(service),
         }
     }
 
     fn needed(&self, outlook: &Outlook) -> (u32, bool) {
-        let station = self.observed.station(outlook.rate, Self::CAUTION);
+        let station = self
+            .observed
+            .station(outlook.rate.max(outlook.surge), Self::SERVICE_CAUTION);
         let (station, waiting) = if outlook.elsewhere {
             // No number of sets shortens this wait, so they are counted as if there were none.
             (Station { path: 0.0, ..station }, 0.0)
@@ -100,7 +117,7 @@ impl Kalman {
             drain: self
                 .rules
                 .objective
-                .max(self.rules.interval.saturating_mul(2))
+                .max(self.rules.interval.saturating_mul(3))
                 .as_secs_f64(),
         };
         let fewest = demand.fewest(self.rules.min(), self.rules.max());
@@ -108,24 +125,13 @@ impl Kalman {
         (needed, fewest.is_some())
     }
 
-    /// The sets for the present load on a machine where each start costs those that work: none for a trend or a surge, and few for the backlog.
-    fn needed_when_full(&self, service: &ServiceFilter, backlog: u64) -> u32 {
-        let demand = Demand {
-            station: Station {
-                rate: self.observed.rate(0, 0.0),
-                service: service.service(0.0),
-                path: 0.0,
-                // A stalled machine delivers tasks in bunches, whatever the load.
-                arrival_variation: 1.0,
-                service_variation: service.variation(),
-            },
-            objective: self.rules.objective.as_secs_f64(),
-            backlog: backlog as f64,
-            drain: Self::SLOW_DRAIN,
-        };
-        demand
-            .fewest(self.rules.min(), self.rules.max())
-            .unwrap_or(self.rules.max())
+    /// The most sets on a machine where each start costs those that work: enough for the present rate at the undisturbed service time, with
+    /// none for a trend or a backlog. One more is tried only after the others have failed to reduce the backlog.
+    fn most_when_full(&self, signal: &Signal) -> Option<u32> {
+        let service = self.contention.undisturbed(signal.now)?.service(0.0);
+        let busy = (self.observed.rate(0, 0.0) * service).ceil() as u32;
+        let tried = signal.ready + u32::from(self.contention.is_short());
+        Some(busy.max(tried).max(self.wanted))
     }
 
     fn explain(&self, outlook: &Outlook, backlog: u64, needed: u32, enough: bool) -> String {
@@ -136,16 +142,39 @@ impl Kalman {
         };
         format!(
             "{:.1}/s in {:.1} s, service {:.1} ms, depth {backlog}: {needed} needed{short}, {} sets",
-            outlook.rate,
+            outlook.rate.max(outlook.surge),
             outlook.lead.as_secs_f64(),
             self.observed.service.service(0.0) * 1000.0,
             self.wanted
         )
     }
 
-    /// How long sets are kept after they were last needed.
-    fn window(&self, lead: Duration) -> Duration {
-        self.rules.scale_down_after.max(lead.saturating_mul(2))
+    /// How many sets to have if `needed` would be enough now. Sets for the expected rate go late and in steps. Those for a backlog go
+    /// as soon as new ones could have started. Those that a past surge kept busy stay longest.
+    fn keep(&mut self, signal: &Signal, outlook: &Outlook, needed: u32, backlog: u64) -> u32 {
+        let (now, busy) = (signal.now, backlog > 0 || signal.arrivals > 0);
+        let calm = Outlook {
+            surge: 0.0,
+            backlog: 0.0,
+            ..*outlook
+        };
+        let steady = self.needed(&calm).0.min(needed);
+        let after = self.rules.scale_down_after;
+        let window = after.max(outlook.lead.saturating_mul(2));
+        self.steady = self.scale_down.next(now, self.steady, steady, window, busy);
+        let recent = self.recent.add(now, needed, outlook.lead);
+        let past = self.reserve.rate(now, after.saturating_mul(Self::RESERVE));
+        let service = self.contention.undisturbed(now).unwrap_or(&self.observed.service);
+        let reserve = (past * service.service(0.0)).ceil() as u32;
+        // Sets that have been started stay while tasks wait for them.
+        let working = if signal.is_crowded(backlog) {
+            signal.ready
+        } else {
+            0
+        };
+        // Neither starts any.
+        let reserve = reserve.max(working).min(self.wanted);
+        self.rules.clamp(u64::from(self.steady.max(recent).max(reserve)))
     }
 }
 
@@ -160,6 +189,7 @@ impl Policy for Kalman {
     fn start(&mut self, previous: Option<u32>) -> Decision {
         *self = Self::new(self.rules);
         self.wanted = self.rules.clamp(previous.map_or(0, u64::from));
+        self.steady = self.wanted;
         Decision::first(self.wanted, previous)
     }
 
@@ -171,20 +201,23 @@ impl Policy for Kalman {
             Err(reason) => return Decision::hold(self.wanted, &reason),
         };
         self.strain.observe(backlog, signal.ready, interval.as_ref());
-        let outlook = self.outlook(signal, backlog);
+        let load = &self.observed.load;
+        let surge = self
+            .surge
+            .observe(signal.now, signal.arrivals, load, self.rules.interval);
+        self.reserve
+            .observe(signal.now, surge.is_some(), interval.as_ref());
+        let outlook = self.outlook(signal, backlog, surge.unwrap_or(0.0));
         let (needed, enough) = self.needed(&outlook);
-        self.contention.observe(signal, &self.observed.service);
-        let full = self
-            .contention
-            .undisturbed(signal.now)
-            .map(|service| self.needed_when_full(service, backlog));
-        let fewer = full.filter(|fewer| *fewer < needed);
+        self.contention.observe(signal, backlog, &self.observed.service);
+        let fewer = self.most_when_full(signal).filter(|most| *most < needed);
         let (needed, enough) = fewer.map_or((needed, enough), |fewer| (fewer, true));
-        let busy = backlog > 0 || signal.arrivals > 0;
-        let next = self
-            .scale_down
-            .next(signal.now, self.wanted, needed, self.window(outlook.lead), busy);
-        self.wanted = self.rules.clamp(u64::from(next));
+        let needed = if outlook.elsewhere {
+            needed.min(self.wanted)
+        } else {
+            needed
+        };
+        self.wanted = self.keep(signal, &outlook, needed, backlog);
         let why = self.explain(&outlook, backlog, needed, enough);
         Decision::new(
             self.wanted,
