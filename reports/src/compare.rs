@@ -279,6 +279,7 @@ fn common(contestants: &[Contestant]) -> (Result<Vec<Vec<Entry<'_>>>, Unfair>, V
         entries.sort_by(|a, b| (a.asked(), a.nth).cmp(&(b.asked(), b.nth)));
         kept.push(entries);
     }
+    workload::mark_unequal_starts(&mut kept);
     (Ok(kept), notes)
 }
 
@@ -316,7 +317,7 @@ fn arm(contestant: &Contestant, trials: &[Entry<'_>]) -> Arm {
                 plan: entry.plan().to_owned(),
                 verdict: entry.run.report.verdict.clone(),
                 valid: entry.counts(),
-                void: entry.trial.standing().reason(),
+                void: entry.void(),
             })
             .collect(),
         unsafe_answers: (known().count() == trials.len()).then(|| broken.sum()),

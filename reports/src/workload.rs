@@ -70,6 +70,8 @@ pub(crate) fn notes(summary: &WorkloadSummary) -> Vec<String> {
     if summary.autoscaler.is_none() {
         notes.push("No autoscaler scales it, so nobody saw a metric.".to_owned());
     }
+    let errors = summary.metric_errors.iter().take(REASONS);
+    notes.extend(errors.map(|why| format!("The autoscaler could not read its metric: {why}")));
     let undecided = summary.undecided.iter().take(REASONS);
     notes.extend(undecided.map(|why| format!("Your autoscaler did not decide: {why}")));
     notes.extend(

@@ -127,3 +127,28 @@ fn a_void_trial_is_called_void_where_its_times_stand() {
     report.trials[0].generator.valid = false;
     assert!(text(&report, 110, false).contains(told) && markdown(&report).contains(told));
 }
+
+/// An arm that began with more pods has not won: that pair is left out, and the reason is given.
+#[test]
+fn a_trial_that_began_with_other_pods_is_not_compared() {
+    let mut arms = [arm("hpa", 1.0, 6), arm("kalman", 0.4, 6)];
+    let begin = |run: &mut tally_reports::ComparedRun, pods| {
+        run.report.trials[0].workload = Some(tally_capture::WorkloadSummary {
+            sizes: vec![(0, [pods; 3])],
+            ..Default::default()
+        });
+    };
+    for run in arms.iter_mut().flat_map(|arm| &mut arm.runs) {
+        begin(run, 1);
+    }
+    assert_eq!(verdict(&compare(&arms)), (Verdict::Better, 6));
+    begin(&mut arms[1].runs[2], 3);
+    let comparison = compare(&arms);
+    assert_ne!(verdict(&comparison).0, Verdict::Better);
+    assert_eq!(verdict(&comparison).1, 5);
+    let notes = comparison.notes.join("\n");
+    assert!(
+        notes.contains("began with 3 ready pod(s), the first arm with 1"),
+        "{notes}"
+    );
+}

@@ -5,6 +5,7 @@
 
 mod pods;
 mod reaction;
+mod status;
 
 use std::path::Path;
 
@@ -109,6 +110,13 @@ pub struct HpaCondition {
     pub reason: String,
     /// The human-readable message.
     pub message: String,
+}
+
+impl HpaCondition {
+    /// Whether it says that the autoscaler cannot read its metric. `ScalingDisabled` only means that the workload has no pods.
+    pub fn lacks_metric(&self) -> bool {
+        self.kind == "ScalingActive" && self.status == "False" && self.reason != "ScalingDisabled"
+    }
 }
 
 /// A pod's progress through its life cycle.

@@ -48,6 +48,13 @@ pub(crate) fn least(object: &DynamicObject) -> u64 {
         .max(1)
 }
 
+/// The most pods that an autoscaler allows. Only a ScaledObject may leave that out; KEDA's default is 100.
+pub(crate) fn most(object: &DynamicObject) -> u64 {
+    let spec = &object.data["spec"];
+    let most = spec["maxReplicas"].as_u64();
+    most.or(spec["maxReplicaCount"].as_u64()).unwrap_or(100)
+}
+
 /// A copy of an object that can be applied again: without status, uid, version and timestamp.
 pub(crate) fn bare(object: &DynamicObject) -> DynamicObject {
     let mut bare = object.clone();

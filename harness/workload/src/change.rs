@@ -79,6 +79,12 @@ impl Change {
                 ),
             }
         })?;
+        if let Some(field) = dropped("spec", &wanted.data["spec"], &note.ours) {
+            return Err(Problem::input(
+                format!("{} ignores the field `{field}` of the autoscaler", server.context),
+                "check its spelling, and whether this version has it: kubectl explain",
+            ));
+        }
         Ok(Some(Self {
             namespace: namespace.clone(),
             found: found.cloned(),
@@ -95,6 +101,12 @@ impl Change {
             .map_or(Ok(()), |live| api.delete(&live))
     }
 
+    /// Whether the autoscaler is still as [`Self::apply`] left it.
+    pub(crate) fn is_in_place(&self, server: &Server) -> Result<bool, Error> {
+        let live = Autoscalers::new(server, &self.namespace, self.note.kind).get(&self.note.name)?;
+        Ok(live.is_some_and(|live| live.data["spec"] == self.note.ours))
+    }
+
     /// Applies the change; the restore note must be written first.
     pub(crate) fn apply(&self, server: &Server) -> Result<(), Error> {
         if self.note.displaced.is_some() {
@@ -108,6 +120,19 @@ impl Change {
             _ => api.create(&self.wanted),
         }
         .map(drop)
+    }
+}
+
+/// The first field of `written` that the server left out of `stored`, as it does with unknown ones. It also leaves out empty values.
+fn dropped(path: &str, written: &Value, stored: &Value) -> Option<String> {
+    match written {
+        Value::Object(fields) => fields
+            .iter()
+            .find_map(|(key, value)| dropped(&format!("{path}.{key}"), value, &stored[key])),
+        Value::Array(items) => (0..items.len())
+            .find_map(|index| dropped(&format!("{path}[{index}]"), &items[index], &stored[index])),
+        Value::Null => None,
+        _ => (stored.is_null() && written != "").then(|| path.to_owned()),
     }
 }
 
@@ -212,7 +237,7 @@ fn read_patch(text: &str) -> Result<Patch<Value>, Problem> {
     Ok(patch)
 }
 
-/// Reads manifest and patch as far as that needs no cluster.
+/// Reads manifest and patch, and finds the scaling program, as far as that needs no cluster.
 ///
 /// # Errors
 /// What is wrong with them, and what to write.
@@ -223,5 +248,27 @@ pub fn check_files(service: &Service) -> Result<(), Problem> {
     if let Some(file) = &workload.manifest {
         manifest::read(&manifest::text(&service.file(file))?, workload, None)?;
     }
+    scaler::program(service, workload)?;
     workload.patch.as_deref().map(read_patch).transpose().map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_field_that_the_server_drops_is_named() {
+        let stored = json!({ "maxReplicas": 5, "minReplicas": 1, "metrics": [{ "type": "Resource" }] });
+        let lost = |written| dropped("spec", &written, &stored);
+        assert_eq!(
+            lost(json!({ "maxReplicas": 5, "behavior": {}, "a": null, "b": "" })),
+            None
+        );
+        let typo = lost(json!({ "behaviour": { "window": 0 } }));
+        assert_eq!(typo.as_deref(), Some("spec.behaviour.window"));
+        let typo = lost(json!({ "metrics": [{ "typ": "Resource" }] }));
+        assert_eq!(typo.as_deref(), Some("spec.metrics[0].typ"));
+    }
 }

@@ -18,17 +18,17 @@ use tokio::task::AbortHandle;
 
 use crate::change::Change;
 use crate::fault;
-use crate::found::{Found, object};
+use crate::found::{Found, kinds};
 use crate::lock::{self, LeaseLock};
 use crate::pods::selector;
 use crate::restore::{self, RestoreRecord};
 use crate::rights;
 use crate::route::Route;
-use crate::scaler::{PATIENCE, Scaler, bounds};
+use crate::scaler::{self, PATIENCE, Scaler, bounds};
 use crate::server::Server;
 use crate::view::{View, WorkloadState};
 use crate::watch::{self, Makers};
-use crate::{forward, jobs};
+use crate::{forward, jobs, manifest};
 
 /// What pods use, as the metrics API has it.
 const SAMPLES: [&str; 4] = ["metrics.k8s.io", "v1beta1", "PodMetrics", "pods"];
@@ -68,33 +68,26 @@ struct Held {
 }
 
 impl Deployed {
-    /// Locks the workload of `service`, undoes changes left by a killed run, and finds the workload's related objects. `faults`
-    /// are the kinds of the planned faults. Also returns messages for the user.
+    /// Locks the workload of `service`, undoes changes left by a killed run, and finds the workload's related objects.
+    /// Also returns messages for the user.
     ///
     /// # Errors
     /// What is not there, not allowed or cannot be reached, with its remedy; nothing of the trial was changed by then.
     pub fn find(
         service: &Service,
-        faults: &[FaultKind],
+        faults: &[tally_plan::Fault],
         in_cluster: bool,
     ) -> Result<(Self, Vec<String>), Problem> {
         let Some(workload) = &service.workload else {
             return Err(Problem::Setup("no workload is to be tested".to_owned()));
         };
-        let program = workload.scaler.as_deref();
-        let program = program
-            .map(|line| Program::find(line, &service.folder))
-            .transpose();
-        let program = program.map_err(|what| Problem::Input {
-            what,
-            help: "`scaler` is a program beside the experiment, such as ./mine.py".to_owned(),
-        })?;
+        let program = scaler::program(service, workload)?;
         let server = Server::connect(workload)?;
-        let rights = rights::ask(&server, service, workload, faults, in_cluster)?;
+        let rights = rights::ask(&server, service, workload, &kinds(faults), in_cluster)?;
         rights::must_be_there(&rights, &server)?;
-        let object = object(&server, workload)?;
+        // Taking the lock may restore the workload, so it is read afterwards.
         let (lock, put) = LeaseLock::take(&server, &workload.object)?;
-        let found = match Found::of(&server, service, workload, &object, faults, in_cluster) {
+        let found = match Found::of(&server, service, workload, faults, in_cluster) {
             Ok(found) => found,
             Err(problem) => {
                 if let Err(left) = lock.release(&server) {
@@ -103,6 +96,7 @@ impl Deployed {
                 return Err(problem);
             }
         };
+        let object = found.object;
         let deployed = Self {
             program,
             view: Arc::default(),
@@ -134,14 +128,11 @@ impl Deployed {
         let missing = rights.iter().filter(|right| !right.allowed);
         let missing = missing.map(|right| format!("you may not {right}: the report goes without"));
         let changed = deployed.autoscaler.as_ref().filter(|_| deployed.change.is_some());
-        let helm = changed.and_then(|found| found.annotations().get("meta.helm.sh/release-name"));
-        let helm = helm.map(|release| {
-            format!("do not upgrade the Helm release `{release}` meanwhile: that puts its autoscaler back")
-        });
+        let warning = changed.and_then(manifest::may_be_reverted);
         let told = put
             .into_iter()
             .chain(missing)
-            .chain(helm)
+            .chain(warning)
             .chain([deployed.sentence()]);
         let told = told.collect();
         Ok((deployed, told))

@@ -1,12 +1,13 @@
 //! What belongs to a workload, and whether it can be tested.
 
-use kube::ResourceExt;
+use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
 use kube::core::DynamicObject;
-use tally_plan::{FaultKind, Service, Workload};
+use kube::{Api, ResourceExt};
+use tally_plan::{Fault, FaultKind, Service, Workload};
 use tally_service::Problem;
 
-use crate::autoscaler::{Autoscalers, Kind};
+use crate::autoscaler::{Autoscalers, Kind, least, most};
 use crate::change::Change;
 use crate::route::Route;
 use crate::server::Server;
@@ -14,6 +15,8 @@ use crate::{lock, machine, rights, route, watch};
 
 /// What belongs to a workload.
 pub(crate) struct Found {
+    /// The workload itself.
+    pub(crate) object: DynamicObject,
     pub(crate) route: Route,
     pub(crate) autoscaler: Option<DynamicObject>,
     /// The trial's change to the autoscaler.
@@ -28,15 +31,15 @@ impl Found {
         server: &Server,
         service: &Service,
         workload: &Workload,
-        object: &DynamicObject,
-        faults: &[FaultKind],
+        faults: &[Fault],
         in_cluster: bool,
     ) -> Result<Self, Problem> {
+        let object = &object(server, workload)?;
         let autoscaler = autoscaler(server, workload)?;
-        // A rollout keeps pods ready as the workload's own strategy says.
-        if faults.iter().any(|fault| fault.chooses_pods()) {
-            can_be_hurt(workload, object, autoscaler.as_ref())?;
+        for fault in faults {
+            selects_pods(server, workload, object, fault)?;
         }
+        let faults = kinds(faults);
         let route = route::find(
             server,
             service,
@@ -60,10 +63,19 @@ impl Found {
             _ => None,
         };
         let mut change = Change::plan(server, service, workload, maker.as_ref().or(autoscaler.as_ref()))?;
-        if let (Some(change), None) = (&mut change, &autoscaler) {
+        // Without an autoscaler nothing else puts the size back. Nor does an HPA, if KEDA scaled to zero in its place.
+        if let Some(change) = &mut change
+            && (autoscaler.is_none() || change.note.displaced.is_some())
+        {
             change.note.replicas = object.data["spec"]["replicas"].as_u64();
         }
+        // A rollout keeps pods ready as the workload's own strategy says.
+        if faults.iter().any(|fault| fault.chooses_pods()) {
+            let in_trial = change.as_ref().map(|change| &change.wanted);
+            can_be_hurt(workload, object, in_trial.or(autoscaler.as_ref()))?;
+        }
         Ok(Self {
+            object: object.clone(),
             route,
             autoscaler,
             change,
@@ -72,23 +84,69 @@ impl Found {
     }
 }
 
+/// The result of [`check`].
+#[derive(Debug, Default)]
+pub struct Checked {
+    /// What a killed run had left changed, and is put back now.
+    pub put_back: Option<String>,
+    /// The fewest pods with which a trial can begin; none if the service is no workload.
+    pub fewest_pods: Option<u64>,
+}
+
 /// Checks that a trial of `service` could begin, so that no arm of a comparison is refused after others were played. Changes
 /// nothing, except that it undoes and reports changes left by a killed run.
 ///
 /// # Errors
 /// What is not there, not allowed or not taken, with its remedy.
-pub fn check(service: &Service, faults: &[FaultKind], in_cluster: bool) -> Result<Option<String>, Problem> {
+pub fn check(service: &Service, faults: &[Fault], in_cluster: bool) -> Result<Checked, Problem> {
     let Some(workload) = &service.workload else {
-        return Ok(None);
+        return Ok(Checked::default());
     };
     let server = Server::connect(workload)?;
-    rights::must_be_there(
-        &rights::ask(&server, service, workload, faults, in_cluster)?,
-        &server,
-    )?;
-    let object = object(&server, workload)?;
-    let put = lock::clear(&server, &workload.object)?;
-    Found::of(&server, service, workload, &object, faults, in_cluster).map(|_| put)
+    let rights = rights::ask(&server, service, workload, &kinds(faults), in_cluster)?;
+    rights::must_be_there(&rights, &server)?;
+    let put_back = lock::clear(&server, &workload.object)?;
+    let found = Found::of(&server, service, workload, faults, in_cluster)?;
+    let autoscaler = found.change.map(|change| change.wanted).or(found.autoscaler);
+    let fixed = found.object.data["spec"]["replicas"].as_u64();
+    Ok(Checked {
+        put_back,
+        fewest_pods: autoscaler.as_ref().map(least).or(fixed),
+    })
+}
+
+pub(crate) fn kinds(faults: &[Fault]) -> Vec<FaultKind> {
+    faults.iter().map(|fault| fault.kind.clone()).collect()
+}
+
+/// Refuses a `selector` that the API server cannot read, or that matches none of the workload's pods.
+fn selects_pods(
+    server: &Server,
+    workload: &Workload,
+    object: &DynamicObject,
+    fault: &Fault,
+) -> Result<(), Problem> {
+    let whole = workload.object.to_string();
+    let Some(labels) = fault.program.as_ref().filter(|labels| **labels != whole) else {
+        return Ok(());
+    };
+    let api: Api<Pod> = Api::namespaced(server.client.clone(), &workload.object.namespace);
+    let has_pods = |labels: &str| {
+        let list = ListParams::default().labels(labels);
+        let listed = server.call("list pods", api.list_metadata(&list));
+        listed.map(|listed| !listed.items.is_empty())
+    };
+    let own = crate::pods::selector(&object.data["spec"]["selector"]);
+    let why = match has_pods(&format!("{own},{labels}")) {
+        Ok(false) if matches!(has_pods(&own), Ok(true)) => format!("matches no pod of {whole}"),
+        Ok(_) => return Ok(()),
+        Err(error) if error.code() == Some(400) => format!("is refused: {error}"),
+        Err(error) => return Err(Problem::Setup(error.to_string())),
+    };
+    Err(Problem::input(
+        format!("the selector of fault `{}` {why}", fault.name),
+        "write labels such as `app=checkout`: kubectl get pods --show-labels",
+    ))
 }
 
 /// The ScaledObject that made an autoscaler, if one did.
@@ -128,11 +186,8 @@ fn can_be_hurt(
     object: &DynamicObject,
     autoscaler: Option<&DynamicObject>,
 ) -> Result<(), Problem> {
-    let most = match autoscaler {
-        Some(autoscaler) => &autoscaler.data["spec"]["maxReplicas"],
-        None => &object.data["spec"]["replicas"],
-    };
-    let (most, least) = (most.as_u64().unwrap_or(1), u64::from(workload.min_ready));
+    let fixed = object.data["spec"]["replicas"].as_u64().unwrap_or(1);
+    let (most, least) = (autoscaler.map_or(fixed, most), u64::from(workload.min_ready));
     if most > least {
         return Ok(());
     }
@@ -146,7 +201,7 @@ fn can_be_hurt(
 }
 
 /// The workload itself.
-pub(crate) fn object(server: &Server, workload: &Workload) -> Result<DynamicObject, Problem> {
+fn object(server: &Server, workload: &Workload) -> Result<DynamicObject, Problem> {
     let name = &workload.object;
     let api = server.workloads(name);
     let told =
@@ -202,6 +257,26 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+
+    /// The most pods are those of the trial's autoscaler, of either kind, or of the workload itself.
+    #[test]
+    fn a_fault_needs_a_pod_to_spare() {
+        let workload = Workload {
+            min_ready: 2,
+            ..Workload::new(tally_plan::WorkloadName::parse("shop/deployment/a").unwrap())
+        };
+        let object = |kind: &str, spec: Value| -> DynamicObject {
+            let object = json!({ "apiVersion": "a/v1", "kind": kind, "metadata": {}, "spec": spec });
+            serde_json::from_value(object).unwrap()
+        };
+        let two = object("Deployment", json!({ "replicas": 2 }));
+        let with = |kind, spec| can_be_hurt(&workload, &two, Some(&object(kind, spec))).is_ok();
+        assert!(can_be_hurt(&workload, &two, None).is_err());
+        assert!(with("HorizontalPodAutoscaler", json!({ "maxReplicas": 3 })));
+        assert!(!with("HorizontalPodAutoscaler", json!({ "maxReplicas": 2 })));
+        assert!(!with("ScaledObject", json!({ "maxReplicaCount": 2 })));
+        assert!(with("ScaledObject", json!({})));
+    }
 
     /// An autoscaler belongs to the workload if its target's kind, name and group match; the version may be older.
     #[test]

@@ -30,7 +30,7 @@ mod watch;
 
 pub use change::check_files;
 pub use deployed::{Deployed, clean_up};
-pub use found::check;
+pub use found::{Checked, check};
 pub use manifest::{autoscaler_spec, is_of_keda};
 pub use rights::{Right, rights, rights_in_namespace};
 pub use system::Workload;

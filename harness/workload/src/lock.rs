@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use kube::Api;
-use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
+use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::runtime::WatchStreamExt as _;
 use kube::runtime::watcher::watch_object;
 use serde_json::json;
@@ -40,6 +40,8 @@ const LONGEST: usize = 200 << 10;
 pub(crate) struct LeaseLock {
     name: String,
     namespace: String,
+    /// Every write names it, so that none reaches the Lease of a later run.
+    uid: Option<String>,
     renewal: JoinHandle<()>,
 }
 
@@ -94,21 +96,23 @@ impl LeaseLock {
         let lease = fresh(&name);
         let call = || format!("create lease {name}");
         let mut put = None;
-        match server.call(call(), api.create(&PostParams::default(), &lease)) {
-            Ok(_) => {}
+        let lease = match server.call(call(), api.create(&PostParams::default(), &lease)) {
+            Ok(lease) => lease,
             Err(tally_kubernetes::Error::Exists { .. }) => {
                 put = clear(server, workload)?;
                 server
                     .call(call(), api.create(&PostParams::default(), &lease))
-                    .map_err(told)?;
+                    .map_err(told)?
             }
             Err(error) => return Err(told(error)),
-        }
-        let renewal = server.runtime.spawn(renew(api, name.clone()));
+        };
+        let uid = lease.metadata.uid;
+        let renewal = server.runtime.spawn(renew(api, name.clone(), uid.clone()));
         Ok((
             Self {
                 name,
                 namespace,
+                uid,
                 renewal,
             },
             put,
@@ -143,7 +147,7 @@ impl LeaseLock {
     }
 
     fn annotate(&self, server: &Server, key: &str, text: &str) -> Result<(), tally_kubernetes::Error> {
-        let patch = Patch::Merge(json!({ "metadata": { "annotations": { key: text } } }));
+        let patch = Patch::Merge(json!({ "metadata": { "uid": self.uid, "annotations": { key: text } } }));
         let (api, parameters) = (api(server, &self.namespace), PatchParams::default());
         let written = server.call("write the note", api.patch(&self.name, &parameters, &patch));
         written.map(|_| ())
@@ -155,7 +159,7 @@ impl LeaseLock {
     /// If the Lease cannot be deleted.
     pub(crate) fn release(self, server: &Server) -> Result<(), String> {
         self.renewal.abort();
-        delete(server, &self.namespace, &self.name)
+        delete(server, &self.namespace, &self.name, self.uid)
     }
 
     /// Stops renewing the Lease and leaves it, with its note, for the next run.
@@ -164,8 +168,15 @@ impl LeaseLock {
     }
 }
 
-fn delete(server: &Server, namespace: &str, name: &str) -> Result<(), String> {
-    let (api, parameters) = (api(server, namespace), DeleteParams::default());
+fn delete(server: &Server, namespace: &str, name: &str, uid: Option<String>) -> Result<(), String> {
+    let only = Preconditions {
+        uid,
+        resource_version: None,
+    };
+    let (api, parameters) = (
+        api(server, namespace),
+        DeleteParams::default().preconditions(only),
+    );
     match server.call(format!("delete lease {name}"), api.delete(name, &parameters)) {
         Ok(_) => Ok(()),
         Err(error) if error.code() == Some(404) => Ok(()),
@@ -200,6 +211,17 @@ pub(crate) fn clear(server: &Server, workload: &WorkloadName) -> Result<Option<S
             "{workload} is tested by another run ({holder}): wait until that has ended"
         )));
     }
+    // Of two runs that find the same dead holder, only one may restore: the version lets only the first write through.
+    let claim = Patch::Merge(json!({
+        "metadata": { "resourceVersion": lease.metadata.resource_version },
+        "spec": { "holderIdentity": own(), "renewTime": MicroTime(Timestamp::now()) },
+    }));
+    server
+        .call(
+            format!("take over lease {name}"),
+            api.patch(&name, &PatchParams::default(), &claim),
+        )
+        .map_err(|error| Problem::Setup(format!("{workload} cannot be held: {error}")))?;
     let notes = lease.metadata.annotations.unwrap_or_default();
     let put = match notes
         .get(NOTE)
@@ -214,7 +236,7 @@ pub(crate) fn clear(server: &Server, workload: &WorkloadName) -> Result<Option<S
         }
     };
     let started = start(notes.get(DOWN).map_or("", String::as_str), docker::start)?;
-    delete(server, namespace, &name).map_err(Problem::Setup)?;
+    delete(server, namespace, &name, lease.metadata.uid).map_err(Problem::Setup)?;
     let told: Vec<String> = put.into_iter().chain(started).collect();
     Ok((!told.is_empty()).then(|| told.join("; ")))
 }
@@ -266,10 +288,12 @@ fn fresh(name: &str) -> Lease {
     }
 }
 
-async fn renew(api: Api<Lease>, name: String) {
+async fn renew(api: Api<Lease>, name: String, uid: Option<String>) {
     loop {
         tokio::time::sleep(RENEW).await;
-        let patch = Patch::Merge(json!({ "spec": { "renewTime": MicroTime(Timestamp::now()) } }));
+        let patch = Patch::Merge(
+            json!({ "metadata": { "uid": uid }, "spec": { "renewTime": MicroTime(Timestamp::now()) } }),
+        );
         if let Err(error) = api.patch(&name, &PatchParams::default(), &patch).await {
             tracing::warn!(name, %error, "a lease was not renewed");
         }

@@ -179,6 +179,19 @@ pub(crate) fn owner(found: &DynamicObject) -> Option<(String, String)> {
     })
 }
 
+/// A warning if a tool may undo a change to an object. Argo CD can mark its objects with a label that other tools use too.
+pub(crate) fn may_be_reverted(found: &DynamicObject) -> Option<String> {
+    if let Some(release) = found.annotations().get("meta.helm.sh/release-name") {
+        return Some(format!(
+            "do not upgrade the Helm release `{release}` meanwhile: that puts its autoscaler back"
+        ));
+    }
+    let application = found.labels().get("app.kubernetes.io/instance")?;
+    Some(format!(
+        "if `{application}` is an application of Argo CD, turn its `selfHeal` off: that puts its autoscaler back"
+    ))
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -201,6 +214,17 @@ spec:
         let found = json!({ "metadata": { "name": "checkout" } });
         let found = serde_json::from_value(found).unwrap();
         read(text, &workload, Some(&found)).map_err(|problem| problem.to_string())
+    }
+
+    #[test]
+    fn tools_that_may_revert_a_change_are_named() {
+        let warning =
+            |metadata| may_be_reverted(&serde_json::from_value(json!({ "metadata": metadata })).unwrap());
+        let helm = warning(json!({ "annotations": { "meta.helm.sh/release-name": "shop" } }));
+        assert!(helm.is_some_and(|text| text.contains("Helm release `shop`")));
+        let argo = warning(json!({ "labels": { "app.kubernetes.io/instance": "shop" } }));
+        assert!(argo.is_some_and(|text| text.contains("Argo CD")));
+        assert_eq!(warning(json!({})), None);
     }
 
     /// Only another form of the workload's own autoscaler is taken; everything else is named with its remedy.

@@ -40,8 +40,11 @@ impl Deployed {
             let rests = self
                 .view
                 .wait(POLL_INTERVAL, |now| unrest(now).is_none().then_some(()));
-            if rests.is_some() || called_off() {
+            if called_off() {
                 return Ok(());
+            }
+            if rests.is_some() {
+                return self.must_be_in_place();
             }
             let why = self.view.with(|now| unrest(now)).unwrap_or_default();
             if began.elapsed() > MADE && self.view.with(|now| now.lacks_autoscaler()) {
@@ -60,6 +63,19 @@ impl Deployed {
                 tell(&format!("waiting until {} rests: {why}", self.workload.object));
                 told = why;
             }
+        }
+    }
+
+    /// The record of a trial shows only changes after its start, so an autoscaler that was put back before would be measured unnoticed.
+    fn must_be_in_place(&self) -> Result<(), Problem> {
+        let Some(change) = &self.change else { return Ok(()) };
+        match change.is_in_place(&self.server) {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(Problem::Setup(format!(
+                "the autoscaler of {} was changed again before the load began: pause whatever manages it",
+                self.workload.object
+            ))),
+            Err(error) => Err(Problem::Setup(error.to_string())),
         }
     }
 

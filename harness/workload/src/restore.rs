@@ -22,7 +22,7 @@ pub(crate) struct RestoreRecord {
     /// The labels and annotations that the trial gives it.
     #[serde(default)]
     pub(crate) metadata: Option<ObjectMeta>,
-    /// The pods of a workload that had no autoscaler.
+    /// The size to put back, where no autoscaler would do that.
     #[serde(default)]
     pub(crate) replicas: Option<u64>,
     /// The autoscaler of the other kind that is deleted to make room for it.

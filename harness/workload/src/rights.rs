@@ -40,8 +40,8 @@ struct Uses {
     url: bool,
     in_cluster: bool,
     keda: bool,
-    /// The workload gets an autoscaler and had none, so its size has to be put back.
-    first_autoscaler: bool,
+    /// The workload gets a first autoscaler or one of the other kind, so its size has to be put back.
+    restores_size: bool,
 }
 
 /// All rights that a trial needs, not yet checked. `faults` are the kinds of its faults.
@@ -72,7 +72,7 @@ fn needed(workload: &Workload, faults: &[FaultKind], uses: Uses) -> Vec<Right> {
     }
     needed.extend(crate::fault::rights(faults, kind));
     needed.extend(of_options(workload, uses));
-    if workload.scaler.is_some() || workload.recreate_autoscaler || uses.first_autoscaler {
+    if workload.scaler.is_some() || workload.recreate_autoscaler || uses.restores_size {
         let scale = if kind == "deployments" {
             "deployments/scale"
         } else {
@@ -176,14 +176,14 @@ pub(crate) fn ask(
     faults: &[FaultKind],
     in_cluster: bool,
 ) -> Result<Vec<Right>, Problem> {
-    let first_autoscaler =
-        workload.manifest.is_some() && matches!(crate::found::autoscaler(server, workload), Ok(None));
     let keda = workload.changes_autoscaler() && crate::found::involves_keda(server, service, workload);
+    let restores_size = workload.manifest.is_some()
+        && (keda || matches!(crate::found::autoscaler(server, workload), Ok(None)));
     let uses = Uses {
         url: service.url.is_some(),
         in_cluster,
         keda,
-        first_autoscaler,
+        restores_size,
     };
     review(server, needed(workload, faults, uses))
 }
@@ -236,19 +236,21 @@ pub fn rights_in_namespace(
     );
     workload.patch = Some(String::new());
     let faults = crate::fault::kinds();
-    for more in needed(
-        &workload,
-        &faults,
-        Uses {
-            first_autoscaler: true,
-            ..Uses::default()
-        },
-    ) {
-        if !rights.contains(&more) {
-            rights.push(Right {
-                optional: true,
-                ..more
-            });
+    let with = |keda| Uses {
+        keda,
+        restores_size: true,
+        ..Uses::default()
+    };
+    for more in [false, true]
+        .into_iter()
+        .flat_map(|keda| needed(&workload, &faults, with(keda)))
+    {
+        let optional = Right {
+            optional: true,
+            ..more.clone()
+        };
+        if !rights.contains(&more) && !rights.contains(&optional) {
+            rights.push(optional);
         }
     }
     Ok((

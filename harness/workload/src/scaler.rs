@@ -9,7 +9,9 @@ use kube::core::DynamicObject;
 use serde::Serialize;
 use serde_json::{Value, json};
 use tally_capture::{HpaCondition, PROGRAM, WorkloadFact};
-use tally_runtime::Adviser;
+use tally_plan::{Service, Workload};
+use tally_runtime::{Adviser, Program};
+use tally_service::Problem;
 
 use crate::pressure::quantity;
 use crate::view::View;
@@ -18,6 +20,18 @@ use crate::view::View;
 const PERIOD: Duration = Duration::from_secs(5);
 /// How long a query waits for its answer; a later answer is used at the next query.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
+
+/// The program that `scaler` names, if it names one.
+pub(crate) fn program(service: &Service, workload: &Workload) -> Result<Option<Program>, Problem> {
+    let line = workload.scaler.as_deref();
+    let found = line.map(|line| Program::find(line, &service.folder)).transpose();
+    found.map_err(|what| {
+        Problem::input(
+            what,
+            "`scaler` is a program beside the experiment, such as ./mine.py",
+        )
+    })
+}
 
 /// The autoscaler with a target that does not exist, so that it scales nothing but keeps its settings.
 pub(crate) fn parked(found: &DynamicObject) -> DynamicObject {

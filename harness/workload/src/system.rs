@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tally_agents::Agents;
-use tally_plan::{FaultKind, Service};
+use tally_plan::Service;
 use tally_trial::{Ended, Stage, System, Trial};
 
 use crate::Deployed;
@@ -14,10 +14,9 @@ pub struct Workload<'a>(pub &'a Service, pub Option<Agents>);
 
 impl System for Workload<'_> {
     fn play(&self, trial: &Trial<'_>, stage: &dyn Stage) -> Ended {
-        let faults = trial.experiment.faults.iter();
-        let faults: Vec<FaultKind> = faults.map(|fault| fault.kind.clone()).collect();
+        let faults = &trial.experiment.faults;
         let (deployed, told) =
-            match Deployed::find(self.0, &faults, self.1.is_some_and(|agents| agents.in_cluster)) {
+            match Deployed::find(self.0, faults, self.1.is_some_and(|agents| agents.in_cluster)) {
                 Ok(found) => found,
                 Err(problem) => return problem.into(),
             };

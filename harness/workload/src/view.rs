@@ -6,7 +6,12 @@ use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
-use tally_capture::{CaptureError, LineWriter, PodState, WorkloadFact, WorkloadLine, write_workload};
+use tally_capture::{
+    CaptureError, HpaCondition, LineWriter, PodState, WorkloadFact, WorkloadLine, write_workload,
+};
+
+/// How long a trial waits for an autoscaler that cannot read its metric, as is usual with new pods. Then it begins, and its report says so.
+const FIRST_METRIC: Duration = Duration::from_mins(2);
 
 /// The latest state reported by the watches.
 #[derive(Debug, Default)]
@@ -89,10 +94,13 @@ impl WorkloadState {
         if !is_fresh && conditions.iter().any(|one| one.reason == "ScaleDownStabilized") {
             return Some("its autoscaler still remembers more load".to_owned());
         }
-        let rests = self
+        let waited = self
             .since
-            .is_some_and(|since| moment.saturating_duration_since(since) >= calm);
-        (!rests).then(|| "its autoscaler is to look at it once more".to_owned())
+            .map_or(Duration::ZERO, |since| moment.saturating_duration_since(since));
+        if waited < FIRST_METRIC && conditions.iter().any(HpaCondition::lacks_metric) {
+            return Some("its autoscaler cannot read its metric yet".to_owned());
+        }
+        (waited < calm).then(|| "its autoscaler is to look at it once more".to_owned())
     }
 
     fn take(&mut self, heard: Instant, fact: &WorkloadFact) {
@@ -288,9 +296,19 @@ mod tests {
             pressure: None,
             age: None,
             metrics: Value::Null,
-            conditions: vec![tally_capture::HpaCondition {
-                kind: "AbleToScale".into(),
-                status: "True".into(),
+            conditions: vec![HpaCondition {
+                kind: if reason.starts_with("Failed") {
+                    "ScalingActive"
+                } else {
+                    "AbleToScale"
+                }
+                .into(),
+                status: if reason.starts_with("Failed") {
+                    "False"
+                } else {
+                    "True"
+                }
+                .into(),
                 reason: reason.into(),
                 message: String::new(),
             }],
@@ -303,6 +321,9 @@ mod tests {
         view.hear(heard, [look("ReadyForNewScale")]);
         assert!(unrest(34).is_some_and(|why| why.contains("once more")));
         assert_eq!(unrest(35), None);
+        view.hear(heard, [look("FailedGetResourceMetric")]);
+        assert!(unrest(119).is_some_and(|why| why.contains("cannot read its metric")));
+        assert_eq!(unrest(120), None);
     }
 
     /// The record begins with the current state, and then has only changes.

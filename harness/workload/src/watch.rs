@@ -73,7 +73,7 @@ pub(crate) async fn looks(
                     let (spec, status) = (&object.data["spec"], &object.data["status"]);
                     let pressure = pressure(spec, status);
                     // Fetched once per rise: these are the samples that the autoscaler has just read.
-                    let age = if has_risen(pressure, &was_high) {
+                    let age = if has_risen(pressure, &was_high) && reads_samples(spec) {
                         age(&samples, &labels).await
                     } else {
                         None
@@ -106,6 +106,12 @@ pub(crate) async fn images(events: Api<DynamicObject>, view: Arc<View>) {
             view.hear(Instant::now(), [WorkloadFact::Pulled { uid: uid.to_owned() }]);
         }
     }
+}
+
+/// Whether all metrics of an autoscaler come from the pods' samples. The age of other metrics is unknown.
+fn reads_samples(spec: &Value) -> bool {
+    let mut metrics = spec["metrics"].as_array().into_iter().flatten();
+    metrics.all(|metric| metric["type"] == "Resource" || metric["type"] == "ContainerResource")
 }
 
 /// Whether a metric is above its target and was not in the previous status.
@@ -204,6 +210,26 @@ pub(crate) fn scales(autoscaler: &DynamicObject, kind: &str, name: &str) -> bool
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The files are answers of Kubernetes 1.34.3, for the workload of tests/workload under load.
+    #[test]
+    fn recorded_answers_are_read() {
+        let object: DynamicObject =
+            serde_json::from_str(include_str!("../recorded/autoscaler.json")).unwrap();
+        let (spec, status) = (&object.data["spec"], &object.data["status"]);
+        assert!(scales(&object, "Deployment", "checkout"));
+        assert_eq!(pressure(spec, status), Some(75.0 / 60.0));
+        assert!(reads_samples(spec));
+        assert!(!reads_samples(&json!({ "metrics": [{ "type": "External" }] })));
+        let reasons: Vec<String> = conditions(status).into_iter().map(|one| one.reason).collect();
+        assert_eq!(
+            reasons,
+            ["ReadyForNewScale", "ValidMetricFound", "DesiredWithinRange"]
+        );
+        let pod = state(&serde_json::from_str(include_str!("../recorded/pod.json")).unwrap());
+        assert_eq!(pod.node.as_deref(), Some("tally-worker"));
+        assert!(pod.started && pod.ready && !pod.leaving && pod.stuck.is_empty());
+    }
 
     /// A metric that is still high from the trial before must not hide the rise in this one.
     #[test]

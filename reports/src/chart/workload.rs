@@ -1,4 +1,4 @@
-//! Pods of a workload over time: asked for, and ready.
+//! Pods of a workload over time: needed, asked for, and ready.
 
 use tally_capture::WorkloadSummary;
 
@@ -18,23 +18,31 @@ pub(crate) fn pods(time: &Timeline, summary: &WorkloadSummary) -> Result<Option<
         let end = (time.end, Some(f64::from(last.1[which])));
         Line::stepped(ink, points.chain([end]).collect())
     };
-    let lines = [line(Ink::Series(0), 2), line(Ink::Series(1), 0)];
-    let most = summary
-        .sizes
-        .iter()
-        .flat_map(|(_, size)| *size)
-        .max()
-        .unwrap_or(1);
-    let y = Axis::counts(f64::from(most) + 0.5);
+    let mut lines = vec![line(Ink::Series(0), 2), line(Ink::Series(1), 0)];
+    let mut keys = vec![
+        Key::line(Ink::Series(0), "ready"),
+        Key::line(Ink::Series(1), "asked for"),
+    ];
+    let demand = summary.demand.iter();
+    let demand = demand.map(|(at, pods)| ((*at as f64 / 1e9).min(time.end), Some(*pods)));
+    if let Some((_, last)) = summary.demand.last() {
+        lines.push(Line::stepped(
+            Ink::Series(2),
+            demand.chain([(time.end, Some(*last))]).collect(),
+        ));
+        keys.push(Key::line(Ink::Series(2), "needed, by the metric"));
+    }
+    let sizes = summary.sizes.iter().flat_map(|(_, size)| *size).map(f64::from);
+    let most = sizes
+        .chain(summary.demand.iter().map(|(_, pods)| *pods))
+        .fold(1.0, f64::max);
+    let y = Axis::counts(most + 0.5);
     Ok(Some(Chart {
         id: time.id("pods"),
         title: "Pods".into(),
         desc: "Where more are asked for than are ready, some are starting, or have no room.".into(),
         panels: vec![time.panel("", [150, 150], &y, &lines, &[])?],
-        keys: time.keys([
-            Key::line(Ink::Series(0), "ready"),
-            Key::line(Ink::Series(1), "asked for"),
-        ]),
+        keys: time.keys(keys),
         table: table(summary),
     }))
 }

@@ -90,6 +90,8 @@ pub(crate) struct Entry<'a> {
     pub(crate) trial: &'a TrialReport,
     /// Which of the trials of its seed and plan it is, from 0.
     pub(crate) nth: usize,
+    /// The ready pods with which it began, and those of its partner in the first arm, if they differ.
+    pub(crate) unequal_start: Option<[u32; 2]>,
 }
 
 impl Entry<'_> {
@@ -110,7 +112,20 @@ impl Entry<'_> {
 
     /// Whether its times may be compared.
     pub(crate) fn counts(&self) -> bool {
-        self.trial.standing().counts()
+        self.trial.standing().counts() && self.unequal_start.is_none()
+    }
+
+    /// Why they may not.
+    pub(crate) fn void(&self) -> Option<String> {
+        let unequal =
+            |[own, first]: [u32; 2]| format!("it began with {own} ready pod(s), the first arm with {first}");
+        self.trial.standing().reason().or(self.unequal_start.map(unequal))
+    }
+
+    /// The ready pods with which a trial of a workload began.
+    pub(crate) fn first_pods(&self) -> Option<u32> {
+        let (_, [_, _, ready]) = self.trial.workload.as_ref()?.sizes.first()?;
+        Some(*ready)
     }
 }
 
@@ -129,7 +144,12 @@ impl Contestant {
     pub(crate) fn entries(&self) -> Vec<Entry<'_>> {
         let all = self.runs.iter().flat_map(|run| {
             let trials = run.report.trials.iter();
-            trials.map(move |trial| Entry { run, trial, nth: 0 })
+            trials.map(move |trial| Entry {
+                run,
+                trial,
+                nth: 0,
+                unequal_start: None,
+            })
         });
         let mut entries = independent(all.collect(), |entry| {
             let drawn = (

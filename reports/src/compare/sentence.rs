@@ -228,6 +228,8 @@ fn silence(comparison: &Comparison, arm: usize) -> &'static str {
         "has no trial that counts"
     } else if answered.is_some_and(|share| share > 0.0) {
         "answered too few requests to tell"
+    } else if answered.is_none() {
+        "had no request in the measure phase"
     } else {
         "answered nothing"
     }

@@ -2,6 +2,7 @@
 
 use tally_capture::{Function, Metric as Measured, Window};
 
+use super::Entry;
 use super::headline::{Metric, Unit, middle, scaling};
 
 const WHOLE: &[Window] = &[Window::ALWAYS];
@@ -37,3 +38,18 @@ pub(crate) const WORKLOAD_METRICS: [Metric; 4] = [
         of: |trial| scaling(trial).number(Function::Value, Measured::ScaleFlaps, WHOLE),
     },
 ];
+
+/// Voids each trial that began with other ready pods than the first arm's trial of the same plan: the difference would be that of the start.
+pub(super) fn mark_unequal_starts(arms: &mut [Vec<Entry<'_>>]) {
+    let Some((first, others)) = arms.split_first_mut() else {
+        return;
+    };
+    for entry in others.iter_mut().flatten() {
+        let partner = first
+            .iter()
+            .find(|partner| (partner.asked(), partner.nth) == (entry.asked(), entry.nth));
+        if let (Some(own), Some(other)) = (entry.first_pods(), partner.and_then(Entry::first_pods)) {
+            entry.unequal_start = (own != other).then_some([own, other]);
+        }
+    }
+}

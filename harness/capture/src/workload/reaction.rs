@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::pods::Pods;
-use super::{PROGRAM, WorkloadFact, WorkloadLine};
+use super::status::{demand, messages};
+use super::{HpaCondition, PROGRAM, WorkloadFact, WorkloadLine};
 use crate::scaling::{area, turned};
 use crate::summary::Second;
 use crate::window::Window;
@@ -145,6 +146,12 @@ pub struct WorkloadSummary {
     /// The distinct reasons why the user's own autoscaler made no decision.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub undecided: BTreeSet<String>,
+    /// The distinct reasons why the autoscaler could not read its metric.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub metric_errors: BTreeSet<String>,
+    /// At each reading of the metric: nanoseconds since the trial began, and the pods that would keep it at its target.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub demand: Vec<(u64, f64)>,
 }
 
 impl WorkloadSummary {
@@ -181,7 +188,9 @@ impl WorkloadSummary {
         summary.flaps = turned(wanted).len() as u32;
         summary.restarts = pods.restarts;
         summary.stuck = pods.stuck.clone();
-        summary.undecided = undecided(lines);
+        summary.undecided = messages(lines, |one| one.kind == PROGRAM);
+        summary.metric_errors = messages(lines, HpaCondition::lacks_metric);
+        summary.demand = demand(lines);
         summary.rises = rises(&summary.sizes, seconds);
         for rise in &mut summary.rises {
             look(rise, lines);
@@ -190,16 +199,6 @@ impl WorkloadSummary {
         }
         Some(summary)
     }
-}
-
-/// The answers of the user's scaling program that were not decisions.
-fn undecided(lines: &[WorkloadLine]) -> BTreeSet<String> {
-    let conditions = lines.iter().flat_map(|line| match &line.fact {
-        WorkloadFact::Look { conditions, .. } => conditions.as_slice(),
-        _ => &[],
-    });
-    let of_program = conditions.filter(|one| one.kind == PROGRAM);
-    of_program.map(|one| one.message.clone()).collect()
 }
 
 /// Converts to a time within the trial; earlier times become 0.

@@ -208,9 +208,21 @@ fn contest(
         return Err(Exit::BadInput);
     }
     must_be_fair(&arms, &experiments, output)?;
+    let mut starts = Vec::new();
     for (arm, pairs) in arms.iter().zip(&experiments).filter(|_| !args.dry_run) {
-        super::workload::check(&pairs[0], args.in_cluster, output)
+        let pods = super::workload::check(&pairs[0], args.in_cluster, output)
             .inspect_err(|_| output.note(&format!("that was arm `{}`", arm.label)))?;
+        starts.extend(pods.map(|pods| (&arm.label, pods)));
+    }
+    if let Some((other, pods)) = starts.iter().find(|(_, pods)| *pods != starts[0].1) {
+        let (first, least) = starts[0];
+        output.error(
+            &format!(
+                "`{first}` would begin with {least} pod(s) and `{other}` with {pods}, so no trial would count"
+            ),
+            Some("give all arms the same minimum; to see what another one gives, run each by itself"),
+        );
+        return Err(Exit::BadInput);
     }
     Ok(Contest {
         source,

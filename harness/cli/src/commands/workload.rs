@@ -4,36 +4,38 @@ use std::path::Path;
 
 use serde_json::json;
 use tally_output::{Exit, Output};
-use tally_plan::{Experiment, FaultKind, Service};
+use tally_plan::{Experiment, FaultKind};
 use tally_workload::{Problem, Right};
 
 use super::validate::load;
 use crate::args::Doctor;
 
-/// Reads an experiment and its service, which must be a workload.
-fn read(file: &Path, output: &Output) -> Result<(Experiment, Service), Exit> {
-    let (_, experiment) = load(file, &[], output)?;
-    let service = experiment
+/// Reads an experiment, which must test a workload, as it stands and with the changes of each arm.
+fn read(file: &Path, output: &Output) -> Result<Vec<Experiment>, Exit> {
+    let (_, own) = load(file, &[], output)?;
+    if own
         .service
-        .clone()
-        .filter(|service| service.workload.is_some());
-    let Some(service) = service else {
+        .as_ref()
+        .is_none_or(|service| service.workload.is_none())
+    {
         let help = "leave it out: only a workload needs rights, and may be left changed";
         output.error(
             &format!("{} tests no workload on Kubernetes", file.display()),
             Some(help),
         );
         return Err(Exit::BadInput);
-    };
-    Ok((experiment, service))
+    }
+    let mut all = vec![own.clone()];
+    for changes in own.compare.iter().flat_map(|compare| &compare.changes) {
+        all.push(load(file, changes, output)?.1);
+    }
+    Ok(all)
 }
 
 /// The rights that an experiment and its arms need, each once.
-fn of_all_arms(file: &Path, own: &Experiment, in_cluster: bool, output: &Output) -> Result<Vec<Right>, Exit> {
-    let arms = own.compare.iter().flat_map(|compare| &compare.changes);
+fn of_all_arms(file: &Path, in_cluster: bool, output: &Output) -> Result<Vec<Right>, Exit> {
     let mut all = Vec::new();
-    for changes in [&Vec::new()].into_iter().chain(arms) {
-        let (_, arm) = load(file, changes, output)?;
+    for arm in read(file, output)? {
         let Some(service) = &arm.service else { continue };
         let faults: Vec<FaultKind> = arm.faults.iter().map(|fault| fault.kind.clone()).collect();
         let rights = tally_workload::rights(service, &faults, in_cluster);
@@ -46,11 +48,7 @@ fn of_all_arms(file: &Path, own: &Experiment, in_cluster: bool, output: &Output)
 
 /// Prints for everything that the experiment does on its cluster whether the user has the right to do it.
 pub(super) fn rights(file: &Path, in_cluster: bool, output: &Output) -> Exit {
-    let (experiment, _) = match read(file, output) {
-        Ok(read) => read,
-        Err(exit) => return exit,
-    };
-    match of_all_arms(file, &experiment, in_cluster, output) {
+    match of_all_arms(file, in_cluster, output) {
         Ok(rights) => print(&rights, &format!("tally run {}", file.display()), output),
         Err(exit) => exit,
     }
@@ -95,33 +93,36 @@ fn print(rights: &[Right], next: &str, output: &Output) -> Exit {
     Exit::Pass
 }
 
-/// Refuses an experiment whose workload cannot be tested as it says.
-pub(super) fn check(experiment: &Experiment, in_cluster: bool, output: &Output) -> Result<(), Exit> {
+/// Refuses an experiment whose workload cannot be tested as it says. Returns the fewest pods with which it can begin.
+pub(super) fn check(experiment: &Experiment, in_cluster: bool, output: &Output) -> Result<Option<u64>, Exit> {
     let Some(service) = &experiment.service else {
-        return Ok(());
+        return Ok(None);
     };
-    let faults: Vec<FaultKind> = experiment.faults.iter().map(|fault| fault.kind.clone()).collect();
-    let checked = tally_workload::check(service, &faults, in_cluster);
-    if let Some(put_back) = checked.map_err(|problem| complain(&problem, Exit::Setup, output))? {
-        output.note(&put_back);
+    let checked = tally_workload::check(service, &experiment.faults, in_cluster);
+    let checked = checked.map_err(|problem| complain(&problem, Exit::Setup, output))?;
+    if let Some(put_back) = &checked.put_back {
+        output.note(put_back);
     }
-    Ok(())
+    Ok(checked.fewest_pods)
 }
 
-/// Puts back what a killed run of the experiment left changed.
+/// Puts back what a killed run of the experiment left changed, in any of its arms.
 pub(super) fn put_back(file: &Path, output: &Output) -> Exit {
-    let (_, service) = match read(file, output) {
-        Ok(read) => read,
+    let arms = match read(file, output) {
+        Ok(arms) => arms,
         Err(exit) => return exit,
     };
-    match tally_workload::clean_up(&service) {
-        Ok(put) => {
-            output.line(put.as_deref().unwrap_or("nothing is left changed"));
-            output.document(&json!({ "put_back": put }));
-            Exit::Pass
+    let mut put = Vec::new();
+    for service in arms.iter().filter_map(|arm| arm.service.as_ref()) {
+        match tally_workload::clean_up(service) {
+            Ok(done) => put.extend(done),
+            Err(problem) => return complain(&problem, Exit::Cleanup, output),
         }
-        Err(problem) => complain(&problem, Exit::Cleanup, output),
     }
+    let put = (!put.is_empty()).then(|| put.join("; "));
+    output.line(put.as_deref().unwrap_or("nothing is left changed"));
+    output.document(&json!({ "put_back": put }));
+    Exit::Pass
 }
 
 fn complain(problem: &Problem, exit: Exit, output: &Output) -> Exit {

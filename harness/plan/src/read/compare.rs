@@ -10,7 +10,7 @@ use crate::{Compare, CompareOrder};
 const SHARED: [&str; 5] = ["version", "name", "seed", "trials", "compare"];
 
 /// Keys of `[target]` in which arms usually differ. An arm may leave out `target.` before them.
-const OF_TARGET: [&str; 4] = ["manifest", "patch", "command", "url"];
+const OF_TARGET: [&str; 5] = ["manifest", "patch", "scaler", "command", "url"];
 
 /// Reads the table.
 pub(crate) fn read(table: &Reader<'_>, problems: &mut Problems) -> Compare {

@@ -171,3 +171,16 @@ fn one_slow_second_is_chance() {
     assert_eq!(back(&[12]), (false, None));
     assert_eq!(back(&[12, 20, 21, 22, 24, 25]), (true, Some(26)));
 }
+
+#[test]
+fn demand_is_ready_pods_times_the_metric_over_its_target() {
+    let lines = [
+        size(-1, 2, 2),
+        saw(-1, 0.5),
+        saw(15, 2.5),
+        size(20, 5, 4),
+        saw(30, 1.25),
+    ];
+    let summary = WorkloadSummary::of(&lines, &seconds()).unwrap();
+    assert_eq!(summary.demand, [(0, 1.0), (15 * SECOND, 5.0), (30 * SECOND, 5.0)]);
+}
