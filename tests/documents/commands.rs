@@ -46,9 +46,22 @@ fn values<'a>(words: &'a [String], flags: &'a [&str]) -> impl Iterator<Item = &'
     pairs.map(|pair| pair[1].as_str())
 }
 
+/// The words as this build takes them. `--gateway` looks its placeholder up as a host name, and `--mutant` exists only in builds with
+/// planted bugs, whose commands the test `museum` runs.
+fn typed(words: &[String]) -> Vec<String> {
+    let mut words = words.to_vec();
+    if let Some(flag) = words.iter().position(|word| word == "--gateway") {
+        "127.0.0.1:8080".clone_into(&mut words[flag + 1]);
+    }
+    if let Some(flag) = words.iter().position(|word| word == "--mutant") {
+        words.drain(flag..flag + 2);
+    }
+    words
+}
+
 /// Why `tally` would refuse this line. The experiment is checked if it is one of the catalog.
 fn refusal(line: &Line) -> Option<String> {
-    if let Err(error) = tally::check_arguments(&line.words) {
+    if let Err(error) = tally::check_arguments(&typed(&line.words)) {
         let error = error.to_string();
         let is_short = ["were not provided", "none was supplied"].map(|words| error.contains(words));
         return (!line.is_mention || !is_short.contains(&true)).then_some(error);

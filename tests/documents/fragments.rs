@@ -8,6 +8,7 @@ use crate::{blocks, pages};
 const HEAD: &str = r#"
 version = 1
 name = "whole"
+trials = 6
 phases = { measure = "2m", drain = "10s" }
 
 [[load]]

@@ -75,11 +75,14 @@ fn certificates(found: &Correctness, flaws: u64, page: &mut Paint) {
     page.toned(
         tone,
         "certificates",
-        &format!(
-            ": {} of {} audited, {} flawed",
-            unit::count(found.certificates_audited),
-            unit::count(found.certificates_total),
-            unit::count(flaws)
-        ),
+        &match found.certificates_total {
+            0 if flaws == 0 => ": no answer has one".to_owned(),
+            total => format!(
+                ": {} of {} audited, {} flawed",
+                unit::count(found.certificates_audited),
+                unit::count(total),
+                unit::count(flaws)
+            ),
+        },
     );
 }

@@ -111,7 +111,7 @@ fn remedy(source: &str, span: Span) -> &'static str {
     } else if line.contains(['\u{201c}', '\u{201d}', '\u{201e}', '\u{2018}', '\u{2019}']) {
         "this line has curly quotes: type straight ones"
     } else if line.contains(|c: char| c.is_whitespace() && !matches!(c, ' ' | '\t')) {
-        "this line has a blank that is none, such as a no-break space: type it again"
+        "this line has a character that only looks like a space, such as a no-break space: type it again"
     } else {
         "the file is TOML: https://toml.io"
     }
