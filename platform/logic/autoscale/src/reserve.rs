@@ -18,15 +18,30 @@ pub(crate) struct Reserve {
     reports: Option<u32>,
     /// When its last report came.
     seen: Option<Instant>,
+    /// The rate and the end of an earlier surge, which a smaller one must not displace.
+    earlier: Option<(f64, Instant)>,
 }
 
 impl Reserve {
     /// A surge has ended when a report has less than this share of its rate.
     const ENDED: f64 = 0.5;
 
-    /// Takes whether a jump is being detected, and the report that came with the signal.
-    pub(crate) fn observe(&mut self, now: Instant, is_jumping: bool, interval: Option<&Interval>) {
+    /// Takes whether a jump is being detected, and the report that came with the signal. A surge is forgotten `memory` after its end.
+    pub(crate) fn observe(
+        &mut self,
+        now: Instant,
+        is_jumping: bool,
+        interval: Option<&Interval>,
+        memory: Duration,
+    ) {
+        self.earlier.take_if(|(_, seen)| now.since(*seen) >= memory);
+        self.seen.take_if(|seen| now.since(*seen) >= memory);
         if is_jumping {
+            if let Some(seen) = self.seen
+                && self.earlier.is_none_or(|(rate, _)| rate <= self.rate)
+            {
+                self.earlier = Some((self.rate, seen));
+            }
             // Reports that contain the jump are partly about the time before it.
             self.reports = Some(0);
         } else if let (Some(reports), Some(interval)) = (self.reports, interval) {
@@ -41,9 +56,9 @@ impl Reserve {
         }
     }
 
-    /// The rate of a surge that lasts, or that ended less than `memory` ago; otherwise 0.
-    pub(crate) fn rate(&self, now: Instant, memory: Duration) -> f64 {
-        let is_recent = self.seen.is_some_and(|seen| now.since(seen) < memory);
-        if is_recent { self.rate } else { 0.0 }
+    /// The highest rate of the surges that are remembered; 0 if there is none.
+    pub(crate) fn rate(&self) -> f64 {
+        let last = self.seen.map_or(0.0, |_| self.rate);
+        self.earlier.map_or(last, |(rate, _)| rate.max(last))
     }
 }

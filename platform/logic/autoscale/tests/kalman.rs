@@ -6,8 +6,12 @@
     reason = "a test fails by panicking"
 )]
 
+#[path = "kalman/full.rs"]
+mod full;
 #[path = "kalman/layer.rs"]
 mod layer;
+#[path = "kalman/surges.rs"]
+mod surges;
 
 use std::time::Duration;
 
@@ -145,7 +149,9 @@ fn steady_load_neither_flaps_nor_starves() {
         assert!(late < 0.02, "seed {seed}: {late} late");
         let wanted = &run.wanted[60..];
         let (least, most) = (wanted.iter().min().unwrap(), wanted.iter().max().unwrap());
-        assert!(most - least <= 2, "seed {seed}: {least} to {most}");
+        // An interval of long tasks leaves a backlog, which gets more sets for a few seconds.
+        let far = wanted.iter().filter(|sets| **sets > least + 2).count();
+        assert!(far <= 5, "seed {seed}: {wanted:?}");
         assert!(*most <= 5, "seed {seed}: {most} for a load of 1.6");
     }
 }
@@ -281,45 +287,4 @@ fn a_signal_that_is_of_no_use_is_held_and_said() {
     blind.reading = None;
     assert!(policy.decide(&blind).held);
     assert!(!policy.decide(&signal(32, Some(Ok(good)))).held);
-}
-
-/// Tasks that become four times as slow need more sets, unless it is the start of sets that slows them down.
-#[test]
-fn starts_that_slow_tasks_down_call_for_no_more_starts() {
-    let most = |starting: u32| {
-        let mut policy = Kalman::new(rules(8));
-        policy.start(Some(2));
-        let decisions = (1..=14).map(|second| {
-            let now = Instant::ZERO + Duration::from_secs(second);
-            let is_slow = second > 10;
-            let service = Duration::from_millis(if is_slow { 80 } else { 20 });
-            let interval = Interval {
-                length: Duration::from_secs(1),
-                arrivals: 50,
-                completions: 50,
-                busy: service * 50,
-                busy_squares: 100.0 * service.as_secs_f64().powi(2),
-                waiting: Duration::ZERO,
-                response: service * 50,
-            };
-            let signal = Signal {
-                now,
-                operation: Operation::Add,
-                arrivals: 50,
-                reading: Some(Reading {
-                    at: now,
-                    depth: Depth::default(),
-                    oldest_wait: None,
-                }),
-                interval: Some(Ok(interval)),
-                start_delay: None,
-                ready: 1,
-                starting: if is_slow { starting } else { 0 },
-            };
-            policy.decide(&signal).wanted
-        });
-        decisions.max().unwrap()
-    };
-    assert!(most(0) >= 5);
-    assert_eq!(most(1), 2);
 }

@@ -163,9 +163,8 @@ impl Kalman {
         let window = after.max(outlook.lead.saturating_mul(2));
         self.steady = self.scale_down.next(now, self.steady, steady, window, busy);
         let recent = self.recent.add(now, needed, outlook.lead);
-        let past = self.reserve.rate(now, after.saturating_mul(Self::RESERVE));
         let service = self.contention.undisturbed(now).unwrap_or(&self.observed.service);
-        let reserve = (past * service.service(0.0)).ceil() as u32;
+        let reserve = (self.reserve.rate() * service.service(0.0)).ceil() as u32;
         // Sets that have been started stay while tasks wait for them.
         let working = if signal.is_crowded(backlog) {
             signal.ready
@@ -205,8 +204,9 @@ impl Policy for Kalman {
         let surge = self
             .surge
             .observe(signal.now, signal.arrivals, load, self.rules.interval);
+        let memory = self.rules.scale_down_after.saturating_mul(Self::RESERVE);
         self.reserve
-            .observe(signal.now, surge.is_some(), interval.as_ref());
+            .observe(signal.now, surge.is_some(), interval.as_ref(), memory);
         let outlook = self.outlook(signal, backlog, surge.unwrap_or(0.0));
         let (needed, enough) = self.needed(&outlook);
         self.contention.observe(signal, backlog, &self.observed.service);
