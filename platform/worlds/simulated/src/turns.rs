@@ -130,7 +130,7 @@ impl World {
                     self.ask_health(node, incarnation, &address, timeout);
                 }
                 RoleRequest::Describe(node, incarnation, address) => {
-                    self.ask_identity(node, incarnation, address)
+                    self.ask_identity(node, incarnation, address);
                 }
                 RoleRequest::Nothing => {}
             }
