@@ -108,7 +108,10 @@ pub(super) fn fault(index: usize, fault: &FaultRecord, found: Option<&Correctnes
             seen(fault.healed.as_ref()),
             seen(fault.recovered.as_ref()),
             Seen {
-                when: unit::count(found.by_fault.get(&fault.name).copied().unwrap_or_default()),
+                when: match found.by_fault.get(&fault.name) {
+                    None if found.reads == 0 => "not checked".to_owned(),
+                    lost => unit::count(lost.copied().unwrap_or_default()),
+                },
                 evidence: String::new(),
             },
         ],

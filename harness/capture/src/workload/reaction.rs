@@ -149,7 +149,7 @@ pub struct WorkloadSummary {
     /// The distinct reasons why the autoscaler could not read its metric.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub metric_errors: BTreeSet<String>,
-    /// At each reading of the metric: nanoseconds since the trial began, and the pods that would keep it at its target.
+    /// At readings of the metric: nanoseconds since the trial began, and the pods that would keep it at its target.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub demand: Vec<(u64, f64)>,
 }

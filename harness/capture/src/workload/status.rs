@@ -19,15 +19,21 @@ pub(super) fn messages(
 }
 
 /// The ready pods times the ratio of metric to target, at each reading: the HPA's own formula, before rounding and bounds.
+///
+/// A reading is left out if the ready pods changed since the one before, because its samples may be of the pods before.
 pub(super) fn demand(lines: &[WorkloadLine]) -> Vec<(u64, f64)> {
-    let (mut pods, mut demand) = (0, Vec::new());
+    let (mut pods, mut has_changed, mut demand) = (None, false, Vec::new());
     for line in lines {
         match line.fact {
-            WorkloadFact::Size { ready, .. } => pods = ready,
+            WorkloadFact::Size { ready, .. } => {
+                has_changed |= pods.replace(ready).is_some_and(|before| before != ready);
+            }
             WorkloadFact::Look {
                 pressure: Some(pressure),
                 ..
-            } => demand.push((since(line.at), pressure * f64::from(pods))),
+            } if !std::mem::take(&mut has_changed) => {
+                demand.extend(pods.map(|pods| (since(line.at), pressure * f64::from(pods))));
+            }
             _ => {}
         }
     }

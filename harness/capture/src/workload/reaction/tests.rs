@@ -179,8 +179,9 @@ fn demand_is_ready_pods_times_the_metric_over_its_target() {
         saw(-1, 0.5),
         saw(15, 2.5),
         size(20, 5, 4),
-        saw(30, 1.25),
+        saw(30, 2.4),
+        saw(45, 1.25),
     ];
     let summary = WorkloadSummary::of(&lines, &seconds()).unwrap();
-    assert_eq!(summary.demand, [(0, 1.0), (15 * SECOND, 5.0), (30 * SECOND, 5.0)]);
+    assert_eq!(summary.demand, [(0, 1.0), (15 * SECOND, 5.0), (45 * SECOND, 5.0)]);
 }
