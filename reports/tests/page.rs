@@ -244,7 +244,10 @@ fn a_service_has_a_page_of_its_own() {
     );
     markup::check(&page).unwrap();
     assert!(page.contains("acknowledged and not kept") && page.contains("not kept\">48"));
-    assert!(page.contains("not kept\">not checked"), "no read-back says that the other fault cost none");
+    assert!(
+        page.contains("not kept\">not checked"),
+        "no read-back says that the other fault cost none"
+    );
     let words: Vec<&str> = text.split_whitespace().collect();
     assert!(words.join(" ").contains("48 acknowledged and not kept"), "{text}");
     for (form, written) in [("page", &page), ("text", &text), ("markdown", &short)] {
