@@ -133,8 +133,8 @@ fn arms_are_read_and_counted() {
     );
     let told = tally_plan::explain(&experiment);
     assert!(
-        told.contains("6 trials of each of 2 arms, 17 min in all"),
+        told.contains("8 trials of each of 2 arms, 24 min in all"),
         "{told}"
     );
-    assert!(told.contains("about 83 min"), "{told}");
+    assert!(told.contains("about 114 min"), "{told}");
 }
