@@ -31,7 +31,7 @@ on_debian() {
   fi
 }
 
-exists() { kind get clusters 2>/dev/null | grep -qx "$name"; }
+exists() { kind get clusters 2>/dev/null | grep -x "$name" >/dev/null; }
 
 # made: the image of the newest Kubernetes that node-image/ has made here, if any.
 made() {
@@ -66,7 +66,7 @@ configuration() {
   done <"$here/cluster.yaml"
   [ -z "$only" ] || printf 'networking: {disableDefaultCNI: true}\nkubeadmConfigPatches: [%s]\n' "$only"
 }
-is_ours() { [ -n "$1" ] && docker image inspect -f '{{json .Config.Entrypoint}}' "$1" 2>/dev/null | grep -q /kind/bin/entrypoint; }
+is_ours() { [ -n "$1" ] && docker image inspect -f '{{json .Config.Entrypoint}}' "$1" 2>/dev/null | grep /kind/bin/entrypoint >/dev/null; }
 
 # create IMAGE: with kind's own image if none is named.
 create() {
