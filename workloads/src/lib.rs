@@ -22,7 +22,7 @@ pub use catalog::{CATALOG, CatalogEntry, catalog_entry};
 pub use expressions::ExpressionStream;
 pub use fingerprint::{FINGERPRINTED, Fingerprint, fingerprint};
 pub use operands::{Decimals, OperationWeights, ValueRange};
-pub use pattern::{Keys, PATTERN_KEYS, Pattern, PatternKind, Takes};
+pub use pattern::{Keys, PATTERN_KEYS, Pattern, PatternKind, ValueType};
 pub use rate::Rate;
 pub use shape::{FixedExpression, MAX_CHAIN, MAX_DEPTH, MAX_FANOUT, MAX_OPERANDS, MixedPart, Shape, Terms};
 pub use stream::Stream;

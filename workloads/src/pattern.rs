@@ -104,7 +104,7 @@ pub trait Keys {
 
 /// The type of a pattern key's value.
 #[derive(Clone, Copy, Debug)]
-pub enum Takes {
+pub enum ValueType {
     /// Requests per time.
     Rate,
     /// A duration of at least this many milliseconds.
@@ -116,51 +116,63 @@ pub enum Takes {
 }
 
 /// The keys of all patterns, each with what it takes and means, in the order of the manual.
-pub const PATTERN_KEYS: &[(&str, Takes, &str)] = &[
-    ("rate", Takes::Rate, "constant, poisson: requests per time."),
+pub const PATTERN_KEYS: &[(&str, ValueType, &str)] = &[
+    ("rate", ValueType::Rate, "constant, poisson: requests per time."),
     (
         "from",
-        Takes::Rate,
+        ValueType::Rate,
         "ramp: rate at the start of the measure phase. step: rate before.",
     ),
-    ("to", Takes::Rate, "ramp: rate at its end. step: rate after."),
+    ("to", ValueType::Rate, "ramp: rate at its end. step: rate after."),
     (
         "base",
-        Takes::Rate,
+        ValueType::Rate,
         "burst: rate outside the window. hill, square, mmpp: the lower rate.",
     ),
     (
         "peak",
-        Takes::Rate,
+        ValueType::Rate,
         "burst: rate inside the window. hill, square, mmpp: the higher rate.",
     ),
     (
         "at",
-        Takes::Time(0),
+        ValueType::Time(0),
         "burst, step: when, from the start of the measure phase.",
     ),
     (
         "period",
-        Takes::Time(10),
+        ValueType::Time(10),
         "square: length of a period, half of it at each rate.",
     ),
-    ("calm", Takes::Time(10), "mmpp: mean length of a stay at `base`."),
-    ("storm", Takes::Time(10), "mmpp: mean length of a stay at `peak`."),
+    (
+        "calm",
+        ValueType::Time(10),
+        "mmpp: mean length of a stay at `base`.",
+    ),
+    (
+        "storm",
+        ValueType::Time(10),
+        "mmpp: mean length of a stay at `peak`.",
+    ),
     (
         "counts",
-        Takes::Counts,
+        ValueType::Counts,
         "trace: requests of each stretch, sent exactly as counted, at random moments; `tally import` writes them.",
     ),
-    ("bucket", Takes::Time(10), "trace: how long a stretch is played."),
-    ("for", Takes::Time(1), "burst: length of the window."),
+    (
+        "bucket",
+        ValueType::Time(10),
+        "trace: how long a stretch is played.",
+    ),
+    ("for", ValueType::Time(1), "burst: length of the window."),
     (
         "users",
-        Takes::Number(1, 10_000),
+        ValueType::Number(1, 10_000),
         "closed: how many wait, think and ask again.",
     ),
     (
         "think",
-        Takes::Time(0),
+        ValueType::Time(0),
         "closed: between an answer and the next request. Default 0s.",
     ),
 ];

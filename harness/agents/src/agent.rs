@@ -10,7 +10,7 @@ use tally_trial::LaneReport;
 
 use crate::message::{Assignment, Data, Frame, Note, Order};
 use crate::outbox::Outbox;
-use crate::{Zero, wall};
+use crate::{TrialStart, wall};
 
 /// The error message for when the harness has closed the pipe.
 const ALONE: &str = "the harness is gone";
@@ -97,14 +97,14 @@ impl Harness {
     ///
     /// # Errors
     /// If the harness is gone, or its order came too late.
-    pub fn start(&self, plan: &Plan) -> Result<Option<Zero>, String> {
+    pub fn start(&self, plan: &Plan) -> Result<Option<TrialStart>, String> {
         self.outbox.note(Note::Ready(plan.hash()));
         loop {
             match self.next().ok_or(ALONE)? {
                 Order::Clock => self.outbox.note(Note::Clock(wall())),
                 Order::Start(at) => {
                     return Ok(Some(
-                        Zero::at(at).ok_or("the order to start came after the start")?,
+                        TrialStart::at(at).ok_or("the order to start came after the start")?,
                     ));
                 }
                 Order::Stop | Order::Finish | Order::Dismiss => return Ok(None),

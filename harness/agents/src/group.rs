@@ -11,7 +11,7 @@ use tally_trial::{LaneReport, Stage};
 use super::hosts::{AgentHosts, ChildProcesses};
 use super::member::Member;
 use super::message::{Assignment, Data, Frame, Note, Order};
-use crate::{Agents, Zero, wall};
+use crate::{Agents, TrialStart, wall};
 
 /// The time between the order to start and the start: the order must arrive, and the agent must connect.
 const LEAD: Duration = Duration::from_secs(1);
@@ -147,7 +147,7 @@ impl AgentGroup {
     /// # Errors
     /// If the order cannot be sent to an agent.
     pub fn begin(&self) -> Result<Playing<'_>, String> {
-        let zero = Zero::after(LEAD);
+        let zero = TrialStart::after(LEAD);
         for member in &self.members {
             named(member, member.order(&Order::Start(zero.wall)))?;
         }
@@ -227,7 +227,7 @@ type Listener<'a> = dyn Fn(&Data) -> bool + Sync + 'a;
 #[derive(Debug)]
 pub struct Playing<'a> {
     group: &'a AgentGroup,
-    zero: Zero,
+    zero: TrialStart,
     states: Mutex<Vec<State>>,
     changed: Condvar,
 }
@@ -304,7 +304,7 @@ impl Playing<'_> {
     }
 
     /// When the trial begins.
-    pub const fn zero(&self) -> Zero {
+    pub const fn zero(&self) -> TrialStart {
         self.zero
     }
 

@@ -15,13 +15,13 @@ mod hosts;
 mod member;
 mod message;
 mod outbox;
-mod zero;
+mod trial_start;
 
 pub use agent::{Harness, serve};
 pub use group::{AgentGroup, Brief, Playing};
 pub use hosts::{AgentHosts, attach};
 pub use message::{Assignment, Data};
-pub use zero::{Zero, wall};
+pub use trial_start::{TrialStart, wall};
 
 /// The agents that send the load in place of the harness.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::message::{Frame, Note, Order};
-use super::outbox::Seen;
+use super::outbox::ReceivedFrames;
 
 /// The most frames that wait to be recorded. After that the pipe fills up, and the agent keeps the rest in its outbox.
 const FRAMES: usize = 1_024;
@@ -139,7 +139,7 @@ impl Drop for Member {
 
 /// Passes on the messages of an agent, until it is finished or something is wrong.
 fn read(mut pipe: impl std::io::Read, heard: &SyncSender<Heard>) {
-    let mut seen = Seen::default();
+    let mut seen = ReceivedFrames::default();
     loop {
         let next = match Frame::next(&mut pipe) {
             Ok(Some((frame, bytes))) => checked(frame, &bytes, &mut seen),
@@ -154,7 +154,7 @@ fn read(mut pipe: impl std::io::Read, heard: &SyncSender<Heard>) {
 }
 
 /// Verifies the frame count and checksum in the last frame against all frames before it.
-fn checked(frame: Frame, bytes: &[u8], seen: &mut Seen) -> Heard {
+fn checked(frame: Frame, bytes: &[u8], seen: &mut ReceivedFrames) -> Heard {
     if let Frame::Note(Note::Done { frames, hash, .. }) = &frame {
         if *frames != seen.frames || *hash != seen.hash() {
             return Err(format!(

@@ -64,12 +64,12 @@ impl Outbox {
 
 /// The count and hash of the frames received, to verify the final frame against.
 #[derive(Debug, Default)]
-pub(super) struct Seen {
+pub(super) struct ReceivedFrames {
     pub(super) frames: u64,
     hasher: blake3::Hasher,
 }
 
-impl Seen {
+impl ReceivedFrames {
     pub(super) fn add(&mut self, bytes: &[u8]) {
         self.frames += 1;
         self.hasher.update(bytes);
@@ -81,7 +81,7 @@ impl Seen {
 }
 
 fn write(waiting: &Receiver<Vec<u8>>, mut to: impl Write, held: &AtomicU64) -> std::io::Result<()> {
-    let mut seen = Seen::default();
+    let mut seen = ReceivedFrames::default();
     let mut put = |to: &mut dyn Write, bytes: &[u8]| {
         seen.add(bytes);
         to.write_all(bytes)

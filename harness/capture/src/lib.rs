@@ -56,7 +56,7 @@ pub use error::{CaptureError, Result};
 pub use frame::{FRAME_AGE, FRAME_BYTES, FRAME_LIMIT, Frame, FrameDecoder, FrameReader, FrameWriter, Tail};
 pub use history::{HistoryReader, fold_frames, parse_line, split_lines};
 pub use lines::{LineWriter, read_lines};
-pub use metric::{Each, Form, Function, Metric, OTHER_METRICS, Subject};
+pub use metric::{DurationOf, Form, Function, Metric, OTHER_METRICS, Subject};
 pub use platform::{
     CertificateLine, HPA_SETTLES, HpaFact, HpaLine, LayerTimes, Operation, Read, ScaleUp, Sight, Stage,
     Stray, TrialKeys, elasticity, scale_ups,

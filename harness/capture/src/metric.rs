@@ -23,7 +23,7 @@ use crate::window::Window;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
     /// Many durations, one per request, fault or scale-up.
-    Times(Each),
+    Times(DurationOf),
     /// Many sizes in bytes, one per sample.
     Bytes,
     /// Many counts, one per sample.
@@ -40,7 +40,7 @@ pub enum Form {
 
 /// What a metric has a duration for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Each {
+pub enum DurationOf {
     /// A request.
     Request,
     /// A fault; without a function, the metric means the slowest one.
@@ -288,9 +288,9 @@ impl Metric {
     /// What kind of value it has.
     pub fn form(self) -> Form {
         match self.source() {
-            Source::Requests(..) | Source::Tasks(..) => Form::Times(Each::Request),
-            Source::Faults(_) => Form::Times(Each::Fault),
-            Source::ScaleUps(_) => Form::Times(Each::ScaleUp),
+            Source::Requests(..) | Source::Tasks(..) => Form::Times(DurationOf::Request),
+            Source::Faults(_) => Form::Times(DurationOf::Fault),
+            Source::ScaleUps(_) => Form::Times(DurationOf::ScaleUp),
             Source::Bytes(_) => Form::Bytes,
             Source::Levels(_) => Form::Levels,
             Source::ScalingTime(_) => Form::Time,

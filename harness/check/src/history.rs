@@ -9,7 +9,7 @@ use tally_model::{Outcome, RequestId};
 use crate::finding::Collector;
 use crate::line::{End, Line, Operation};
 use crate::options::Options;
-use crate::platform::entry::{Entry, Seen};
+use crate::platform::entry::{Entry, LaterRead};
 use crate::platform::reference::evaluate;
 use crate::platform::stray::Strays;
 use crate::service::Service;
@@ -26,7 +26,7 @@ pub(crate) struct Chosen {
 #[derive(Debug, Default)]
 pub(crate) struct Lines {
     pub(crate) entries: Vec<Entry>,
-    pub(crate) seen: Vec<Seen>,
+    pub(crate) seen: Vec<LaterRead>,
     pub(crate) chosen: BTreeMap<u64, Chosen>,
     pub(crate) accepted: u64,
     pub(crate) answered: u64,
@@ -56,7 +56,7 @@ pub(crate) fn read(
                 let keep = chosen(op.n);
                 lines.operation(op, options, keep);
             }
-            Line::Read(read) => lines.seen.push(Seen::of(&read)),
+            Line::Read(read) => lines.seen.push(LaterRead::of(&read)),
             Line::Stray(stray) => lines.strays.answer(&stray),
             Line::Asked(asked) => lines.service.asked(&asked),
             Line::Kept(kept) => lines.service.kept(&kept),

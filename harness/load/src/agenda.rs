@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 
 use crate::Loop;
-use crate::supply::Supply;
+use crate::supply::ClaimedRequests;
 
 /// How many answers that arrived before their 202 are remembered.
 const EARLY: usize = 4096;
@@ -30,7 +30,7 @@ struct Users {
 }
 
 impl Agenda {
-    pub(crate) fn new(supply: &mut Supply, mode: Loop) -> Self {
+    pub(crate) fn new(supply: &mut ClaimedRequests, mode: Loop) -> Self {
         let mut agenda = Self {
             cursor: 0,
             len: supply.len(),
@@ -56,7 +56,7 @@ impl Agenda {
     }
 
     /// The time and number of the next shot, if one is known.
-    pub(crate) fn peek(&self, supply: &mut Supply) -> Option<(u64, u32)> {
+    pub(crate) fn peek(&self, supply: &mut ClaimedRequests) -> Option<(u64, u32)> {
         match &self.users {
             None if self.cursor < self.len => Some((supply.due(self.cursor), self.cursor)),
             None => None,
@@ -73,7 +73,13 @@ impl Agenda {
     }
 
     /// A shot is resolved; `accepted` is its id after 202, `until` when its user stops waiting for the answer.
-    pub(crate) fn resolved(&mut self, supply: &mut Supply, accepted: Option<u128>, until: u64, now: u64) {
+    pub(crate) fn resolved(
+        &mut self,
+        supply: &mut ClaimedRequests,
+        accepted: Option<u128>,
+        until: u64,
+        now: u64,
+    ) {
         let Some(users) = &mut self.users else { return };
         users.busy -= 1;
         if let (Some(id), true) = (accepted, users.wait_for_answer) {
@@ -86,7 +92,7 @@ impl Agenda {
     }
 
     /// Notes that request `id` has been answered.
-    pub(crate) fn answered(&mut self, supply: &mut Supply, id: u128, now: u64) {
+    pub(crate) fn answered(&mut self, supply: &mut ClaimedRequests, id: u128, now: u64) {
         let Some(users) = &mut self.users else { return };
         if let Some(at) = users.waiting.iter().position(|(waiting, _)| *waiting == id) {
             users.waiting.swap_remove(at);
@@ -99,7 +105,7 @@ impl Agenda {
     }
 
     /// Releases users whose answer did not come in time; returns how many.
-    pub(crate) fn expire(&mut self, supply: &mut Supply, now: u64) -> u64 {
+    pub(crate) fn expire(&mut self, supply: &mut ClaimedRequests, now: u64) -> u64 {
         let mut expired = 0;
         while let Some(users) = &mut self.users {
             let Some(at) = users.waiting.iter().position(|(_, until)| *until <= now) else {
@@ -141,7 +147,7 @@ impl Agenda {
         self.users.as_ref()?.waiting.iter().map(|(_, until)| *until).min()
     }
 
-    fn next_of_user(&mut self, supply: &mut Supply, now: u64) {
+    fn next_of_user(&mut self, supply: &mut ClaimedRequests, now: u64) {
         if let (Some(users), true) = (&mut self.users, self.cursor < self.len) {
             users
                 .due

@@ -29,12 +29,12 @@ pub struct Exchange {
 
 /// A batch of resolved requests.
 #[derive(Debug)]
-struct Parcel {
+struct ResultBatch {
     bytes: Vec<u8>,
     items: Vec<(Sent, Option<Message>)>,
 }
 
-impl Parcel {
+impl ResultBatch {
     fn new() -> Self {
         Self {
             bytes: Vec::with_capacity(2 * FULL_BYTES),
@@ -46,22 +46,22 @@ impl Parcel {
 /// The sending thread's end of the channel.
 #[derive(Debug)]
 pub(crate) struct Delivery {
-    to: SyncSender<Parcel>,
-    empty: Receiver<Parcel>,
-    open: Parcel,
+    to: SyncSender<ResultBatch>,
+    empty: Receiver<ResultBatch>,
+    open: ResultBatch,
     /// When the open parcel got its first item.
     since: u64,
     /// The answer to the request that is about to be resolved; its bytes are the last of the open parcel.
     answer: Option<Message>,
-    waiting: VecDeque<Parcel>,
+    waiting: VecDeque<ResultBatch>,
     waiting_bytes: usize,
 }
 
 /// The end of the channel in the thread that builds responses.
 #[derive(Debug)]
 pub(crate) struct ResponseBuilder {
-    from: Receiver<Parcel>,
-    empty: SyncSender<Parcel>,
+    from: Receiver<ResultBatch>,
+    empty: SyncSender<ResultBatch>,
     to: SyncSender<Exchange>,
 }
 
@@ -71,12 +71,12 @@ pub(crate) fn delivery(to: SyncSender<Exchange>) -> (Delivery, ResponseBuilder) 
     let (back, empty) = sync_channel(PARCELS);
     for _ in 0..4 {
         // Cannot fail: the channel has room for these parcels.
-        let _ = back.try_send(Parcel::new());
+        let _ = back.try_send(ResultBatch::new());
     }
     let delivery = Delivery {
         to: parcels,
         empty,
-        open: Parcel::new(),
+        open: ResultBatch::new(),
         since: 0,
         answer: None,
         waiting: VecDeque::with_capacity(PARCELS),
@@ -132,7 +132,7 @@ impl Delivery {
     /// Hands over pending parcels, as far as the channel has room.
     fn hand_over(&mut self) {
         if !self.open.items.is_empty() {
-            let next = self.empty.try_recv().unwrap_or_else(|_| Parcel::new());
+            let next = self.empty.try_recv().unwrap_or_else(|_| ResultBatch::new());
             let full = std::mem::replace(&mut self.open, next);
             self.waiting_bytes += full.bytes.len();
             self.waiting.push_back(full);

@@ -11,8 +11,8 @@ use std::time::Duration;
 use crate::clock::{Clock, thread_cpu};
 use crate::inbox::Inbox;
 use crate::realtime;
-use crate::sender::{Rest, Sender};
-use crate::standby::{Relief, Watch, stand_by};
+use crate::sender::{IdleWait, Sender};
+use crate::standby::{StandbyReport, Watch, stand_by};
 use crate::tally::Tally;
 use crate::{Loop, Spin};
 
@@ -30,7 +30,7 @@ pub(crate) fn dispatch(mut sender: Sender<'_>, index: usize) -> io::Result<Tally
     let clock = sender.clock;
     let shared = Mutex::new(sender);
     let (effort, relief) = match core {
-        None => (drive(&shared, None, &mut inbox, clock), Relief::default()),
+        None => (drive(&shared, None, &mut inbox, clock), StandbyReport::default()),
         Some(core) => drive_relieved(&shared, core, index, &mut inbox, clock)?,
     };
     let sender = shared.into_inner().unwrap_or_else(PoisonError::into_inner);
@@ -81,7 +81,7 @@ fn drive_relieved(
     index: usize,
     inbox: &mut Inbox,
     clock: Clock,
-) -> io::Result<(Effort, Relief)> {
+) -> io::Result<(Effort, StandbyReport)> {
     let watch = Watch::default();
     thread::scope(|scope| {
         let standing_by = thread::Builder::new()
@@ -112,21 +112,21 @@ fn drive(shared: &Mutex<Sender<'_>>, watch: Option<&Watch>, inbox: &mut Inbox, c
             break;
         }
         let rest = sender.turn(inbox);
-        if rest != Rest::No {
+        if rest != IdleWait::No {
             post(&mut sender);
             drop(sender);
             let began = clock.now();
             match rest {
-                Rest::No => {}
-                Rest::Look => inbox.poll(0),
-                Rest::Spin(due) => spin_until(clock, due),
-                Rest::Sleep(wake) => inbox.poll(wake.saturating_sub(began)),
+                IdleWait::No => {}
+                IdleWait::Look => inbox.poll(0),
+                IdleWait::Spin(due) => spin_until(clock, due),
+                IdleWait::Sleep(wake) => inbox.poll(wake.saturating_sub(began)),
             }
             sender = lock(shared);
             match rest {
-                Rest::No | Rest::Spin(_) => {}
-                Rest::Look => sender.read_arrived(inbox),
-                Rest::Sleep(wake) => {
+                IdleWait::No | IdleWait::Spin(_) => {}
+                IdleWait::Look => sender.read_arrived(inbox),
+                IdleWait::Sleep(wake) => {
                     sender.woke(inbox, began, wake);
                     sender.read_arrived(inbox);
                 }

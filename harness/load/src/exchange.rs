@@ -5,7 +5,7 @@ use std::net::TcpStream;
 
 use rustix::event::epoll::EventFlags;
 
-use crate::http2::Heard;
+use crate::http2::ReadProgress;
 use crate::message::{Message, Parsed};
 use crate::pool::{NONE, Phase};
 use crate::sender::Sender;
@@ -195,12 +195,12 @@ impl Sender<'_> {
     }
 
     /// Acts on the result of parsing the server's HTTP/2 frames.
-    fn understand(&mut self, slot: u32, heard: Heard, ending: bool, now: u64) -> bool {
+    fn understand(&mut self, slot: u32, heard: ReadProgress, ending: bool, now: u64) -> bool {
         let connection = &self.pool.slots[slot as usize];
         let is_closing = connection.session.as_ref().is_some_and(|session| session.closing);
         match heard {
-            Heard::Nothing if connection.phase == Phase::Idle && is_closing => self.lose(slot),
-            Heard::Nothing => {
+            ReadProgress::Nothing if connection.phase == Phase::Idle && is_closing => self.lose(slot),
+            ReadProgress::Nothing => {
                 if connection.phase == Phase::Writing {
                     self.write(slot);
                 } else {
@@ -208,13 +208,13 @@ impl Sender<'_> {
                 }
                 return true;
             }
-            Heard::Answer(message) => {
+            ReadProgress::Answer(message) => {
                 self.write_frames(slot);
                 self.finish(slot, message, ending, now);
             }
-            Heard::Unread => self.part(slot, true),
-            Heard::Reset => self.part(slot, false),
-            Heard::Broken(reason) => {
+            ReadProgress::Unread => self.part(slot, true),
+            ReadProgress::Reset => self.part(slot, false),
+            ReadProgress::Broken(reason) => {
                 self.tally.malformed(reason);
                 self.part(slot, false);
             }

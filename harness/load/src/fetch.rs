@@ -8,7 +8,7 @@ use thiserror::Error;
 
 use crate::endpoint::connect;
 use crate::http2::request::translate;
-use crate::http2::{Heard, Session};
+use crate::http2::{ReadProgress, Session};
 use crate::message::{Message, Parsed, Reading};
 use crate::response::BODY_LIMIT;
 use crate::tls::explain;
@@ -130,11 +130,11 @@ fn exchange_frames(stream: &mut (impl Read + Write), secure: bool, request: &[u8
         }
         is_silent = false;
         match session.read(&piece[..count], &mut answer, BODY_LIMIT) {
-            Heard::Nothing => {}
-            Heard::Answer(message) => return Ok(Response::new(&answer, &message)),
-            Heard::Unread => return Err(broken("the server took no request on this connection")),
-            Heard::Reset => return Err(broken("the server gave the request up")),
-            Heard::Broken(reason) => return Err(broken(reason)),
+            ReadProgress::Nothing => {}
+            ReadProgress::Answer(message) => return Ok(Response::new(&answer, &message)),
+            ReadProgress::Unread => return Err(broken("the server took no request on this connection")),
+            ReadProgress::Reset => return Err(broken("the server gave the request up")),
+            ReadProgress::Broken(reason) => return Err(broken(reason)),
         }
     }
 }

@@ -37,7 +37,7 @@ pub(crate) struct Handshakes {
 
 /// The handshake thread's end of the channel.
 #[derive(Debug)]
-pub(crate) struct Shaker {
+pub(crate) struct HandshakeWorker {
     security: Tls,
     timeout: Duration,
     epoll: OwnedFd,
@@ -54,7 +54,11 @@ pub(crate) struct Shaker {
 ///
 /// # Errors
 /// When the process may open no more files.
-pub(crate) fn handshakes(security: Tls, timeout: Duration, most: usize) -> io::Result<(Handshakes, Shaker)> {
+pub(crate) fn handshakes(
+    security: Tls,
+    timeout: Duration,
+    most: usize,
+) -> io::Result<(Handshakes, HandshakeWorker)> {
     let flags = EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK;
     let (asked, shaken) = (Arc::new(eventfd(0, flags)?), Arc::new(eventfd(0, flags)?));
     let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
@@ -67,7 +71,7 @@ pub(crate) fn handshakes(security: Tls, timeout: Duration, most: usize) -> io::R
         asked: Arc::clone(&asked),
         shaken: Arc::clone(&shaken),
     };
-    let shaker = Shaker {
+    let shaker = HandshakeWorker {
         security,
         timeout,
         epoll,
@@ -121,7 +125,7 @@ impl Drop for Handshakes {
     }
 }
 
-impl Shaker {
+impl HandshakeWorker {
     /// Runs handshakes until the sending thread is done.
     pub(crate) fn run(mut self) {
         let empty = epoll::Event {

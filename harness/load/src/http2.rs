@@ -47,7 +47,7 @@ fn word(bytes: &[u8]) -> Option<u32> {
 
 /// What the bytes received so far mean for the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Heard {
+pub(crate) enum ReadProgress {
     /// Nothing yet.
     Nothing,
     /// Its answer is complete.
@@ -159,34 +159,40 @@ impl Session {
     }
 
     /// Reads what has arrived. Headers and body of the answer are put into `answer`, which may hold `limit` bytes.
-    pub(crate) fn read(&mut self, received: &[u8], answer: &mut Vec<u8>, limit: usize) -> Heard {
+    pub(crate) fn read(&mut self, received: &[u8], answer: &mut Vec<u8>, limit: usize) -> ReadProgress {
         let mut joined = std::mem::take(&mut self.cut);
         let was_cut = !joined.is_empty();
         if was_cut {
             joined.extend_from_slice(received);
         }
         let all = if was_cut { &joined } else { received };
-        let (mut done, mut heard) = (0, Heard::Nothing);
+        let (mut done, mut heard) = (0, ReadProgress::Nothing);
         while let Some((length, kind)) = header(&all[done..]) {
             let rest = &all[done..];
             if rest.starts_with(b"HTTP/1.") {
-                return Heard::Broken("the server answers in HTTP/1.1, and HTTP/2 is asked for");
+                return ReadProgress::Broken("the server answers in HTTP/1.1, and HTTP/2 is asked for");
             }
             if length > LONGEST {
-                return Heard::Broken("a frame is longer than HTTP/2 allows; is this HTTP/2?");
+                return ReadProgress::Broken("a frame is longer than HTTP/2 allows; is this HTTP/2?");
             }
             let Some(payload) = rest.get(HEADER..HEADER + length) else {
                 break;
             };
             let stream = word(&rest[5..]).unwrap_or(0) & WIDEST;
             match self.take(kind, rest[4], stream, payload, answer) {
-                Heard::Nothing => {}
-                broken @ Heard::Broken(_) => return broken,
+                ReadProgress::Nothing => {}
+                broken @ ReadProgress::Broken(_) => return broken,
                 // Keep the first result: later frames do not undo an answer.
-                told => heard = if heard == Heard::Nothing { told } else { heard },
+                told => {
+                    heard = if heard == ReadProgress::Nothing {
+                        told
+                    } else {
+                        heard
+                    }
+                }
             }
             if answer.len() > limit {
-                return Heard::Broken("the answer is longer than `max_answer` allows");
+                return ReadProgress::Broken("the answer is longer than `max_answer` allows");
             }
             done += HEADER + length;
         }
@@ -196,13 +202,20 @@ impl Session {
             joined.extend_from_slice(&received[done..]);
         }
         self.cut = joined;
-        if let Heard::Answer(message) = &mut heard {
+        if let ReadProgress::Answer(message) = &mut heard {
             message.keep_alive = !self.closing && self.stream < WIDEST - 2;
         }
         heard
     }
 
-    fn take(&mut self, kind: u8, flags: u8, stream: u32, payload: &[u8], answer: &mut Vec<u8>) -> Heard {
+    fn take(
+        &mut self,
+        kind: u8,
+        flags: u8,
+        stream: u32,
+        payload: &[u8],
+        answer: &mut Vec<u8>,
+    ) -> ReadProgress {
         let ours = stream == self.stream && self.part != Part::Over;
         match kind {
             DATA => self.take_data(flags, payload, answer, ours),
@@ -210,18 +223,18 @@ impl Session {
             RST_STREAM if ours => {
                 self.part = Part::Over;
                 match word(payload) {
-                    Some(REFUSED_STREAM) => Heard::Unread,
-                    _ => Heard::Reset,
+                    Some(REFUSED_STREAM) => ReadProgress::Unread,
+                    _ => ReadProgress::Reset,
                 }
             }
             SETTINGS if flags & END_STREAM == 0 => {
                 self.take_settings(payload);
                 frame(SETTINGS, END_STREAM, 0, &[], &mut self.out);
-                Heard::Nothing
+                ReadProgress::Nothing
             }
             PING if flags & END_STREAM == 0 => {
                 frame(PING, END_STREAM, 0, payload, &mut self.out);
-                Heard::Nothing
+                ReadProgress::Nothing
             }
             GOAWAY => {
                 self.closing = true;
@@ -229,9 +242,9 @@ impl Session {
                 let last = word(payload).unwrap_or(0) & WIDEST;
                 if self.part != Part::Over && self.stream > last {
                     self.part = Part::Over;
-                    return Heard::Unread;
+                    return ReadProgress::Unread;
                 }
-                Heard::Nothing
+                ReadProgress::Nothing
             }
             WINDOW_UPDATE => {
                 let more = i64::from(word(payload).unwrap_or(0) & WIDEST);
@@ -240,10 +253,10 @@ impl Session {
                 } else if ours {
                     self.stream_window += more;
                 }
-                Heard::Nothing
+                ReadProgress::Nothing
             }
-            PUSH_PROMISE => Heard::Broken("the server sends what was not asked for"),
-            _ => Heard::Nothing,
+            PUSH_PROMISE => ReadProgress::Broken("the server sends what was not asked for"),
+            _ => ReadProgress::Nothing,
         }
     }
 
@@ -257,7 +270,7 @@ impl Session {
         }
     }
 
-    fn take_data(&mut self, flags: u8, payload: &[u8], answer: &mut Vec<u8>, ours: bool) -> Heard {
+    fn take_data(&mut self, flags: u8, payload: &[u8], answer: &mut Vec<u8>, ours: bool) -> ReadProgress {
         self.taken += payload.len() as u32;
         if self.taken > WIDEST / 2 {
             frame(WINDOW_UPDATE, 0, 0, &self.taken.to_be_bytes(), &mut self.out);
@@ -265,27 +278,27 @@ impl Session {
         }
         let Part::Body(body) = self.part else {
             return if ours {
-                Heard::Broken("a body without headers")
+                ReadProgress::Broken("a body without headers")
             } else {
-                Heard::Nothing
+                ReadProgress::Nothing
             };
         };
         let Some(data) = unpadded(flags, payload).filter(|_| ours) else {
             return if ours {
-                Heard::Broken("a frame is shorter than its padding")
+                ReadProgress::Broken("a frame is shorter than its padding")
             } else {
-                Heard::Nothing
+                ReadProgress::Nothing
             };
         };
         answer.extend_from_slice(data);
         if flags & END_STREAM != 0 {
             self.complete(body, answer.len(), answer)
         } else {
-            Heard::Nothing
+            ReadProgress::Nothing
         }
     }
 
-    fn take_headers(&mut self, kind: u8, flags: u8, payload: &[u8], answer: &mut Vec<u8>) -> Heard {
+    fn take_headers(&mut self, kind: u8, flags: u8, payload: &[u8], answer: &mut Vec<u8>) -> ReadProgress {
         let mut block = payload;
         if kind == HEADERS {
             let last = flags & END_STREAM != 0;
@@ -300,7 +313,7 @@ impl Session {
             let priority = if flags & PRIORITY != 0 { 5 } else { 0 };
             match unpadded(flags, payload).and_then(|block| block.get(priority..)) {
                 Some(found) => block = found,
-                None => return Heard::Broken("a frame is shorter than its padding"),
+                None => return ReadProgress::Broken("a frame is shorter than its padding"),
             }
         }
         let is_end = flags & END_HEADERS != 0;
@@ -310,30 +323,30 @@ impl Session {
                 if is_end && last {
                     return self.complete(body, end, answer);
                 }
-                Heard::Nothing
+                ReadProgress::Nothing
             }
             Part::Head { last } => {
                 answer.extend_from_slice(block);
                 if !is_end {
-                    return Heard::Nothing;
+                    return ReadProgress::Nothing;
                 }
                 match hpack::status(answer) {
                     Ok(100..=199) if !last => answer.clear(),
                     Ok(_) if last => return self.complete(answer.len(), answer.len(), answer),
                     Ok(_) => self.part = Part::Body(answer.len()),
-                    Err(_) => return Heard::Broken("the headers cannot be read"),
+                    Err(_) => return ReadProgress::Broken("the headers cannot be read"),
                 }
-                Heard::Nothing
+                ReadProgress::Nothing
             }
-            Part::Body(_) | Part::Over => Heard::Nothing,
+            Part::Body(_) | Part::Over => ReadProgress::Nothing,
         }
     }
 
     /// Completes the answer: its headers end at offset `body`, and its body at `end`, where the trailers begin.
-    fn complete(&mut self, body: usize, end: usize, answer: &[u8]) -> Heard {
+    fn complete(&mut self, body: usize, end: usize, answer: &[u8]) -> ReadProgress {
         self.part = Part::Over;
         let Ok(status) = hpack::status(&answer[..body]) else {
-            return Heard::Broken("the headers cannot be read");
+            return ReadProgress::Broken("the headers cannot be read");
         };
         let mut retry_after = None;
         if matches!(status, 429 | 503) {
@@ -346,7 +359,7 @@ impl Session {
                 }
             });
         }
-        Heard::Answer(Message {
+        ReadProgress::Answer(Message {
             status,
             start: 0,
             body,

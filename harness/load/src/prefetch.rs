@@ -8,7 +8,7 @@ use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 
 use crate::block::{BLOCK, Block};
 use crate::http2::request::translate;
-use crate::supply::Supply;
+use crate::supply::ClaimedRequests;
 use crate::{Control, Loop, Options, Protocol, Sent, Source};
 
 /// Blocks that are ready at once: 8,192 requests, 0.4 s at 20,000 a second.
@@ -50,7 +50,7 @@ pub(crate) fn prefetch<'a>(
     control: &'a Control,
     part: usize,
     of: usize,
-) -> (Supply, Prefetch<'a>) {
+) -> (ClaimedRequests, Prefetch<'a>) {
     let (ready, taken) = sync_channel(AHEAD);
     let (give_back, used) = sync_channel(AHEAD);
     let len = source.len().saturating_sub(part).div_ceil(of);
@@ -68,7 +68,7 @@ pub(crate) fn prefetch<'a>(
         spill: VecDeque::new(),
         collected: Collected::default(),
     };
-    (Supply::new(taken, give_back, len as u32), prefetch)
+    (ClaimedRequests::new(taken, give_back, len as u32), prefetch)
 }
 
 impl Prefetch<'_> {

@@ -15,7 +15,7 @@ use crate::pool::{NONE, Phase, Pool};
 use crate::redirect::Redirects;
 use crate::retry::Retries;
 use crate::secure::PLAIN;
-use crate::supply::Supply;
+use crate::supply::ClaimedRequests;
 use crate::tally::Tally;
 use crate::window::Window;
 use crate::{Options, Protocol, Source};
@@ -33,7 +33,7 @@ const SWEEP: u64 = 20_000_000;
 
 /// How a sending thread waits until it is needed again. Waiting does not need the lock on the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Rest {
+pub(crate) enum IdleWait {
     /// No waiting: there is more to do.
     No,
     /// Polling for events.
@@ -59,7 +59,7 @@ pub(crate) struct Sender<'a> {
     pub(crate) control: &'a Control,
     pub(crate) source: &'a dyn Source,
     pub(crate) clock: Clock,
-    pub(crate) supply: Supply,
+    pub(crate) supply: ClaimedRequests,
     pub(crate) unresolved: u32,
     pub(crate) agenda: Agenda,
     pub(crate) retries: Retries,
@@ -85,7 +85,7 @@ impl<'a> Sender<'a> {
         options: &'a Options,
         control: &'a Control,
         source: &'a dyn Source,
-        mut supply: Supply,
+        mut supply: ClaimedRequests,
         beside: SenderChannels,
     ) -> io::Result<Self> {
         let pool = Pool::new(
@@ -172,7 +172,7 @@ impl<'a> Sender<'a> {
     }
 
     /// One turn: sends what is due, reads if there is time for it, and says what to do until the next one.
-    pub(crate) fn turn(&mut self, inbox: &mut Inbox) -> Rest {
+    pub(crate) fn turn(&mut self, inbox: &mut Inbox) -> IdleWait {
         self.fire_due();
         self.fire_retries();
         self.read_between(inbox)
@@ -237,28 +237,28 @@ impl<'a> Sender<'a> {
     }
 
     /// Reads until a send is near or nothing is left to be read.
-    fn read_between(&mut self, inbox: &mut Inbox) -> Rest {
+    fn read_between(&mut self, inbox: &mut Inbox) -> IdleWait {
         let due = self.next_due();
         let now = self.clock.now();
         let to_come = due.filter(|due| now <= *due);
         if let Some(due) = to_come
             && due <= now + READ_COST
         {
-            return Rest::Spin(due);
+            return IdleWait::Spin(due);
         }
         if !inbox.is_empty() {
             self.handle_events(inbox, due);
-            return Rest::No;
+            return IdleWait::No;
         }
         let spin = self.window.nanos();
         if to_come.is_some_and(|due| due <= now.saturating_add(spin)) {
-            return Rest::Look;
+            return IdleWait::Look;
         }
         if due.is_some() && to_come.is_none() {
             // Behind schedule.
             inbox.poll(0);
             self.handle_events(inbox, due);
-            return Rest::No;
+            return IdleWait::No;
         }
         self.add_spare(due, now);
         let parcel = self.delivery.as_mut().and_then(|delivery| delivery.rest(now));
@@ -271,11 +271,11 @@ impl<'a> Sender<'a> {
         ];
         let wake = wake.into_iter().flatten().min().unwrap_or(self.next_sweep);
         if wake > now {
-            return Rest::Sleep(wake);
+            return IdleWait::Sleep(wake);
         }
         inbox.poll(0);
         self.handle_events(inbox, due);
-        Rest::No
+        IdleWait::No
     }
 
     /// Called after a sleep that began at `slept_at` and was to end at `wake`.

@@ -24,7 +24,7 @@ const OVER: u64 = u64::MAX - 1;
 
 /// What the second thread did.
 #[derive(Debug, Default)]
-pub(crate) struct Relief {
+pub(crate) struct StandbyReport {
     /// Requests it sent.
     pub(crate) sent: u64,
     /// Its CPU time.
@@ -48,9 +48,9 @@ impl Default for Watch {
 }
 
 /// Stops the standby thread when dropped, also if the first thread panics.
-pub(crate) struct Shift<'a>(&'a Watch);
+pub(crate) struct StandbyGuard<'a>(&'a Watch);
 
-impl Drop for Shift<'_> {
+impl Drop for StandbyGuard<'_> {
     fn drop(&mut self) {
         self.0.change(OVER);
     }
@@ -58,9 +58,9 @@ impl Drop for Shift<'_> {
 
 impl Watch {
     /// Registers `thread` as the standby thread until the returned guard is dropped.
-    pub(crate) fn by(&self, thread: Thread) -> Shift<'_> {
+    pub(crate) fn by(&self, thread: Thread) -> StandbyGuard<'_> {
         self.thread.get_or_init(|| thread);
-        Shift(self)
+        StandbyGuard(self)
     }
 
     /// Publishes the next due time; call it while holding the lock on the state.
@@ -82,7 +82,12 @@ impl Watch {
 }
 
 /// The standby thread's main loop, pinned to `core`.
-pub(crate) fn stand_by(core: usize, shared: &Mutex<Sender<'_>>, watch: &Watch, clock: Clock) -> Relief {
+pub(crate) fn stand_by(
+    core: usize,
+    shared: &Mutex<Sender<'_>>,
+    watch: &Watch,
+    clock: Clock,
+) -> StandbyReport {
     // The scheduling class is that of the first thread, which started this one.
     realtime::tighten_timers();
     realtime::stay_on(core);
@@ -117,7 +122,7 @@ pub(crate) fn stand_by(core: usize, shared: &Mutex<Sender<'_>>, watch: &Watch, c
         }
         rest = clock.now() + pause;
     }
-    Relief {
+    StandbyReport {
         sent,
         cpu_ns: thread_cpu(),
     }
@@ -139,7 +144,7 @@ mod tests {
 
     /// Runs `first` as the first thread of a run whose requests are all due. Returns what the standby thread did, and the total
     /// sent.
-    fn relieved(first: impl FnOnce(&Mutex<Sender<'_>>, &TcpListener, &Watch)) -> (Relief, u64) {
+    fn relieved(first: impl FnOnce(&Mutex<Sender<'_>>, &TcpListener, &Watch)) -> (StandbyReport, u64) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         // Bounds `accept`, so that a second thread that sends nothing fails the test.
         set_socket_timeout(&listener, Timeout::Recv, Some(Duration::from_secs(10))).unwrap();

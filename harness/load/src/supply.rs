@@ -7,7 +7,7 @@ use crate::block::{BLOCK, Block, Slot};
 
 /// The requests that a sending thread may touch: those of blocks it took and has not given back.
 #[derive(Debug)]
-pub(crate) struct Supply {
+pub(crate) struct ClaimedRequests {
     ready: Receiver<Block>,
     used: SyncSender<Block>,
     held: VecDeque<Option<Block>>,
@@ -20,7 +20,7 @@ pub(crate) struct Supply {
     pub(crate) stalled: u64,
 }
 
-impl Supply {
+impl ClaimedRequests {
     /// A supply of `len` requests.
     pub(crate) fn new(ready: Receiver<Block>, used: SyncSender<Block>, len: u32) -> Self {
         // Room for every block there will be, so that taking one never allocates.

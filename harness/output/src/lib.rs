@@ -28,7 +28,7 @@ pub struct Output {
     quiet: bool,
     colors: Colors,
     progress: ProgressForm,
-    told: Arc<Mutex<Told>>,
+    told: Arc<Mutex<Printed>>,
 }
 
 /// Which streams take colour: each for itself, because one may be a terminal and the other a file.
@@ -69,7 +69,7 @@ impl Colors {
 
 /// What has been reported so far, so that nothing is printed twice.
 #[derive(Debug, Default)]
-struct Told {
+struct Printed {
     printed: bool,
     notes: Vec<String>,
     errors: Vec<Value>,

@@ -27,7 +27,7 @@ pub use command::Command;
 pub use disk::Disk;
 pub use lie::Lie;
 pub use neighbour::{MACHINE, Neighbour};
-pub use network::{Breach, Network, Way};
+pub use network::{Network, NetworkFailure, Way};
 pub use ways::LOAD;
 
 const ANYWHERE: bool = false;
@@ -74,7 +74,7 @@ pub fn fault_kinds() -> impl Iterator<Item = (&'static str, bool)> {
 impl FaultKind {
     /// The victim is cut off from all others, in both directions.
     pub const PARTITION: Self = Self::Network(Network {
-        does: Breach::Partition,
+        does: NetworkFailure::Partition,
         way: Way::Both,
         from: None,
     });

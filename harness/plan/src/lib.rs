@@ -36,8 +36,8 @@ pub use expectation::{
 pub use experiment::{Compare, CompareOrder, Expectation, Experiment, Load, Phases, Safety, When};
 pub use explain::explain;
 pub use fault::{
-    Breach, Clock, Command, Disk, Fault, FaultKind, LOAD, Lie, MACHINE, Neighbour, Network, Pick, Way,
-    fault_kinds, role_name,
+    Clock, Command, Disk, Fault, FaultKind, LOAD, Lie, MACHINE, Neighbour, Network, NetworkFailure, Pick,
+    Way, fault_kinds, role_name,
 };
 pub use grpc::Proto;
 pub use plan::{ClosedLoad, MAX_CLOSED, MAX_SHOTS, Phase, Plan, PlannedFault, PlannedLoad, PlannedRequest};

@@ -47,7 +47,7 @@ pub fn parse(source: &str) -> Result<Experiment, Vec<Diagnostic>> {
 ///
 /// As [`parse`]. Problems of an override have no span; their message names it.
 pub fn parse_with(source: &str, overrides: &[(String, String)]) -> Result<Experiment, Vec<Diagnostic>> {
-    parse_for(source, overrides, Beside::Nothing)
+    parse_for(source, overrides, LiveComparison::Nothing)
 }
 
 /// Like [`parse_with`], with the changes of `[live]`, for comparisons with a live HorizontalPodAutoscaler.
@@ -56,12 +56,12 @@ pub fn parse_with(source: &str, overrides: &[(String, String)]) -> Result<Experi
 ///
 /// As [`parse_with`].
 pub fn parse_live(source: &str, overrides: &[(String, String)]) -> Result<Experiment, Vec<Diagnostic>> {
-    parse_for(source, overrides, Beside::Live)
+    parse_for(source, overrides, LiveComparison::Live)
 }
 
 /// Whether an experiment is compared with a live autoscaler.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Beside {
+enum LiveComparison {
     Nothing,
     Live,
 }
@@ -69,7 +69,7 @@ enum Beside {
 fn parse_for(
     source: &str,
     overrides: &[(String, String)],
-    beside: Beside,
+    beside: LiveComparison,
 ) -> Result<Experiment, Vec<Diagnostic>> {
     if source.len() > MAX_FILE_BYTES {
         let message = format!(
@@ -97,8 +97,8 @@ fn parse_for(
     let live = live.filter(|_| problems.count() == 0);
     let live = live.and_then(|live| top::read(&live, &mut problems));
     let experiment = match beside {
-        Beside::Live => live.or(own),
-        Beside::Nothing => own,
+        LiveComparison::Live => live.or(own),
+        LiveComparison::Nothing => own,
     };
     match experiment {
         Some(experiment) if problems.count() == 0 => Ok(experiment),

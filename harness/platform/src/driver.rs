@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-use tally_agents::Zero;
+use tally_agents::TrialStart;
 use tally_plan::{Plan, Share};
 use tally_trial::{LaneReport, Problem};
 
@@ -66,10 +66,10 @@ impl LoadDriver {
 
     /// Subscribes to the answers for this process and sets the start of the trial. On a cluster the first connection may
     /// fail although the gateway is ready, because proxy rules follow with a delay; so it retries.
-    pub(super) fn begin(&self) -> Result<(Zero, AnswerStream, Receiver<StreamEvent>), String> {
+    pub(super) fn begin(&self) -> Result<(TrialStart, AnswerStream, Receiver<StreamEvent>), String> {
         let until = Instant::now() + OPEN;
         loop {
-            let zero = Zero::after(LEAD);
+            let zero = TrialStart::after(LEAD);
             match self.subscribe(zero, 0) {
                 // If the connection took longer than the lead time, the first requests would be late.
                 Ok((stream, answers)) if Instant::now() < zero.start || Instant::now() >= until => {
@@ -88,7 +88,7 @@ impl LoadDriver {
     /// Subscribes to the answers of `agent`, or of this process.
     pub(crate) fn subscribe(
         &self,
-        zero: Zero,
+        zero: TrialStart,
         agent: u32,
     ) -> std::io::Result<(AnswerStream, Receiver<StreamEvent>)> {
         AnswerStream::open(
@@ -100,7 +100,7 @@ impl LoadDriver {
     }
 
     /// Sends every request when it is due; returns when the last one is finished.
-    pub(crate) fn send(&self, zero: Zero, told: &dyn Listener) -> Result<Vec<LaneReport>, Problem> {
+    pub(crate) fn send(&self, zero: TrialStart, told: &dyn Listener) -> Result<Vec<LaneReport>, Problem> {
         std::thread::scope(|scope| {
             let lanes = self.lanes.lanes.iter();
             let sending: Vec<_> = lanes
@@ -114,7 +114,7 @@ impl LoadDriver {
         })
     }
 
-    fn send_lane(&self, lane: &Lane, zero: Zero, told: &dyn Listener) -> Result<LaneReport, Problem> {
+    fn send_lane(&self, lane: &Lane, zero: TrialStart, told: &dyn Listener) -> Result<LaneReport, Problem> {
         let deadline = self.plan.phases.drain.max(Duration::from_secs(5));
         let closed_from = self.lanes.closed_from;
         let tell = |sent: &tally_load::Sent| {
@@ -132,7 +132,7 @@ impl LoadDriver {
     }
 
     /// Ends closed loads after the measure phase, and all loads after an interruption. Open loads end by themselves.
-    pub(crate) fn end_lanes(&self, zero: Zero, interrupted: &dyn Fn() -> bool, over: &AtomicBool) {
+    pub(crate) fn end_lanes(&self, zero: TrialStart, interrupted: &dyn Fn() -> bool, over: &AtomicBool) {
         let end = Duration::from_nanos(self.plan.measure_end());
         loop {
             let stopped = interrupted();

@@ -40,12 +40,12 @@ pub struct Aim {
     /// Only this role of the control plane, where its roles are pods of their own.
     pub part: Option<String>,
     /// What happens to them.
-    pub does: Does,
+    pub does: FaultAction,
 }
 
 /// What a fault does to its victims.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Does {
+pub enum FaultAction {
     /// The fault's kind names the action: the victim's process, pod or machine is killed, paused or replaced.
     AsNamed,
     /// The victims' messages are disturbed or falsified.
@@ -65,7 +65,7 @@ impl Aim {
     /// What is wrong with the messages of the victims, if that is the fault.
     pub const fn ill(&self) -> Option<&MessageFault> {
         match &self.does {
-            Does::Messages(ill) => Some(ill),
+            FaultAction::Messages(ill) => Some(ill),
             _ => None,
         }
     }
@@ -74,7 +74,7 @@ impl Aim {
 impl tally_chaos::Aim for Aim {
     fn name(&self) -> String {
         match &self.does {
-            Does::Neighbour { machine, .. } => machine.clone(),
+            FaultAction::Neighbour { machine, .. } => machine.clone(),
             _ if matches!(self.member, Some(NodeId::Replica(..))) => "replica".to_owned(),
             _ => tally_plan::role_name(self.role).to_owned(),
         }

@@ -9,7 +9,7 @@ use tally_load::{Control, LoadError, Loop, Options, Report, RetryPolicy, Sent, S
 use tally_plan::{ClosedLoad, MAX_CLOSED, Plan, PlannedRequest, Share};
 
 use super::gateway::{Submission, name, serialise};
-use super::recorder::{Lookup, Wanted};
+use super::recorder::{Expected, Lookup};
 
 /// The most finished requests that wait to be recorded; the generator forwards further ones later.
 const LIVE: usize = 16_384;
@@ -171,10 +171,10 @@ impl Requests {
         self.share.len(u64::from(users)) as usize
     }
 
-    fn wanted(&self, n: u64) -> Option<Wanted> {
+    fn wanted(&self, n: u64) -> Option<Expected> {
         let agents = self.address.agents.max(1);
         match &self.from {
-            Origin::Plan(plan) => plan.shots.get(n).map(|shot| Wanted {
+            Origin::Plan(plan) => plan.shots.get(n).map(|shot| Expected {
                 load: shot.load as u16,
                 expression: shot.expression.to_owned(),
                 work_key: shot.work_key,
@@ -189,7 +189,7 @@ impl Requests {
             } => {
                 let place = n.checked_sub(*first)?;
                 let request = requests.get(usize::try_from(place).ok()?)?;
-                Some(Wanted {
+                Some(Expected {
                     load: *load,
                     expression: request.expression.clone(),
                     work_key: request.work_key,

@@ -28,7 +28,8 @@ mod world;
 
 pub use attached::attached;
 pub use fault::{
-    Aim, Answered, Does, MessageFault, Order, Planned, Victim, choose, evidence, explain, harm_to, order,
+    Aim, Answered, FaultAction, MessageFault, Order, Planned, Victim, choose, evidence, explain, harm_to,
+    order,
 };
 pub use ready::wait_until_ready;
 pub use rehearsal::{Rehearsed, rehearse};

@@ -22,7 +22,7 @@ const COPIES_MAX: usize = 4;
 
 /// What is known of a request before it is sent.
 #[derive(Clone, Debug)]
-pub(crate) struct Wanted {
+pub(crate) struct Expected {
     pub(super) load: u16,
     pub(super) expression: String,
     pub(super) work_key: u64,
@@ -31,7 +31,7 @@ pub(crate) struct Wanted {
 }
 
 /// Maps a request number to its planned request.
-pub(crate) type Lookup = Box<dyn Fn(u64) -> Option<Wanted> + Send>;
+pub(crate) type Lookup = Box<dyn Fn(u64) -> Option<Expected> + Send>;
 
 struct Table {
     writer: TrialWriter,
@@ -137,7 +137,7 @@ impl Recorder {
     }
 
     /// Requests of unknown fate: sent, and no response came.
-    pub(super) fn unresolved(&self) -> Vec<(u64, Wanted)> {
+    pub(super) fn unresolved(&self) -> Vec<(u64, Expected)> {
         self.with(|table| {
             let unknown = table.open.values().filter(|operation| operation.id.is_none());
             let mut unknown: Vec<u64> = unknown.map(|operation| operation.n).collect();

@@ -22,7 +22,7 @@ const ROUND: usize = 256;
 
 /// The gateway's response to a submission.
 #[derive(Debug, Deserialize)]
-struct Given {
+struct SubmitResponse {
     id: RequestId,
 }
 
@@ -121,7 +121,7 @@ impl<'a> Rereader<'a> {
                 self.troubles += 1;
                 continue;
             };
-            let id = serde_json::from_slice::<Given>(&reply.body)
+            let id = serde_json::from_slice::<SubmitResponse>(&reply.body)
                 .ok()
                 .map(|given| given.id);
             self.troubles += 1;

@@ -4,7 +4,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::mpsc::Receiver;
 use std::sync::{Mutex, PoisonError};
 
-use tally_agents::{Data, Playing, Zero};
+use tally_agents::{Data, Playing, TrialStart};
 use tally_trial::{LaneReport, Problem};
 
 use super::agents::Frame;
@@ -14,7 +14,7 @@ use super::gateway::{AnswerStream, StreamEvent};
 /// Senders with a fixed start time. Both methods run at the same time.
 pub(crate) trait Senders: Sync {
     /// When the trial begins, a little ahead.
-    fn zero(&self) -> Zero;
+    fn zero(&self) -> TrialStart;
     /// Sends every request when it is due; returns when the last one is finished.
     fn send(&self, told: &dyn Listener) -> Result<Vec<LaneReport>, Problem>;
     /// Forwards answers to the listener until `over` is set.
@@ -26,15 +26,15 @@ pub(crate) trait Senders: Sync {
 }
 
 /// Sends from this process, without agents.
-pub(super) struct Here {
+pub(super) struct LocalSenders {
     driver: LoadDriver,
-    zero: Zero,
+    zero: TrialStart,
     /// Closed when this is dropped.
     _stream: AnswerStream,
     answers: Mutex<Receiver<StreamEvent>>,
 }
 
-impl Here {
+impl LocalSenders {
     /// Subscribes to the answers.
     pub(super) fn begin(driver: LoadDriver) -> Result<Self, String> {
         let (zero, stream, answers) = driver.begin()?;
@@ -47,8 +47,8 @@ impl Here {
     }
 }
 
-impl Senders for Here {
-    fn zero(&self) -> Zero {
+impl Senders for LocalSenders {
+    fn zero(&self) -> TrialStart {
         self.zero
     }
 
@@ -71,7 +71,7 @@ impl Senders for Here {
 }
 
 impl Senders for Playing<'_> {
-    fn zero(&self) -> Zero {
+    fn zero(&self) -> TrialStart {
         self.zero()
     }
 

@@ -13,7 +13,7 @@ use super::deploy::{Arm, ClusterTarget, start};
 use super::own_policy::placed;
 use super::ready::wait_until_ready;
 use super::trial::{Setup, play};
-use super::world::{Cluster, Hold, Local, Owned, STORE, World};
+use super::world::{Cluster, Local, Owned, STORE, StartedPlatform, World};
 
 /// How long a platform may take to come up.
 const START: Duration = Duration::from_mins(1);
@@ -30,7 +30,7 @@ pub struct Platform {
 }
 
 /// A running platform; the second value is set if it must be stopped after the trial.
-type Running = (Box<dyn World>, Option<Box<dyn Hold>>);
+type Running = (Box<dyn World>, Option<Box<dyn StartedPlatform>>);
 
 impl System for Platform {
     fn play(&self, trial: &Trial<'_>, stage: &dyn Stage) -> Ended {
@@ -67,7 +67,7 @@ impl System for Platform {
         Ended {
             played,
             // The platform is stopped whatever the trial's result.
-            left: left.and(own.map_or(Ok(()), Hold::stop)),
+            left: left.and(own.map_or(Ok(()), StartedPlatform::stop)),
         }
     }
 }

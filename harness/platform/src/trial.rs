@@ -5,7 +5,7 @@ use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use tally_agents::{AgentGroup, Zero};
+use tally_agents::{AgentGroup, TrialStart};
 use tally_capture::{FaultRecord, TrialWriter};
 use tally_load::LoadError;
 use tally_model::PlatformConfig;
@@ -22,7 +22,7 @@ use super::patience::{DrainDeadline, Over};
 use super::recorder::Recorder;
 use super::rereads::Rereader;
 use super::sampler::Sampler;
-use super::senders::{Here, Senders};
+use super::senders::{LocalSenders, Senders};
 use super::world::World;
 
 /// Polling interval during the drain.
@@ -62,7 +62,7 @@ pub(super) fn play(
     let recorder = Recorder::new(writer, driver.lookup(), !setup.plan.faults.is_empty());
     let senders: Box<dyn Senders + '_> = match &setup.group {
         Some(group) => Box::new(group.begin().map_err(Problem::Setup)?),
-        None => Box::new(Here::begin(driver).map_err(Problem::Setup)?),
+        None => Box::new(LocalSenders::begin(driver).map_err(Problem::Setup)?),
     };
     let zero = senders.zero();
     let (missed, wakeups) = Missed::new();
@@ -113,7 +113,7 @@ struct Playing<'a> {
     address: &'a Address,
     recorder: &'a Recorder,
     senders: &'a dyn Senders,
-    zero: Zero,
+    zero: TrialStart,
     missed: Missed,
     /// When the interrupt was first seen.
     hurried: OnceLock<Instant>,

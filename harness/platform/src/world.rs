@@ -71,7 +71,7 @@ pub trait World: Sync {
 }
 
 /// A platform that was started for a trial and is stopped after it.
-pub(crate) trait Hold {
+pub(crate) trait StartedPlatform {
     /// Restarts parts that are not under test and were lost; returns a message about it.
     fn tend(&mut self) -> Option<String>;
     /// Stops it and removes what it made.

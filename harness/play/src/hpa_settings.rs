@@ -20,7 +20,7 @@ use tally_autoscale::hpa::{
 use tally_capture::WorkloadLine;
 use tally_model::{Instant, Scaler};
 
-use course::Course;
+use course::PodCounts;
 use record::{Look, Record, Size};
 
 /// The assumed resource request of each pod, in thousandths, for metrics that are a share of the request.
@@ -37,7 +37,7 @@ pub struct Settings {
 
 /// Everything that is to be tried.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Others {
+pub struct Alternatives {
     /// Other autoscalers.
     pub settings: Vec<Settings>,
     /// An alternative reconcile period of the controller, in seconds; at least 1.
@@ -48,7 +48,7 @@ pub struct Others {
 
 /// A recorded autoscaler and what others would have done.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Tried {
+pub struct WhatIf {
     /// The object's name.
     pub autoscaler: String,
     /// The version of its cluster: `v1.20.2`.
@@ -84,7 +84,7 @@ pub struct Row {
 ///
 /// # Errors
 /// If the record is incomplete, or some settings cannot be modelled.
-pub fn try_settings(lines: &[WorkloadLine], others: &Others) -> Result<Tried, String> {
+pub fn try_settings(lines: &[WorkloadLine], others: &Alternatives) -> Result<WhatIf, String> {
     let record = Record::of(lines)?;
     let compat = Compat::parse(&record.version).ok_or_else(|| {
         let known = Compat::NAMES;
@@ -103,7 +103,7 @@ pub fn try_settings(lines: &[WorkloadLine], others: &Others) -> Result<Tried, St
     for Settings { name, spec } in [&same].into_iter().chain(&others.settings) {
         let fails = |problem: String| format!("{name}: {problem}");
         let object = AverageObject::read(spec, compat).map_err(fails)?;
-        let play = |period| Course::play(&object, &record, period).map_err(fails);
+        let play = |period| PodCounts::play(&object, &record, period).map_err(fails);
         rows.push(play(None)?.row(name, &record, &found));
         if let Some(seconds) = others.sync_period {
             rows.push(play(Some(seconds * 1_000_000_000))?.row(
@@ -116,7 +116,7 @@ pub fn try_settings(lines: &[WorkloadLine], others: &Others) -> Result<Tried, St
     for scaler in &others.policies {
         rows.push(policies::play(*scaler, &found, &record)?.row(&scaler.to_string(), &record, &found));
     }
-    Ok(Tried {
+    Ok(WhatIf {
         autoscaler: record.name.clone(),
         version: record.version.clone(),
         looks: record.looks.len(),

@@ -13,7 +13,7 @@ use tally_capture::{HpaCondition, HpaLine};
 use tally_model::Instant;
 use tally_reports::{LiveAutoscaler, LiveLook};
 
-use recording::{Object, Recording, Seen, Status};
+use recording::{Object, RecordedReconcile, Recording, Status};
 
 /// Compares every autoscaler of a record with the model.
 pub fn against_model(lines: &[HpaLine]) -> Vec<LiveAutoscaler> {
@@ -54,7 +54,7 @@ fn decide(recording: &Recording<'_>, object: &Object<'_>) -> Result<Vec<LiveLook
         .collect())
 }
 
-fn look(seen: &Seen<'_>, external: &ExternalObject, start: i64) -> Look {
+fn look(seen: &RecordedReconcile<'_>, external: &ExternalObject, start: i64) -> Look {
     let reading = match seen.read {
         // Thousandths are exact for every depth there can be.
         Some(value) => Ok(vec![(value * 1000.0).round() as i64]),
@@ -100,7 +100,7 @@ fn live(status: &Status<'_>) -> Live {
     }
 }
 
-fn line(seen: &Seen<'_>, decided: Decided) -> LiveLook {
+fn line(seen: &RecordedReconcile<'_>, decided: Decided) -> LiveLook {
     let told = |found: Vec<tally_autoscale::hpa::replay::Mismatch>| {
         let told = found
             .into_iter()

@@ -12,7 +12,7 @@ use tally_capture::Effect;
 use tally_chaos::{Aim as _, Fault, Order, Problem};
 
 use crate::keeper;
-use crate::message::{Begin, Duty, Job, Line, Told};
+use crate::message::{Assignment, Begin, FaultNotice, Job, Line};
 use crate::program::{Program, StartError};
 
 /// Interval for polling whether the trial was cancelled.
@@ -113,7 +113,7 @@ impl fmt::Debug for CommandFault<'_> {
 struct Keeper {
     /// The keeper's standard input; closing it ends the fault.
     line: Option<ChildStdin>,
-    told: Receiver<Told>,
+    told: Receiver<FaultNotice>,
     listener: Option<JoinHandle<()>>,
 }
 
@@ -140,11 +140,11 @@ impl<'a> CommandFault<'a> {
     }
 
     /// Receives the keeper's next message.
-    fn next(&mut self) -> Result<Told, Problem> {
+    fn next(&mut self) -> Result<FaultNotice, Problem> {
         let keeper = self.keeper.as_mut().ok_or("it was not set up")?;
         loop {
             match keeper.told.recv_timeout(POLL_INTERVAL) {
-                Ok(Told::Failed(why)) => return Err(Problem(why)),
+                Ok(FaultNotice::Failed(why)) => return Err(Problem(why)),
                 Ok(told) => return Ok(told),
                 Err(RecvTimeoutError::Timeout) if (self.called_off)() => drop(keeper.line.take()),
                 Err(RecvTimeoutError::Timeout) => {}
@@ -160,7 +160,7 @@ impl<'a> CommandFault<'a> {
 
     fn over(&mut self) -> Result<String, Problem> {
         match self.next()? {
-            Told::Over(evidence) => Ok(evidence),
+            FaultNotice::Over(evidence) => Ok(evidence),
             _ => Err(Problem::from("its keeper speaks out of turn")),
         }
     }
@@ -169,7 +169,7 @@ impl<'a> CommandFault<'a> {
 impl Keeper {
     fn start(job: Job, log: &Path) -> Result<Self, Problem> {
         let trouble = |error: std::io::Error| Problem(format!("no keeper for its commands: {error}"));
-        let mut child = keeper::start(&Duty::Fault(job), log).map_err(trouble)?;
+        let mut child = keeper::start(&Assignment::Fault(job), log).map_err(trouble)?;
         let line = child.stdin.take();
         let (sender, told) = sync_channel(WAITING);
         let listener = std::thread::spawn(move || {
@@ -187,7 +187,7 @@ impl Keeper {
     }
 }
 
-fn hear(child: &mut Child, mut tell: impl FnMut(Told)) {
+fn hear(child: &mut Child, mut tell: impl FnMut(FaultNotice)) {
     let output = child.stdout.take().map(BufReader::new);
     let lines = output.into_iter().flat_map(BufRead::lines).map_while(Result::ok);
     lines
@@ -211,7 +211,7 @@ impl Fault for CommandFault<'_> {
         let job = job.map_err(|error| Problem(error.to_string()))?;
         self.keeper = Some(Keeper::start(job, &self.log)?);
         match self.next()? {
-            Told::Before(Some(true)) => Err(Problem::from(
+            FaultNotice::Before(Some(true)) => Err(Problem::from(
                 "`proof` holds before anything was done, so it proves nothing",
             )),
             _ => Ok(self.order.aim.name()),
@@ -228,7 +228,7 @@ impl Fault for CommandFault<'_> {
 
     fn confirm_effect(&mut self) -> Result<Effect, Problem> {
         match self.next()? {
-            Told::Began(Some(evidence)) => Ok(Effect {
+            FaultNotice::Began(Some(evidence)) => Ok(Effect {
                 at: self.asked,
                 evidence: self.commands.proves.clone().unwrap_or(evidence),
             }),

@@ -21,7 +21,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::mpsc;
 
-use crate::message::Duty;
+use crate::message::Assignment;
 
 pub use log::LOG_BYTES;
 
@@ -35,7 +35,7 @@ pub(crate) const NAME: &CStr = c"program-keeper";
 const ORDERS: usize = 16;
 
 /// Starts a keeper: this very binary, also if its file was replaced or removed meanwhile.
-pub(crate) fn start(duty: &Duty, log: &Path) -> io::Result<Child> {
+pub(crate) fn start(duty: &Assignment, log: &Path) -> io::Result<Child> {
     if let Some(folder) = log.parent() {
         std::fs::create_dir_all(folder)?;
     }
@@ -74,7 +74,7 @@ pub(crate) fn send(mut to: impl Write, message: &impl Serialize) -> io::Result<(
 pub fn serve() -> io::Result<()> {
     let mut line = String::new();
     io::stdin().lock().read_line(&mut line)?;
-    let duty: Duty = serde_json::from_str(&line).map_err(|_| {
+    let duty: Assignment = serde_json::from_str(&line).map_err(|_| {
         io::Error::other(
             "no configuration on standard input; `tally serve keeper` is started by Tally itself",
         )
@@ -87,8 +87,8 @@ pub fn serve() -> io::Result<()> {
         .enable_all()
         .build()?;
     match duty {
-        Duty::Program(config) => runtime.block_on(watch::keep(config, orders()?)),
-        Duty::Fault(job) => runtime.block_on(command::keep(&job, orders()?)),
+        Assignment::Program(config) => runtime.block_on(watch::keep(config, orders()?)),
+        Assignment::Fault(job) => runtime.block_on(command::keep(&job, orders()?)),
     }
 }
 

@@ -8,7 +8,7 @@ use tally_disk::{Harm, Loss};
 /// The first line a keeper reads: what it keeps.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Duty {
+pub(crate) enum Assignment {
     Program(Config),
     Fault(Job),
 }
@@ -59,7 +59,7 @@ pub(crate) struct Begin;
 /// A message from the keeper of a fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Told {
+pub(crate) enum FaultNotice {
     /// Whether its `proof` holds although nothing was done yet; none if it has no proof.
     Before(Option<bool>),
     /// The fault took effect, with the evidence; none if it has no proof.

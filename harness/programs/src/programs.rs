@@ -16,7 +16,7 @@ pub use state::{Left, NotReady, Phase, State};
 use crate::Crash;
 use crate::keeper;
 use crate::leftover;
-use crate::message::{Config, Duty, Event, Order};
+use crate::message::{Assignment, Config, Event, Order};
 use crate::program::{Program, StartError};
 use crate::tree::{self, Process};
 pub(crate) use state::View;
@@ -118,7 +118,7 @@ impl Programs {
                 program: label.clone(),
                 source,
             };
-            let mut child = keeper::start(&Duty::Program(config), &log).map_err(trouble)?;
+            let mut child = keeper::start(&Assignment::Program(config), &log).map_err(trouble)?;
             let instance = Instance {
                 program: program.clone(),
                 keeper: child.id(),

@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 
 use crate::harm::Harm;
 use crate::pass::{Lane, pass};
-use crate::schedule::Course;
+use crate::schedule::Slowdown;
 use crate::way::{State, Way};
 
 /// How long one address of the program may take to be reached.
@@ -112,7 +112,7 @@ async fn reach(way: &Way, number: u64) -> io::Result<TcpStream> {
                 connection: number,
             }
             .chance(!now.seed);
-            Course::of(&slow, direction, there).map_or(0, |course| course.connecting(&mut rng))
+            Slowdown::of(&slow, direction, there).map_or(0, |course| course.connecting(&mut rng))
         });
         let takes = takes[0].saturating_add(takes[1]);
         if takes > 0 {

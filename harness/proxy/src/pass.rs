@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 
 use crate::harm::Harm;
-use crate::schedule::Course;
+use crate::schedule::Slowdown;
 use crate::way::{State, Way};
 
 /// Bytes read at once.
@@ -37,7 +37,7 @@ struct Piece {
 /// How the way treats this direction now.
 enum LinkState {
     Open,
-    Slow(Course, Box<ChaCha8Rng>),
+    Slow(Slowdown, Box<ChaCha8Rng>),
     Silent,
 }
 
@@ -45,7 +45,7 @@ impl LinkState {
     fn of(state: &State, lane: Lane) -> Self {
         match state.harm {
             Some(harm) if harm.silences(lane.there) => Self::Silent,
-            Some(Harm::Slow(slow, direction)) => match Course::of(&slow, direction, lane.there) {
+            Some(Harm::Slow(slow, direction)) => match Slowdown::of(&slow, direction, lane.there) {
                 Some(course) => Self::Slow(course, Box::new(lane.chance(state.seed))),
                 None => Self::Open,
             },

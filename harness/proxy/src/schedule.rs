@@ -15,7 +15,7 @@ const ATTEMPTS: u32 = 8;
 
 /// The slowdown of one direction.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct Course {
+pub(crate) struct Slowdown {
     delay: u64,
     jitter: u64,
     /// Bytes a second; 0 for no limit.
@@ -23,7 +23,7 @@ pub(crate) struct Course {
     loss: f64,
 }
 
-impl Course {
+impl Slowdown {
     /// The slowdown towards the program (`there`) or from it; none if that direction is not affected.
     pub(crate) fn of(slow: &Slow, direction: Direction, there: bool) -> Option<Self> {
         let parts = if direction == Direction::Both { 2 } else { 1 };
@@ -95,12 +95,12 @@ mod tests {
 
     const MS: u64 = 1_000_000;
 
-    fn course(slow: &Slow, direction: Direction, there: bool) -> Option<Course> {
-        Course::of(slow, direction, there)
+    fn course(slow: &Slow, direction: Direction, there: bool) -> Option<Slowdown> {
+        Slowdown::of(slow, direction, there)
     }
 
     /// When pieces arrive that are sent at these times, each of so many bytes.
-    fn arrivals(course: &Course, sent: &[(u64, usize)], seed: u64) -> Vec<u64> {
+    fn arrivals(course: &Slowdown, sent: &[(u64, usize)], seed: u64) -> Vec<u64> {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let (mut free, mut last) = (0, 0);
         let mut arrival =

@@ -15,7 +15,7 @@ use crate::connection;
 use crate::counts::Ledger;
 use crate::harm::Harm;
 use crate::pass::Lane;
-use crate::schedule::Course;
+use crate::schedule::Slowdown;
 
 /// Length of the listen queue.
 pub(crate) const BACKLOG: i32 = 4_096;
@@ -82,10 +82,10 @@ impl Way {
         self.clock.now()
     }
 
-    /// See [`Course::arrival`].
+    /// See [`Slowdown::arrival`].
     pub(crate) fn arrival(
         &self,
-        course: &Course,
+        course: &Slowdown,
         lane: Lane,
         (now, bytes): (u64, usize),
         last: &mut u64,

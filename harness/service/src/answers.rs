@@ -7,7 +7,7 @@ use tally_load::{Exchange, Response, SendError};
 use tally_request::{Answer, BoundCheck, Call, Headers, Meaning, Status, Values, Verdict};
 
 use crate::grpc_answer;
-use crate::questions::{BoundLoads, Which};
+use crate::questions::{BoundLoads, RequestPosition};
 
 /// Maximum characters kept of a server's message beside the status.
 const LONGEST: usize = 200;
@@ -25,7 +25,7 @@ pub(crate) fn status(response: &Response, call: Option<&Call>) -> Status {
 /// Captures the id that the server gave to what a request created.
 fn captured(
     questions: &BoundLoads,
-    which: Which,
+    which: RequestPosition,
     answer: impl FnOnce(&mut dyn FnMut(&Answer<'_>)) -> Result<(), String>,
 ) -> Result<String, String> {
     let Some(capture) = &questions.asking(which.load).capture else {
@@ -43,7 +43,7 @@ fn captured(
 }
 
 /// The record of a finished request, and the value captured from its answer for reading back.
-pub(crate) fn judged(questions: &BoundLoads, which: Which, exchange: &Exchange) -> (Asked, String) {
+pub(crate) fn judged(questions: &BoundLoads, which: RequestPosition, exchange: &Exchange) -> (Asked, String) {
     let sent = &exchange.sent;
     let mut asked = Asked {
         n: sent.n,

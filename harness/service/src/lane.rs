@@ -3,7 +3,7 @@
 use tally_load::{Loop, Shot, Source};
 use tally_plan::{Plan, Share};
 
-use crate::questions::{BoundLoads, Which};
+use crate::questions::{BoundLoads, RequestPosition};
 
 /// The most requests of a closed load; beyond them the trial is inconclusive.
 const MOST_CLOSED: u32 = 1_000_000;
@@ -34,10 +34,10 @@ impl<'a> Numbers<'a> {
     }
 
     /// What number `n` is; closed loads come after the open ones, [`MOST_CLOSED`] numbers each.
-    pub(crate) fn which(&self, n: u64) -> Which {
+    pub(crate) fn which(&self, n: u64) -> RequestPosition {
         let open = self.plan.shots.len() as u64;
         if let Some(shot) = self.plan.shots.get(n) {
-            return Which {
+            return RequestPosition {
                 load: shot.load as u16,
                 ordinal: self.ordinals.get(n as usize).copied().unwrap_or(n as u32),
                 n: n as u32,
@@ -45,7 +45,7 @@ impl<'a> Numbers<'a> {
         }
         let place = n - open;
         let closed = &self.plan.closed[(place / u64::from(MOST_CLOSED)) as usize];
-        Which {
+        RequestPosition {
             load: closed.load as u16,
             ordinal: (place % u64::from(MOST_CLOSED)) as u32,
             n: n as u32,

@@ -13,6 +13,7 @@ mod questions;
 mod read_back;
 mod recorder;
 mod remote;
+mod routes;
 mod rows;
 mod running;
 mod runtime;
@@ -20,7 +21,6 @@ mod schema;
 mod sender;
 mod system;
 mod trial;
-mod ways;
 
 pub use agent::work;
 pub use remote::RemoteTarget;

@@ -55,7 +55,7 @@ pub(crate) struct BoundLoads {
 
 /// Which request: the load, its place there, and its number in the trial.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Which {
+pub(crate) struct RequestPosition {
     pub(crate) load: u16,
     pub(crate) ordinal: u32,
     pub(crate) n: u32,
@@ -239,7 +239,7 @@ impl BoundLoads {
     }
 
     /// Calls `with` the values of a request that has no answer yet.
-    pub(crate) fn values<T>(&self, which: Which, with: impl FnOnce(&Values<'_>) -> T) -> T {
+    pub(crate) fn values<T>(&self, which: RequestPosition, with: impl FnOnce(&Values<'_>) -> T) -> T {
         self.values_after(which, "", with)
     }
 
@@ -247,7 +247,7 @@ impl BoundLoads {
     /// call.
     pub(crate) fn values_after<T>(
         &self,
-        which: Which,
+        which: RequestPosition,
         captured: &str,
         with: impl FnOnce(&Values<'_>) -> T,
     ) -> T {
@@ -261,7 +261,7 @@ impl BoundLoads {
     }
 
     /// What a request does to a key; `answer` is there for reads that were answered.
-    pub(crate) fn access(&self, which: Which, answer: Option<&Answer<'_>>) -> Option<Access> {
+    pub(crate) fn access(&self, which: RequestPosition, answer: Option<&Answer<'_>>) -> Option<Access> {
         let written = |template: &BoundTemplate, values: &Values<'_>| {
             let mut text = String::new();
             template.write(values, &mut text);
@@ -288,20 +288,20 @@ impl BoundLoads {
     }
 
     /// Appends the bytes of a request.
-    pub(crate) fn write(&self, which: Which, bytes: &mut Vec<u8>) {
+    pub(crate) fn write(&self, which: RequestPosition, bytes: &mut Vec<u8>) {
         let asking = self.asking(which.load);
         let request = &asking.requests[which.ordinal as usize % asking.requests.len()];
         self.values(which, |values| request.write(values, bytes));
     }
 
     /// What a request calls, if it is a gRPC call.
-    pub(crate) fn call(&self, which: Which) -> Option<&Call> {
+    pub(crate) fn call(&self, which: RequestPosition) -> Option<&Call> {
         let requests = &self.asking(which.load).requests;
         requests[which.ordinal as usize % requests.len()].call()
     }
 
     /// `POST /orders`.
-    pub(crate) fn line(&self, which: Which) -> &str {
+    pub(crate) fn line(&self, which: RequestPosition) -> &str {
         let lines = &self.asking(which.load).lines;
         &lines[which.ordinal as usize % lines.len()]
     }

@@ -352,7 +352,7 @@ mod tests {
     use tally_capture::Effect;
 
     use super::*;
-    use crate::questions::Which;
+    use crate::questions::RequestPosition;
 
     fn fault(name: &str, from: u64, to: u64) -> FaultRecord {
         let effect = |at| {
@@ -377,7 +377,7 @@ mod tests {
         ];
         let told = |at, seen| {
             let one = Owed {
-                which: Which {
+                which: RequestPosition {
                     load: 0,
                     ordinal: 0,
                     n: 0,

@@ -4,7 +4,7 @@ use std::sync::{Mutex, PoisonError};
 
 use tally_capture::{Asked, CaptureError, Fate, Kept, TrialWriter};
 
-use crate::questions::Which;
+use crate::questions::RequestPosition;
 
 /// The trial's request counts so far.
 #[derive(Clone, Copy, Debug, Default)]
@@ -22,7 +22,7 @@ pub(crate) struct Counts {
 /// An acknowledged request that will be asked for again.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Owed {
-    pub(crate) which: Which,
+    pub(crate) which: RequestPosition,
     /// Its index in the order of acknowledgement.
     pub(crate) place: u32,
     /// When it was acknowledged.
@@ -72,7 +72,7 @@ impl Recorder {
     }
 
     /// Records a finished request and the value captured from its answer.
-    pub(crate) fn asked(&self, which: Which, asked: Asked, captured: String) {
+    pub(crate) fn asked(&self, which: RequestPosition, asked: Asked, captured: String) {
         self.with(|table| {
             let counts = &mut table.counts;
             counts.sent += u64::from(asked.sent.is_some());

@@ -17,9 +17,9 @@ use crate::probe::Probe;
 use crate::questions::BoundLoads;
 use crate::questions::flawed;
 use crate::remote::RemoteTarget;
+use crate::routes::ProxiedRoutes;
 use crate::runtime;
 use crate::schema;
-use crate::ways::Ways;
 use tally_trial::Problem;
 
 /// Interval for polling the readiness of a service that Tally did not start.
@@ -31,7 +31,7 @@ pub(crate) struct RunningService {
     pub(crate) programs: Option<Programs>,
     pub(crate) questions: BoundLoads,
     /// The proxied connections that faults will hit; all others go directly to their program.
-    pub(crate) ways: Ways,
+    pub(crate) ways: ProxiedRoutes,
     /// The commands of command-based faults, by fault name.
     pub(crate) commands: Vec<(String, Commands)>,
     pub(crate) logs: PathBuf,
@@ -106,7 +106,7 @@ impl RunningService {
             bind(&scope)?
         };
         address::must_be_free(service, &addresses)?;
-        let ways = Ways::open(service, plan, &addresses, &scope)?;
+        let ways = ProxiedRoutes::open(service, plan, &addresses, &scope)?;
         let probe = Probe::new(service, &url, &ways.entry().unwrap_or(addresses), &scope)?;
         let commands = fault::commands(service, instance.as_deref(), plan, &scope, scratch)?;
         fault::must_be_there(&commands)?;
@@ -344,7 +344,7 @@ fn start(
     experiment: &Experiment,
     service: &Service,
     scope: &Scope,
-    ways: &Ways,
+    ways: &ProxiedRoutes,
     scratch: &Path,
     logs: &Path,
 ) -> Result<Programs, Problem> {

@@ -136,7 +136,7 @@ fn reflection(version: &str) -> Result<Schema, Problem> {
 }
 
 fn own(name: &str, text: String) -> Result<Schema, Problem> {
-    let known = Own {
+    let known = EmbeddedProto {
         name: name.to_owned(),
         text,
     };
@@ -146,12 +146,12 @@ fn own(name: &str, text: String) -> Result<Schema, Problem> {
 
 /// A `.proto` file that is embedded in Tally.
 #[derive(Debug)]
-struct Own {
+struct EmbeddedProto {
     name: String,
     text: String,
 }
 
-impl FileResolver for Own {
+impl FileResolver for EmbeddedProto {
     fn open_file(&self, name: &str) -> Result<File, Error> {
         if name == self.name {
             File::from_source(name, &self.text)

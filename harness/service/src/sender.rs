@@ -11,7 +11,7 @@ use tally_trial::{LaneReport, Problem};
 
 use crate::answers::judged;
 use crate::lane::{Numbers, Requests};
-use crate::questions::{BoundLoads, Which};
+use crate::questions::{BoundLoads, RequestPosition};
 
 /// Interval for polling whether the load should end.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -24,7 +24,7 @@ const WAITING: usize = 16_384;
 /// A request that is over.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Judged {
-    pub(crate) which: Which,
+    pub(crate) which: RequestPosition,
     pub(crate) asked: Asked,
     /// The id that was captured from the answer.
     pub(crate) captured: String,

@@ -22,12 +22,12 @@ pub(crate) struct Layout {
 }
 
 /// A row of the sample from the start of the file.
-struct Seen {
+struct SampledRow {
     line: u64,
     cells: Vec<String>,
 }
 
-impl Seen {
+impl SampledRow {
     fn filled(&self) -> usize {
         self.cells.iter().filter(|cell| !cell.is_empty()).count()
     }
@@ -39,9 +39,9 @@ pub(crate) fn layout(start: &[u8], more: bool) -> Result<Layout, Problem> {
         Some(separator) => (separator, rows(start, separator, more)?.split_off(1)),
         None => separated(start, more)?,
     };
-    let width = rows.iter().map(Seen::filled).max().unwrap_or(0);
+    let width = rows.iter().map(SampledRow::filled).max().unwrap_or(0);
     // A title stands in the first cell and leaves most of the others empty.
-    let is_title = |row: &&Seen| width > 1 && row.filled() * 2 <= width && !row.cells[0].is_empty();
+    let is_title = |row: &&SampledRow| width > 1 && row.filled() * 2 <= width && !row.cells[0].is_empty();
     let Some(at) = rows.iter().position(|row| !is_title(&row)) else {
         return Err(Problem::new(
             "the file is empty",
@@ -83,8 +83,8 @@ fn told(start: &[u8]) -> Option<u8> {
 }
 
 /// The separator by which most rows have equally many fields, and those rows.
-fn separated(start: &[u8], more: bool) -> Result<(u8, Vec<Seen>), Problem> {
-    let mut best: Option<(usize, u8, Vec<Seen>)> = None;
+fn separated(start: &[u8], more: bool) -> Result<(u8, Vec<SampledRow>), Problem> {
+    let mut best: Option<(usize, u8, Vec<SampledRow>)> = None;
     for separator in SEPARATORS {
         // A quote can be open for one separator and not for another.
         let Ok(rows) = rows(start, separator, more) else {
@@ -103,7 +103,7 @@ fn separated(start: &[u8], more: bool) -> Result<(u8, Vec<Seen>), Problem> {
 
 /// Scores a separator by how many rows have the most common field count. 0 unless that count is above 1 and most rows have it
 /// from its first occurrence on.
-fn alike(rows: &[Seen]) -> usize {
+fn alike(rows: &[SampledRow]) -> usize {
     let with = |width: usize| rows.iter().filter(|row| row.cells.len() == width).count();
     let widths = rows.iter().map(|row| row.cells.len()).filter(|width| *width > 1);
     let Some((alike, width)) = widths.map(|width| (with(width), width)).max() else {
@@ -116,7 +116,7 @@ fn alike(rows: &[Seen]) -> usize {
 }
 
 /// The rows of the beginning that are not empty; the last is left out if it may be cut.
-fn rows(start: &[u8], separator: u8, more: bool) -> Result<Vec<Seen>, Problem> {
+fn rows(start: &[u8], separator: u8, more: bool) -> Result<Vec<SampledRow>, Problem> {
     let mut records = Records::new(start, separator);
     let mut record = ByteRecord::new();
     let mut rows = Vec::new();
@@ -127,7 +127,7 @@ fn rows(start: &[u8], separator: u8, more: bool) -> Result<Vec<Seen>, Problem> {
                     .iter()
                     .map(|cell| String::from_utf8_lossy(cell).trim().to_owned());
                 let cells = cells.collect();
-                rows.push(Seen { line, cells });
+                rows.push(SampledRow { line, cells });
             }
             Ok(None) => break,
             Err(problem) if rows.is_empty() => return Err(problem),
@@ -141,6 +141,6 @@ fn rows(start: &[u8], separator: u8, more: bool) -> Result<Vec<Seen>, Problem> {
     Ok(filled(rows))
 }
 
-fn filled(rows: Vec<Seen>) -> Vec<Seen> {
+fn filled(rows: Vec<SampledRow>) -> Vec<SampledRow> {
     rows.into_iter().filter(|row| row.filled() > 0).collect()
 }

@@ -27,7 +27,7 @@ use crate::route::Route;
 use crate::scaler::{self, PATIENCE, Scaler, bounds};
 use crate::server::Server;
 use crate::view::{View, WorkloadState};
-use crate::watch::{self, Makers};
+use crate::watch::{self, PodOwners};
 use crate::{forward, jobs, manifest};
 
 /// What pods use, as the metrics API has it.
@@ -207,7 +207,7 @@ impl Deployed {
         let labels = selector(&self.selector);
         let view = || Arc::clone(&self.view);
         runtime.spawn(watch::sizes(server.workloads(name), name.name.clone(), view()));
-        let makers = Makers {
+        let makers = PodOwners {
             sets: server.objects(&name.namespace, ["apps", "v1", "ReplicaSet", "replicasets"]),
             workload: object.uid().unwrap_or_default(),
             known: BTreeMap::new(),

@@ -146,7 +146,7 @@ async fn age(samples: &Api<DynamicObject>, labels: &str) -> Option<u64> {
 
 /// The owners of a workload's pods: the workload itself, or one of its ReplicaSets.
 #[derive(Debug)]
-pub(crate) struct Makers {
+pub(crate) struct PodOwners {
     pub(crate) sets: Api<DynamicObject>,
     /// The uid of the workload.
     pub(crate) workload: String,
@@ -154,7 +154,7 @@ pub(crate) struct Makers {
     pub(crate) known: BTreeMap<String, bool>,
 }
 
-impl Makers {
+impl PodOwners {
     /// Whether a pod belongs to the workload; labels alone could match other pods.
     pub(crate) async fn made(&mut self, pod: &Pod) -> bool {
         let owners = pod.metadata.owner_references.iter().flatten();
@@ -178,7 +178,7 @@ impl Makers {
 }
 
 /// Reports the start-up progress of the workload's pods.
-pub(crate) async fn pods(api: Api<Pod>, labels: String, mut makers: Makers, view: Arc<View>) {
+pub(crate) async fn pods(api: Api<Pod>, labels: String, mut makers: PodOwners, view: Arc<View>) {
     let mut pods = watch_objects(api, &labels);
     while let Some(changes) = pods.next().await {
         let heard = Instant::now();

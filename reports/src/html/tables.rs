@@ -19,7 +19,7 @@ pub(super) struct Fault {
     what: String,
     badge: Badge,
     planned: String,
-    steps: Vec<Seen>,
+    steps: Vec<Evidence>,
 }
 
 /// What the columns of the ledger are called, the first two left out.
@@ -42,7 +42,7 @@ pub(super) fn fault_head(of_service: bool) -> Vec<&'static str> {
 }
 
 #[derive(Debug, Serialize)]
-struct Seen {
+struct Evidence {
     when: String,
     evidence: String,
 }
@@ -83,7 +83,7 @@ pub(super) fn windows(summary: &Summary) -> Vec<Vec<String>> {
 
 /// A row of the ledger. For a service it shows how many acknowledged requests the fault cost; `found` is the checker's result.
 pub(super) fn fault(index: usize, fault: &FaultRecord, found: Option<&Correctness>) -> Fault {
-    let seen = |step: Option<&Effect>| Seen {
+    let seen = |step: Option<&Effect>| Evidence {
         when: phrase::after(fault, step),
         evidence: step.map(|step| step.evidence.clone()).unwrap_or_default(),
     };
@@ -91,7 +91,7 @@ pub(super) fn fault(index: usize, fault: &FaultRecord, found: Option<&Correctnes
         Some(problem) => Badge::new(Tone::Doubtful, &problem),
         None => Badge::new(Tone::Good, "took effect and was healed"),
     };
-    let effective = Seen {
+    let effective = Evidence {
         when: fault
             .effective
             .as_ref()
@@ -107,7 +107,7 @@ pub(super) fn fault(index: usize, fault: &FaultRecord, found: Option<&Correctnes
             effective,
             seen(fault.healed.as_ref()),
             seen(fault.recovered.as_ref()),
-            Seen {
+            Evidence {
                 when: match found.by_fault.get(&fault.name) {
                     None if found.reads == 0 => "not checked".to_owned(),
                     lost => unit::count(lost.copied().unwrap_or_default()),

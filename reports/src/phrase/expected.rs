@@ -7,7 +7,7 @@ const VALUES: usize = 10;
 
 /// A value that decided, and where it was measured.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Told {
+pub(crate) struct DecidingValue {
     /// `156 ms`; with the number of trials if several gave the same.
     pub(crate) shown: String,
     /// The page of the first of them.
@@ -37,7 +37,11 @@ pub(crate) fn outcome(comparison: &Comparison, expected: &Expected, arm: usize) 
 }
 
 /// The distinct values that decided the result, and how many more are not shown.
-pub(crate) fn measured(comparison: &Comparison, expected: &Expected, arm: usize) -> (Vec<Told>, usize) {
+pub(crate) fn measured(
+    comparison: &Comparison,
+    expected: &Expected,
+    arm: usize,
+) -> (Vec<DecidingValue>, usize) {
     let held = expected.held(arm);
     let outcomes = expected.arms.get(arm).into_iter().flatten();
     let mut groups: Vec<(&Outcome, usize)> = Vec::new();
@@ -48,7 +52,7 @@ pub(crate) fn measured(comparison: &Comparison, expected: &Expected, arm: usize)
         }
     }
     let several = groups.len() > 1;
-    let told = groups.iter().take(VALUES).map(|(outcome, times)| Told {
+    let told = groups.iter().take(VALUES).map(|(outcome, times)| DecidingValue {
         shown: if several && *times > 1 {
             format!("{} ({times} times)", outcome.shown)
         } else {

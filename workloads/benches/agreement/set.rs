@@ -4,7 +4,9 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant as Wall};
 
 use tally_consensus::pbft::{Client, EAGER, Replica, SLOTS};
-use tally_consensus::{Client as _, ClientEvent, Item, Keys, Message, Outgoing, Replica as _, Seat};
+use tally_consensus::{
+    Client as _, ClientEvent, Item, Keys, MemberIdentity, Message, Outgoing, Replica as _,
+};
 use tally_model::{
     Epoch, Instant, Job, Member, NodeId, Operation, PlatformConfig, Protocol, RequestId, SetId, SetRecord,
     SetState, Suite, TaskId,
@@ -84,7 +86,7 @@ pub(crate) fn machines(suite: Suite) -> (SetRecord, Client, Vec<Replica>) {
         created: Instant::ZERO,
         ready: None,
     };
-    let seat = |(node, keys): &(NodeId, Keys)| Seat {
+    let seat = |(node, keys): &(NodeId, Keys)| MemberIdentity {
         cluster: [7; 16],
         node: *node,
         incarnation: 0,

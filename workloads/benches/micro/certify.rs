@@ -5,8 +5,8 @@ use std::hint::black_box;
 
 use criterion::{BatchSize, Criterion, Throughput};
 use tally_consensus::{
-    Certificate, Client, ClientEvent, Item, Keys, Membership, Message, Outgoing, Replica, Seat, client,
-    replica,
+    Certificate, Client, ClientEvent, Item, Keys, MemberIdentity, Membership, Message, Outgoing, Replica,
+    client, replica,
 };
 use tally_model::{
     Epoch, Instant, Job, Member, NodeId, Operation, Outcome, PlatformConfig, Protocol, RequestId, SetId,
@@ -138,7 +138,7 @@ impl Set {
             created: Instant::ZERO,
             ready: None,
         };
-        let seat = |node, place| Seat {
+        let seat = |node, place| MemberIdentity {
             cluster: CLUSTER,
             node,
             incarnation: 0,

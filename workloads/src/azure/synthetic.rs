@@ -14,7 +14,7 @@ const PERCENTILES: [u8; 7] = [0, 1, 25, 50, 75, 99, 100];
 pub const SYNTHETIC_SEED: u64 = 2019;
 
 /// The load profile of a function.
-struct Habit {
+struct LoadProfile {
     name: &'static str,
     trigger: &'static str,
     /// Mean invocations per minute at night.
@@ -30,7 +30,7 @@ struct Habit {
 }
 
 /// Steady by day and night, diurnal, a timer, bursts of minutes, rare, and a queue with a long tail.
-const HABITS: [Habit; 6] = [
+const HABITS: [LoadProfile; 6] = [
     habit("steady", "http", [900, 1_100], [0, 0], 12_000),
     habit("diurnal", "http", [200, 2_400], [0, 0], 18_000),
     habit("timer", "timer", [0, 0], [600, 15], 9_000),
@@ -45,8 +45,8 @@ const fn habit(
     [night, noon]: [u64; 2],
     [burst, every]: [u64; 2],
     median: u64,
-) -> Habit {
-    Habit {
+) -> LoadProfile {
+    LoadProfile {
         name,
         trigger,
         night,
@@ -91,7 +91,7 @@ pub fn synthetic(seed: u64) -> (String, String) {
 }
 
 /// A parabola over the day, with noise, and bursts of five to twenty minutes.
-fn counts(habit: &Habit, stream: &mut Stream) -> Vec<u64> {
+fn counts(habit: &LoadProfile, stream: &mut Stream) -> Vec<u64> {
     let day = MINUTES;
     let mut burst_left = 0;
     let minute = |minute: u64| {

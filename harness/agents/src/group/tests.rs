@@ -81,7 +81,7 @@ fn what_agents_tell_is_heard() {
     };
     let playing = Playing {
         group: &group,
-        zero: Zero::after(Duration::ZERO),
+        zero: TrialStart::after(Duration::ZERO),
         states: Mutex::new((0..3).map(|_| State::default()).collect()),
         changed: Condvar::new(),
     };

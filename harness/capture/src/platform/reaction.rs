@@ -123,7 +123,7 @@ impl ScaleUp {
 
 /// Every scale-up of a trial, in the order in which they began. `events` are in the order of time.
 pub fn scale_ups(events: &[Observation]) -> Vec<ScaleUp> {
-    let mut ledger = Ledger::default();
+    let mut ledger = EpisodeTracker::default();
     for event in events {
         ledger.note(event);
     }
@@ -161,7 +161,7 @@ impl NewSet {
 }
 
 #[derive(Debug, Default)]
-struct Ledger {
+struct EpisodeTracker {
     found: Vec<ScaleUp>,
     /// Per layer: the open episode, the latest episode in which the policy acted, and the desired number of sets.
     open: [Option<usize>; 4],
@@ -173,7 +173,7 @@ struct Ledger {
     gone: Vec<(usize, SetId, NewSet)>,
 }
 
-impl Ledger {
+impl EpisodeTracker {
     fn note(&mut self, event: &Observation) {
         let at = event.at.as_nanos();
         match (event.operation, event.set) {

@@ -69,7 +69,7 @@ impl Entry {
 
 /// A later read or delivery of an outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Seen {
+pub(crate) struct LaterRead {
     pub(crate) n: u64,
     pub(crate) at: u64,
     pub(crate) sight: Sight,
@@ -77,7 +77,7 @@ pub(crate) struct Seen {
     pub(crate) folded: Option<u64>,
 }
 
-impl Seen {
+impl LaterRead {
     pub(crate) fn of(read: &Read<'_>) -> Self {
         Self {
             n: read.n,

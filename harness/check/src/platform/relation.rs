@@ -7,7 +7,7 @@ use tally_model::{Observation, RequestId, Step};
 
 use crate::finding::Collector;
 use crate::line::Id;
-use crate::platform::entry::{Entry, Seen};
+use crate::platform::entry::{Entry, LaterRead};
 
 /// Findings from comparing lines with each other.
 #[derive(Debug, Default)]
@@ -22,7 +22,7 @@ pub(crate) struct Relations {
 }
 
 /// Compares lines with each other; both slices are sorted.
-pub(crate) fn relate(entries: &[Entry], seen: &[Seen], events: &[Observation]) -> Relations {
+pub(crate) fn relate(entries: &[Entry], seen: &[LaterRead], events: &[Observation]) -> Relations {
     let mut relations = Relations::default();
     for lines in entries.chunk_by(|a, b| a.n == b.n) {
         relations.requests += 1;
@@ -87,7 +87,7 @@ impl Relations {
     }
 
     /// Checks later reads and deliveries of the outcome of `entry`, in order of time.
-    fn sights(&mut self, entry: &Entry, sights: &[Seen]) {
+    fn sights(&mut self, entry: &Entry, sights: &[LaterRead]) {
         let (mut known, mut record) = (entry.outcome, entry.folded);
         for seen in sights {
             let at = || format!("at {} ms", seen.at / 1_000_000);

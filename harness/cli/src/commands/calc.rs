@@ -59,12 +59,12 @@ pub(crate) fn run(args: &Calc, output: &Output) -> Exit {
 }
 
 /// A platform started for one expression, with its folder.
-struct Own(
+struct TemporaryPlatform(
     Platform,
     #[allow(dead_code, reason = "removes the folder when dropped")] tempfile::TempDir,
 );
 
-fn start(output: &Output) -> Result<Own, String> {
+fn start(output: &Output) -> Result<TemporaryPlatform, String> {
     let folder = tempfile::Builder::new()
         .prefix("tally-")
         .tempdir()
@@ -86,7 +86,7 @@ fn start(output: &Output) -> Result<Own, String> {
         &|| false,
         &mut progress,
     )?;
-    Ok(Own(platform, folder))
+    Ok(TemporaryPlatform(platform, folder))
 }
 
 fn compute(state: &State, args: &Calc) -> Result<Value, String> {

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use tally_capture::{RunReader, TrialReader, WorkloadLine};
 use tally_output::{Exit, Output};
-use tally_play::hpa_settings::{Others, Settings, Tried, try_settings};
+use tally_play::hpa_settings::{Alternatives, Settings, WhatIf, try_settings};
 use tally_play::live_hpa::against_model;
 use tally_reports::{Agreement, LiveAutoscaler, grid};
 
@@ -18,7 +18,7 @@ pub(crate) fn run(args: &HpaReplay, global: &Global, output: &Output) -> Exit {
         .map(|file| settings(file))
         .collect::<Result<Vec<_>, _>>()
     {
-        Ok(settings) => Others {
+        Ok(settings) => Alternatives {
             settings,
             sync_period: args.sync_period,
             policies: args
@@ -64,7 +64,7 @@ fn settings(file: &std::path::Path) -> Result<Settings, (String, String)> {
     Ok(Settings { name, spec })
 }
 
-fn one(run: &RunReader, others: &Others, output: &Output) -> Result<Value, String> {
+fn one(run: &RunReader, others: &Alternatives, output: &Output) -> Result<Value, String> {
     let mut trials = Vec::new();
     for trial in run.trials().map_err(|error| error.to_string())? {
         let lines = trial.workload().map_err(|error| error.to_string())?.0;
@@ -85,7 +85,7 @@ fn one(run: &RunReader, others: &Others, output: &Output) -> Result<Value, Strin
 fn of_platform(
     run: &RunReader,
     trial: &TrialReader,
-    others: &Others,
+    others: &Alternatives,
     output: &Output,
 ) -> Result<Option<Value>, String> {
     let lines = trial.autoscalers().map_err(|error| error.to_string())?.0;
@@ -93,7 +93,7 @@ fn of_platform(
     if autoscalers.is_empty() {
         return Ok(None);
     }
-    if *others != Others::default() {
+    if *others != Alternatives::default() {
         return Err(format!(
             "--manifest, --policy and --sync-period are for runs of a workload, and {} is of Tally's own platform",
             run.id()
@@ -118,7 +118,7 @@ fn of_workload(
     run: &RunReader,
     trial: &TrialReader,
     lines: &[WorkloadLine],
-    others: &Others,
+    others: &Alternatives,
     output: &Output,
 ) -> Result<Value, String> {
     let tried = try_settings(lines, others)
@@ -138,7 +138,7 @@ fn of_workload(
     Ok(json!({ "trial": trial.number(), "tried": tried }))
 }
 
-fn rows(tried: &Tried) -> Vec<Vec<String>> {
+fn rows(tried: &WhatIf) -> Vec<Vec<String>> {
     let head = [
         "",
         "asked for more at",

@@ -50,13 +50,13 @@ pub(super) struct Contest {
 
 /// The simulation's assumed costs and its number of threads.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Stage {
+pub(super) struct SimulationOptions {
     pub(super) costs: Costs,
     pub(super) threads: usize,
 }
 
 /// Plays every policy on every case and writes the comparison.
-pub(super) fn run(contest: &Contest, stage: Stage, runs_dir: &Path, output: &Output) -> Exit {
+pub(super) fn run(contest: &Contest, stage: SimulationOptions, runs_dir: &Path, output: &Output) -> Exit {
     let started = Instant::now();
     let interrupt = Interrupt::listen();
     let mut problems = Vec::new();
@@ -152,7 +152,7 @@ impl Effort {
 /// Every policy on every seed of a case.
 fn play(
     policies: &[Scaler],
-    stage: Stage,
+    stage: SimulationOptions,
     case: &Case,
     interrupt: Interrupt,
     progress: &mut Progress,

@@ -8,9 +8,9 @@ use tally_plan::Experiment;
 use tally_simulated::Costs;
 
 use super::fit::must_fit;
-use super::policies::{self, Stage};
+use super::policies::{self, SimulationOptions};
 use super::run::{pairs, play_all};
-use super::sweep::Asked;
+use super::sweep::PolicyChoice;
 use super::validate::load;
 use crate::args::{Global, Sim};
 use tally_output::{Exit, Output};
@@ -89,7 +89,7 @@ fn experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
             return Exit::BadInput;
         }
     };
-    let asked = match Asked::read(args) {
+    let asked = match PolicyChoice::read(args) {
         Ok(asked) => asked,
         Err(problems) => {
             for (problem, help) in problems {
@@ -133,7 +133,12 @@ fn experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
         Err(exit) => return exit,
         Ok(Some(contest)) => {
             let threads = args.jobs.unwrap_or_else(cores);
-            return policies::run(&contest, Stage { costs, threads }, &global.runs_dir, output);
+            return policies::run(
+                &contest,
+                SimulationOptions { costs, threads },
+                &global.runs_dir,
+                output,
+            );
         }
         Ok(None) => {}
     }

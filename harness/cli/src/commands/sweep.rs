@@ -19,7 +19,7 @@ const MOST: usize = 1_000;
 
 /// The policies of `--policies` and the points of `--sweep`.
 #[derive(Debug)]
-pub(super) struct Asked {
+pub(super) struct PolicyChoice {
     policies: Vec<Scaler>,
     /// The user's own scaling program, if it is among the policies.
     program: Option<String>,
@@ -27,7 +27,7 @@ pub(super) struct Asked {
     sweeps: bool,
 }
 
-impl Asked {
+impl PolicyChoice {
     /// Reads the flags.
     ///
     /// # Errors

@@ -1,7 +1,7 @@
 //! What an expectation asks of a run: a function of a metric, or of two.
 
 use serde::{Deserialize, Serialize};
-use tally_capture::{Each, Form, Function, Metric};
+use tally_capture::{DurationOf, Form, Function, Metric};
 
 use crate::Unit;
 
@@ -56,18 +56,18 @@ impl MetricRef {
 
     /// True when there is a value for each fault.
     pub(crate) fn is_per_fault(&self) -> bool {
-        matches!(self.sample, Sample::One(metric) if metric.form() == Form::Times(Each::Fault))
+        matches!(self.sample, Sample::One(metric) if metric.form() == Form::Times(DurationOf::Fault))
     }
 
     /// True when there is a value for each rise of the load that scaling had to answer.
     pub(crate) fn is_per_scale_up(&self) -> bool {
-        matches!(self.sample, Sample::One(metric) if metric.form() == Form::Times(Each::ScaleUp))
+        matches!(self.sample, Sample::One(metric) if metric.form() == Form::Times(DurationOf::ScaleUp))
     }
 
     /// True when there is a value for each request.
     pub(crate) fn is_per_request(&self) -> bool {
         let (Sample::One(metric) | Sample::Ratio(metric, _)) = self.sample;
-        metric.form() == Form::Times(Each::Request)
+        metric.form() == Form::Times(DurationOf::Request)
     }
 }
 

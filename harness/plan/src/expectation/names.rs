@@ -1,6 +1,6 @@
 //! Reads the names of metrics and functions, and checks that they fit together.
 
-use tally_capture::{Each, Form, Function, Metric, OTHER_METRICS};
+use tally_capture::{DurationOf, Form, Function, Metric, OTHER_METRICS};
 use tally_model::{Diagnostic, Span};
 
 use crate::diagnose::{did_you_mean, one_of};
@@ -17,8 +17,8 @@ pub(crate) fn bare(name: &str, span: Span) -> Parsed<Term> {
     let metric = metric(name, span)?;
     let function = match metric.form() {
         Form::Share | Form::Counter | Form::Number | Form::Time => Function::Value,
-        Form::Times(Each::Fault | Each::ScaleUp) => Function::Max,
-        Form::Times(Each::Request) | Form::Bytes | Form::Levels => {
+        Form::Times(DurationOf::Fault | DurationOf::ScaleUp) => Function::Max,
+        Form::Times(DurationOf::Request) | Form::Bytes | Form::Levels => {
             return Err(Diagnostic::new("F0502", format!("`{name}` has many values"))
                 .at(span)
                 .label("which of them?")
@@ -139,7 +139,7 @@ pub(crate) fn fits(metric: MetricRef, span: Span) -> Parsed<()> {
         }
         (_, Sample::One(_)) => Ok(()),
         (_, Sample::Ratio(left, right)) => {
-            let per_request = |metric: Metric| metric.form() == Form::Times(Each::Request);
+            let per_request = |metric: Metric| metric.form() == Form::Times(DurationOf::Request);
             if left.is_of_tasks() && right.is_of_tasks() {
                 return Ok(());
             }

@@ -118,7 +118,7 @@ const OF_CONNECTIONS: &[&str] = &["bandwidth", "from"];
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Network {
     /// The kind of network failure.
-    pub does: Breach,
+    pub does: NetworkFailure,
     /// The direction of traffic that is affected.
     #[serde(default)]
     pub way: Way,
@@ -130,7 +130,7 @@ pub struct Network {
 /// The kind of network failure.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Breach {
+pub enum NetworkFailure {
     /// Traffic is delayed.
     Slow {
         /// How much longer a round trip takes.
@@ -185,7 +185,7 @@ impl Network {
         let is_chosen = |name: &str| self.from.as_ref().is_none_or(|from| from == name);
         match self.does {
             // Programs on the same side of a partition can still reach each other.
-            Breach::Partition => hit(from) != hit(to) && (is_chosen(from) || is_chosen(to)),
+            NetworkFailure::Partition => hit(from) != hit(to) && (is_chosen(from) || is_chosen(to)),
             _ => hit(to) && is_chosen(from),
         }
     }
@@ -200,18 +200,18 @@ impl Network {
 fn read(reader: &Reader<'_>, name: &str, problems: &mut Problems) -> Option<Network> {
     let does = match name {
         "slow" => slow(reader, problems)?,
-        "silence" => Breach::Silence,
-        "partition" => Breach::Partition,
-        "refuse" => Breach::Refuse,
-        "reset" => Breach::Reset,
-        "half-open" => Breach::HalfOpen,
+        "silence" => NetworkFailure::Silence,
+        "partition" => NetworkFailure::Partition,
+        "refuse" => NetworkFailure::Refuse,
+        "reset" => NetworkFailure::Reset,
+        "half-open" => NetworkFailure::HalfOpen,
         _ => return None,
     };
     if name != SLOW.0 {
         let help = "it belongs to `kind = \"slow\"`: leave it out";
         target::refuse(reader, OF_SLOW, help, problems);
     }
-    if !matches!(does, Breach::Slow { .. } | Breach::Silence) {
+    if !matches!(does, NetworkFailure::Slow { .. } | NetworkFailure::Silence) {
         let help = "it belongs to `slow` and `silence`: leave it out";
         target::refuse(reader, &["way"], help, problems);
     }
@@ -226,7 +226,7 @@ fn read(reader: &Reader<'_>, name: &str, problems: &mut Problems) -> Option<Netw
     })
 }
 
-fn slow(reader: &Reader<'_>, problems: &mut Problems) -> Option<Breach> {
+fn slow(reader: &Reader<'_>, problems: &mut Problems) -> Option<NetworkFailure> {
     let known = problems.count();
     let delay = reader.duration("delay", problems).unwrap_or_default();
     let jitter = reader.duration("jitter", problems).unwrap_or_default();
@@ -251,7 +251,7 @@ fn slow(reader: &Reader<'_>, problems: &mut Problems) -> Option<Breach> {
             .label("nothing arrives before it was sent")
             .help("write at most the `delay`");
     }
-    (problems.count() == known).then_some(Breach::Slow {
+    (problems.count() == known).then_some(NetworkFailure::Slow {
         delay,
         jitter,
         bandwidth,
@@ -297,18 +297,18 @@ impl Family for Network {
 
     fn kind(&self) -> &'static str {
         match self.does {
-            Breach::Slow { .. } => SLOW.0,
-            Breach::Silence => SILENCE.0,
-            Breach::Partition => PARTITION.0,
-            Breach::Refuse => REFUSE.0,
-            Breach::Reset => RESET.0,
-            Breach::HalfOpen => HALF_OPEN.0,
+            NetworkFailure::Slow { .. } => SLOW.0,
+            NetworkFailure::Silence => SILENCE.0,
+            NetworkFailure::Partition => PARTITION.0,
+            NetworkFailure::Refuse => REFUSE.0,
+            NetworkFailure::Reset => RESET.0,
+            NetworkFailure::HalfOpen => HALF_OPEN.0,
         }
     }
 
     fn says(&self) -> String {
         let mut words = Vec::new();
-        if let Breach::Slow {
+        if let NetworkFailure::Slow {
             delay,
             jitter,
             bandwidth,

@@ -1,6 +1,6 @@
 //! Keys of `[[load]]` and of the expressions in it.
 
-use tally_workloads::{PATTERN_KEYS, PatternKind, Takes};
+use tally_workloads::{PATTERN_KEYS, PatternKind, ValueType};
 
 use super::DAY;
 use crate::section::{Key, Kind, Section, Word, join, optional, required};
@@ -73,13 +73,13 @@ const OF_PATTERNS: [Key; PATTERN_KEYS.len()] = {
     while place < keys.len() {
         let (name, takes, doc) = PATTERN_KEYS[place];
         let kind = match takes {
-            Takes::Rate => Kind::Rate,
-            Takes::Time(min) => Kind::Duration { min, max: DAY },
-            Takes::Number(min, max) => Kind::Integer {
+            ValueType::Rate => Kind::Rate,
+            ValueType::Time(min) => Kind::Duration { min, max: DAY },
+            ValueType::Number(min, max) => Kind::Integer {
                 min: min as i64,
                 max: max as i64,
             },
-            Takes::Counts => Kind::Counts,
+            ValueType::Counts => Kind::Counts,
         };
         keys[place] = optional(name, kind, doc);
         place += 1;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tally_workloads::{Keys, PATTERN_KEYS, Pattern, PatternKind, Rate, Shape, Takes};
+use tally_workloads::{Keys, PATTERN_KEYS, Pattern, PatternKind, Rate, Shape, ValueType};
 
 use crate::diagnose::Problems;
 use crate::read::{Reader, ask, expressions, target};
@@ -75,12 +75,12 @@ fn has(kind: &PatternKind, key: &str) -> bool {
 }
 
 /// Whether a key has a value that it takes; what is wrong with it is reported.
-fn value(reader: &Reader<'_>, key: &str, takes: Takes, problems: &mut Problems) -> bool {
+fn value(reader: &Reader<'_>, key: &str, takes: ValueType, problems: &mut Problems) -> bool {
     match takes {
-        Takes::Rate => reader.rate(key, problems).is_some(),
-        Takes::Time(_) => reader.duration(key, problems).is_some(),
-        Takes::Number(..) => reader.integer(key, problems).is_some(),
-        Takes::Counts => reader.counts(key, problems).is_some(),
+        ValueType::Rate => reader.rate(key, problems).is_some(),
+        ValueType::Time(_) => reader.duration(key, problems).is_some(),
+        ValueType::Number(..) => reader.integer(key, problems).is_some(),
+        ValueType::Counts => reader.counts(key, problems).is_some(),
     }
 }
 

@@ -35,7 +35,7 @@ type Sets = Box<dyn FnMut() -> Result<Vec<SetRecord>, Problem> + Send>;
 
 /// A victim: the pod before the fault, and its place in a set if it has one.
 #[derive(Debug)]
-struct Hit {
+struct PodVictim {
     pod: PodFact,
     victim: Option<Victim>,
     /// The id of the paused process.
@@ -48,7 +48,7 @@ pub(crate) struct ClusterFault<'a> {
     sets: Sets,
     order: Order,
     now: &'a (dyn Fn() -> u64 + Sync),
-    hit: Vec<Hit>,
+    hit: Vec<PodVictim>,
     /// Uids of the pods before the fault; none of them can be a replacement.
     there: BTreeSet<String>,
     machine: Option<String>,
@@ -87,16 +87,16 @@ impl<'a> ClusterFault<'a> {
     }
 
     /// The pods of the control plane: only those of the ordered role, if there is one.
-    fn control_plane(&self) -> Result<Vec<Hit>, Problem> {
+    fn control_plane(&self) -> Result<Vec<PodVictim>, Problem> {
         let part = self.order.aim.part.as_deref();
         let wanted = |pod: &PodFact| match part {
             Some(part) => pod.component == part,
             None => CONTROL.contains(&pod.component.as_str()),
         };
         let pods = self.operator.pods().into_iter();
-        let hit: Vec<Hit> = pods
+        let hit: Vec<PodVictim> = pods
             .filter(|pod| pod.namespace == SYSTEM && pod.ready && wanted(pod))
-            .map(|pod| Hit {
+            .map(|pod| PodVictim {
                 pod,
                 victim: None,
                 process: None,
@@ -109,7 +109,7 @@ impl<'a> ClusterFault<'a> {
         Ok(hit)
     }
 
-    fn members(&mut self) -> Result<Vec<Hit>, Problem> {
+    fn members(&mut self) -> Result<Vec<PodVictim>, Problem> {
         let victims = choose(&self.order, &(self.sets)()?)?;
         let pods = self.operator.pods();
         // A Deployment's pod is not named after its place in a set, so the address is matched too.
@@ -121,7 +121,7 @@ impl<'a> ClusterFault<'a> {
                 let Victim { pod, address, .. } = &victim;
                 Problem(format!("there is no pod {pod}, and none at {address:?}"))
             })?;
-            Ok(Hit {
+            Ok(PodVictim {
                 pod,
                 victim: Some(victim),
                 process: None,

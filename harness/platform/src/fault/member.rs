@@ -7,7 +7,7 @@ use tally_capture::Effect;
 use tally_chaos::{Fault, Problem, wait_until};
 use tally_local::{HarmCount, MemberHarm, What};
 use tally_roles::lies::Lie;
-use tally_substrate::{Breach, Count, Harm};
+use tally_substrate::{Count, Harm, NetworkFailure};
 
 use super::Order;
 use super::victims::{SetSource, Victim, choose, replaced};
@@ -99,8 +99,8 @@ impl<'a, M: Members> MemberFault<'a, M> {
 pub fn evidence(ill: &MessageFault, count: Count) -> String {
     let what = match ill {
         MessageFault::Network(harm) => match harm.does {
-            Breach::Held => "held back",
-            Breach::Rough(_) => "late, lost or doubled",
+            NetworkFailure::Held => "held back",
+            NetworkFailure::Rough(_) => "late, lost or doubled",
         },
         MessageFault::Lie(Lie::Mute | Lie::Withhold) => "not said",
         MessageFault::Lie(Lie::Slow(_)) => "said late",

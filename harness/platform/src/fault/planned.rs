@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use tally_local::{DiskFault, DiskOrClockFault};
 use tally_model::{FaultType, PlatformConfig};
-use tally_plan::{Breach, Disk, FaultKind, Neighbour, Network, Pick, PlannedFault, Way};
+use tally_plan::{Disk, FaultKind, Neighbour, Network, NetworkFailure, Pick, PlannedFault, Way};
 use tally_roles::lies::Lie;
-use tally_substrate::{Breach as Harms, Flow, Harm, LinkConditions};
+use tally_substrate::{Flow, Harm, LinkConditions, NetworkFailure as Harms};
 
-use super::{Aim, Does, MessageFault, Order, Planned};
+use super::{Aim, FaultAction, MessageFault, Order, Planned};
 
 /// Delay of a message that is to be reordered: longer than members need to agree.
 const HOLD: Duration = Duration::from_millis(20);
@@ -49,12 +49,12 @@ pub fn order(platform: &PlatformConfig, fault: &PlannedFault) -> Planned {
     }
 }
 
-fn does(fault: &PlannedFault) -> Does {
+fn does(fault: &PlannedFault) -> FaultAction {
     if let Some(ill) = ill(fault) {
-        return Does::Messages(ill);
+        return FaultAction::Messages(ill);
     }
     match &fault.kind {
-        FaultKind::Disk(disk) => Does::Ground(DiskOrClockFault::Disk(match *disk {
+        FaultKind::Disk(disk) => FaultAction::Ground(DiskOrClockFault::Disk(match *disk {
             Disk::Full => DiskFault::Full,
             Disk::Slow(delay) => DiskFault::Slow(delay),
             Disk::Fail => DiskFault::Fail,
@@ -64,12 +64,12 @@ fn does(fault: &PlannedFault) -> Does {
                 seed: fault.choice,
             },
         })),
-        FaultKind::Clock(clock) => Does::Ground(DiskOrClockFault::Clock(clock.ahead)),
-        FaultKind::Neighbour(Neighbour::Busy(cores)) => Does::Neighbour {
+        FaultKind::Clock(clock) => FaultAction::Ground(DiskOrClockFault::Clock(clock.ahead)),
+        FaultKind::Neighbour(Neighbour::Busy(cores)) => FaultAction::Neighbour {
             machine: fault.program.clone().unwrap_or_default(),
             cores: *cores,
         },
-        _ => Does::AsNamed,
+        _ => FaultAction::AsNamed,
     }
 }
 
@@ -95,7 +95,7 @@ fn ill(fault: &PlannedFault) -> Option<MessageFault> {
 
 fn harm(Network { does, way, .. }: &Network) -> Harm {
     let does = match does {
-        Breach::Slow {
+        NetworkFailure::Slow {
             delay,
             jitter,
             loss,
@@ -115,9 +115,11 @@ fn harm(Network { does, way, .. }: &Network) -> Harm {
             })
         }
         // Validation of the experiment rejects all but `Silence` and `Partition` for members.
-        Breach::Silence | Breach::Partition | Breach::Refuse | Breach::Reset | Breach::HalfOpen => {
-            Harms::Held
-        }
+        NetworkFailure::Silence
+        | NetworkFailure::Partition
+        | NetworkFailure::Refuse
+        | NetworkFailure::Reset
+        | NetworkFailure::HalfOpen => Harms::Held,
     };
     Harm {
         flow: match way {
@@ -139,7 +141,7 @@ mod tests {
     fn a_delay_is_that_of_a_round_trip() {
         let ms = Duration::from_millis;
         for (way, directions) in [(Way::Both, 2), (Way::There, 1), (Way::Back, 1)] {
-            let does = Breach::Slow {
+            let does = NetworkFailure::Slow {
                 delay: ms(100),
                 jitter: ms(20),
                 bandwidth: None,

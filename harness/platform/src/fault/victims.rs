@@ -132,7 +132,7 @@ mod tests {
 
     use tally_model::{Epoch, Instant, Member, Operation, SetId};
 
-    use super::super::{Aim, Does};
+    use super::super::{Aim, FaultAction};
     use super::*;
 
     fn set(number: u32, state: SetState) -> SetRecord {
@@ -168,7 +168,7 @@ mod tests {
                 operation: None,
                 member: None,
                 part: None,
-                does: Does::AsNamed,
+                does: FaultAction::AsNamed,
             },
             count,
             duration: Duration::from_secs(1),

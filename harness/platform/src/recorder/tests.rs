@@ -29,7 +29,7 @@ impl Desk {
         };
         let environment = Environment::observe("test");
         let run = RunWriter::create(root.path(), "desk", start, &experiment, &plan, environment).unwrap();
-        let wanted = Wanted {
+        let wanted = Expected {
             load: 0,
             expression: "(3+5)*(4/2)".into(),
             work_key: 0,

@@ -11,8 +11,8 @@ use tally_chaos::{Fault, Problem};
 use tally_cluster::{Agents, LOAD, LiveFact, Operator, Platform, SYSTEM};
 use tally_model::{Observation, Step};
 
-use super::{Hold, Sizes, World, current_sets, hpa};
-use crate::fault::{ClusterFault, ClusterField, Does, MemberFault, Order};
+use super::{Sizes, StartedPlatform, World, current_sets, hpa};
+use crate::fault::{ClusterFault, ClusterField, FaultAction, MemberFault, Order};
 
 /// A platform whose pods an operator watches.
 #[derive(Debug)]
@@ -88,7 +88,7 @@ impl World for Cluster {
         let operator = Arc::clone(&self.operator);
         let sets = move || current_sets(http);
         Ok(match order.aim.does.clone() {
-            Does::Messages(ill) => Box::new(MemberFault::new(
+            FaultAction::Messages(ill) => Box::new(MemberFault::new(
                 ClusterField::new(operator, sets),
                 order,
                 ill,
@@ -120,7 +120,7 @@ impl AgentHosts for Jobs {
     }
 }
 
-impl Hold for Platform {
+impl StartedPlatform for Platform {
     /// A cluster repairs itself; that is what is under test.
     fn tend(&mut self) -> Option<String> {
         None

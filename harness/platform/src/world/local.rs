@@ -7,8 +7,8 @@ use tally_chaos::{BusyFault, Fault, Problem};
 use tally_local::{Operator, Platform, State, peak_bytes_of, resident_bytes_of};
 use tally_model::{Observation, PodPhase};
 
-use super::{Hold, Sizes, World, current_sets};
-use crate::fault::{ControlPlaneFault, Does, LocalFault, LocalField, MemberFault, Order};
+use super::{Sizes, StartedPlatform, World, current_sets};
+use crate::fault::{ControlPlaneFault, FaultAction, LocalFault, LocalField, MemberFault, Order};
 
 /// The files of the platform's store in its folder.
 pub(crate) const STORE: [&str; 2] = ["tally.redb", "tally.redb-wal"];
@@ -60,10 +60,10 @@ impl World for Local {
         let http = self.0.http;
         let field = LocalField::new(self.0.supervisor, move || current_sets(http))?;
         Ok(match order.aim.does.clone() {
-            Does::AsNamed => Box::new(LocalFault::new(field, order, now)),
-            Does::Messages(ill) => Box::new(MemberFault::new(field, order, ill, now)),
-            Does::Ground(fault) => Box::new(ControlPlaneFault::new(field, order, fault, now)),
-            Does::Neighbour { machine, cores } => {
+            FaultAction::AsNamed => Box::new(LocalFault::new(field, order, now)),
+            FaultAction::Messages(ill) => Box::new(MemberFault::new(field, order, ill, now)),
+            FaultAction::Ground(fault) => Box::new(ControlPlaneFault::new(field, order, fault, now)),
+            FaultAction::Neighbour { machine, cores } => {
                 Box::new(BusyFault::new(machine, cores, order.duration, now, &|| false))
             }
         })
@@ -95,7 +95,7 @@ pub(crate) struct Owned {
     pub data: PathBuf,
 }
 
-impl Hold for Owned {
+impl StartedPlatform for Owned {
     /// Restarts a killed supervisor: here it stands for the machine, which an operator would repair.
     fn tend(&mut self) -> Option<String> {
         match self.platform.revive() {

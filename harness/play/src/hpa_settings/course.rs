@@ -21,9 +21,9 @@ struct Step {
 
 /// The number of pods over time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Course(Vec<Step>);
+pub(super) struct PodCounts(Vec<Step>);
 
-impl Course {
+impl PodCounts {
     /// The recorded course.
     pub(super) fn recorded(sizes: Vec<(u64, Size)>) -> Self {
         let step = |(at, size): (u64, Size)| Step {

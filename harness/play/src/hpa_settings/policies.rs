@@ -8,7 +8,7 @@ use tally_autoscale::hpa::AverageObject;
 use tally_autoscale::{Interval, LayerForecast, Reading, Rules, Signal, policy};
 use tally_model::{Bounds, Depth, Operation, PlatformConfig, Scaler};
 
-use super::course::Course;
+use super::course::PodCounts;
 use super::pressure;
 use super::record::Record;
 
@@ -17,7 +17,7 @@ const STEP: Duration = Duration::from_secs(1);
 const TASKS: u32 = 100;
 
 /// The course that `scaler` would produce, within the bounds of the recorded autoscaler.
-pub(super) fn play(scaler: Scaler, found: &AverageObject, record: &Record) -> Result<Course, String> {
+pub(super) fn play(scaler: Scaler, found: &AverageObject, record: &Record) -> Result<PodCounts, String> {
     let bounds = Bounds {
         min: found.spec.min.max(1) as u32,
         max: found.spec.max as u32,
@@ -31,7 +31,7 @@ pub(super) fn play(scaler: Scaler, found: &AverageObject, record: &Record) -> Re
     (rules.interval, rules.objective) = (STEP, STEP);
     let mut policy = policy(scaler, rules, &LayerForecast::default());
     policy.start(Some(record.looks[0].pods.wanted));
-    Course::follow(found, record, Some(STEP.as_nanos() as u64), |now, look, pods| {
+    PodCounts::follow(found, record, Some(STEP.as_nanos() as u64), |now, look, pods| {
         let needed = pressure(found, look, 1);
         let tasks = (needed * f64::from(TASKS)).round() as u32;
         let (each, count) = (STEP / TASKS, u64::from(tasks));

@@ -7,7 +7,7 @@ use tally_autoscale::hpa::{PodTarget, averages};
 use tally_capture::{PodState, WorkloadFact, WorkloadLine};
 
 use super::REQUEST;
-use super::course::Course;
+use super::course::PodCounts;
 
 /// Lines of one decision are dated this far apart at most, in nanoseconds: the size changes before the autoscaler says why.
 const TOGETHER: u64 = 1_000_000_000;
@@ -123,7 +123,7 @@ pub(super) struct Record {
     /// When the record ends.
     pub(super) end: u64,
     /// What the pods did.
-    pub(super) course: Course,
+    pub(super) course: PodCounts,
 }
 
 impl Record {
@@ -196,7 +196,7 @@ impl Record {
                 .map(|line| line.at.max(0).unsigned_abs())
                 .max()
                 .unwrap_or(0),
-            course: Course::recorded(steps),
+            course: PodCounts::recorded(steps),
         })
     }
 

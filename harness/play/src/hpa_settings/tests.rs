@@ -124,7 +124,7 @@ fn busy_pods_are_not_taken_for_idle_ones() {
         fact: WorkloadFact::Pod(busy),
     });
     lines.push(look(45, 4, 70));
-    let tried = try_settings(&lines, &Others::default()).unwrap();
+    let tried = try_settings(&lines, &Alternatives::default()).unwrap();
     assert_eq!((tried.looks, tried.alike), (3, 3), "{tried:#?}");
 }
 
@@ -145,14 +145,14 @@ fn what_cannot_be_modelled_is_named() {
     let without = record()
         .into_iter()
         .filter(|line| !matches!(line.fact, WorkloadFact::Rule { .. }));
-    let problem = try_settings(&without.collect::<Vec<_>>(), &Others::default()).unwrap_err();
+    let problem = try_settings(&without.collect::<Vec<_>>(), &Alternatives::default()).unwrap_err();
     assert!(problem.contains("no HorizontalPodAutoscaler"));
 }
 
-fn only(settings: Settings) -> Others {
-    Others {
+fn only(settings: Settings) -> Alternatives {
+    Alternatives {
         settings: vec![settings],
-        ..Others::default()
+        ..Alternatives::default()
     }
 }
 
@@ -160,10 +160,10 @@ fn only(settings: Settings) -> Others {
 /// needed.
 #[test]
 fn shorter_periods_and_other_policies_are_tried() {
-    let others = Others {
+    let others = Alternatives {
         sync_period: Some(1),
         policies: vec![Scaler::Kalman, Scaler::Keda, Scaler::Kpa],
-        ..Others::default()
+        ..Alternatives::default()
     };
     let rows = try_settings(&record(), &others).unwrap().rows;
     let grew: Vec<f64> = rows.iter().map(|row| row.grew.unwrap()).collect();
@@ -178,7 +178,7 @@ fn new_pods_have_no_sample_yet() {
     lines.truncate(lines.len() - 2);
     lines.retain(|line| line.at != 32 * SECOND);
     lines.push(look(45, 4, 110));
-    let tried = try_settings(&lines, &Others::default()).unwrap();
+    let tried = try_settings(&lines, &Alternatives::default()).unwrap();
     assert_eq!(
         (tried.looks, tried.alike, tried.rows[1].most),
         (3, 3, 4),

@@ -56,7 +56,7 @@ struct Size<'a> {
 
 /// One reconcile with everything that is known of it.
 #[derive(Debug)]
-pub(super) struct Seen<'a> {
+pub(super) struct RecordedReconcile<'a> {
     pub(super) at: i64,
     pub(super) read: Option<f64>,
     pub(super) asked: i32,
@@ -131,7 +131,12 @@ impl<'a> Recording<'a> {
 
     /// The reconciles of an autoscaler for `metric` and the Deployment `target`, in the order of time. Those before the
     /// size of the target was known are left out.
-    pub(super) fn looks(&self, object: &Object<'_>, metric: &str, target: &str) -> Vec<Seen<'_>> {
+    pub(super) fn looks(
+        &self,
+        object: &Object<'_>,
+        metric: &str,
+        target: &str,
+    ) -> Vec<RecordedReconcile<'_>> {
         let of_it = |answer: &&Answer<'_>| {
             answer.operation == object.operation && answer.metric == metric && answer.at >= object.since
         };
@@ -164,7 +169,7 @@ impl<'a> Recording<'a> {
                 .iter()
                 .filter(|size| size.name == target && size.at <= at);
             let [asked, there, ready] = sizes.max_by_key(|size| size.at)?.counts;
-            Some(Seen {
+            Some(RecordedReconcile {
                 at,
                 read,
                 asked,

@@ -15,7 +15,7 @@ use tally_plan::Plan;
 use tally_roles::worker::service_time;
 use tally_simulated::{Costs, Request, World};
 
-use super::record::Zero;
+use super::record::TrialStart;
 use super::timeline::timeline;
 use super::trial::{SETTLE, come_up, options};
 
@@ -91,9 +91,9 @@ impl Task {
         };
         let mut world = World::new(options(plan, platform, &[], costs)).map_err(|error| error.to_string())?;
         come_up(&mut world)?;
-        let zero = Zero(world.now());
+        let zero = TrialStart(world.now());
         world.play(timeline(plan, "arm"));
-        let mut seen = Seen::new(self, platform, zero);
+        let mut seen = ArmSamples::new(self, platform, zero);
         // Waits longer than the plan's drain, to distinguish late answers from lost ones.
         let end = plan.end().saturating_add(nanos(SETTLE));
         while zero.at(world.now()) < end {
@@ -118,10 +118,10 @@ impl Task {
     }
 }
 
-struct Seen<'a> {
+struct ArmSamples<'a> {
     task: &'a Task,
     platform: &'a PlatformConfig,
-    zero: Zero,
+    zero: TrialStart,
     tasks: [Vec<ServedTask>; 4],
     observations: Vec<Observation>,
     unanswered: u64,
@@ -130,8 +130,8 @@ struct Seen<'a> {
     failed: u64,
 }
 
-impl<'a> Seen<'a> {
-    fn new(task: &'a Task, platform: &'a PlatformConfig, zero: Zero) -> Self {
+impl<'a> ArmSamples<'a> {
+    fn new(task: &'a Task, platform: &'a PlatformConfig, zero: TrialStart) -> Self {
         Self {
             task,
             platform,

@@ -7,7 +7,7 @@ use tally_platform::{MessageFault, Planned, Victim, choose, evidence, harm_to};
 use tally_simulated::World;
 use tally_substrate::{Count, PodIndex};
 
-use super::record::Zero;
+use super::record::TrialStart;
 
 /// The state of a fault.
 #[derive(Debug)]
@@ -83,7 +83,7 @@ impl Fault {
     }
 
     /// Advances every fault that has a step due.
-    pub(super) fn look_at_all(faults: &mut [Self], world: &mut World, zero: Zero) {
+    pub(super) fn look_at_all(faults: &mut [Self], world: &mut World, zero: TrialStart) {
         for index in 0..faults.len() {
             let fault = &faults[index];
             let open = faults
@@ -99,7 +99,7 @@ impl Fault {
         }
     }
 
-    fn look(&mut self, world: &mut World, zero: Zero) {
+    fn look(&mut self, world: &mut World, zero: TrialStart) {
         let now = zero.at(world.now());
         if matches!(self.state, State::Waiting) && now >= self.planned.at {
             self.begin(world, now);

@@ -6,16 +6,16 @@ use tally_simulated::{Missing, Request, Sight};
 
 /// The simulated instant at which the trial began.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Zero(pub(super) Instant);
+pub(super) struct TrialStart(pub(super) Instant);
 
-impl Zero {
+impl TrialStart {
     pub(super) const fn at(self, instant: Instant) -> u64 {
         instant.as_nanos().saturating_sub(self.0.as_nanos())
     }
 }
 
 /// Converts a request that finished, or that was still open when the trial ended.
-pub(super) fn operation(zero: Zero, load: u16, request: Request) -> Operation {
+pub(super) fn operation(zero: TrialStart, load: u16, request: Request) -> Operation {
     let mut operation = Operation::planned(request.n, load, request.expression, zero.at(request.intended));
     operation.sent = Some(zero.at(request.sent));
     operation.first_byte = request.first_byte.map(|at| zero.at(at));
@@ -48,7 +48,7 @@ pub(super) fn operation(zero: Zero, load: u16, request: Request) -> Operation {
 }
 
 /// Converts a repeated observation of an outcome.
-pub(super) fn read(zero: Zero, sight: Sight) -> Read {
+pub(super) fn read(zero: TrialStart, sight: Sight) -> Read {
     Read {
         n: sight.n,
         at: zero.at(sight.at),

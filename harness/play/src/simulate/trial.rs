@@ -16,7 +16,7 @@ use tally_trial::Problem;
 
 use super::facts::Facts;
 use super::fault::Fault;
-use super::record::{Zero, operation, read};
+use super::record::{TrialStart, operation, read};
 use super::timeline::{load_of, timeline};
 use crate::run::Watch;
 use tally_output::Progress;
@@ -123,11 +123,11 @@ pub fn play(
     let mut world = World::new(options).map_err(|error| Problem::Setup(error.to_string()))?;
     let (started, cpu) = (Instant::now(), thread_cpu());
     come_up(&mut world).map_err(Problem::Setup)?;
-    let zero = Zero(world.now());
+    let zero = TrialStart(world.now());
     let tag = format!("{}-{}", setup.tag, setup.number);
     world.play(timeline(setup.plan, &tag));
     let faults = setup.faults.iter().cloned().map(Fault::new).collect();
-    let mut stage = Stage {
+    let mut stage = SimulatedRunner {
         setup: &setup,
         world,
         zero,
@@ -146,10 +146,10 @@ pub fn play(
     Ok((faults, facts))
 }
 
-struct Stage<'a> {
+struct SimulatedRunner<'a> {
     setup: &'a Setup<'a>,
     world: World,
-    zero: Zero,
+    zero: TrialStart,
     writer: TrialWriter,
     faults: Vec<Fault>,
     /// For the ledgers; empty without faults.
@@ -165,7 +165,7 @@ struct Stage<'a> {
     next_look: u64,
 }
 
-impl Stage<'_> {
+impl SimulatedRunner<'_> {
     fn now(&self) -> u64 {
         self.zero.at(self.world.now())
     }

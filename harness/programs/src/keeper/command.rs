@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::log::Log;
 use super::watch::send;
 use super::{MARK, describe, tell};
-use crate::message::{Begin, Job, Line, Told};
+use crate::message::{Begin, FaultNotice, Job, Line};
 use crate::tree;
 
 /// How long `undo` and `proof` may take.
@@ -50,7 +50,7 @@ pub(super) async fn keep(job: &Job, mut orders: Receiver<Begin>) -> io::Result<(
         writer,
         log,
     };
-    tell(&Told::Before(keep.holds().await));
+    tell(&FaultNotice::Before(keep.holds().await));
     if orders.recv().await.is_none() {
         return Ok(());
     }
@@ -61,7 +61,7 @@ pub(super) async fn keep(job: &Job, mut orders: Receiver<Begin>) -> io::Result<(
         () = keep.last(until) => {}
     }
     let over = keep.end().await;
-    tell(&over.map_or_else(Told::Failed, Told::Over));
+    tell(&over.map_or_else(FaultNotice::Failed, FaultNotice::Over));
     Ok(())
 }
 
@@ -156,17 +156,21 @@ impl Keep<'_> {
             Err(error) => Err(error.to_string()),
         };
         match begun {
-            Ok(None) => tell(&Told::Began(None)),
-            Ok(Some(true)) => tell(&Told::Began(Some("`proof` holds, and did not before".to_owned()))),
+            Ok(None) => tell(&FaultNotice::Began(None)),
+            Ok(Some(true)) => tell(&FaultNotice::Began(Some(
+                "`proof` holds, and did not before".to_owned(),
+            ))),
             Ok(Some(false)) => {
                 let words = format!("`proof` did not hold within {EFFECT:?}{}", self.last_words());
-                return tell(&Told::Failed(words));
+                return tell(&FaultNotice::Failed(words));
             }
-            Err(why) => return tell(&Told::Failed(format!("`do`: {why}{}", self.last_words()))),
+            Err(why) => return tell(&FaultNotice::Failed(format!("`do`: {why}{}", self.last_words()))),
         }
         sleep_until(until).await;
         if self.holds().await == Some(false) {
-            tell(&Told::Failed("`proof` did not hold until the end".to_owned()));
+            tell(&FaultNotice::Failed(
+                "`proof` did not hold until the end".to_owned(),
+            ));
         }
     }
 

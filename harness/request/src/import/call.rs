@@ -3,7 +3,7 @@
 use super::secrets::Secrets;
 use super::shell::Word;
 use super::text::Text;
-use super::url::{Unfit, parts};
+use super::url::{UrlProblem, parts};
 use super::{Recorded, is_of_the_connection, put, recorded};
 use crate::flaw::Flaw;
 use crate::request::Method;
@@ -117,8 +117,8 @@ impl Call {
             unglobbed(word)?
         };
         let mut url = parts(&url).map_err(|unfit| match unfit {
-            Unfit::Scheme => word.flaw("only http and https are spoken here", "leave this command out"),
-            Unfit::Host => {
+            UrlProblem::Scheme => word.flaw("only http and https are spoken here", "leave this command out"),
+            UrlProblem::Host => {
                 let help = "write it out: `http://127.0.0.1:8080/`";
                 word.flaw("the host of this URL is not there, or a variable", help)
             }

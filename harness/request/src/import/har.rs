@@ -22,21 +22,21 @@ struct Log {
 
 #[derive(Deserialize)]
 struct Entry {
-    request: Asked,
-    response: Option<Answered>,
+    request: HarRequest,
+    response: Option<HarResponse>,
     /// Set by Chromium if the answer came from the cache.
     #[serde(rename = "_fromCache")]
     from_cache: Option<IgnoredAny>,
 }
 
 #[derive(Deserialize)]
-struct Answered {
+struct HarResponse {
     /// A number, which some programs write as a text or with a point.
     #[serde(default)]
     status: Value,
 }
 
-impl Answered {
+impl HarResponse {
     fn status(&self) -> i64 {
         let text = self.status.as_str().and_then(|text| text.trim().parse().ok());
         text.or_else(|| self.status.as_f64())
@@ -46,7 +46,7 @@ impl Answered {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Asked {
+struct HarRequest {
     method: String,
     url: String,
     #[serde(default)]

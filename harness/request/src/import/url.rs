@@ -15,7 +15,7 @@ pub(super) struct Parts {
 
 /// Why a URL cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Unfit {
+pub(super) enum UrlProblem {
     /// Its scheme is neither http nor https.
     Scheme,
     /// Its host is no plain text.
@@ -23,29 +23,29 @@ pub(super) enum Unfit {
 }
 
 /// Takes a URL apart; without a scheme it is http, as for curl.
-pub(super) fn parts(url: &Text) -> Result<Parts, Unfit> {
+pub(super) fn parts(url: &Text) -> Result<Parts, UrlProblem> {
     let start = url.start();
     let (scheme, host) = match start.find("://") {
         Some(end) => (start[..end].to_ascii_lowercase(), end + 3),
         None if start.starts_with("data:") || start.starts_with("blob:") || start.starts_with("about:") => {
-            return Err(Unfit::Scheme);
+            return Err(UrlProblem::Scheme);
         }
         None => ("http".to_owned(), 0),
     };
     if !matches!(scheme.as_str(), "http" | "https") {
-        return Err(Unfit::Scheme);
+        return Err(UrlProblem::Scheme);
     }
     let end = start[host..]
         .find(['/', '?', '#'])
         .map(|length| host + length)
         .or_else(|| url.plain().map(str::len))
-        .ok_or(Unfit::Host)?;
+        .ok_or(UrlProblem::Host)?;
     let (login, authority) = match start[host..end].rsplit_once('@') {
         Some((login, authority)) => (Some(decoded(login)), authority),
         None => (None, &start[host..end]),
     };
     if authority.is_empty() {
-        return Err(Unfit::Host);
+        return Err(UrlProblem::Host);
     }
     let rest = url.without_start(end);
     let rest = rest.split_once('#').map_or(rest, |(before, _)| before);

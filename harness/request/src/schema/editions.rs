@@ -21,18 +21,18 @@ struct Set {
 #[prost(prost_path = "prost")]
 struct File {
     #[prost(message, repeated, tag = "4")]
-    messages: Vec<Told>,
+    messages: Vec<DeclaredFeatures>,
     #[prost(message, optional, tag = "8")]
     options: Option<FileOptions>,
 }
 
 #[derive(Clone, PartialEq, Message)]
 #[prost(prost_path = "prost")]
-struct Told {
+struct DeclaredFeatures {
     #[prost(message, repeated, tag = "2")]
     fields: Vec<Field>,
     #[prost(message, repeated, tag = "3")]
-    nested: Vec<Told>,
+    nested: Vec<DeclaredFeatures>,
     #[prost(message, optional, tag = "7")]
     options: Option<MessageOptions>,
 }
@@ -102,7 +102,7 @@ pub(super) fn file(bytes: &[u8]) -> Result<FileDescriptorProto, String> {
 }
 
 /// Marks the fields that can be absent, which is every one unless it, its message or its file says otherwise.
-fn settle(messages: &mut [DescriptorProto], told: &[Told], presence: Option<i32>) {
+fn settle(messages: &mut [DescriptorProto], told: &[DeclaredFeatures], presence: Option<i32>) {
     for (message, told) in messages.iter_mut().zip(told) {
         let own = told
             .options

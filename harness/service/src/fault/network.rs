@@ -9,11 +9,11 @@ use rand::seq::SliceRandom as _;
 use rand_chacha::ChaCha8Rng;
 use tally_capture::Effect;
 use tally_chaos::{Fault, Order, Problem};
-use tally_plan::{Breach, LOAD, Network, PlannedFault};
+use tally_plan::{LOAD, Network, NetworkFailure, PlannedFault};
 use tally_proxy::{Direction, Harm, Proxy, Slow};
 
+use crate::routes::Way;
 use crate::running::RunningService;
-use crate::ways::Way;
 
 /// Interval for polling whether the trial was cancelled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -79,7 +79,7 @@ impl<'a> NetworkFault<'a> {
             tally_plan::Way::Back => Direction::Back,
         };
         match self.network.does {
-            Breach::Slow {
+            NetworkFailure::Slow {
                 delay,
                 jitter,
                 bandwidth,
@@ -96,11 +96,11 @@ impl<'a> NetworkFault<'a> {
                 };
                 Harm::Slow(slow, direction)
             }
-            Breach::Silence => Harm::Silence(direction),
-            Breach::Partition => Harm::Silence(Direction::Both),
-            Breach::Refuse => Harm::Refuse,
-            Breach::Reset => Harm::Reset,
-            Breach::HalfOpen => Harm::HalfOpen,
+            NetworkFailure::Silence => Harm::Silence(direction),
+            NetworkFailure::Partition => Harm::Silence(Direction::Both),
+            NetworkFailure::Refuse => Harm::Refuse,
+            NetworkFailure::Reset => Harm::Reset,
+            NetworkFailure::HalfOpen => Harm::HalfOpen,
         }
     }
 
@@ -111,12 +111,16 @@ impl<'a> NetworkFault<'a> {
             (connections + counts.connections, bytes + counts.bytes)
         });
         let what = match self.network.does {
-            Breach::Slow { .. } => format!("{bytes} bytes on {connections} connection(s) were held up"),
-            Breach::Silence | Breach::Partition => {
+            NetworkFailure::Slow { .. } => {
+                format!("{bytes} bytes on {connections} connection(s) were held up")
+            }
+            NetworkFailure::Silence | NetworkFailure::Partition => {
                 format!("{bytes} bytes on {connections} connection(s) were held back")
             }
-            Breach::Refuse | Breach::Reset => format!("{connections} connection(s) were reset"),
-            Breach::HalfOpen => format!("{connections} connection(s) ended for the program alone"),
+            NetworkFailure::Refuse | NetworkFailure::Reset => {
+                format!("{connections} connection(s) were reset")
+            }
+            NetworkFailure::HalfOpen => format!("{connections} connection(s) ended for the program alone"),
         };
         (connections > 0).then_some(what)
     }
@@ -210,7 +214,7 @@ impl Fault for NetworkFault<'_> {
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, Problem> {
-        let seen = if self.network.does == Breach::Refuse {
+        let seen = if self.network.does == NetworkFailure::Refuse {
             self.is_refused()?
         } else {
             loop {

@@ -33,7 +33,7 @@ pub struct Identity {
 }
 
 /// Makes a node lie during an experiment.
-pub trait Deceit: std::fmt::Debug + Send + Sync {
+pub trait LieSwitch: std::fmt::Debug + Send + Sync {
     /// Starts the lie that `what` describes.
     ///
     /// # Errors
@@ -49,12 +49,12 @@ pub trait Deceit: std::fmt::Debug + Send + Sync {
 pub struct NodeServer {
     identity: Identity,
     streams: Streams,
-    deceit: Option<Arc<dyn Deceit>>,
+    deceit: Option<Arc<dyn LieSwitch>>,
 }
 
 impl NodeServer {
     /// A tonic service for this node. Without `deceit` it cannot be made to lie.
-    pub fn service(identity: Identity, streams: Streams, deceit: Option<Arc<dyn Deceit>>) -> Wire<Self> {
+    pub fn service(identity: Identity, streams: Streams, deceit: Option<Arc<dyn LieSwitch>>) -> Wire<Self> {
         let server = Self {
             identity,
             streams,

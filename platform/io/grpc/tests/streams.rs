@@ -12,9 +12,9 @@ use std::time::Duration;
 use tally_grpc::{Health, Identity, NodeServer, Probe, StreamEvent, Streams, health, order_harm};
 use tally_model::{NodeId, Operation, SetId};
 use tally_ports::Transport;
-use tally_substrate::{Breach, Flow, Harm, LinkConditions};
+use tally_substrate::{Flow, Harm, LinkConditions, NetworkFailure};
 use tally_wire::services::harm::What;
-use tally_wire::services::{Harm as Told, HarmCount, HarmRequest};
+use tally_wire::services::{Harm as SentPacket, HarmCount, HarmRequest};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::TcpListenerStream;
@@ -187,14 +187,14 @@ async fn strangers_are_not_heard() {
 }
 
 /// A fault that lasts ten minutes.
-fn long(does: Breach, flow: Flow) -> HarmRequest {
+fn long(does: NetworkFailure, flow: Flow) -> HarmRequest {
     let harm = Harm {
         flow,
         does,
         spared: [].into(),
     };
     HarmRequest {
-        harms: vec![Told {
+        harms: vec![SentPacket {
             name: "f".into(),
             for_millis: 600_000,
             seed: 1,
@@ -213,7 +213,7 @@ async fn a_node_can_be_cut_off_in_one_direction() {
         probe.health(&address, Duration::from_secs(30)).await,
         Health::Well
     );
-    let begun = order_harm(&address, None, long(Breach::Held, Flow::Inward)).await;
+    let begun = order_harm(&address, None, long(NetworkFailure::Held, Flow::Inward)).await;
     assert_eq!(begun.unwrap().counts.len(), 1);
     control.streams.send(WORKER, b"unheard".to_vec());
     worker.streams.send(NodeId::Control, b"heard".to_vec());
@@ -247,7 +247,7 @@ async fn late_messages_keep_their_order() {
         duplicate: 1_000_000,
         ..LinkConditions::calm(Duration::from_millis(1))
     };
-    let request = long(Breach::Rough(rough), Flow::Outward);
+    let request = long(NetworkFailure::Rough(rough), Flow::Outward);
     order_harm(&worker.address.to_string(), None, request)
         .await
         .unwrap();
@@ -266,7 +266,7 @@ async fn a_node_is_not_hurt_unless_it_is_there_for_that() {
     let worker = Node::start(WORKER, anywhere()).await;
     let address = worker.address.to_string();
     let hurt = async |secret| {
-        let request = long(Breach::Held, Flow::Both);
+        let request = long(NetworkFailure::Held, Flow::Both);
         order_harm(&address, secret, request)
             .await
             .map_err(|status| status.code())

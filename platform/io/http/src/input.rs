@@ -14,7 +14,7 @@ use crate::problem::Problem;
 /// The JSON body of a submission.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Wanted {
+struct SubmitBody {
     expression: String,
 }
 
@@ -47,7 +47,7 @@ pub(crate) async fn expression(limits: &Limits, headers: &HeaderMap, body: Body)
         syntax("", "the body is not UTF-8", Span::new(at, at + 1))
     })?;
     match form {
-        Form::Json => serde_json::from_str::<Wanted>(text)
+        Form::Json => serde_json::from_str::<SubmitBody>(text)
             .map(|wanted| wanted.expression)
             .map_err(|error| {
                 let at = offset(text, error.line(), error.column());

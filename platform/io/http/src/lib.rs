@@ -6,7 +6,7 @@
 //!
 //! # The glue
 //!
-//! A [`Door`] is shared by the handlers and by whoever drives the gateway machine. The driver does this:
+//! A [`GatewayHandle`] is shared by the handlers and by whoever drives the gateway machine. The driver does this:
 //!
 //! ```no_run
 //! use std::sync::Arc;
@@ -41,9 +41,9 @@
 //! # Ok(()) }
 //! ```
 //!
-//! Observations of the other roles go to [`Door::observe`], so that `/v1/observations` shows the whole platform.
+//! Observations of the other roles go to [`GatewayHandle::observe`], so that `/v1/observations` shows the whole platform.
 
-mod door;
+mod handle;
 mod health;
 mod input;
 mod inspect;
@@ -59,7 +59,7 @@ mod submit;
 mod subscribers;
 mod unread;
 
-pub use door::{Door, DoorEvent, Now};
+pub use handle::{DoorEvent, GatewayHandle, Now};
 pub use health::{Readiness, serve_health};
 pub use serve::serve;
 pub use status::{LayerStatus, PlatformStatus, StatusSource};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tally_model::{AnswerMessage, Failure, Instant, Outcome};
 
-use crate::door::Door;
+use crate::handle::GatewayHandle;
 
 /// Upper bounds of the latency histogram, seconds.
 const BOUNDS: [f64; 13] = [
@@ -64,7 +64,7 @@ impl Metrics {
 }
 
 /// The whole page; ends with `# EOF` as the format demands.
-pub(crate) fn page(door: &Door) -> String {
+pub(crate) fn page(door: &GatewayHandle) -> String {
     let metrics = &door.inner.metrics;
     let mut text = String::with_capacity(4096);
     // Writing to a String cannot fail.
@@ -134,7 +134,7 @@ fn count(text: &mut String, name: &str, help: &str, value: u64) -> std::fmt::Res
     )
 }
 
-fn levels(text: &mut String, door: &Door) -> std::fmt::Result {
+fn levels(text: &mut String, door: &GatewayHandle) -> std::fmt::Result {
     let metrics = &door.inner.metrics;
     let gauge = door.gauge();
     let load = |value: &AtomicUsize| value.load(Ordering::Relaxed) as u64;
@@ -201,7 +201,7 @@ fn levels(text: &mut String, door: &Door) -> std::fmt::Result {
     )
 }
 
-fn layers(text: &mut String, door: &Door) -> std::fmt::Result {
+fn layers(text: &mut String, door: &GatewayHandle) -> std::fmt::Result {
     let status = door.inner.source.status();
     writeln!(
         text,

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tally_model::{AnswerMessage, Outcome, RequestId};
 use tally_roles::gateway::Response;
 
-use crate::door::Door;
+use crate::handle::GatewayHandle;
 use crate::input;
 use crate::problem::{Problem, visible};
 use crate::routes::App;
@@ -69,7 +69,7 @@ pub(crate) fn unknown(name: &str, known: &str) -> Problem {
 }
 
 /// The gateway is too busy to be asked, or gone.
-pub(crate) fn deaf(door: &Door) -> Problem {
+pub(crate) fn deaf(door: &GatewayHandle) -> Problem {
     let reason = door.closed();
     let reason = reason.as_deref().unwrap_or("the gateway is busy");
     Problem::unavailable(format!("{reason}; try again with the same Idempotency-Key"))

@@ -10,14 +10,14 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get, post};
 use tokio_util::sync::CancellationToken;
 
-use crate::door::Door;
+use crate::handle::GatewayHandle;
 use crate::problem::Problem;
 use crate::{inspect, read, streams, submit, unread};
 
 /// What handlers share.
 #[derive(Clone, Debug)]
 pub(crate) struct App {
-    pub(crate) door: Door,
+    pub(crate) door: GatewayHandle,
     /// Cancelled when the server shuts down; streams end with it.
     pub(crate) stop: CancellationToken,
 }
@@ -84,7 +84,7 @@ pub(crate) fn router(app: App) -> Router {
 }
 
 /// Counts an active request until it is dropped, also when the client went away.
-struct Active<'a>(&'a Door);
+struct Active<'a>(&'a GatewayHandle);
 
 impl Drop for Active<'_> {
     fn drop(&mut self) {

@@ -9,7 +9,7 @@ use tally_listen::Listen;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use crate::door::Door;
+use crate::handle::GatewayHandle;
 use crate::problem::Problem;
 use crate::routes::{App, router};
 
@@ -20,7 +20,7 @@ connection: close\r\ncontent-length: 122\r\n\r\n\
 
 /// Serves until `shutdown` resolves, then lets requests under way end, for at most five seconds. Must run inside a tokio
 /// runtime with time and IO.
-pub async fn serve(listener: TcpListener, door: Door, shutdown: impl Future<Output = ()>) {
+pub async fn serve(listener: TcpListener, door: GatewayHandle, shutdown: impl Future<Output = ()>) {
     let stop = CancellationToken::new();
     let listen = Listen {
         service: router(App {

@@ -198,7 +198,7 @@ async fn answer<S, B>(
     mut service: S,
     ambiguous: fn() -> Response<B>,
     turn: Arc<Turn>,
-) -> Result<Response<Handed<B>>, Infallible>
+) -> Result<Response<TimedBody<B>>, Infallible>
 where
     S: Service<Request<Incoming>, Response = Response<B>, Error = Infallible>,
 {
@@ -208,23 +208,23 @@ where
     } else {
         ambiguous()
     };
-    Ok(response.map(|body| Handed { body, turn }))
+    Ok(response.map(|body| TimedBody { body, turn }))
 }
 
 /// A response body that starts the client's timeouts when it was sent.
 #[derive(Debug)]
-struct Handed<B> {
+struct TimedBody<B> {
     body: B,
     turn: Arc<Turn>,
 }
 
-impl<B> Drop for Handed<B> {
+impl<B> Drop for TimedBody<B> {
     fn drop(&mut self) {
         self.turn.end();
     }
 }
 
-impl<B: Body<Data = Bytes> + Unpin> Body for Handed<B> {
+impl<B: Body<Data = Bytes> + Unpin> Body for TimedBody<B> {
     type Data = Bytes;
     type Error = B::Error;
 

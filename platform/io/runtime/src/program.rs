@@ -78,13 +78,13 @@ struct Running {
 #[derive(Debug)]
 enum State {
     New,
-    Up(Talk),
+    Up(Conversation),
     /// Why the program ended. It is not restarted, because its learned state is lost.
     Over(String),
 }
 
 #[derive(Debug)]
-struct Talk {
+struct Conversation {
     child: Child,
     questions: ChildStdin,
     answers: Receiver<String>,
@@ -94,14 +94,14 @@ struct Talk {
     asked: Option<Instant>,
 }
 
-impl Drop for Talk {
+impl Drop for Conversation {
     fn drop(&mut self) {
         let _gone = self.child.kill();
         let _gone = self.child.wait();
     }
 }
 
-impl Talk {
+impl Conversation {
     fn start(program: &Program) -> Result<Self, String> {
         let mut child = Command::new(&program.file)
             .args(&program.arguments)
@@ -202,7 +202,7 @@ fn lines(stream: impl std::io::Read) -> impl Iterator<Item = String> {
 impl Adviser for Running {
     fn ask(&mut self, question: &str) -> Result<Option<String>, String> {
         if matches!(self.state, State::New) {
-            self.state = match Talk::start(&self.program) {
+            self.state = match Conversation::start(&self.program) {
                 Ok(talk) => State::Up(talk),
                 Err(problem) => State::Over(problem),
             };

@@ -8,7 +8,7 @@ use tally_model::{Delivery, Depth, QueueName, Receipt};
 use tally_ports::Queue;
 
 use crate::batch::ENTRIES;
-use crate::receipts::{Act, apply};
+use crate::receipts::{ReceiptAction, apply};
 use crate::{Error, Sqs, connect, depth, sending};
 
 /// The longest wait of one receive.
@@ -54,7 +54,7 @@ impl Queue for Sqs {
 
     /// SQS accepts most stale receipts in silence, and deletes nothing; they are not counted.
     async fn delete(&self, queue: QueueName, receipts: Vec<Receipt>) -> Result<usize, Error> {
-        apply(&self.0, queue, receipts, Act::Delete).await
+        apply(&self.0, queue, receipts, ReceiptAction::Delete).await
     }
 
     /// In whole seconds, rounded up, at most 12 hours.
@@ -64,7 +64,7 @@ impl Queue for Sqs {
         receipts: Vec<Receipt>,
         lease: Duration,
     ) -> Result<usize, Error> {
-        apply(&self.0, queue, receipts, Act::extend(lease)).await
+        apply(&self.0, queue, receipts, ReceiptAction::extend(lease)).await
     }
 
     /// Two approximations; at Amazon they may be a minute old and of different moments, and are asked for every ten seconds at most.

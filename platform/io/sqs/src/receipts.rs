@@ -21,14 +21,14 @@ const STALE: &[&str] = &[
 
 /// What to do with received messages.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Act {
+pub(crate) enum ReceiptAction {
     /// Delete them.
     Delete,
     /// Set their lease to this many seconds.
     Extend(i32),
 }
 
-impl Act {
+impl ReceiptAction {
     /// Leases are rounded up to whole seconds, so that none is shorter than requested.
     pub(crate) fn extend(lease: Duration) -> Self {
         let seconds = lease.as_secs() + u64::from(lease.subsec_nanos() > 0);
@@ -48,13 +48,13 @@ pub(crate) async fn apply(
     sqs: &Arc<Inner>,
     queue: QueueName,
     receipts: Vec<Receipt>,
-    act: Act,
+    act: ReceiptAction,
 ) -> Result<usize, Error> {
     let (name, shared) = (sqs.name(queue), Arc::clone(sqs));
     let call = move |receipts| call(Arc::clone(&shared), queue, receipts, act);
     let refused = match act {
-        Act::Delete => sqs.deletes[queue.index()].join(receipts, call).await?,
-        Act::Extend(_) => call(receipts).await?,
+        ReceiptAction::Delete => sqs.deletes[queue.index()].join(receipts, call).await?,
+        ReceiptAction::Extend(_) => call(receipts).await?,
     };
     let (stale, wrong): (Vec<_>, Vec<_>) = refused
         .into_iter()
@@ -71,7 +71,7 @@ async fn call(
     sqs: Arc<Inner>,
     queue: QueueName,
     receipts: Vec<Receipt>,
-    act: Act,
+    act: ReceiptAction,
 ) -> Result<Vec<Failed>, Error> {
     let (sqs, receipts) = (&*sqs, &receipts);
     // Receipts have no limit of size.
@@ -83,8 +83,8 @@ async fn call(
             receipts.len(),
             move |left| async move {
                 match act {
-                    Act::Delete => delete(sqs, queue, receipts, left).await,
-                    Act::Extend(seconds) => extend(sqs, queue, receipts, left, seconds).await,
+                    ReceiptAction::Delete => delete(sqs, queue, receipts, left).await,
+                    ReceiptAction::Extend(seconds) => extend(sqs, queue, receipts, left, seconds).await,
                 }
             },
         )
@@ -106,7 +106,7 @@ async fn delete(
         call = call.entries(entry.build().map_err(|error| Error::Config(error.to_string()))?);
     }
     let answer = call.send().await;
-    let answer = answer.map_err(|error| sqs.failed(Act::Delete.call(), queue, &error))?;
+    let answer = answer.map_err(|error| sqs.failed(ReceiptAction::Delete.call(), queue, &error))?;
     let succeeded = answer.successful().iter().map(|entry| entry.id());
     Ok(failures(&left, succeeded, answer.failed()))
 }
@@ -130,7 +130,7 @@ async fn extend(
         call = call.entries(entry.build().map_err(|error| Error::Config(error.to_string()))?);
     }
     let answer = call.send().await;
-    let answer = answer.map_err(|error| sqs.failed(Act::Extend(seconds).call(), queue, &error))?;
+    let answer = answer.map_err(|error| sqs.failed(ReceiptAction::Extend(seconds).call(), queue, &error))?;
     let succeeded = answer.successful().iter().map(|entry| entry.id());
     Ok(failures(&left, succeeded, answer.failed()))
 }
@@ -150,7 +150,7 @@ mod tests {
             (Duration::from_hours(100), 43_200),
         ] {
             assert!(
-                matches!(Act::extend(lease), Act::Extend(seconds) if seconds == expected),
+                matches!(ReceiptAction::extend(lease), ReceiptAction::Extend(seconds) if seconds == expected),
                 "{lease:?}"
             );
         }

@@ -15,11 +15,11 @@ mod peak;
 mod policy;
 mod reserve;
 mod rules;
+mod saturation;
 mod scale_down;
 pub mod service;
 mod signal;
 pub mod station;
-mod strain;
 mod surge;
 
 pub use layer_forecast::LayerForecast;

@@ -7,7 +7,7 @@ use crate::collect::CollectClient;
 use crate::membership::MembershipError;
 
 use crate::message::{Item, Message};
-use crate::replica::{Effort, Outgoing, Refusals, Seat, Unsupported};
+use crate::replica::{Effort, MemberIdentity, Outgoing, Refusals, Unsupported};
 
 /// The output of a client: a message to send, or a report.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -95,7 +95,7 @@ pub trait Client: std::fmt::Debug + Send {
 ///
 /// # Errors
 /// [`Unsupported`] if the protocol has no replicas.
-pub fn client(seat: Seat) -> Result<Box<dyn Client>, Unsupported> {
+pub fn client(seat: MemberIdentity) -> Result<Box<dyn Client>, Unsupported> {
     match seat.config.protocol {
         Protocol::Collect => Ok(Box::new(CollectClient::new(seat))),
         Protocol::Pbft | Protocol::Vote => Ok(Box::new(crate::pbft::Client::new(seat))),

@@ -14,7 +14,7 @@ use crate::digest::{Digest, leaf};
 use crate::membership::{Membership, MembershipError};
 use crate::message::{Body, Item, MAX_BATCH, Message, Propose};
 use crate::mutant::{self, Mutant};
-use crate::replica::{Effort, Outgoing, Refusal, Refusals, Replica, Seat};
+use crate::replica::{Effort, MemberIdentity, Outgoing, Refusal, Refusals, Replica};
 
 mod client;
 mod early;
@@ -26,7 +26,7 @@ mod round;
 mod vote_monitor;
 
 pub(crate) use client::CollectClient;
-pub(crate) use early::Early;
+pub(crate) use early::EarlyMessages;
 use follower::Follower;
 use leader::Leader;
 
@@ -52,7 +52,7 @@ pub(crate) struct CollectReplica {
     index: u8,
     membership: Option<Membership>,
     duty: Duty,
-    early: Early,
+    early: EarlyMessages,
     refused: Refusals,
 }
 
@@ -68,7 +68,7 @@ enum Duty {
 /// Signs and verifies with this member's keys, and counts both.
 #[derive(Debug)]
 struct Signer {
-    seat: Seat,
+    seat: MemberIdentity,
     effort: Effort,
 }
 
@@ -153,7 +153,7 @@ pub(crate) fn leaves(suite: Suite, digests: &[Digest], outcomes: &[Outcome]) -> 
 }
 
 impl CollectReplica {
-    pub(crate) fn new(seat: Seat) -> Self {
+    pub(crate) fn new(seat: MemberIdentity) -> Self {
         let index = match seat.node {
             NodeId::Replica(_, index) => index,
             NodeId::Control | NodeId::Worker(_) => u8::MAX,
@@ -166,7 +166,7 @@ impl CollectReplica {
             index,
             membership: None,
             duty: Duty::None,
-            early: Early::default(),
+            early: EarlyMessages::default(),
             refused: Refusals::new(),
         }
     }

@@ -17,7 +17,7 @@ use crate::membership::{Membership, MembershipError};
 use crate::merkle;
 use crate::message::{Body, Item, Message};
 use crate::pbft;
-use crate::replica::{Effort, Outgoing, Refusals, Replica, Seat};
+use crate::replica::{Effort, MemberIdentity, Outgoing, Refusals, Replica};
 
 /// Requests whose jobs are remembered, to find the jobs of a reply.
 const REMEMBERED: usize = 256;
@@ -25,7 +25,7 @@ const REMEMBERED: usize = 256;
 /// Wraps a replica of any protocol.
 #[derive(Debug)]
 pub(crate) struct Corruptible {
-    seat: Seat,
+    seat: MemberIdentity,
     inner: Box<dyn Replica>,
     membership: Option<Membership>,
     lies: bool,
@@ -43,7 +43,7 @@ fn wrong(outcome: &Outcome) -> Outcome {
 }
 
 impl Corruptible {
-    pub(crate) fn new(seat: Seat, inner: Box<dyn Replica>) -> Self {
+    pub(crate) fn new(seat: MemberIdentity, inner: Box<dyn Replica>) -> Self {
         Self {
             seat,
             inner,

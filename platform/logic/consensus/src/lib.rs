@@ -42,7 +42,7 @@ pub use membership::{Membership, MembershipError, Peer};
 pub use merkle::{MAX_PATH, Path};
 pub use message::{Body, Commit, Health, Item, MAX_BATCH, Message, NoQuorum, PrePrepare, Propose, Reply};
 pub use proven::SharedProofs;
-pub use replica::{Effort, Outgoing, Refusal, Refusals, Replica, Seat, Unsupported, replica};
+pub use replica::{Effort, MemberIdentity, Outgoing, Refusal, Refusals, Replica, Unsupported, replica};
 pub use statement::{ClusterId, PROTOCOL_VERSION, Scope};
 pub use verifier::Verifier;
 

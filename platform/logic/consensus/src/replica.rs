@@ -15,7 +15,7 @@ use crate::vote::VoteReplica;
 
 /// A member's identity, keys and configuration.
 #[derive(Clone, Debug)]
-pub struct Seat {
+pub struct MemberIdentity {
     /// The cluster it belongs to.
     pub cluster: ClusterId,
     /// Which member it is.
@@ -141,7 +141,7 @@ impl std::error::Error for Unsupported {}
 ///
 /// # Errors
 /// [`Unsupported`] if the protocol has no replicas.
-pub fn replica(seat: Seat) -> Result<Box<dyn Replica>, Unsupported> {
+pub fn replica(seat: MemberIdentity) -> Result<Box<dyn Replica>, Unsupported> {
     let corruptible = seat.config.corruptible.then(|| seat.clone());
     let made: Box<dyn Replica> = match seat.config.protocol {
         Protocol::Collect => Box::new(CollectReplica::new(seat)),

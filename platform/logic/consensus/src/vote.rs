@@ -14,13 +14,13 @@ use std::sync::Arc;
 use tally_model::{Deadline, Instant, NodeId, Outcome, SetRecord};
 
 use crate::certificate::Ballot;
-use crate::collect::{Early, execute, is_news, leaves};
+use crate::collect::{EarlyMessages, execute, is_news, leaves};
 use crate::digest::Digest;
 use crate::membership::{Membership, MembershipError};
 use crate::merkle;
 use crate::message::Message;
 use crate::pbft::{self, ClientId, Reply, Request, Signer};
-use crate::replica::{Effort, Outgoing, Refusal, Refusals, Replica, Seat};
+use crate::replica::{Effort, MemberIdentity, Outgoing, Refusal, Refusals, Replica};
 
 /// A replica of a `vote` set.
 #[derive(Debug)]
@@ -30,12 +30,12 @@ pub(crate) struct VoteReplica {
     membership: Option<Membership>,
     /// The last reply to every client, so that a repeated request costs nothing.
     replies: BTreeMap<ClientId, Reply>,
-    early: Early,
+    early: EarlyMessages,
     refused: Refusals,
 }
 
 impl VoteReplica {
-    pub(crate) fn new(seat: Seat) -> Self {
+    pub(crate) fn new(seat: MemberIdentity) -> Self {
         let me = match seat.node {
             NodeId::Replica(_, index) => index,
             NodeId::Control | NodeId::Worker(_) => u8::MAX,
@@ -45,7 +45,7 @@ impl VoteReplica {
             me,
             membership: None,
             replies: BTreeMap::new(),
-            early: Early::default(),
+            early: EarlyMessages::default(),
             refused: Refusals::new(),
         }
     }

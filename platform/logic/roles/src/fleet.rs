@@ -96,7 +96,7 @@ struct Plan {
 
 /// A request to replace a member.
 #[derive(Clone, Copy, Debug)]
-struct Asked {
+struct ReplaceRequest {
     version: u64,
     incarnation: u32,
 }
@@ -112,7 +112,7 @@ pub struct Fleet {
     /// The next set number, by operation.
     next: [u32; 4],
     sets: BTreeMap<SetId, Set>,
-    repairs: BTreeMap<NodeId, Asked>,
+    repairs: BTreeMap<NodeId, ReplaceRequest>,
     drained: BTreeMap<SetId, u64>,
     leaders: BTreeMap<SetId, (u64, Led)>,
     ledger: StoreWriter,
@@ -259,7 +259,7 @@ impl Fleet {
                 let (version, incarnation) = (value.version, incarnation_in(&value.value));
                 match incarnation {
                     Some(incarnation) => {
-                        self.repairs.insert(node, Asked { version, incarnation });
+                        self.repairs.insert(node, ReplaceRequest { version, incarnation });
                     }
                     None => self.ledger.erase(change.key.clone(), version),
                 }

@@ -60,7 +60,7 @@ const GIANTS: u64 = 8;
 
 /// A packet as it is sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Told {
+pub struct SentPacket {
     /// The claimed sender.
     pub from: NodeId,
     /// The receiver.
@@ -71,7 +71,7 @@ pub struct Told {
     pub late: u32,
 }
 
-impl Told {
+impl SentPacket {
     /// The packet unchanged and on time, as a correct member sends it.
     pub const fn truly(from: NodeId, to: NodeId, packet: Packet) -> Self {
         Self {
@@ -155,7 +155,7 @@ fn is_vote(packet: &Packet) -> bool {
 }
 
 /// Copies of a packet, every second one forged.
-fn flood(truth: &Told, word: u64) -> Vec<Told> {
+fn flood(truth: &SentPacket, word: u64) -> Vec<SentPacket> {
     let copy = |number: u64| {
         let mut copy = truth.clone();
         if number % 2 == 1 {
@@ -199,7 +199,14 @@ impl Liar {
     }
 
     /// What is sent in place of a packet. `word` is random; `of_twin` says that the second machine wants to send it.
-    pub fn tell(&mut self, now: Instant, word: u64, truth: Told, of_twin: bool, around: &Peers) -> Vec<Told> {
+    pub fn tell(
+        &mut self,
+        now: Instant,
+        word: u64,
+        truth: SentPacket,
+        of_twin: bool,
+        around: &Peers,
+    ) -> Vec<SentPacket> {
         self.count.said += 1;
         let told = self.told(now, word, truth.clone(), of_twin, around);
         let lies = match self.lie {
@@ -223,12 +230,19 @@ impl Liar {
     }
 
     /// Passes a packet on unchanged after the lie has ended, and counts it.
-    pub const fn tell_truly(&mut self, truth: Told) -> Told {
+    pub const fn tell_truly(&mut self, truth: SentPacket) -> SentPacket {
         self.count.said += 1;
         truth
     }
 
-    fn told(&mut self, now: Instant, word: u64, truth: Told, of_twin: bool, around: &Peers) -> Vec<Told> {
+    fn told(
+        &mut self,
+        now: Instant,
+        word: u64,
+        truth: SentPacket,
+        of_twin: bool,
+        around: &Peers,
+    ) -> Vec<SentPacket> {
         let (from, to) = (truth.from, truth.to);
         let nothing = match self.lie {
             Lie::Mute => true,
@@ -248,7 +262,7 @@ impl Liar {
                 truth.late = late;
                 None
             }
-            Lie::Impersonate => Some(Told {
+            Lie::Impersonate => Some(SentPacket {
                 from: around.another(from, word),
                 ..truth.clone()
             }),
@@ -279,7 +293,7 @@ impl Liar {
 
     /// Remembers messages, and now and then replays one: to its original receiver, to another member of the set, or to a member
     /// of another set.
-    fn replay(&mut self, truth: &Told, word: u64, around: &Peers) -> Option<Told> {
+    fn replay(&mut self, truth: &SentPacket, word: u64, around: &Peers) -> Option<SentPacket> {
         if self.said.len() == SAID_MAX {
             self.said.remove((word % SAID_MAX as u64) as usize);
         }
@@ -293,7 +307,7 @@ impl Liar {
             2 => around.another(truth.from, word >> 16),
             _ => around.stranger.unwrap_or(first),
         };
-        Some(Told {
+        Some(SentPacket {
             from: truth.from,
             to,
             packet,

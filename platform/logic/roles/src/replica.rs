@@ -8,7 +8,9 @@ mod computed;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use tally_consensus::{Body, ClusterId, Item, Keys, Message, Outgoing, Replica, Seat, Unsupported, pbft};
+use tally_consensus::{
+    Body, ClusterId, Item, Keys, MemberIdentity, Message, Outgoing, Replica, Unsupported, pbft,
+};
 use tally_model::{Deadline, Epoch, Instant, Machine, NodeId, Observation, PlatformConfig, Step};
 
 use computed::Computed;
@@ -86,7 +88,7 @@ impl ReplicaRole {
         incarnation: u32,
         keys: Keys,
     ) -> Result<Self, Unsupported> {
-        let inner = tally_consensus::replica(Seat {
+        let inner = tally_consensus::replica(MemberIdentity {
             cluster,
             node,
             incarnation,

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use tally_consensus::{Client, ClusterId, Item, Keys, Seat, Unsupported};
+use tally_consensus::{Client, ClusterId, Item, Keys, MemberIdentity, Unsupported};
 use tally_expression::compute;
 use tally_model::{
     Deadline, Epoch, Instant, Job, Machine, NodeId, Observation, Outcome, PlatformConfig, Protocol,
@@ -61,12 +61,12 @@ struct Current {
 #[derive(Debug)]
 struct Proposed {
     own: Outcome,
-    took: Took,
+    took: TaskDurations,
 }
 
 /// How long a task waited and was worked on.
 #[derive(Clone, Copy, Debug, Default)]
-struct Took {
+struct TaskDurations {
     waited: Duration,
     worked: Duration,
 }
@@ -131,7 +131,7 @@ impl WorkerRole {
         let client = if config.protocol == Protocol::None {
             None
         } else {
-            Some(tally_consensus::client(Seat {
+            Some(tally_consensus::client(MemberIdentity {
                 cluster,
                 node,
                 incarnation,
@@ -197,7 +197,7 @@ impl WorkerRole {
             let waited = now.since(came);
             let Some(service) = service::service(&self.config, &task.job, task.work_key) else {
                 let worked = Duration::ZERO;
-                self.compute(now, task, Took { waited, worked }, out);
+                self.compute(now, task, TaskDurations { waited, worked }, out);
                 continue;
             };
             let until = if service.spin.is_zero() {
@@ -235,7 +235,7 @@ impl WorkerRole {
     /// The service time of the current task has passed.
     fn finish(&mut self, now: Instant, out: &mut Vec<WorkerCommand>) {
         if let Some(current) = self.current.take() {
-            let took = Took {
+            let took = TaskDurations {
                 waited: current.waited,
                 worked: now.since(current.started),
             };
@@ -244,7 +244,13 @@ impl WorkerRole {
         self.advance(now, out);
     }
 
-    fn compute(&mut self, now: Instant, task: TaskMessage, took: Took, out: &mut Vec<WorkerCommand>) {
+    fn compute(
+        &mut self,
+        now: Instant,
+        task: TaskMessage,
+        took: TaskDurations,
+        out: &mut Vec<WorkerCommand>,
+    ) {
         let TaskMessage { job, work_key, .. } = task;
         let own = compute(&job);
         if let Some(client) = &mut self.client {

@@ -39,7 +39,7 @@ impl Flow {
 /// What happens to the affected messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Breach {
+pub enum NetworkFailure {
     /// None gets through. Those that were sent meanwhile arrive at the end, in their order.
     Held,
     /// They are late, lost or doubled. They keep their order, as on one connection, unless `reorder` is more than 0. What is still on
@@ -53,7 +53,7 @@ pub struct Harm {
     /// Which messages are affected.
     pub flow: Flow,
     /// What happens to them.
-    pub does: Breach,
+    pub does: NetworkFailure,
     /// Nodes whose messages are not affected, in either direction.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub spared: BTreeSet<NodeId>,
@@ -144,8 +144,8 @@ impl Case {
         }
         let rest = self.until.since(now);
         let hurt: Vec<Duration> = match &self.harm.does {
-            Breach::Held => copies.iter().map(|copy| rest.max(*copy)).collect(),
-            Breach::Rough(conditions) => {
+            NetworkFailure::Held => copies.iter().map(|copy| rest.max(*copy)).collect(),
+            NetworkFailure::Rough(conditions) => {
                 let mut hurt = Vec::new();
                 for copy in &copies {
                     match conditions.transit(draw) {
@@ -192,7 +192,7 @@ mod tests {
         NodeId::Replica(set, index)
     }
 
-    fn hurt_by(does: Breach, flow: Flow, spared: &[NodeId]) -> Harms {
+    fn hurt_by(does: NetworkFailure, flow: Flow, spared: &[NodeId]) -> Harms {
         let harm = Harm {
             flow,
             does,
@@ -217,7 +217,7 @@ mod tests {
     /// Held messages arrive when the fault ends, not before. The other direction, spared nodes and later messages are unaffected.
     #[test]
     fn a_held_message_arrives_at_the_end() {
-        let mut harms = hurt_by(Breach::Held, Flow::Inward, &[replica(2)]);
+        let mut harms = hurt_by(NetworkFailure::Held, Flow::Inward, &[replica(2)]);
         let mut pass = |inward, other, now| harms.pass(inward, other, at(now), &mut words());
         assert_eq!(pass(true, replica(1), 30), [MS * 70]);
         assert_eq!(pass(false, replica(1), 30), [Duration::ZERO]);
@@ -241,7 +241,7 @@ mod tests {
             ..CALM
         };
         for (conditions, keeps_order) in [(jitter, true), (reorder, false)] {
-            let mut harms = hurt_by(Breach::Rough(conditions), Flow::Both, &[]);
+            let mut harms = hurt_by(NetworkFailure::Rough(conditions), Flow::Both, &[]);
             let mut draw = words();
             let arrivals: Vec<Instant> = (0..80)
                 .map(|now| at(now) + harms.pass(true, replica(1), at(now), &mut draw)[0])
@@ -260,7 +260,7 @@ mod tests {
             duplicate: 500_000,
             ..CALM
         };
-        let mut harms = hurt_by(Breach::Rough(conditions), Flow::Outward, &[]);
+        let mut harms = hurt_by(NetworkFailure::Rough(conditions), Flow::Outward, &[]);
         let mut draw = words();
         let mut copies = [0; 3];
         for _ in 0..10_000 {
@@ -282,7 +282,7 @@ mod tests {
     fn a_node_remembers_a_limited_number() {
         let harm = Harm {
             flow: Flow::Both,
-            does: Breach::Held,
+            does: NetworkFailure::Held,
             spared: BTreeSet::new(),
         };
         let mut harms = Harms::default();

@@ -19,7 +19,7 @@ mod store;
 
 pub use agenda::Agenda;
 pub use cluster::{Cluster, PodIndex};
-pub use harm::{Breach, Count, Flow, Harm, Harms};
+pub use harm::{Count, Flow, Harm, Harms, NetworkFailure};
 pub use lane::Census;
 pub use link::{Link, LinkConditions, PER_MILLION, Transit};
 pub use message::{MessageId, Placement};

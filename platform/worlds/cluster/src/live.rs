@@ -62,7 +62,7 @@ pub(crate) async fn watch_deployments(operate: Operate, shared: Arc<Shared>) {
 /// Observes what Kubernetes' own autoscaler decides: a change of the number of pods that it wants.
 pub(crate) async fn watch_autoscalers(autoscalers: Autoscalers, shared: Arc<Shared>) {
     let clock = SystemClock::start();
-    let mut noticed = Noticed::default();
+    let mut noticed = LastStates::default();
     let mut facts = autoscalers.watch();
     while let Some(changes) = facts.next().await {
         let now = clock.now();
@@ -115,12 +115,12 @@ fn age(taken: &str, now: Instant) -> Option<f64> {
 
 /// The last state of each layer's autoscaler.
 #[derive(Debug, Default)]
-struct Noticed {
+struct LastStates {
     wanted: BTreeMap<Operation, u32>,
     busy: BTreeSet<Operation>,
 }
 
-impl Noticed {
+impl LastStates {
     /// What changed: processor use above the target, or another number of pods. The use comes first, because the decision
     /// follows from it.
     fn take(&mut self, now: Instant, fact: &AutoscalerFact) -> Vec<Observation> {
@@ -190,7 +190,7 @@ mod tests {
     /// CPU use above the target is reported once until it has fallen below again, and before the decision that it causes.
     #[test]
     fn a_busy_processor_is_noticed_before_the_decision() {
-        let mut noticed = Noticed::default();
+        let mut noticed = LastStates::default();
         let now = Instant::from_nanos(5);
         let mut steps = |desired, percent| -> Vec<(Step, Option<f64>)> {
             let seen = noticed.take(now, &fact(desired, percent));

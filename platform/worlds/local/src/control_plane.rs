@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tally_embedded::{Disk, Embedded, Error as StoreError, Settings};
 use tally_grpc::{ClusterClient, ClusterServer, SchedulerServer, Streams};
-use tally_http::{Door, DoorEvent};
+use tally_http::{DoorEvent, GatewayHandle};
 use tally_model::{Instant, NodeId, Observation, Step};
 use tally_ports::Clock;
 use tally_process::scheduler::Hints;
@@ -23,7 +23,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::announce::{Announcement, announce, die_with_parent, read_config, say};
 use crate::config::{ControlPlaneConfig, PodConfig, cluster_bytes};
-use crate::disk_and_clock::{Ground, Told};
+use crate::disk_and_clock::{FaultNotice, FaultyDisk};
 use crate::private::CONTROL_PLANE_LOG;
 
 /// Stream events that may wait.
@@ -47,8 +47,8 @@ impl World for Local {
 }
 
 /// The servers of the control plane.
-struct Front {
-    door: Door,
+struct Servers {
+    door: GatewayHandle,
     events: mpsc::Receiver<DoorEvent>,
     status: Arc<Status>,
 }
@@ -71,8 +71,8 @@ pub fn serve() -> Result<(), Error> {
 async fn run(config: ControlPlaneConfig) -> Result<(), Error> {
     log_into(config.data.join("logs").join(CONTROL_PLANE_LOG), "");
     let clock = SystemClock::ahead(config.clock);
-    say(&Told::Clock(clock.now().as_nanos()));
-    let ground = Ground::listen(config.disk)?;
+    say(&FaultNotice::Clock(clock.now().as_nanos()));
+    let ground = FaultyDisk::listen(config.disk)?;
     let front = front(&config, clock)?;
     let store = Arc::new(open_store(&config, &ground.disk, &front.door).await?);
     // Only after the store is open: opening a damaged file may panic, which the store catches.
@@ -100,20 +100,20 @@ async fn run(config: ControlPlaneConfig) -> Result<(), Error> {
     until_over(&store, &context.shutdown, &front.door, served).await
 }
 
-fn front(config: &ControlPlaneConfig, clock: SystemClock) -> Result<Front, Error> {
+fn front(config: &ControlPlaneConfig, clock: SystemClock) -> Result<Servers, Error> {
     let sets = config.data.join("sets.jsonl");
     let history = History::open(&sets).map_err(Error::system(format!("cannot keep {}", sets.display())))?;
     let status = Arc::new(Status::new(config.platform.clone(), history));
     let now = Arc::new(move || clock.now());
-    let (door, events) = Door::new(config.platform.limits, now, Arc::clone(&status) as Arc<_>);
-    Ok(Front { door, events, status })
+    let (door, events) = GatewayHandle::new(config.platform.limits, now, Arc::clone(&status) as Arc<_>);
+    Ok(Servers { door, events, status })
 }
 
 fn context(
     config: &ControlPlaneConfig,
     clock: SystemClock,
     store: &Arc<Embedded>,
-    front: &Front,
+    front: &Servers,
 ) -> Result<RoleContext<Local>, Error> {
     let events = config.data.join("events");
     if let Err(error) = std::fs::create_dir_all(&events) {
@@ -171,7 +171,11 @@ fn hints(
 }
 
 /// Opens the store. While the disk fails, clients that know the gateway's address from before get an error that says so.
-async fn open_store(config: &ControlPlaneConfig, disk: &Disk, door: &Door) -> Result<Embedded, Error> {
+async fn open_store(
+    config: &ControlPlaneConfig,
+    disk: &Disk,
+    door: &GatewayHandle,
+) -> Result<Embedded, Error> {
     let settings = Settings {
         visibility: config.platform.timing.visibility,
         receives: config.platform.limits.receives,
@@ -239,7 +243,7 @@ fn pod_config(config: &ControlPlaneConfig) -> Result<String, Error> {
 
 async fn listen(
     context: &RoleContext<Local>,
-    door: Door,
+    door: GatewayHandle,
     config: &ControlPlaneConfig,
     triggers: mpsc::Sender<tally_grpc::TriggerParsing>,
 ) -> Result<(Announcement, oneshot::Receiver<()>), Error> {
@@ -282,7 +286,7 @@ async fn listen(
 async fn until_over(
     store: &Embedded,
     shutdown: &CancellationToken,
-    door: &Door,
+    door: &GatewayHandle,
     served: oneshot::Receiver<()>,
 ) -> Result<(), Error> {
     let error = tokio::select! {

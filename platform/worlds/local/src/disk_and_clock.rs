@@ -49,7 +49,7 @@ impl DiskOrder {
 /// What a control plane reports besides its announcement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Told {
+pub(crate) enum FaultNotice {
     /// A disk fault had an effect.
     Disk(DiskSign),
     /// A disk fault has ended, and a commit has become durable since.
@@ -66,12 +66,12 @@ pub(crate) fn wall_clock() -> u64 {
 
 /// The disk, which fails when it is told to by the lines of standard input.
 #[derive(Debug)]
-pub(crate) struct Ground {
+pub(crate) struct FaultyDisk {
     pub(crate) disk: Disk,
     ends: mpsc::Receiver<Instant>,
 }
 
-impl Ground {
+impl FaultyDisk {
     /// Starts to read orders; `order` is a fault that is already active.
     pub(crate) fn listen(order: Option<DiskOrder>) -> Result<Self, Error> {
         let disk = Disk::new(tell);
@@ -95,7 +95,7 @@ impl Ground {
         while let Some(end) = self.ends.recv().await {
             tokio::time::sleep_until(end.into()).await;
             if store.prove().await.is_ok() {
-                say(&Told::Durable);
+                say(&FaultNotice::Durable);
             }
         }
     }
@@ -135,7 +135,7 @@ impl Orders {
 
 /// Reports an effect of a fault. After a loss of power this process ends at once.
 fn tell(sign: DiskSign) {
-    say(&Told::Disk(sign));
+    say(&FaultNotice::Disk(sign));
     if matches!(sign, DiskSign::Outage(_))
         && let Err(error) = kill_process(getpid(), Signal::KILL)
     {

@@ -1,6 +1,6 @@
 //! Runs the gateway between the HTTP door and the ports.
 
-use tally_http::{Door, DoorEvent};
+use tally_http::{DoorEvent, GatewayHandle};
 use tally_roles::gateway::{Gateway, GatewayCommand, GatewayEvent};
 use tally_runtime::inbox;
 use tokio::sync::mpsc;
@@ -8,7 +8,11 @@ use tokio::sync::mpsc;
 use crate::{RoleContext, World};
 
 /// Starts the gateway behind `door`, whose events come by `door_events`.
-pub fn start<W: World>(context: &RoleContext<W>, door: Door, mut door_events: mpsc::Receiver<DoorEvent>) {
+pub fn start<W: World>(
+    context: &RoleContext<W>,
+    door: GatewayHandle,
+    mut door_events: mpsc::Receiver<DoorEvent>,
+) {
     let (sender, receiver) = inbox();
     let mut machine = Gateway::new(context.platform.limits, context.platform.timing);
     if context.ports.joint.is_some() {

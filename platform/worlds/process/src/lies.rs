@@ -3,7 +3,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tally_grpc::Deceit;
+use tally_grpc::LieSwitch;
 use tally_roles::lies::replica::{Order, Report};
 use tally_wire::services::{Harm, HarmCount};
 use tokio::sync::mpsc;
@@ -50,7 +50,7 @@ impl Lies {
     }
 }
 
-impl Deceit for Lies {
+impl LieSwitch for Lies {
     fn begin(&self, harm: &Harm, what: &str) -> Result<(), Status> {
         let length = Duration::from_millis(harm.for_millis);
         if length.is_zero() || length > LENGTH_MAX {

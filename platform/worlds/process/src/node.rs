@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tally_consensus::{Keys, Seat};
-use tally_grpc::{Deceit, Identity, NodeServer, StreamEvent, Streams, health, incoming};
+use tally_consensus::{Keys, MemberIdentity};
+use tally_grpc::{Identity, LieSwitch, NodeServer, StreamEvent, Streams, health, incoming};
 use tally_model::{Machine, NodeId, Observation, PlatformConfig, SetRecord, TaskId};
 use tally_ports::{Clock, Transport};
 use tally_roles::lies::replica::{self, ByzantineReplica, Order};
@@ -89,7 +89,7 @@ pub async fn run(settings: Settings, listener: TcpListener) -> Result<(), Error>
     let (lies, orders) = Lies::new();
     let lies = Arc::new(lies);
     let can_lie = settings.platform.corruptible && matches!(settings.node, NodeId::Replica(..));
-    let deceit = can_lie.then(|| Arc::clone(&lies) as Arc<dyn Deceit>);
+    let deceit = can_lie.then(|| Arc::clone(&lies) as Arc<dyn LieSwitch>);
     let service = NodeServer::service(identity, streams.clone(), deceit);
     serve(service, streams.clone(), listener, &tasks, &shutdown);
     let node = Node {
@@ -114,7 +114,7 @@ pub async fn run(settings: Settings, listener: TcpListener) -> Result<(), Error>
             node.run_worker(machine, stream_events).await
         }
         NodeId::Replica(..) => {
-            let seat = Seat {
+            let seat = MemberIdentity {
                 cluster,
                 node: me,
                 incarnation,

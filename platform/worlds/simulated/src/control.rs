@@ -104,7 +104,7 @@ pub(crate) struct Route {
 
 /// A running watch of the store.
 #[derive(Debug)]
-pub(crate) struct Watching {
+pub(crate) struct StoreWatch {
     pub(crate) role: Role,
     pub(crate) prefix: String,
     pub(crate) id: WatchId,
@@ -127,7 +127,7 @@ pub(crate) struct Control {
     /// Events that came while it was paused.
     pub(crate) held: Vec<WorldEvent>,
     pub(crate) armed: [Option<Instant>; Role::ALL.len()],
-    pub(crate) watches: Vec<Watching>,
+    pub(crate) watches: Vec<StoreWatch>,
     pub(crate) pods_watched: bool,
     pub(crate) pods_noted: bool,
     pub(crate) routes: BTreeMap<NodeId, Route>,

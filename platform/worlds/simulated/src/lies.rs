@@ -2,7 +2,7 @@
 //! has to see to that.
 
 use tally_model::NodeId;
-use tally_roles::lies::{Count, Liar, Lie, Peers, Told};
+use tally_roles::lies::{Count, Liar, Lie, Peers, SentPacket};
 use tally_roles::packet::Packet;
 use tally_substrate::PodIndex;
 
@@ -105,8 +105,14 @@ impl World {
     }
 
     /// What a lying pod sends in place of a packet.
-    pub(crate) fn distort(&mut self, pod: PodIndex, to: NodeId, packet: Packet, of_twin: bool) -> Vec<Told> {
-        let truth = Told::truly(self.pods[pod.0 as usize].node, to, packet);
+    pub(crate) fn distort(
+        &mut self,
+        pod: PodIndex,
+        to: NodeId,
+        packet: Packet,
+        of_twin: bool,
+    ) -> Vec<SentPacket> {
+        let truth = SentPacket::truly(self.pods[pod.0 as usize].node, to, packet);
         if self.is_honest(pod) {
             return vec![truth];
         }

@@ -5,7 +5,7 @@ use tally_roles::gateway::GatewayEvent;
 use tally_roles::port::{PortCommand, PortEvent};
 use tally_roles::{admin, autoscaler, fleet, scheduler};
 
-use crate::control::Watching;
+use crate::control::StoreWatch;
 use crate::coverage::Sometimes;
 use crate::pods::PodLife;
 use crate::world::World;
@@ -164,7 +164,7 @@ impl World {
     fn watch(&mut self, role: Role, prefix: String) {
         let id = self.store.watch(&prefix);
         let place = self.control.watches.len();
-        self.control.watches.push(Watching {
+        self.control.watches.push(StoreWatch {
             role,
             prefix,
             id,

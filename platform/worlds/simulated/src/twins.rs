@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use tally_consensus::{
-    Client, ClientEvent, Item, Keys, Message, Replica, Seat, Unsupported, client, replica,
+    Client, ClientEvent, Item, Keys, MemberIdentity, Message, Replica, Unsupported, client, replica,
 };
 use tally_model::{
     Epoch, Instant, Job, Member, NodeId, Operation, Outcome, PlatformConfig, Protocol, RequestId, SetId,
@@ -120,8 +120,8 @@ fn keys(node: NodeId) -> Keys {
     Keys::simulated([seed; 32])
 }
 
-fn seat(node: NodeId) -> Seat {
-    Seat {
+fn seat(node: NodeId) -> MemberIdentity {
+    MemberIdentity {
         cluster: CLUSTER,
         node,
         incarnation: 0,

@@ -21,7 +21,7 @@ const MOST_REQUESTS: usize = 2_000;
 const START: u64 = 64 << 10;
 
 /// An imported experiment, with remarks for the user.
-struct Made {
+struct Converted {
     text: String,
     imported: Imported,
     /// Servers whose requests were left out, and how many each had.
@@ -103,7 +103,7 @@ fn read(file: &Path) -> Result<Option<String>, Problem> {
     tally_tables::text(&bytes).map(Some)
 }
 
-fn make(args: &Import, source: &str) -> Result<Made, Problem> {
+fn make(args: &Import, source: &str) -> Result<Converted, Problem> {
     let folder = args.file.parent().unwrap_or(Path::new(""));
     let body = |name: &str| {
         let read = std::fs::read_to_string(folder.join(name));
@@ -128,7 +128,7 @@ fn make(args: &Import, source: &str) -> Result<Made, Problem> {
     let text = written::experiment(args, &imported.connection, &requests)
         .map_err(|(problem, help)| Problem::new(problem, help))?;
     match tally_plan::parse(&text) {
-        Ok(_) => Ok(Made {
+        Ok(_) => Ok(Converted {
             text,
             imported,
             others,
@@ -182,7 +182,7 @@ fn chosen<'a>(
 }
 
 /// Prints or writes the experiment, with remarks about what was left out or changed.
-fn tell(args: &Import, made: &Made, output: &Output) -> Exit {
+fn tell(args: &Import, made: &Converted, output: &Output) -> Exit {
     let exit = super::tell(args, &made.text, output);
     if exit != Exit::Pass {
         return exit;

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tally_http::{Door, PlatformStatus, StatusSource, serve};
+use tally_http::{GatewayHandle, PlatformStatus, StatusSource, serve};
 use tally_model::{
     AnswerMessage, Delivery, Depth, Instant, Limits, Machine, Outcome, Put, QueueName, Receipt,
     RequestMessage, SetRecord, Timing, Versioned,
@@ -37,7 +37,7 @@ pub(crate) enum Part {
 /// A door in front of a gateway whose scheduler answers what the test tells it to.
 pub(crate) struct World {
     pub(crate) address: SocketAddr,
-    pub(crate) door: Door,
+    pub(crate) door: GatewayHandle,
     broken: Arc<Mutex<Option<Part>>>,
     answers: mpsc::UnboundedSender<AnswerMessage>,
     pub(crate) inbound: mpsc::UnboundedReceiver<RequestMessage>,
@@ -80,7 +80,7 @@ impl World {
     ) {
         let began = tokio::time::Instant::now();
         let clock = move || Instant::from_nanos(1) + began.elapsed();
-        let (door, events) = Door::new(limits, Arc::new(clock), Arc::new(Nothing));
+        let (door, events) = GatewayHandle::new(limits, Arc::new(clock), Arc::new(Nothing));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         tokio::spawn(serve(listener, door.clone(), std::future::pending()));
@@ -163,7 +163,7 @@ struct Ends {
 
 struct Fake {
     gateway: Gateway,
-    door: Door,
+    door: GatewayHandle,
     store: BTreeMap<String, String>,
     sent: mpsc::UnboundedSender<RequestMessage>,
     broken: Arc<Mutex<Option<Part>>>,

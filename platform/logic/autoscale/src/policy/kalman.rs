@@ -10,9 +10,9 @@ use crate::demand::Demand;
 use crate::observed::Observed;
 use crate::peak::Peak;
 use crate::reserve::Reserve;
+use crate::saturation::Saturation;
 use crate::scale_down::ScaleDown;
 use crate::station::Station;
-use crate::strain::Strain;
 use crate::surge::Surge;
 use crate::{Decision, Policy, Rules, Signal};
 
@@ -28,7 +28,7 @@ pub struct Kalman {
     scale_down: ScaleDown,
     /// Sets that were needed lately, those for a backlog included.
     recent: Peak<u32>,
-    strain: Strain,
+    strain: Saturation,
     contention: Contention,
     wanted: u32,
 }
@@ -65,7 +65,7 @@ impl Kalman {
             steady: rules.min(),
             scale_down: ScaleDown::default(),
             recent: Peak::default(),
-            strain: Strain::default(),
+            strain: Saturation::default(),
             contention: Contention::default(),
             wanted: rules.min(),
             rules,

@@ -196,9 +196,9 @@ mod tests {
     use crate::Reading;
 
     #[derive(Debug)]
-    struct Says(Vec<Result<Option<&'static str>, &'static str>>);
+    struct Reply(Vec<Result<Option<&'static str>, &'static str>>);
 
-    impl Adviser for Says {
+    impl Adviser for Reply {
         fn ask(&mut self, question: &str) -> Result<Option<String>, String> {
             let asked: serde_json::Value = serde_json::from_str(question).unwrap();
             assert_eq!(
@@ -244,7 +244,7 @@ mod tests {
             (Ok(Some("-2")), 1, false),
             (Ok(Some("1e9")), 8, false),
         ];
-        let says = Says(answers.iter().map(|(answer, ..)| *answer).collect());
+        let says = Reply(answers.iter().map(|(answer, ..)| *answer).collect());
         let mut program = Program::new(rules, Box::new(says));
         assert_eq!(program.start(None).wanted, 1);
         for (answer, wanted, held) in answers {

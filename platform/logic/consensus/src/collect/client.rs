@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tally_model::{Deadline, Instant, NodeId, SetRecord};
 
-use super::early::Early;
+use super::early::EarlyMessages;
 use super::flight::Flight;
 use super::patience::QuorumTimeout;
 use super::{SLOTS, Signer, is_news, resend_after, wrap};
@@ -13,7 +13,7 @@ use crate::Signature;
 use crate::client::{Client, ClientEvent};
 use crate::membership::{Membership, MembershipError};
 use crate::message::{Body, Item, MAX_BATCH, Message, Propose, Reply};
-use crate::replica::{Effort, Outgoing, Refusal, Refusals, Seat};
+use crate::replica::{Effort, MemberIdentity, Outgoing, Refusal, Refusals};
 
 mod blame;
 
@@ -34,12 +34,12 @@ pub(crate) struct CollectClient {
     silent: BTreeMap<u8, Instant>,
     /// Number of the leader's last health report, and whether all members voted then.
     health: (u64, Option<bool>),
-    early: Early,
+    early: EarlyMessages,
     refused: Refusals,
 }
 
 impl CollectClient {
-    pub(crate) fn new(seat: Seat) -> Self {
+    pub(crate) fn new(seat: MemberIdentity) -> Self {
         Self {
             patience: QuorumTimeout::new(seat.config.timing.quorum_timeout),
             signer: Signer {
@@ -53,7 +53,7 @@ impl CollectClient {
             suspected: BTreeMap::new(),
             silent: BTreeMap::new(),
             health: (0, None),
-            early: Early::default(),
+            early: EarlyMessages::default(),
             refused: Refusals::new(),
         }
     }

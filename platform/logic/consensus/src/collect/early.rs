@@ -10,9 +10,9 @@ const CAPACITY: usize = 16;
 
 /// Sender and message, in order of arrival.
 #[derive(Debug, Default)]
-pub(crate) struct Early(Vec<(NodeId, Message)>);
+pub(crate) struct EarlyMessages(Vec<(NodeId, Message)>);
 
-impl Early {
+impl EarlyMessages {
     pub(crate) fn keep(&mut self, from: NodeId, message: Message) -> Result<(), Refusal> {
         if self.0.len() >= CAPACITY {
             return Err(Refusal::OtherEpoch);

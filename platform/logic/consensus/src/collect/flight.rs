@@ -24,7 +24,7 @@ pub(super) struct Flight {
 
 /// A batch that was certified.
 #[derive(Debug)]
-pub(super) struct Landed {
+pub(super) struct CertifiedBatch {
     pub(super) outcomes: Vec<Outcome>,
     pub(super) certificates: Vec<Vec<u8>>,
     pub(super) votes: u8,
@@ -37,7 +37,7 @@ impl Flight {
         reply: Reply,
         membership: &Membership,
         check: impl FnMut(&[u8], &Vote, &crate::PublicKey) -> bool,
-    ) -> Result<Landed, Flaw> {
+    ) -> Result<CertifiedBatch, Flaw> {
         if reply.outcomes.len() != self.digests.len() {
             return Err(Flaw::Malformed);
         }
@@ -68,7 +68,7 @@ impl Flight {
                 .encode()
             })
             .collect();
-        Ok(Landed {
+        Ok(CertifiedBatch {
             outcomes: reply.outcomes,
             certificates,
             votes,

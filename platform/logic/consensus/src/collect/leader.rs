@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tally_model::{Deadline, Instant, NodeId};
 
-use super::round::{Phase, Round, Seen};
+use super::round::{Phase, Round, VoteNovelty};
 use super::vote_monitor::VoteMonitor;
 use super::{RESENDS, Signer, check_bounds, collecting, execute, leaves, resend_after, wrap};
 use crate::Signature;
@@ -166,9 +166,9 @@ impl Leader {
             return Err(Refusal::NotAMember);
         }
         match round.seen(&commit) {
-            Seen::New => {}
-            Seen::Repeated => return Ok(()),
-            Seen::Different => return Err(Refusal::DoubleVote),
+            VoteNovelty::New => {}
+            VoteNovelty::Repeated => return Ok(()),
+            VoteNovelty::Different => return Err(Refusal::DoubleVote),
         }
         let ballot = Ballot { root, ..round.ballot };
         signer.verify_replica(

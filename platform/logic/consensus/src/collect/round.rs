@@ -39,7 +39,7 @@ pub(super) struct Round {
 
 /// How a vote compares with the member's earlier one.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Seen {
+pub(super) enum VoteNovelty {
     /// The member's first vote.
     New,
     /// The same vote again.
@@ -73,11 +73,11 @@ impl Round {
         }
     }
 
-    pub(super) fn seen(&self, commit: &Commit) -> Seen {
+    pub(super) fn seen(&self, commit: &Commit) -> VoteNovelty {
         match self.votes.get(&commit.member) {
-            None => Seen::New,
-            Some((root, _)) if *root == commit.root => Seen::Repeated,
-            Some(_) => Seen::Different,
+            None => VoteNovelty::New,
+            Some((root, _)) if *root == commit.root => VoteNovelty::Repeated,
+            Some(_) => VoteNovelty::Different,
         }
     }
 

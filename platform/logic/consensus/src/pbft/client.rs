@@ -16,10 +16,10 @@ use super::statement::{self, Content};
 use super::{BATCH_BYTES, EAGER, SLOTS, SMALL_BYTES};
 use crate::Signature;
 use crate::client::ClientEvent;
-use crate::collect::{Early, is_news};
+use crate::collect::{EarlyMessages, is_news};
 use crate::membership::{Membership, MembershipError};
 use crate::message::{Item, MAX_BATCH, Message};
-use crate::replica::{Effort, Outgoing, Refusal, Refusals, Seat};
+use crate::replica::{Effort, MemberIdentity, Outgoing, Refusal, Refusals};
 
 mod hearing;
 
@@ -29,7 +29,7 @@ const RESENDS: u32 = 16;
 /// The worker's clients of a `pbft` set, one per slot.
 #[derive(Debug)]
 pub struct Client {
-    seat: Seat,
+    seat: MemberIdentity,
     /// True for `pbft`. False for `vote`, which has no leader: requests go to all replicas.
     ordered: bool,
     effort: Effort,
@@ -47,13 +47,13 @@ pub struct Client {
     /// The view assumed until f+1 replicas have told theirs. A new epoch keeps the primary if it is still a member.
     guess: u32,
     reply_monitor: ReplyMonitor,
-    early: Early,
+    early: EarlyMessages,
     refused: Refusals,
 }
 
 impl Client {
     /// The client of the worker in `seat`.
-    pub fn new(seat: Seat) -> Self {
+    pub fn new(seat: MemberIdentity) -> Self {
         let timeout = seat.config.timing.quorum_timeout;
         Self {
             ordered: seat.config.protocol != Protocol::Vote,
@@ -68,7 +68,7 @@ impl Client {
             led: None,
             guess: 0,
             reply_monitor: ReplyMonitor::new(timeout),
-            early: Early::default(),
+            early: EarlyMessages::default(),
             refused: Refusals::new(),
         }
     }

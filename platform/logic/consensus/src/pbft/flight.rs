@@ -16,7 +16,7 @@ use crate::replica::Refusal;
 
 /// Whether f+1 replies match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Heard {
+pub(super) enum ReplyQuorum {
     /// No.
     Waiting,
     /// Yes.
@@ -35,7 +35,7 @@ pub(super) struct Flight {
 
 /// A request that was answered.
 #[derive(Debug)]
-pub(super) struct Landed {
+pub(super) struct Completed {
     /// Per job.
     pub(super) results: Vec<(Outcome, Vec<u8>)>,
     /// Whose replies are in the certificate.
@@ -68,9 +68,9 @@ impl Flight {
         membership: &Membership,
         reply: Reply,
         check: impl FnOnce(&[u8], &[u8]) -> bool,
-    ) -> Result<Heard, Refusal> {
+    ) -> Result<ReplyQuorum, Refusal> {
         if self.replies.get(reply.member).is_some() {
-            return Ok(Heard::Waiting);
+            return Ok(ReplyQuorum::Waiting);
         }
         if reply.outcomes.len() != self.digests.len() {
             return Err(Refusal::Outcomes);
@@ -100,9 +100,9 @@ impl Flight {
         self.replies.insert(reply.member, (reply.sequence, tree, reply));
         let alike = self.matching(said).count();
         Ok(if alike >= needed(membership) {
-            Heard::Enough
+            ReplyQuorum::Enough
         } else {
-            Heard::Waiting
+            ReplyQuorum::Waiting
         })
     }
 
@@ -114,7 +114,7 @@ impl Flight {
     }
 
     /// The answer of f+1 members, with one certificate per job; none if there is no such answer.
-    pub(super) fn land(&self, membership: &Membership) -> Option<Landed> {
+    pub(super) fn land(&self, membership: &Membership) -> Option<Completed> {
         let need = needed(membership);
         let said = self
             .replies
@@ -155,7 +155,7 @@ impl Flight {
             .map(|(member, _)| member)
             .filter(|member| !members.contains(member))
             .collect();
-        Some(Landed {
+        Some(Completed {
             results,
             members,
             dissenters,

@@ -26,11 +26,11 @@ use super::status_timer::StatusTimer;
 use super::timer::Timer;
 use super::view::View;
 use super::view_change::Changes;
-use crate::collect::Early;
+use crate::collect::EarlyMessages;
 use crate::digest::Digest;
 use crate::membership::{Membership, MembershipError};
 use crate::message::Message;
-use crate::replica::{Effort, Outgoing, Refusal, Refusals, Seat};
+use crate::replica::{Effort, MemberIdentity, Outgoing, Refusal, Refusals};
 
 /// A replica of a `pbft` set. Each part of its state has a type of its own; the handlers of messages are in one file per subprotocol.
 #[derive(Debug)]
@@ -52,20 +52,20 @@ pub struct Replica {
     pub(super) status_limiter: StatusLimiter,
     pub(super) future_votes: FutureVotes,
     pub(super) broken_connections: BrokenConnections,
-    pub(super) early: Early,
+    pub(super) early: EarlyMessages,
     refused: Refusals,
     pub(super) recent: VecDeque<Executed>,
 }
 
 impl Replica {
     /// A replica with the sizes that are used in operation.
-    pub fn new(seat: Seat) -> Self {
+    pub fn new(seat: MemberIdentity) -> Self {
         let settings = Settings::of(&seat.config);
         Self::with_settings(seat, settings)
     }
 
     /// A replica with other sizes. All replicas of a set need the same.
-    pub fn with_settings(seat: Seat, settings: Settings) -> Self {
+    pub fn with_settings(seat: MemberIdentity, settings: Settings) -> Self {
         let me = match seat.node {
             NodeId::Replica(_, index) => index,
             NodeId::Control | NodeId::Worker(_) => u8::MAX,
@@ -88,7 +88,7 @@ impl Replica {
             status_limiter: StatusLimiter::default(),
             future_votes: FutureVotes::default(),
             broken_connections: BrokenConnections::default(),
-            early: Early::default(),
+            early: EarlyMessages::default(),
             refused: Refusals::new(),
             recent: VecDeque::new(),
         }

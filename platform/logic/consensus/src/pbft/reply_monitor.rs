@@ -13,7 +13,7 @@ const AGAIN: u32 = 10;
 #[derive(Debug)]
 pub(super) struct ReplyMonitor {
     timeout: Duration,
-    owes: BTreeMap<u8, Debt>,
+    owes: BTreeMap<u8, MissingReplies>,
     heard: BTreeSet<u8>,
     members: u8,
     /// Whether all members reply, as it was reported last.
@@ -21,7 +21,7 @@ pub(super) struct ReplyMonitor {
 }
 
 #[derive(Debug)]
-struct Debt {
+struct MissingReplies {
     /// When to report the replica, or to report it again.
     due: Instant,
     reported: bool,
@@ -46,7 +46,9 @@ impl ReplyMonitor {
             if replied.contains(&member) {
                 self.heard(member);
             } else {
-                self.owes.entry(member).or_insert(Debt { due, reported: false });
+                self.owes
+                    .entry(member)
+                    .or_insert(MissingReplies { due, reported: false });
             }
         }
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::Signature;
 use crate::membership::Membership;
-use crate::replica::{Effort, Refusal, Seat};
+use crate::replica::{Effort, MemberIdentity, Refusal};
 
 /// How many message authentication codes were made and checked; signatures in their place in `report` count here as well.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -19,14 +19,14 @@ pub struct Macs {
 /// This member's keys, with counters.
 #[derive(Debug)]
 pub(crate) struct Signer {
-    pub(crate) seat: Seat,
+    pub(crate) seat: MemberIdentity,
     pub(crate) effort: Effort,
     pub(super) macs: Macs,
     pairs: BTreeMap<u8, [u8; 32]>,
 }
 
 impl Signer {
-    pub(crate) fn new(seat: Seat) -> Self {
+    pub(crate) fn new(seat: MemberIdentity) -> Self {
         Self {
             seat,
             effort: Effort::default(),

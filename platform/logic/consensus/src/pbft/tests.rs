@@ -13,7 +13,7 @@ use super::{BATCH_BYTES, Replica};
 use crate::Signature;
 use crate::digest::Digest;
 use crate::membership::Membership;
-use crate::{Item, Keys, MAX_BATCH, Message, Refusal, Replica as _, Seat, Vote};
+use crate::{Item, Keys, MAX_BATCH, MemberIdentity, Message, Refusal, Replica as _, Vote};
 
 mod bounds;
 mod endings;
@@ -72,8 +72,8 @@ fn record(set: SetId, epoch: Epoch) -> SetRecord {
     }
 }
 
-fn seat(cluster: [u8; 16], node: NodeId, number: u8) -> Seat {
-    Seat {
+fn seat(cluster: [u8; 16], node: NodeId, number: u8) -> MemberIdentity {
+    MemberIdentity {
         cluster,
         node,
         incarnation: 0,

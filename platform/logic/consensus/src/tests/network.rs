@@ -10,7 +10,7 @@ use tally_model::{
 };
 
 use crate::message::{Item, Message};
-use crate::{Client, ClientEvent, Keys, Membership, Outgoing, Replica, Seat, client, replica};
+use crate::{Client, ClientEvent, Keys, MemberIdentity, Membership, Outgoing, Replica, client, replica};
 
 pub(super) const CLUSTER: [u8; 16] = [7; 16];
 pub(super) const SET: SetId = SetId {
@@ -103,7 +103,7 @@ impl Network {
             created: Instant::ZERO,
             ready: None,
         };
-        let seat = |node, keys| Seat {
+        let seat = |node, keys| MemberIdentity {
             cluster: CLUSTER,
             node,
             incarnation: 0,
@@ -153,7 +153,7 @@ impl Network {
         record.replicas[usize::from(index)] = member(replica_node(index), incarnation, &fresh);
         record.epoch.0 += 1;
         record.leader = leader;
-        self.replicas[usize::from(index)] = replica(Seat {
+        self.replicas[usize::from(index)] = replica(MemberIdentity {
             cluster: CLUSTER,
             node: replica_node(index),
             incarnation,

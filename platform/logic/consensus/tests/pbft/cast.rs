@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, OnceLock};
 
 use tally_consensus::pbft::Settings;
-use tally_consensus::{Item, Keys, Seat};
+use tally_consensus::{Item, Keys, MemberIdentity};
 use tally_model::{
     Epoch, Instant, Job, Member, NodeId, Operation, Outcome, PlatformConfig, Protocol, RequestId, SetId,
     SetRecord, SetState, Suite, TaskId,
@@ -72,8 +72,8 @@ fn key_number(node: NodeId, incarnation: u32) -> u32 {
     base + 100 * incarnation
 }
 
-pub fn seat(config: &PlatformConfig, node: NodeId, incarnation: u32) -> Seat {
-    Seat {
+pub fn seat(config: &PlatformConfig, node: NodeId, incarnation: u32) -> MemberIdentity {
+    MemberIdentity {
         cluster: CLUSTER,
         node,
         incarnation,

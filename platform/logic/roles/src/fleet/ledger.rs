@@ -52,7 +52,7 @@ impl Entry {
 
 /// Another role's key, to be deleted only at one version.
 #[derive(Debug, Default)]
-struct Erasure {
+struct ConditionalDelete {
     flight: Option<Token>,
     backoff: Backoff,
 }
@@ -61,7 +61,7 @@ struct Erasure {
 #[derive(Debug, Default)]
 pub(super) struct StoreWriter {
     entries: BTreeMap<String, Entry>,
-    erasures: BTreeMap<(String, u64), Erasure>,
+    erasures: BTreeMap<(String, u64), ConditionalDelete>,
     tokens: Token,
 }
 

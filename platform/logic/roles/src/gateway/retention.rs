@@ -30,7 +30,7 @@ pub(crate) struct Retention {
 
 /// The part of a stored answer that decides whether it is removed.
 #[derive(Debug, Deserialize)]
-struct Kept {
+struct RetentionFields {
     id: RequestId,
     accepted: Instant,
     folded: Instant,
@@ -225,7 +225,7 @@ fn forget_answer(stale: Stale, ledger: &mut Ledger, out: &mut Vec<GatewayCommand
 
 /// The answer, if its retention is over. Unreadable ones are left alone.
 fn stale(now: Instant, stored: &Versioned, ledger: &Ledger) -> Option<Stale> {
-    let answer: Kept = serde_json::from_str(&stored.value).ok()?;
+    let answer: RetentionFields = serde_json::from_str(&stored.value).ok()?;
     ledger.is_over(now, answer.folded).then_some(Stale {
         id: answer.id,
         accepted: answer.accepted,

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
-use tally_consensus::{Seat, Unsupported};
+use tally_consensus::{MemberIdentity, Unsupported};
 use tally_model::{Deadline, Instant, Machine, NodeId, SetRecord};
 
-use super::{Count, Liar, Lie, Peers, Told};
+use super::{Count, Liar, Lie, Peers, SentPacket};
 use crate::packet::Packet;
 use crate::replica::{ReplicaCommand, ReplicaEvent, ReplicaRole};
 
@@ -62,7 +62,7 @@ pub enum Command {
 /// A replica that lies on demand.
 #[derive(Debug)]
 pub struct ByzantineReplica {
-    seat: Box<Seat>,
+    seat: Box<MemberIdentity>,
     replica: ReplicaRole,
     /// The newest record of its set, to configure a twin.
     record: Option<SetRecord>,
@@ -84,8 +84,8 @@ struct Case {
     random: ChaCha8Rng,
 }
 
-fn machine(seat: &Seat) -> Result<ReplicaRole, Unsupported> {
-    let Seat {
+fn machine(seat: &MemberIdentity) -> Result<ReplicaRole, Unsupported> {
+    let MemberIdentity {
         cluster,
         node,
         incarnation,
@@ -100,7 +100,7 @@ impl ByzantineReplica {
     ///
     /// # Errors
     /// [`Unsupported`] if the protocol has no replicas.
-    pub fn new(seat: Seat) -> Result<Self, Unsupported> {
+    pub fn new(seat: MemberIdentity) -> Result<Self, Unsupported> {
         Ok(Self {
             replica: machine(&seat)?,
             seat: Box::new(seat),
@@ -185,14 +185,14 @@ impl ByzantineReplica {
                     continue;
                 }
             };
-            let truth = Told::truly(self.seat.node, to, packet);
+            let truth = SentPacket::truly(self.seat.node, to, packet);
             let told = if case.is_over {
                 vec![case.liar.tell_truly(truth)]
             } else {
                 case.liar
                     .tell(now, case.random.next_u64(), truth, of_twin, &around)
             };
-            for Told { to, packet, late, .. } in told {
+            for SentPacket { to, packet, late, .. } in told {
                 if late == 0 {
                     out.push(Command::Replica(ReplicaCommand::Send { to, packet }));
                 } else if self.late.len() < LATE_MAX {

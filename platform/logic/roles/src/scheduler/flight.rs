@@ -24,7 +24,7 @@ struct Flight {
 
 /// An answered task.
 #[derive(Debug)]
-pub(super) struct Landed {
+pub(super) struct AnsweredTask {
     pub(super) receipts: Receipts,
     pub(super) ready: Instant,
     pub(super) departed: Instant,
@@ -116,9 +116,9 @@ impl Flights {
     }
 
     /// Removes an answered task, whether it is waiting or in flight.
-    pub(super) fn land(&mut self, task: TaskId) -> Option<Landed> {
+    pub(super) fn land(&mut self, task: TaskId) -> Option<AnsweredTask> {
         if let Some(flight) = self.remove(task) {
-            return Some(Landed {
+            return Some(AnsweredTask {
                 receipts: flight.waiting.receipts,
                 ready: flight.waiting.message.ready,
                 departed: flight.departed,
@@ -126,7 +126,7 @@ impl Flights {
         }
         for layer in &mut self.waiting {
             if let Some(place) = layer.iter().position(|waiting| waiting.message.job.task == task) {
-                return layer.remove(place).map(|waiting| Landed {
+                return layer.remove(place).map(|waiting| AnsweredTask {
                     receipts: waiting.receipts,
                     ready: waiting.message.ready,
                     departed: waiting.message.ready,

@@ -7,7 +7,7 @@ use crate::load::{LOAD_KEY, LoadReport, TaskTimes};
 use crate::packet::TaskDone;
 use crate::port::PortCommand;
 
-use super::flight::Landed;
+use super::flight::AnsweredTask;
 
 impl Scheduler {
     pub(super) fn begin_reports(&mut self, now: Instant) {
@@ -16,7 +16,7 @@ impl Scheduler {
     }
 
     /// Counts an answered task. It waited here until it was sent, and again at its worker.
-    pub(super) fn count(&mut self, now: Instant, done: &TaskDone, landed: &Landed) {
+    pub(super) fn count(&mut self, now: Instant, done: &TaskDone, landed: &AnsweredTask) {
         let times = TaskTimes {
             worked: done.worked,
             waiting: landed.departed.since(landed.ready).saturating_add(done.waited),

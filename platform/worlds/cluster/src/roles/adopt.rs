@@ -104,14 +104,14 @@ async fn store<W: World>(context: &RoleContext<W>, register: &mut Register) {
 #[derive(Debug)]
 struct Register {
     port: u16,
-    seen: BTreeMap<SetId, Seen>,
+    seen: BTreeMap<SetId, ObservedPod>,
     wanted: BTreeMap<SetId, SetRecord>,
     stored: BTreeMap<SetId, SetRecord>,
 }
 
 /// A pod, and what was observed of it.
 #[derive(Clone, Debug)]
-struct Seen {
+struct ObservedPod {
     pod: PodFact,
     created: Instant,
     ready: Option<Instant>,
@@ -172,7 +172,7 @@ impl Register {
             steps.push(step(Step::PodReady));
         }
         let stored = self.stored.get(&id);
-        let mut seen = before.unwrap_or_else(|| Seen {
+        let mut seen = before.unwrap_or_else(|| ObservedPod {
             pod: pod.clone(),
             created: stored.map_or(now, |record| record.created),
             ready: stored.and_then(|record| record.ready),
@@ -187,7 +187,7 @@ impl Register {
     }
 
     /// A set exists once its pod was ready for the first time; while the pod is not ready, the set takes no tasks.
-    fn want(&mut self, id: SetId, seen: &mut Seen) {
+    fn want(&mut self, id: SetId, seen: &mut ObservedPod) {
         let (Some(ready), Some(ip)) = (seen.ready, &seen.pod.ip) else {
             return;
         };

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use tally_grpc::{ClusterClient, ClusterServer, SchedulerServer, Streams};
-use tally_http::Door;
+use tally_http::GatewayHandle;
 use tally_kubernetes::{Access, Kubernetes, Operate, Settings, Template, connect};
 use tally_model::{NodeId, Observation, Step};
 use tally_ports::{Clock, Cluster, MetadataStore, Watch};
@@ -111,7 +111,8 @@ impl ControlPlane<'_> {
         let status = Arc::new(Status::new(self.config.platform.clone(), History::elsewhere()));
         let clock = SystemClock::start();
         let now = Arc::new(move || clock.now());
-        let (door, events) = Door::new(self.config.platform.limits, now, Arc::clone(&status) as Arc<_>);
+        let (door, events) =
+            GatewayHandle::new(self.config.platform.limits, now, Arc::clone(&status) as Arc<_>);
         let (log, seen, noted) = (
             ObservationLog::standard_output(),
             door.clone(),

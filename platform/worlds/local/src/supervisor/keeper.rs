@@ -15,7 +15,7 @@ use tokio_util::task::TaskTracker;
 use super::process::{Process, signal};
 use crate::announce::Announcement;
 use crate::config::ControlPlaneConfig;
-use crate::disk_and_clock::{DiskOrder, Told, wall_clock};
+use crate::disk_and_clock::{DiskOrder, FaultNotice, wall_clock};
 
 /// After a shorter run the control plane is restarted with growing pauses.
 const SHORT_LIFE: Duration = Duration::from_secs(2);
@@ -148,17 +148,17 @@ impl Keeper {
     fn hear(&self, line: &str) {
         let mut vitals = lock(&self.shared.vitals);
         match serde_json::from_str(line) {
-            Ok(Told::Disk(DiskSign::Refused)) => vitals.refused += 1,
-            Ok(Told::Disk(DiskSign::Failed)) => vitals.failed += 1,
-            Ok(Told::Disk(DiskSign::Delayed)) => vitals.delayed += 1,
-            Ok(Told::Disk(DiskSign::Outage(lost))) => {
+            Ok(FaultNotice::Disk(DiskSign::Refused)) => vitals.refused += 1,
+            Ok(FaultNotice::Disk(DiskSign::Failed)) => vitals.failed += 1,
+            Ok(FaultNotice::Disk(DiskSign::Delayed)) => vitals.delayed += 1,
+            Ok(FaultNotice::Disk(DiskSign::Outage(lost))) => {
                 vitals.outages += 1;
                 vitals.lost += lost;
                 // The power loss is over for the next process.
                 self.shared.disk.send_replace(None);
             }
-            Ok(Told::Durable) => vitals.durable += 1,
-            Ok(Told::Clock(its)) => {
+            Ok(FaultNotice::Durable) => vitals.durable += 1,
+            Ok(FaultNotice::Clock(its)) => {
                 vitals.clock_millis = (i128::from(its) - i128::from(wall_clock())) as i64 / 1_000_000;
             }
             Err(error) => tracing::warn!(%error, line, "the control plane said something strange"),

@@ -12,7 +12,7 @@ pub(super) struct Expected {
     usage: Option<i64>,
     /// A part of the message.
     error: Option<String>,
-    conditions: Vec<Wanted>,
+    conditions: Vec<ExpectedCondition>,
     log_len: Option<usize>,
     /// True if an error that the row does not mention is a difference.
     errors_count: bool,
@@ -20,7 +20,7 @@ pub(super) struct Expected {
 
 /// A condition that is expected.
 #[derive(Debug)]
-struct Wanted {
+struct ExpectedCondition {
     /// None if only a reason is given.
     condition: Option<ConditionType>,
     text: String,
@@ -28,7 +28,7 @@ struct Wanted {
 
 /// The model's result for a row.
 #[derive(Debug, Default)]
-pub(super) struct Got {
+pub(super) struct ModelResult {
     pub(super) replicas: Option<i32>,
     pub(super) utilization: Option<i32>,
     pub(super) usage: Option<i64>,
@@ -96,7 +96,7 @@ impl Expected {
     }
 
     /// Every field in which the two disagree.
-    pub(super) fn differences(&self, got: &Got) -> Vec<Difference> {
+    pub(super) fn differences(&self, got: &ModelResult) -> Vec<Difference> {
         let mut found = Vec::new();
         let mut differs = |field, expected: String, got: String| {
             found.push(Difference { field, expected, got });
@@ -137,9 +137,9 @@ fn compare<T: PartialEq + ToString>(
     }
 }
 
-impl Wanted {
+impl ExpectedCondition {
     /// The model's result for this condition, in the same form as the expectation.
-    fn as_found(&self, got: &Got) -> String {
+    fn as_found(&self, got: &ModelResult) -> String {
         match self.condition {
             Some(condition) => got.conditions.describe(condition),
             None => got
@@ -150,7 +150,7 @@ impl Wanted {
 }
 
 /// `cond`: one text or an array of texts, each `Type=Status/Reason` or a reason.
-fn conditions(fields: &Fields<'_>) -> Vec<Wanted> {
+fn conditions(fields: &Fields<'_>) -> Vec<ExpectedCondition> {
     let texts: Vec<&str> = match fields.value("cond") {
         None => Vec::new(),
         Some(value) if value.is_array() => {
@@ -166,7 +166,7 @@ fn conditions(fields: &Fields<'_>) -> Vec<Wanted> {
     texts.iter().filter_map(|text| wanted(fields, text)).collect()
 }
 
-fn wanted(fields: &Fields<'_>, text: &str) -> Option<Wanted> {
+fn wanted(fields: &Fields<'_>, text: &str) -> Option<ExpectedCondition> {
     let condition = match text.split_once('=') {
         None => None,
         Some((name, rest)) => {
@@ -185,7 +185,7 @@ fn wanted(fields: &Fields<'_>, text: &str) -> Option<Wanted> {
             found
         }
     };
-    Some(Wanted {
+    Some(ExpectedCondition {
         condition,
         text: text.to_owned(),
     })

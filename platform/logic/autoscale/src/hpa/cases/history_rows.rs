@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::Value;
 use tally_model::Instant;
 
-use super::compare::Got;
+use super::compare::ModelResult;
 use super::fields::{Fields, kind_of};
 use crate::hpa::{
     Behavior, Change, Compat, Event, History, Reason, Recommendation, ScalingPolicy, ScalingRules, Select,
@@ -41,7 +41,7 @@ impl RateRow {
         }
     }
 
-    pub(super) fn evaluate(&self) -> Got {
+    pub(super) fn evaluate(&self) -> ModelResult {
         let Self {
             spec,
             behavior,
@@ -50,10 +50,10 @@ impl RateRow {
             proposal,
         } = self;
         let limited = rate::with_behavior(spec, behavior, history, now(), *current, *proposal);
-        Got {
+        ModelResult {
             replicas: Some(limited.replicas),
             reason: Some(limited.reason),
-            ..Got::default()
+            ..ModelResult::default()
         }
     }
 }
@@ -78,12 +78,12 @@ impl LegacyRateRow {
         }
     }
 
-    pub(super) fn evaluate(&self) -> Got {
+    pub(super) fn evaluate(&self) -> ModelResult {
         let limited = rate::without_behavior(self.current, self.proposal, self.min, self.max);
-        Got {
+        ModelResult {
             replicas: Some(limited.replicas),
             reason: Some(limited.reason),
-            ..Got::default()
+            ..ModelResult::default()
         }
     }
 }
@@ -113,7 +113,7 @@ impl StabilizeRow {
         }
     }
 
-    pub(super) fn evaluate(&self) -> Got {
+    pub(super) fn evaluate(&self) -> ModelResult {
         let mut history = History {
             recommendations: Some(self.recommendations.clone()),
             ..History::default()
@@ -152,7 +152,7 @@ impl LegacyRow {
         }
     }
 
-    pub(super) fn evaluate(&self) -> Got {
+    pub(super) fn evaluate(&self) -> ModelResult {
         let mut history = History {
             recommendations: Some(self.recommendations.clone()),
             ..History::default()
@@ -162,17 +162,17 @@ impl LegacyRow {
     }
 }
 
-fn stabilized(stable: i32, proposal: i32, blame: Reason, history: &History) -> Got {
+fn stabilized(stable: i32, proposal: i32, blame: Reason, history: &History) -> ModelResult {
     let reason = if stable == proposal {
         Reason::ReadyForNewScale
     } else {
         blame
     };
-    Got {
+    ModelResult {
         replicas: Some(stable),
         reason: Some(reason),
         log_len: Some(history.recommended().len()),
-        ..Got::default()
+        ..ModelResult::default()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::compare::Got;
+use super::compare::ModelResult;
 use super::fields::Fields;
 use crate::hpa::{
     Calculation, Compat, Metric, PodReading, PodSample, PodState, PodTarget, Scale, Tolerance, TotalTarget,
@@ -56,17 +56,17 @@ impl MetricRow {
         }
     }
 
-    pub(super) fn evaluate(&self) -> Got {
+    pub(super) fn evaluate(&self) -> ModelResult {
         match self.metric.propose(&self.scale, &self.by) {
-            Ok(proposal) => Got {
+            Ok(proposal) => ModelResult {
                 replicas: Some(proposal.replicas),
                 utilization: proposal.utilization,
                 usage: Some(proposal.usage),
-                ..Got::default()
+                ..ModelResult::default()
             },
-            Err(error) => Got {
+            Err(error) => ModelResult {
                 error: Some(error.message),
-                ..Got::default()
+                ..ModelResult::default()
             },
         }
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::compare::Got;
+use super::compare::ModelResult;
 use super::fields::Fields;
 use super::history_rows::{behavior, bounds, history, now, recommendations};
 use super::metric_rows::{metric, scale, tolerance};
@@ -54,19 +54,19 @@ impl ReconcileRow {
         }
     }
 
-    pub(super) fn evaluate(&self) -> Got {
+    pub(super) fn evaluate(&self) -> ModelResult {
         let mut state = self.state.clone();
         let Some(outcome) = reconcile(&self.spec, &mut state, now(), Some(&self.scale), &self.metrics) else {
-            return Got::default();
+            return ModelResult::default();
         };
         written(&self.spec, &mut state, now(), &outcome, true);
         let limited = state.conditions.get(ConditionType::ScalingLimited);
-        Got {
+        ModelResult {
             replicas: Some(outcome.desired),
             error: outcome.error().map(|error| error.message.clone()),
             reason: limited.map(|condition| condition.reason),
             conditions: state.conditions,
-            ..Got::default()
+            ..ModelResult::default()
         }
     }
 }

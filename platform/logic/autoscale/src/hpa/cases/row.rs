@@ -1,6 +1,6 @@
 //! One row: what is to be evaluated, and what is expected of it.
 
-use super::compare::{Expected, Got};
+use super::compare::{Expected, ModelResult};
 use super::fields::Fields;
 use super::{Difference, history_rows, metric_rows, reconcile_rows};
 use crate::hpa::Compat;
@@ -78,7 +78,7 @@ impl Row {
         self.expected.differences(&self.evaluate())
     }
 
-    fn evaluate(&self) -> Got {
+    fn evaluate(&self) -> ModelResult {
         match &self.what {
             What::Metric(row) => row.evaluate(),
             What::Reconcile(row) => row.evaluate(),

@@ -5,7 +5,7 @@ use tally_model::{FaultType, Instant, NodeId};
 use super::Client;
 use crate::client::ClientEvent;
 use crate::membership::Membership;
-use crate::pbft::flight::Heard;
+use crate::pbft::flight::ReplyQuorum;
 use crate::pbft::message::Reply;
 use crate::pbft::quorum::primary;
 use crate::replica::Refusal;
@@ -42,7 +42,7 @@ impl Client {
         self.views.insert(member, view);
         self.broken_connections
             .heard(now, NodeId::Replica(membership.set(), member));
-        if heard == Heard::Waiting {
+        if heard == ReplyQuorum::Waiting {
             return Ok(());
         }
         let Some(flight) = self.flights.remove(&slot) else {

@@ -12,7 +12,7 @@ use crate::membership::Membership;
 use crate::pbft::message::{Body, NewView, Reply};
 use crate::pbft::statement::Content;
 use crate::pbft::{Client, Signer};
-use crate::{Client as _, ClientEvent, Keys, Refusal, Refusals, Seat, merkle};
+use crate::{Client as _, ClientEvent, Keys, MemberIdentity, Refusal, Refusals, merkle};
 
 /// A message with each of these changes in turn.
 fn each<T: Clone>(it: &T, wrap: fn(T) -> Body, changes: &[fn(&mut T)]) -> Vec<Body> {
@@ -297,7 +297,7 @@ fn a_code_is_a_signature_where_there_are_no_pairs() {
     let config = PlatformConfig { suite, ..config() };
     let membership = Membership::from_record(&simulated, CLUSTER, &config).unwrap();
     let signer = |index| {
-        let mut signer = Signer::new(Seat {
+        let mut signer = Signer::new(MemberIdentity {
             keys: made(index),
             ..seat(CLUSTER, NodeId::Replica(SET, index), index)
         });

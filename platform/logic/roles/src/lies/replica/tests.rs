@@ -46,7 +46,7 @@ impl Set {
         };
         let n = config.replicas_per_set();
         let node = |index| NodeId::Replica(SET, index);
-        let seat = |index| Seat {
+        let seat = |index| MemberIdentity {
             cluster: [3; 16],
             node: node(index),
             incarnation: 0,

@@ -12,7 +12,7 @@ use tally_trial::Problem;
 
 /// The proxied routes of a trial.
 #[derive(Debug, Default)]
-pub(crate) struct Ways {
+pub(crate) struct ProxiedRoutes {
     /// In the order of the proxy's routes.
     pub(crate) all: Vec<Way>,
     pub(crate) proxy: Option<Proxy>,
@@ -28,7 +28,7 @@ pub(crate) struct Way {
     port: u16,
 }
 
-impl Ways {
+impl ProxiedRoutes {
     /// Opens a route for each pair that a fault of the plan can separate. `addresses` are those of the service under load.
     pub(crate) fn open(
         service: &Service,

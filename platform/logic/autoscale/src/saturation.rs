@@ -5,7 +5,7 @@ use crate::Interval;
 
 /// What the sets did while there was more work than they could do at a time. Older intervals fade.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Strain {
+pub(crate) struct Saturation {
     /// Ready sets at the last report of a time with so much work; none before its first.
     sets: u32,
     /// Seconds that sets worked.
@@ -14,7 +14,7 @@ pub(crate) struct Strain {
     able: f64,
 }
 
-impl Strain {
+impl Saturation {
     /// Tasks per set, waiting or worked on, from which on no set should be without work.
     const CROWD: u64 = 2;
     /// Share of the past that is left after an interval.

@@ -24,7 +24,7 @@ pub type Now = Arc<dyn Fn() -> Instant + Send + Sync>;
 
 /// The handle that handlers and the driver share. Cheap to clone.
 #[derive(Clone)]
-pub struct Door {
+pub struct GatewayHandle {
     pub(crate) inner: Arc<Inner>,
 }
 
@@ -43,7 +43,7 @@ pub(crate) struct Inner {
     closed: RwLock<Option<String>>,
 }
 
-impl fmt::Debug for Door {
+impl fmt::Debug for GatewayHandle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Door")
             .field("gauge", &self.gauge())
@@ -55,7 +55,7 @@ impl fmt::Debug for Door {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct GatewayUnavailable;
 
-impl Door {
+impl GatewayHandle {
     /// The handle, and the receiver that the gateway's driver reads. At most `limits.connections` events wait in between;
     /// beyond that clients get 503.
     pub fn new(limits: Limits, now: Now, source: Arc<dyn StatusSource>) -> (Self, mpsc::Receiver<DoorEvent>) {
@@ -90,7 +90,7 @@ impl Door {
         None
     }
 
-    /// Answers all waiting calls, and all new ones until [`Door::open`], with 503 and this reason.
+    /// Answers all waiting calls, and all new ones until [`GatewayHandle::open`], with 503 and this reason.
     pub fn close(&self, reason: String) {
         *self.inner.closed.write().unwrap_or_else(PoisonError::into_inner) = Some(reason);
         self.calls().clear();
@@ -199,7 +199,7 @@ impl Door {
 
 /// An open call. If it is dropped before its response, the gateway learns that the client went away.
 struct Call<'a> {
-    door: &'a Door,
+    door: &'a GatewayHandle,
     id: CallId,
     done: AtomicBool,
 }

@@ -4,14 +4,14 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// The start of a trial by the monotonic and the wall clock of this machine.
 #[derive(Clone, Copy, Debug)]
-pub struct Zero {
+pub struct TrialStart {
     /// By the monotonic clock.
     pub start: Instant,
     /// Nanoseconds since 1970.
     pub wall: u64,
 }
 
-impl Zero {
+impl TrialStart {
     /// A start time that lies `ahead` in the future.
     pub fn after(ahead: Duration) -> Self {
         Self {
