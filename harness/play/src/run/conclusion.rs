@@ -1,16 +1,18 @@
 //! Ends an experiment: computes the verdict of all trials, writes the report and seals the run directory.
 
+use std::path::PathBuf;
+
 use tally_capture::{Document, RunReader, RunStatus, RunWriter, SCHEMA_VERSION};
 use tally_check::CheckReport;
 use tally_plan::{Experiment, Plan};
 use tally_reports::{RunReport, TrialReport, Warning};
 
-use super::experiment::{Finished, Settings};
 use super::judge::Judged;
 use super::nagle::held_back;
 use super::outcome::{environment_lines, expectation_line, merge, not_played};
 use super::repro;
 use super::sentence::sentence;
+use super::settings::Settings;
 use tally_output::{Exit, Output};
 
 /// One judged trial.
@@ -152,5 +154,26 @@ fn assemble(
         environment,
         next,
         repro: repro::command(run.directory()),
+    }
+}
+
+/// A finished experiment.
+#[derive(Debug)]
+pub struct Finished {
+    /// The verdict.
+    pub exit: Exit,
+    /// The folder of the run; none if it could not be made.
+    pub directory: Option<PathBuf>,
+    /// What was measured; none if nothing was.
+    pub report: Option<RunReport>,
+}
+
+impl Finished {
+    pub(super) const fn nothing(exit: Exit) -> Self {
+        Self {
+            exit,
+            directory: None,
+            report: None,
+        }
     }
 }

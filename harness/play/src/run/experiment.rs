@@ -1,92 +1,19 @@
 //! Plays one experiment from its file to its verdict: run directory, trials, checks, expectations, report.
 
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use tally_agents::Agents;
 use tally_capture::{Document, Environment, RunStart, RunWriter};
 use tally_plan::{COPIES, Experiment, Plan};
-use tally_platform::deploy::{Arm, ClusterTarget};
-use tally_platform::{Target, attached};
-use tally_reports::RunReport;
-use tally_simulated::Costs;
+use tally_platform::attached;
 use tally_trial::Problem;
 
-use super::conclusion::{Played, conclude};
+use super::conclusion::{Finished, Played, conclude};
 use super::interrupt::Interrupt;
 use super::repeat::of_trial;
 use super::repro;
+use super::settings::Settings;
 use super::stage::Turn;
 use tally_output::{Exit, Output};
-
-/// How to run.
-#[derive(Clone, Debug)]
-pub struct Settings {
-    /// Where runs are recorded.
-    pub runs_dir: PathBuf,
-    /// The command line, for the record.
-    pub command: Vec<String>,
-    /// The flags of the command line that change the experiment file.
-    pub changes: Vec<String>,
-    /// Use the platform that `up` started.
-    pub attach: bool,
-    /// Where it runs.
-    pub target: Target,
-    /// The load agents; none if this process sends.
-    pub agents: Option<Agents>,
-    /// What things cost in virtual time.
-    pub costs: Costs,
-    /// The cluster of `kind` and `kube`, and the objects that make the workers there.
-    pub cluster: Option<(ClusterTarget, Arm)>,
-}
-
-impl Settings {
-    /// Settings for a run on this machine, recorded under `runs_dir`, with the command line of this process.
-    pub fn new(runs_dir: &Path) -> Self {
-        Self {
-            runs_dir: runs_dir.to_owned(),
-            command: std::env::args_os()
-                .map(|word| word.to_string_lossy().into_owned())
-                .collect(),
-            changes: Vec::new(),
-            attach: false,
-            target: Target::Local,
-            agents: None,
-            costs: Costs::default(),
-            cluster: None,
-        }
-    }
-}
-
-impl Settings {
-    /// Where an experiment runs, for its record; a workload always runs on its cluster.
-    pub(super) fn target_of(&self, experiment: &Experiment) -> &'static str {
-        let service = experiment.service.as_ref();
-        let is_workload = service.is_some_and(|service| service.workload.is_some());
-        if is_workload { Target::Kube } else { self.target }.name()
-    }
-}
-
-/// A finished experiment.
-#[derive(Debug)]
-pub struct Finished {
-    /// The verdict.
-    pub exit: Exit,
-    /// The folder of the run; none if it could not be made.
-    pub directory: Option<PathBuf>,
-    /// What was measured; none if nothing was.
-    pub report: Option<RunReport>,
-}
-
-impl Finished {
-    const fn nothing(exit: Exit) -> Self {
-        Self {
-            exit,
-            directory: None,
-            report: None,
-        }
-    }
-}
 
 /// Plays every trial and writes a run directory with the verdict.
 pub fn play(

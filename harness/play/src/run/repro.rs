@@ -7,8 +7,8 @@ use tally_plan::{Experiment, Service};
 use tally_platform::Target;
 use tally_simulated::Costs;
 
-use super::experiment::Settings;
 use super::outcome::shell_line;
+use super::settings::Settings;
 
 /// Changed values of a file as `--set` flags; seed and trials have flags of their own.
 pub fn sets<'a>(pairs: impl IntoIterator<Item = &'a (String, String)>) -> Vec<String> {

@@ -13,8 +13,8 @@ use tally_trial::{Ended, Played, Problem, Stage, System, Trial};
 use super::assess::assess;
 use super::broken::{Failure, exit_of, with_cleanup, with_record};
 use super::conclusion::Judgement;
-use super::experiment::Settings;
 use super::interrupt::Interrupt;
+use super::settings::Settings;
 use super::simulated::Simulated;
 use super::watch::Watch;
 
