@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use kube::api::{DeleteParams, PostParams};
 use kube::core::{DynamicObject, ObjectMeta, TypeMeta};
-use kube::runtime::wait::{await_condition, conditions};
 use kube::{Api, ResourceExt as _};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use tally_kubernetes::Error;
+use tally_kubernetes::{Error, watch_named};
 
 use crate::server::Server;
 
@@ -168,7 +167,7 @@ impl<'a> Autoscalers<'a> {
 
     /// Deletes one, and waits until it is gone with all that it made: two autoscalers would work against each other.
     pub(crate) fn delete(&self, object: &DynamicObject) -> Result<(), Error> {
-        let (name, uid) = (object.name_any(), object.uid().unwrap_or_default());
+        let (name, uid) = (object.name_any(), object.uid());
         let call = format!("delete autoscaler {name}");
         let parameters = DeleteParams {
             dry_run: self.parameters.dry_run,
@@ -181,20 +180,10 @@ impl<'a> Autoscalers<'a> {
         if parameters.dry_run {
             return Ok(());
         }
-        let gone = await_condition(self.api.clone(), &name, conditions::is_deleted(&uid));
-        match self
-            .server
-            .runtime
-            .block_on(async { tokio::time::timeout(GONE, gone).await })
-        {
-            Ok(Ok(_)) => Ok(()),
-            Ok(Err(error)) => Err(Error::Call {
-                call,
-                reason: error.to_string(),
-                code: None,
-            }),
-            Err(_) => Err(Error::Late { call, after: GONE }),
-        }
+        let gone = watch_named(self.api.clone(), &name).until(|left| left.iter().all(|one| one.uid() != uid));
+        let waited = async { tokio::time::timeout(GONE, gone).await };
+        let waited = self.server.runtime.block_on(waited);
+        waited.map_err(|_| Error::Late { call, after: GONE })
     }
 }
 

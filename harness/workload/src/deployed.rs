@@ -17,7 +17,7 @@ use tally_service::{Problem, RemoteTarget};
 use tokio::task::AbortHandle;
 
 use crate::change::Change;
-use crate::fault;
+use crate::fault::{self, Undo};
 use crate::found::{Found, kinds};
 use crate::lock::{self, LeaseLock};
 use crate::pods::selector;
@@ -28,7 +28,7 @@ use crate::scaler::{self, PATIENCE, Scaler, bounds};
 use crate::server::Server;
 use crate::view::{View, WorkloadState};
 use crate::watch::{self, PodOwners};
-use crate::{forward, jobs, manifest};
+use crate::{controllers, forward, jobs, manifest};
 
 /// What pods use, as the metrics API has it.
 const SAMPLES: [&str; 4] = ["metrics.k8s.io", "v1beta1", "PodMetrics", "pods"];
@@ -63,8 +63,8 @@ struct Held {
     note: Option<RestoreRecord>,
     /// The task that queries the user's scaling program.
     scaler: Option<AbortHandle>,
-    /// Machines that are down for a fault.
-    down: BTreeSet<String>,
+    /// How to end the faults under way.
+    undo: BTreeSet<Undo>,
 }
 
 impl Deployed {
@@ -125,14 +125,14 @@ impl Deployed {
                 workload.object
             ))
         })?;
-        let missing = rights.iter().filter(|right| !right.allowed);
-        let missing = missing.map(|right| format!("you may not {right}: the report goes without"));
+        let missing = rights::missing(&rights);
         let changed = deployed.autoscaler.as_ref().filter(|_| deployed.change.is_some());
         let warning = changed.and_then(manifest::may_be_reverted);
         let told = put
             .into_iter()
             .chain(missing)
             .chain(warning)
+            .chain(controllers::warnings(&deployed.server, &workload.object, &object))
             .chain([deployed.sentence()]);
         let told = told.collect();
         Ok((deployed, told))
@@ -228,19 +228,25 @@ impl Deployed {
         }
     }
 
-    /// Records that a fault has stopped or restarted a machine, so that `tally down` can start it if this process dies.
-    pub(crate) fn note_outage(&self, machine: &str, is_down: bool) -> Result<(), tally_chaos::Problem> {
+    /// Stores how to end a fault, before it begins.
+    pub(crate) fn remember(&self, undo: Undo) -> Result<(), tally_chaos::Problem> {
+        self.note_faults(|all| all.insert(undo))
+    }
+
+    /// Removes that note once the fault has ended.
+    pub(crate) fn forget(&self, undo: &Undo) -> Result<(), tally_chaos::Problem> {
+        self.note_faults(|all| all.remove(undo))
+    }
+
+    fn note_faults(
+        &self,
+        change: impl FnOnce(&mut BTreeSet<Undo>) -> bool,
+    ) -> Result<(), tally_chaos::Problem> {
         let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
-        if is_down {
-            held.down.insert(machine.to_owned());
-        } else {
-            held.down.remove(machine);
-        }
-        let noted = held
-            .lock
-            .as_ref()
-            .map(|lock| lock.note_outages(&self.server, &held.down));
-        noted.unwrap_or(Ok(())).map_err(tally_chaos::Problem)
+        change(&mut held.undo);
+        let lock = held.lock.as_ref();
+        lock.map_or(Ok(()), |lock| lock.note_faults(&self.server, &held.undo))
+            .map_err(tally_chaos::Problem)
     }
 
     /// Closes the trial's record, undoes all changes, and releases the lock.
@@ -255,6 +261,8 @@ impl Deployed {
         }
         let Some(lock) = held.lock else { return written };
         let again = "`tally down EXPERIMENT` tries again";
+        let undone = (held.undo.iter()).map(|undo| undo.run(&self.server, &self.workload.object));
+        let undone: Result<Vec<String>, String> = undone.collect();
         let put = held
             .note
             .map(|note| restore::put_back(&self.server, &self.workload.object, &note));
@@ -266,9 +274,9 @@ impl Deployed {
                 return Err(format!("{problem}; {again}"));
             }
         };
-        if let Some(machine) = held.down.first() {
+        if let Err(problem) = undone {
             lock.leave();
-            return Err(format!("machine `{machine}` is still down; {again}"));
+            return Err(format!("{problem}; {again}"));
         }
         lock.release(&self.server)?;
         left.map_or(written, Err)

@@ -1,15 +1,18 @@
-//! The faults of a workload: which file does each, and which rights it needs.
+//! The faults of a workload: which file does each, which rights it needs, and how another process undoes it.
 
 mod node_kill;
 mod partition;
 mod pod_loss;
 mod rollout;
 
+use serde::{Deserialize, Serialize};
 use tally_chaos::{Fault, Order, Problem};
-use tally_plan::FaultKind;
+use tally_plan::{FaultKind, WorkloadName};
 
 use crate::deployed::Deployed;
+use crate::docker;
 use crate::rights::Need;
+use crate::server::Server;
 
 pub(crate) use pod_loss::api;
 
@@ -33,6 +36,29 @@ pub(crate) fn make<'a>(
             )));
         }
     })
+}
+
+/// How to end a fault that would outlive a killed harness. The fault has it stored in the Lease before it changes anything
+/// ([`Deployed::remember`]); the next run or `tally down` carries out what is left there.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Undo {
+    /// Start the machine of this name.
+    StartMachine(String),
+}
+
+impl Undo {
+    /// Ends the fault, and says what was done. It must be harmless if the fault has ended already.
+    pub(crate) fn run(&self, _server: &Server, _workload: &WorkloadName) -> Result<String, String> {
+        match self {
+            Self::StartMachine(name) => match docker::start(name) {
+                Ok(()) => Ok(format!("machine `{name}` was started again")),
+                Err(why) => Err(format!(
+                    "the machine `{name}` is down for a fault and is not started again: {why}"
+                )),
+            },
+        }
+    }
 }
 
 /// What `faults` do in the namespace of a workload whose resource is `kind`.

@@ -6,6 +6,7 @@
 
 mod autoscaler;
 mod change;
+mod controllers;
 mod deployed;
 mod docker;
 mod fault;

@@ -4,23 +4,22 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::pin::pin;
 use std::time::Duration;
 
-use futures::StreamExt as _;
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
-use kube::Api;
 use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
-use kube::runtime::WatchStreamExt as _;
-use kube::runtime::watcher::watch_object;
+use kube::{Api, ResourceExt as _};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::json;
+use tally_kubernetes::watch_named;
 use tally_plan::WorkloadName;
 use tally_service::Problem;
 use tokio::task::JoinHandle;
 
-use crate::docker;
+use crate::fault::Undo;
 use crate::restore::{RestoreRecord, put_back};
 use crate::server::Server;
 
@@ -30,8 +29,8 @@ const LENGTH: Duration = Duration::from_secs(30);
 const RENEW: Duration = Duration::from_secs(10);
 /// The annotation with what has to be put back; the API server takes 256 KiB of annotations.
 const NOTE: &str = "tally.dev/put-back";
-/// The annotation that lists stopped nodes, separated by commas.
-const DOWN: &str = "tally.dev/down";
+/// The annotation that lists how to end the faults under way.
+const UNDO: &str = "tally.dev/undo";
 /// The longest note.
 const LONGEST: usize = 200 << 10;
 
@@ -124,33 +123,28 @@ impl LeaseLock {
     /// # Errors
     /// If it is not written: then nothing may be changed.
     pub(crate) fn note(&self, server: &Server, note: &RestoreRecord) -> Result<(), Problem> {
-        let told = |why: String| Problem::Setup(format!("what was found could not be noted: {why}"));
-        let text = serde_json::to_string(note).map_err(|error| told(error.to_string()))?;
-        if text.len() > LONGEST {
-            return Err(told(format!(
-                "it has {} bytes, and {LONGEST} are the most",
-                text.len()
-            )));
-        }
-        self.annotate(server, NOTE, &text)
-            .map_err(|error| told(error.to_string()))
+        self.annotate(server, NOTE, note)
+            .map_err(|why| Problem::Setup(format!("what was found could not be noted: {why}")))
     }
 
-    /// Writes down which machines are down for a fault, so that others can start them if this process cannot.
+    /// Writes down how to end the faults under way, so that others can if this process cannot.
     ///
     /// # Errors
-    /// If it is not written: then none may be killed.
-    pub(crate) fn note_outages(&self, server: &Server, machines: &BTreeSet<String>) -> Result<(), String> {
-        let names: Vec<&str> = machines.iter().map(String::as_str).collect();
-        self.annotate(server, DOWN, &names.join(","))
-            .map_err(|error| format!("machines that are down could not be noted: {error}"))
+    /// If it is not written: then no such fault may begin.
+    pub(crate) fn note_faults(&self, server: &Server, undo: &BTreeSet<Undo>) -> Result<(), String> {
+        self.annotate(server, UNDO, undo)
+            .map_err(|why| format!("how to end the fault could not be noted: {why}"))
     }
 
-    fn annotate(&self, server: &Server, key: &str, text: &str) -> Result<(), tally_kubernetes::Error> {
+    fn annotate(&self, server: &Server, key: &str, note: &impl Serialize) -> Result<(), String> {
+        let text = serde_json::to_string(note).map_err(|error| error.to_string())?;
+        if text.len() > LONGEST {
+            return Err(format!("it has {} bytes, and {LONGEST} are the most", text.len()));
+        }
         let patch = Patch::Merge(json!({ "metadata": { "uid": self.uid, "annotations": { key: text } } }));
         let (api, parameters) = (api(server, &self.namespace), PatchParams::default());
         let written = server.call("write the note", api.patch(&self.name, &parameters, &patch));
-        written.map(|_| ())
+        written.map(drop).map_err(|error| error.to_string())
     }
 
     /// Releases the lock; everything must be restored first.
@@ -222,52 +216,36 @@ pub(crate) fn clear(server: &Server, workload: &WorkloadName) -> Result<Option<S
             api.patch(&name, &PatchParams::default(), &claim),
         )
         .map_err(|error| Problem::Setup(format!("{workload} cannot be held: {error}")))?;
-    let notes = lease.metadata.annotations.unwrap_or_default();
-    let put = match notes
-        .get(NOTE)
-        .map(|text| serde_json::from_str::<RestoreRecord>(text))
-    {
-        None => None,
-        Some(Ok(note)) => Some(put_back(server, workload, &note).map_err(Problem::Setup)?.text),
-        Some(Err(error)) => {
-            return Err(Problem::Setup(format!(
-                "lease {namespace}/{name} says what to put back in a way that cannot be read ({error}): look at it, then delete it"
-            )));
-        }
-    };
-    let started = start(notes.get(DOWN).map_or("", String::as_str), docker::start)?;
+    let mut told = Vec::new();
+    for undo in read_note::<Vec<Undo>>(&lease, UNDO)?.unwrap_or_default() {
+        told.push(undo.run(server, workload).map_err(Problem::Setup)?);
+    }
+    if let Some(note) = read_note::<RestoreRecord>(&lease, NOTE)? {
+        told.push(put_back(server, workload, &note).map_err(Problem::Setup)?.text);
+    }
     delete(server, namespace, &name, lease.metadata.uid).map_err(Problem::Setup)?;
-    let told: Vec<String> = put.into_iter().chain(started).collect();
     Ok((!told.is_empty()).then(|| told.join("; ")))
 }
 
-/// Calls `act` to start each machine that a run left down; returns a message that names them.
-fn start(down: &str, act: impl Fn(&str) -> Result<(), String>) -> Result<Option<String>, Problem> {
-    let machines: Vec<&str> = down.split(',').filter(|name| !name.is_empty()).collect();
-    for name in &machines {
-        act(name).map_err(|why| {
-            Problem::Setup(format!(
-                "the machine `{name}` is down for a fault and is not started again: {why}"
-            ))
-        })?;
-    }
-    let names = machines.join("`, `");
-    Ok((!machines.is_empty()).then(|| format!("machine `{names}` was started again")))
+/// What the annotation `key` says; none if the Lease does not have it.
+fn read_note<T: DeserializeOwned>(lease: &Lease, key: &str) -> Result<Option<T>, Problem> {
+    let note = lease
+        .annotations()
+        .get(key)
+        .map(|text| serde_json::from_str(text));
+    note.transpose().map_err(|error| {
+        let (namespace, name) = (lease.namespace().unwrap_or_default(), lease.name_any());
+        Problem::Setup(format!(
+            "lease {namespace}/{name} says what to put back in a way that cannot be read ({error}): look at it, then delete it"
+        ))
+    })
 }
 
 /// Whether somebody renews a lease within its length.
 async fn renewed(api: &Api<Lease>, name: &str, seen: &Lease) -> bool {
     let time = |lease: &Lease| lease.spec.as_ref().and_then(|spec| spec.renew_time.clone());
-    let mut states = pin!(watch_object(api.clone(), name).default_backoff());
-    let next = async {
-        while let Some(state) = states.next().await {
-            if let Ok(Some(lease)) = state
-                && time(&lease) != time(seen)
-            {
-                return;
-            }
-        }
-    };
+    let next =
+        watch_named(api.clone(), name).until(|leases| leases.iter().any(|lease| time(lease) != time(seen)));
     tokio::time::timeout(LENGTH, next).await.is_ok()
 }
 
@@ -302,23 +280,20 @@ async fn renew(api: Api<Lease>, name: String, uid: Option<String>) {
 
 #[cfg(test)]
 mod tests {
-    use std::cell::RefCell;
-
     use super::*;
 
-    /// Every machine that a killed run left down is started; if one fails to start, its note stays.
+    /// A note that cannot be read is never taken for none, which would delete the Lease and leave the fault.
     #[test]
-    fn machines_that_are_down_are_started() {
-        let started = RefCell::new(Vec::new());
-        let works = |name: &str| {
-            started.borrow_mut().push(name.to_owned());
-            Ok(())
+    fn notes_are_read_or_refused() {
+        let read = |text: &str| {
+            let mut lease = fresh("tally-deployment-a");
+            lease.annotations_mut().insert(UNDO.to_owned(), text.to_owned());
+            read_note::<Vec<Undo>>(&lease, UNDO).map_err(|problem| problem.to_string())
         };
-        assert!(matches!(start("", works), Ok(None)));
-        assert!(matches!(start("a,b", works), Ok(Some(told)) if told.contains("`a`, `b`")));
-        assert_eq!(*started.borrow(), ["a", "b"]);
-        let refused = start("a", |_| Err("no such container".to_owned()));
-        assert!(refused.is_err_and(|problem| problem.to_string().contains("`a` is down")));
+        let stored = read(r#"[{"start_machine":"a"}]"#);
+        assert_eq!(stored, Ok(Some(vec![Undo::StartMachine("a".to_owned())])));
+        assert!(read(r#"[{"unknown":1}]"#).is_err_and(|problem| problem.contains("tally-deployment-a")));
+        assert!(matches!(read_note::<Vec<Undo>>(&fresh("a"), UNDO), Ok(None)));
     }
 
     /// A process of this machine that has ended holds nothing; one elsewhere may live.

@@ -7,7 +7,7 @@ use k8s_openapi::api::authorization::v1::{
 use kube::Api;
 use kube::api::PostParams;
 use kube::config::Kubeconfig;
-use tally_kubernetes::in_time;
+use tally_kubernetes::{RELIST, in_time};
 use tally_plan::{FaultKind, Service, Workload, WorkloadName};
 use tally_service::Problem;
 
@@ -88,7 +88,8 @@ fn needed(workload: &Workload, faults: &[FaultKind], uses: Uses) -> Vec<Right> {
         namespace: namespace.clone(),
         reason,
         allowed: false,
-        optional: false,
+        // What may not be watched is listed again and again.
+        optional: verb == "watch",
     };
     let rows = needed.into_iter();
     let mut rights: Vec<Right> = rows
@@ -300,6 +301,19 @@ pub(crate) fn must_be_there(rights: &[Right], server: &Server) -> Result<(), Pro
     Err(Problem::Input {
         what: format!("on {} you may not {}", server.context, missing.join("; nor ")),
         help: "have them granted; `tally doctor EXPERIMENT` lists all that it needs".to_owned(),
+    })
+}
+
+/// Says what a trial does without each right that it does not have.
+pub(crate) fn missing(rights: &[Right]) -> impl Iterator<Item = String> {
+    rights.iter().filter(|right| !right.allowed).map(|right| {
+        if right.verb == "watch" && right.resource != "events" {
+            format!(
+                "you may not {right}: Tally asks every {RELIST:?} instead, so times may be that much late"
+            )
+        } else {
+            format!("you may not {right}: the report goes without")
+        }
     })
 }
 

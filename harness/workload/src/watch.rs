@@ -12,10 +12,10 @@ use kube::Api;
 use kube::api::ListParams;
 use kube::core::DynamicObject;
 use kube::runtime::WatchStreamExt as _;
-use kube::runtime::watcher::{self, watch_object, watcher};
+use kube::runtime::watcher::{self, watcher};
 use serde_json::{Value, json};
 use tally_capture::{HpaCondition, WorkloadFact};
-use tally_kubernetes::{Change, watch_objects};
+use tally_kubernetes::{Change, watch_named, watch_objects};
 use tally_plan::WorkloadName;
 
 use crate::pods::state;
@@ -24,27 +24,21 @@ use crate::view::View;
 
 /// Reports the workload's sizes to `view` until dropped.
 pub(crate) async fn sizes(api: Api<DynamicObject>, name: String, view: Arc<View>) {
-    follow(&api, &name, |object| {
-        let (spec, status) = (&object.data["spec"], &object.data["status"]);
-        let number = |value: &Value, missing| value.as_u64().map_or(missing, |number| number as u32);
-        let size = WorkloadFact::Size {
-            wanted: number(&spec["replicas"], 1),
-            there: number(&status["replicas"], 0),
-            ready: number(&status["readyReplicas"], 0),
-        };
-        view.hear(Instant::now(), [size]);
-    })
-    .await;
-}
-
-/// Calls `each` with every state of one object.
-async fn follow(api: &Api<DynamicObject>, name: &str, mut each: impl FnMut(DynamicObject)) {
-    let mut states = pin!(watch_object(api.clone(), name).default_backoff());
-    while let Some(state) = states.next().await {
-        match state {
-            Ok(Some(object)) => each(object),
-            Ok(None) => tracing::warn!(name, "an object that is tested is gone"),
-            Err(error) => tracing::warn!(name, %error, "a watch was lost and is opened again"),
+    let mut states = watch_named(api, &name);
+    while let Some(changes) = states.next().await {
+        for change in changes {
+            let Change::Applied(object) = change else {
+                tracing::warn!(name, "an object that is tested is gone");
+                continue;
+            };
+            let (spec, status) = (&object.data["spec"], &object.data["status"]);
+            let number = |value: &Value, missing| value.as_u64().map_or(missing, |number| number as u32);
+            let size = WorkloadFact::Size {
+                wanted: number(&spec["replicas"], 1),
+                there: number(&status["replicas"], 0),
+                ready: number(&status["readyReplicas"], 0),
+            };
+            view.hear(Instant::now(), [size]);
         }
     }
 }

@@ -1,17 +1,15 @@
 //! `node-kill`: the machine of a pod is gone for a while, and everything on it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::pin::pin;
 use std::time::{Duration, Instant};
 
-use futures::StreamExt as _;
 use k8s_openapi::api::core::v1::Node;
 use kube::Api;
-use kube::runtime::WatchStreamExt as _;
-use kube::runtime::watcher::watch_object;
 use tally_capture::{Effect, PodState};
 use tally_chaos::{Fault, Order, Problem};
+use tally_kubernetes::watch_named;
 
+use super::Undo;
 use super::pod_loss::{among, chosen};
 use crate::deployed::Deployed;
 use crate::docker::Outage;
@@ -71,9 +69,13 @@ impl<'a> NodeKill<'a> {
         Ok(())
     }
 
+    fn undo(&self) -> Undo {
+        Undo::StartMachine(self.loss.machine.clone())
+    }
+
     /// Removes the outage note. A stale note is harmless: it only causes a running machine to be started.
     fn forget(&self) {
-        if let Err(problem) = self.deployed.note_outage(&self.loss.machine, false) {
+        if let Err(problem) = self.deployed.forget(&self.undo()) {
             tracing::warn!(%problem, "the note of an outage is left");
         }
     }
@@ -81,12 +83,10 @@ impl<'a> NodeKill<'a> {
     /// Waits until the kubelet of the machine says that it takes pods.
     async fn machine_ready(&self) {
         let api: Api<Node> = Api::all(self.deployed.server.client.clone());
-        let mut states = pin!(watch_object(api, &self.loss.machine).default_backoff());
-        while let Some(state) = states.next().await {
-            if matches!(state, Ok(Some(node)) if is_ready(&node)) {
-                return;
-            }
-        }
+        let machine = watch_named(api, &self.loss.machine);
+        machine
+            .until(|nodes| nodes.iter().any(|node| is_ready(node)))
+            .await;
     }
 }
 
@@ -162,7 +162,7 @@ impl Fault for NodeKill<'_> {
 
     fn inject(&mut self) -> Result<(), Problem> {
         let machine = &self.loss.machine;
-        self.deployed.note_outage(machine, true)?;
+        self.deployed.remember(self.undo())?;
         self.asked = (self.now)();
         self.over = Instant::now() + self.order.duration;
         match Outage::begin(machine, self.order.duration) {

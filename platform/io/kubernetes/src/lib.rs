@@ -26,4 +26,4 @@ pub use labels::{COMPONENT, INCARNATION, NODE, OPERATION, PART_OF, PLATFORM, SET
 pub use operate::{Machine, Operate, PodFacts};
 pub use pod::{Template, read_pod, with_port};
 
-pub use watch::{Change, Objects, PodWatch, watch_objects};
+pub use watch::{Change, Objects, PodWatch, RELIST, watch_named, watch_objects};

@@ -1,12 +1,14 @@
-//! Watches that reconnect with backoff, and then report the objects that were deleted meanwhile.
+//! Watches that reconnect with backoff, and then report the objects that were deleted meanwhile. Where the API server forbids
+//! watching, the objects are listed again and again.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::future::Future;
 use std::pin::Pin;
+use std::time::Duration;
 
 use futures::StreamExt;
-use futures::stream::BoxStream;
+use futures::stream::{self, BoxStream};
 use k8s_openapi::api::core::v1::Pod as KubePod;
 use kube::runtime::WatchStreamExt;
 use kube::runtime::watcher::{self, Event, watcher};
@@ -16,6 +18,9 @@ use tally_model::{PodEvent, PodPhase};
 use tally_ports::Source;
 
 use crate::pod::read_pod;
+
+/// The time between two lists of objects that may not be watched.
+pub const RELIST: Duration = Duration::from_secs(1);
 
 /// One change of one object.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,7 +66,33 @@ where
     K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
 {
     let config = watcher::Config::default().labels(labels);
-    Objects::of(watcher(api, config).default_backoff().boxed())
+    Objects::of(events(move || watcher(api.clone(), config.clone()).boxed()))
+}
+
+/// Watches the object that is called `name`.
+pub fn watch_named<K>(api: Api<K>, name: &str) -> Objects<K>
+where
+    K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
+{
+    let config = watcher::Config::default().fields(&format!("metadata.name={name}"));
+    Objects::of(events(move || watcher(api.clone(), config.clone()).boxed()))
+}
+
+/// The events of the watcher that `open` makes. After a forbidden watch kube would only ask for the same watch again, so a new
+/// watcher is made, which begins with a list.
+fn events<K: Send + 'static>(open: impl Fn() -> Events<K> + Send + 'static) -> Events<K> {
+    let events = stream::unfold((open(), open), |(mut events, open)| async move {
+        loop {
+            match events.next().await? {
+                Err(watcher::Error::WatchStartFailed(kube::Error::Api(status))) if status.code == 403 => {
+                    tokio::time::sleep(RELIST).await;
+                    events = open();
+                }
+                event => return Some((event, (events, open))),
+            }
+        }
+    });
+    events.default_backoff().boxed()
 }
 
 impl<K: Resource + Clone> Objects<K> {
@@ -87,6 +118,11 @@ impl<K: Resource + Clone> Objects<K> {
                 Err(error) => tracing::warn!(%error, "a watch was lost and is opened again"),
             }
         }
+    }
+
+    /// Waits until `holds` is true of the objects that exist.
+    pub async fn until(mut self, holds: impl Fn(&[&K]) -> bool) {
+        while self.next().await.is_some() && !holds(&self.known.values().collect::<Vec<_>>()) {}
     }
 
     fn take(&mut self, event: Event<K>) -> Option<Vec<Change<K>>> {
@@ -165,7 +201,8 @@ impl Source<PodEvent> for PodWatch {
 
 #[cfg(test)]
 mod tests {
-    use futures::stream;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
     use serde_json::json;
 
     use super::*;
@@ -214,6 +251,26 @@ mod tests {
             told,
             [vec!["+a", "+b"], vec!["+c"], vec!["-a", "-c", "+b"], vec!["-b"]]
         );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn objects_that_may_not_be_watched_are_listed_again() {
+        let opened = AtomicUsize::new(0);
+        let open = move || {
+            let name = ["a", "b"][opened.fetch_add(1, Ordering::Relaxed)];
+            let forbidden = serde_json::from_value(json!({ "code": 403 })).unwrap();
+            let events = [
+                Ok(Event::Init),
+                Ok(Event::InitApply(pod(name, "Running"))),
+                Ok(Event::InitDone),
+                Err(watcher::Error::WatchStartFailed(kube::Error::Api(forbidden))),
+            ];
+            stream::iter(events).boxed()
+        };
+        let (mut objects, began) = (Objects::of(events(open)), tokio::time::Instant::now());
+        assert_eq!(names(&objects.next().await.unwrap()), ["+a"]);
+        assert_eq!(names(&objects.next().await.unwrap()), ["-a", "+b"]);
+        assert_eq!(began.elapsed(), RELIST);
     }
 
     /// A deleted pod is gone for the port whatever its last phase, and an empty cluster is reported as empty.
