@@ -9,7 +9,7 @@ use crate::{Comparator, Comparison, Condition, MetricRef, Term, Unit};
 pub struct Verdict {
     /// `None` where a metric had no data: inconclusive, never a pass.
     pub held: Option<bool>,
-    /// Every comparison with its measured value: `p99(latency) = 212 ms < 800 ms`, or `p99(latency) = 2.46 s, allowed 2 s`.
+    /// Every comparison with its measured value: `p99(latency) = 212 ms`, or `p99(latency) = 2.46 s, allowed 2 s`.
     pub shown: String,
 }
 
@@ -37,7 +37,7 @@ impl Condition {
             );
             shown.push(match one {
                 Some(false) => comparison.missed(sides),
-                _ => format!("{} {} {}", sides.0, comparison.comparator.symbol(), sides.1),
+                _ => comparison.measured(sides),
             });
         }
         Verdict {
@@ -48,6 +48,15 @@ impl Condition {
 }
 
 impl Comparison {
+    /// The measured values. The limit stands in the expectation, which is shown beside them.
+    fn measured(&self, (left, right): (String, String)) -> String {
+        match (&self.left, &self.right) {
+            (_, Term::Constant { .. }) => left,
+            (Term::Constant { .. }, _) => right,
+            _ => format!("{left}, {right}"),
+        }
+    }
+
     /// The measured value and the limit it missed.
     fn missed(&self, (left, right): (String, String)) -> String {
         use Comparator::{AtLeast, AtMost, Equal, Greater, Less, NotEqual};
@@ -148,13 +157,18 @@ mod tests {
             (Metric::Rss, 201.0 * 1_048_576.0),
         ]);
         let cases = [
-            ("p99.9(latency) < 800ms", "p99.9(latency) = 212 ms < 800 ms"),
-            ("success_rate >= 99.9%", "success_rate = 99.91% >= 99.9%"),
+            ("p99.9(latency) < 800ms", "p99.9(latency) = 212 ms"),
+            ("success_rate >= 99.9%", "success_rate = 99.91%"),
             (
                 "max(rss) <= 256MiB && lost == 0",
-                "max(rss) = 201 MiB <= 256 MiB, lost = no data == 0",
+                "max(rss) = 201 MiB, lost = no data",
             ),
-            ("2 * p50(latency) < 1s", "2 * p50(latency) = 425 ms < 1 s"),
+            ("2 * p50(latency) < 1s", "2 * p50(latency) = 425 ms"),
+            ("1s > p50(latency)", "p50(latency) = 212 ms"),
+            (
+                "p50(latency) <= p90(latency)",
+                "p50(latency) = 212 ms, p90(latency) = 212 ms",
+            ),
         ];
         for (text, shown) in cases {
             assert_eq!(parse_condition(text).unwrap().evaluate(&data).shown, shown);

@@ -237,7 +237,7 @@ mod tests {
     #[test]
     fn the_cause_comes_first() {
         let lines = [
-            line("lost == 0", Some(true), "lost = 0 == 0"),
+            line("lost == 0", Some(true), "lost = 0"),
             line(
                 "p99(latency) < 2s",
                 Some(false),

@@ -244,10 +244,7 @@ fn memory_that_nobody_saw_is_no_data() {
     let root = tempfile::tempdir().unwrap();
     let reader = trial(root.path(), false);
     let judged = judged(&reader, "max(rss) < 256MiB", "measure", false);
-    assert_eq!(
-        (judged.held, judged.shown.as_str()),
-        (None, "max(rss) = no data < 256 MiB")
-    );
+    assert_eq!((judged.held, judged.shown.as_str()), (None, "max(rss) = no data"));
 }
 
 /// While a trial runs, lost requests and the platform's observations have no data; the rest is as at its end.
