@@ -138,3 +138,14 @@ fn arms_are_read_and_counted() {
     );
     assert!(told.contains("about 114 min"), "{told}");
 }
+
+/// Without a `[target]`, the `scaler` of an arm is the platform's.
+#[test]
+fn an_arm_of_the_platform_names_its_scaler() {
+    let smoke = include_str!("../../../workloads/catalog/smoke.toml");
+    let file = format!("trials = 6\n{smoke}\n[compare.arms]\nother = {{ scaler = \"kalman\" }}");
+    assert_eq!(
+        parse(&file).unwrap().compare.unwrap().changes[0][0].0,
+        "platform.scaler"
+    );
+}

@@ -12,12 +12,16 @@ const SHARED: [&str; 5] = ["version", "name", "seed", "trials", "compare"];
 /// Keys of `[target]` in which arms usually differ. An arm may leave out `target.` before them.
 const OF_TARGET: [&str; 5] = ["manifest", "patch", "scaler", "command", "url"];
 
-/// Reads the table.
-pub(crate) fn read(table: &Reader<'_>, problems: &mut Problems) -> Compare {
+/// Reads the table; `has_target` says whether the file tests something other than the platform.
+pub(crate) fn read(table: &Reader<'_>, has_target: bool, problems: &mut Problems) -> Compare {
     let (mut arms, mut changes) = (Vec::new(), Vec::new());
     if let Some(Value::Table(tables)) = table.node("arms").map(|node| &node.value) {
         for arm in tables {
-            changes.push(changed(arm, problems));
+            let mut own = changed(arm, problems);
+            for (key, _) in &mut own {
+                lengthen(key, has_target);
+            }
+            changes.push(own);
             arms.push(arm.key.clone());
         }
     } else {
@@ -40,6 +44,16 @@ pub(crate) fn read(table: &Reader<'_>, problems: &mut Problems) -> Compare {
         _ => CompareOrder::Interleaved,
     };
     Compare { arms, changes, order }
+}
+
+/// Puts the table before a key that an arm wrote without it.
+fn lengthen(key: &mut String, has_target: bool) {
+    let first = key.split('.').next().unwrap_or_default();
+    if first == "scaler" && !has_target {
+        key.insert_str(0, "platform.");
+    } else if OF_TARGET.contains(&first) {
+        key.insert_str(0, "target.");
+    }
 }
 
 /// What one arm changes, as for `--set`.
@@ -84,9 +98,7 @@ fn changed(arm: &Entry, problems: &mut Problems) -> Vec<(String, String)> {
 /// Every value with its path. Recursion ends at 80 levels, the limit of the TOML parser itself.
 fn flatten(entries: &[Entry], path: &str, changes: &mut Vec<(String, String)>) {
     for entry in entries {
-        let key = if path.is_empty() && OF_TARGET.contains(&entry.key.as_str()) {
-            format!("target.{}", entry.key)
-        } else if path.is_empty() {
+        let key = if path.is_empty() {
             entry.key.clone()
         } else {
             format!("{path}.{}", entry.key)

@@ -50,7 +50,7 @@ pub(crate) fn read(document: &Document, problems: &mut Problems) -> Option<Exper
     let expectations = expectations::read(&top, &mut places, problems);
     let compare = top
         .table("compare", problems)
-        .map(|table| compare::read(&table, problems));
+        .map(|table| compare::read(&table, service.is_some(), problems));
     let safety_table = top.table("safety", problems);
     workload::safety(&top, safety_table.as_ref(), service.as_mut(), problems);
     let safety = safety_table.map_or_else(Safety::default, |table| {
