@@ -77,7 +77,15 @@ pub(super) fn windows(summary: &Summary) -> Vec<Vec<String>> {
             time(0.0, latency.max),
         ]
     };
-    let used = summary.windows.iter().filter(|window| window.counts.offered > 0);
+    // With one fault, the windows of all faults repeat its own.
+    let is_single = summary
+        .windows
+        .iter()
+        .filter(|window| window.name.starts_with("during:"))
+        .count()
+        == 1;
+    let repeats = |name: &str| is_single && matches!(name, "before" | "during" | "after");
+    let used = (summary.windows.iter()).filter(|window| window.counts.offered > 0 && !repeats(&window.name));
     used.take(LINES).map(row).collect()
 }
 

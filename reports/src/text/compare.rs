@@ -155,6 +155,9 @@ fn stages(comparison: &Comparison, page: &mut Paint) {
     for line in grid(&cells, &right) {
         page.line(&line);
     }
+    if cells.iter().flatten().any(|cell| cell == "-") {
+        page.line("-: not reached, or the policy grew before any overload, so there is no onset");
+    }
     parts(comparison, page);
 }
 
