@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use tally_model::Instant;
 
-use crate::Signal;
 use crate::service::ServiceFilter;
+use crate::{Interval, Signal};
 
 /// Compares how long tasks take while sets start with how long they took before.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Contention {
     /// What was known of service times before the present starts.
     before: ServiceFilter,
-    /// When a set was last seen starting.
+    /// When a set was last seen starting, or a surge.
     starting: Option<Instant>,
     /// When starts last slowed tasks down.
     slowed: Option<Instant>,
@@ -22,11 +22,17 @@ pub(crate) struct Contention {
     trial: Option<(Instant, u64)>,
     /// They did not reduce the backlog.
     is_short: bool,
+    /// Tasks that were answered during the present starts while enough waited, and how many the ready sets would have answered before.
+    answered: (f64, f64),
 }
 
 impl Contention {
     /// Tasks count as slowed down if they take this many times as long, beyond the uncertainty of both estimates.
     const SLOWER: f64 = 1.25;
+    /// They also do if sets that have work answer less than this share of what they did before,
+    const PACE: f64 = 0.6;
+    /// in a time that would have been enough for this many tasks.
+    const ENOUGH: f64 = 20.0;
     /// How long reports after a start still have tasks that it slowed down.
     const SETTLE: Duration = Duration::from_secs(3);
     /// How long the sets then get to reduce a backlog.
@@ -34,9 +40,17 @@ impl Contention {
     /// How long the machine is taken to be full after that.
     const MEMORY: Duration = Duration::from_mins(1);
 
-    pub(crate) fn observe(&mut self, signal: &Signal, backlog: u64, service: &ServiceFilter) {
+    pub(crate) fn observe(
+        &mut self,
+        signal: &Signal,
+        backlog: u64,
+        interval: Option<&Interval>,
+        service: &ServiceFilter,
+        is_surge: bool,
+    ) {
         let now = signal.now;
-        if signal.starting > 0 {
+        // A surge often comes to all layers, and others may start their sets first.
+        if signal.starting > 0 || is_surge {
             self.starting = Some(now);
         }
         let is_crowded = signal.is_crowded(backlog);
@@ -46,8 +60,12 @@ impl Contention {
             if self.before.is_measured() && service.service(-1.0) + service.path() > Self::SLOWER * usual {
                 self.slowed = Some(now);
             }
+            if let Some(interval) = interval.filter(|_| is_crowded) {
+                self.weigh(signal, interval);
+            }
             return;
         }
+        self.answered = (0.0, 0.0);
         // Starts of other layers, and the work on a backlog, slow tasks down as well.
         if !is_crowded || self.undisturbed(now).is_none() {
             self.before = service.clone();
@@ -56,6 +74,26 @@ impl Contention {
         if now.since(since) >= Self::TRIAL {
             self.is_short = is_crowded && backlog >= then;
             self.trial = Some((now, backlog));
+        }
+    }
+
+    /// Compares what the ready sets answer with what they could before. This shows a slowdown sooner than service times do, which
+    /// leave out the way of a task through queue and scheduler.
+    fn weigh(&mut self, signal: &Signal, interval: &Interval) {
+        if !self.before.is_measured() {
+            return;
+        }
+        let usual = f64::from(signal.ready) * interval.length.as_secs_f64() / self.before.service(0.0);
+        let (done, able) = (
+            self.answered.0 + interval.completions as f64,
+            self.answered.1 + usual,
+        );
+        self.answered = (done, able);
+        if able >= Self::ENOUGH {
+            self.answered = (0.0, 0.0);
+            if done < Self::PACE * able {
+                self.slowed = Some(signal.now);
+            }
         }
     }
 

@@ -28,7 +28,7 @@ pub struct Kalman {
     scale_down: ScaleDown,
     /// Sets that were needed lately, those for a backlog included.
     recent: Peak<u32>,
-    strain: Saturation,
+    saturation: Saturation,
     contention: Contention,
     wanted: u32,
 }
@@ -65,7 +65,7 @@ impl Kalman {
             steady: rules.min(),
             scale_down: ScaleDown::default(),
             recent: Peak::default(),
-            strain: Saturation::default(),
+            saturation: Saturation::default(),
             contention: Contention::default(),
             wanted: rules.min(),
             rules,
@@ -96,7 +96,7 @@ impl Kalman {
             rate: self.observed.rate(steps, Self::RATE_CAUTION),
             surge,
             backlog: waiting,
-            elsewhere: self.strain.is_elsewhere(service),
+            elsewhere: self.saturation.is_elsewhere(service),
         }
     }
 
@@ -199,7 +199,7 @@ impl Policy for Kalman {
             Ok(seen) => seen,
             Err(reason) => return Decision::hold(self.wanted, &reason),
         };
-        self.strain.observe(backlog, signal.ready, interval.as_ref());
+        self.saturation.observe(backlog, signal.ready, interval.as_ref());
         let load = &self.observed.load;
         let surge = self
             .surge
@@ -209,7 +209,13 @@ impl Policy for Kalman {
             .observe(signal.now, surge.is_some(), interval.as_ref(), memory);
         let outlook = self.outlook(signal, backlog, surge.unwrap_or(0.0));
         let (needed, enough) = self.needed(&outlook);
-        self.contention.observe(signal, backlog, &self.observed.service);
+        self.contention.observe(
+            signal,
+            backlog,
+            interval.as_ref(),
+            &self.observed.service,
+            surge.is_some(),
+        );
         let fewer = self.most_when_full(signal).filter(|most| *most < needed);
         let (needed, enough) = fewer.map_or((needed, enough), |fewer| (fewer, true));
         let needed = if outlook.elsewhere {
