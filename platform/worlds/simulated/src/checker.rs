@@ -5,111 +5,9 @@ use tally_roles::packet::Packet;
 use tally_substrate::PodIndex;
 
 use crate::coverage::Coverage;
+use crate::invariant::{Invariant, Last, Oracle, Sent, Verdict};
 use crate::invariants;
 use crate::timeline::{Request, Sight};
-
-/// A packet at the moment it is sent.
-#[derive(Debug)]
-pub struct Sent<'a> {
-    /// The time of sending.
-    pub at: Instant,
-    /// Which pod; none for the control plane.
-    pub pod: Option<PodIndex>,
-    /// The sending node.
-    pub from: NodeId,
-    /// The receiving node.
-    pub to: NodeId,
-    /// The packet.
-    pub packet: &'a Packet,
-    /// Packets sent in this second, up to this one.
-    pub said: u32,
-}
-
-/// The result of a check: fine, or what is wrong.
-pub type Verdict = Result<(), String>;
-
-/// Something that must hold at all times. One per file, each with its source.
-pub trait Invariant: std::fmt::Debug + Send {
-    /// A short name, for reports and commands.
-    fn name(&self) -> &'static str;
-
-    /// The source that requires it.
-    fn source(&self) -> &'static str;
-
-    /// An honest pod, or the control plane, sends a packet.
-    ///
-    /// # Errors
-    /// How the invariant is broken.
-    fn sent(&mut self, _sent: &Sent<'_>) -> Verdict {
-        Ok(())
-    }
-
-    /// A pod is gone.
-    fn gone(&mut self, _pod: PodIndex) {}
-
-    /// A set record is written.
-    ///
-    /// # Errors
-    /// How the invariant is broken.
-    fn record(&mut self, _record: &SetRecord) -> Verdict {
-        Ok(())
-    }
-
-    /// The lock on the lead of a set is taken by somebody, or released.
-    fn locked(&mut self, _set: SetId, _holder: Option<&str>) {}
-
-    /// A set is deleted.
-    fn deleted(&mut self, _set: SetId) {}
-
-    /// A request is over, for its client.
-    ///
-    /// # Errors
-    /// How the invariant is broken.
-    fn over(&mut self, _request: &Request) -> Verdict {
-        Ok(())
-    }
-
-    /// An outcome is seen again.
-    ///
-    /// # Errors
-    /// How the invariant is broken.
-    fn seen(&mut self, _sight: &Sight) -> Verdict {
-        Ok(())
-    }
-
-    /// The platform observed something.
-    ///
-    /// # Errors
-    /// How the invariant is broken.
-    fn observed(&mut self, _observation: &Observation) -> Verdict {
-        Ok(())
-    }
-
-    /// The run is over: everything was healed, and time enough has passed.
-    ///
-    /// # Errors
-    /// How the invariant is broken.
-    fn end(&mut self, _last: &Last<'_>) -> Verdict {
-        Ok(())
-    }
-}
-
-/// The world at the end of a run.
-#[derive(Clone, Debug)]
-pub struct Last<'a> {
-    /// Its configuration.
-    pub config: &'a PlatformConfig,
-    /// The cluster that everything signed names.
-    pub cluster: [u8; 16],
-    /// Every version of every set record.
-    pub history: &'a [SetRecord],
-    /// Messages in the queues, in the order of `QueueName::ALL`: visible and leased.
-    pub queued: [u64; 8],
-    /// Sets that take tasks, per operation.
-    pub ready: [u32; 4],
-    /// Answers that are stored.
-    pub stored: u64,
-}
 
 /// The first violation of an invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -166,9 +64,6 @@ pub(crate) struct Checker {
     pub(crate) coverage: Coverage,
     packet_rate: PacketRate,
 }
-
-/// Computes the correct outcome of an expression, with code that is independent of the platform.
-pub type Oracle = fn(&str) -> tally_model::Outcome;
 
 impl Checker {
     pub(crate) fn new(config: &PlatformConfig, oracle: Oracle) -> Self {

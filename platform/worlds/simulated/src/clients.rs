@@ -1,15 +1,14 @@
 //! Clients: they send requests when due, repeat them under the same key when a connection fails, and receive answers on a
 //! stream.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
-use tally_model::{AnswerMessage, Instant, RequestId};
 use tally_roles::gateway::{CallId, GatewayEvent, Submission};
 
-use crate::timeline::{Missing, Request, Shot, Shots, Sight, Timeline};
+use crate::state::clients::{Clients, Group, Open, Purpose};
+use crate::timeline::{Missing, Request, Shot, Timeline};
 use crate::world::World;
+use crate::world_event::ClientEvent;
 use crate::world_event::{ClientCall, WorldEvent};
 
 /// Attempts of one request (as the generator of real runs).
@@ -21,127 +20,6 @@ const PAUSE: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 /// How often outstanding answers are asked for once something was lost.
 pub(crate) const REREAD: Duration = Duration::from_secs(1);
-
-/// What happens to clients.
-#[derive(Debug)]
-pub(crate) enum ClientEvent {
-    /// The next request with a due time is due.
-    Due,
-    /// The think time of a user of this group is over.
-    Thought(usize),
-    /// A request is tried again.
-    Retry(u64),
-    /// A connection failed; whether the platform was reached.
-    Reset(CallId, bool),
-    /// An answer arrives on the stream.
-    Answer(Arc<AnswerMessage>),
-    /// Outstanding answers are asked for.
-    Reread,
-    /// Requests whose acceptance is unknown are sent again under their keys.
-    Resolve,
-}
-
-/// Why the gateway was asked.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Purpose {
-    Submit,
-    Reread,
-    Sample,
-}
-
-pub(crate) struct Group {
-    pub(crate) think: Duration,
-    pub(crate) requests: Shots,
-}
-
-pub(crate) struct Open {
-    pub(crate) request: Request,
-    pub(crate) work_key: u64,
-    /// The group of users that it belongs to.
-    pub(crate) group: Option<usize>,
-    pub(crate) reached: bool,
-}
-
-/// All clients of a run.
-pub(crate) struct Clients {
-    origin: Instant,
-    tag: String,
-    patience: Duration,
-    closed_end: Instant,
-    shots: Shots,
-    next: Option<Shot>,
-    /// A user had no further request to send.
-    pub(crate) ran_dry: bool,
-    pub(crate) groups: Vec<Group>,
-    pub(crate) open: BTreeMap<u64, Open>,
-    pub(crate) by_id: BTreeMap<RequestId, u64>,
-    /// Answers whose id belongs to no known request yet, with the time at which they came.
-    pub(crate) early: BTreeMap<RequestId, Vec<(Instant, Arc<AnswerMessage>)>>,
-    pub(crate) calls: BTreeMap<CallId, (u64, Purpose)>,
-    next_call: CallId,
-    pub(crate) rereading: bool,
-    /// No new requests are sent; only those whose acceptance is unknown are repeated.
-    pub(crate) draining: bool,
-    pub(crate) finished: Vec<Request>,
-    pub(crate) sights: Vec<Sight>,
-}
-
-impl std::fmt::Debug for Clients {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Clients")
-            .field("open", &self.open.len())
-            .finish_non_exhaustive()
-    }
-}
-
-impl Default for Clients {
-    fn default() -> Self {
-        Self {
-            origin: Instant::ZERO,
-            tag: String::new(),
-            patience: Duration::ZERO,
-            closed_end: Instant::ZERO,
-            shots: Box::new(std::iter::empty()),
-            next: None,
-            ran_dry: false,
-            groups: Vec::new(),
-            open: BTreeMap::new(),
-            by_id: BTreeMap::new(),
-            early: BTreeMap::new(),
-            calls: BTreeMap::new(),
-            next_call: 1,
-            rereading: false,
-            draining: false,
-            finished: Vec::new(),
-            sights: Vec::new(),
-        }
-    }
-}
-
-impl Clients {
-    /// Requests that were begun and are not over.
-    pub(crate) fn open(&self) -> usize {
-        self.open.len()
-    }
-
-    /// Whether requests with due times are still to come.
-    pub(crate) const fn has_more(&self) -> bool {
-        self.next.is_some()
-    }
-
-    /// Takes all open requests in their current state.
-    pub(crate) fn take_open(&mut self) -> Vec<Request> {
-        let left = std::mem::take(&mut self.open).into_values();
-        left.map(|open| open.request).collect()
-    }
-
-    pub(crate) fn call(&mut self, n: u64, purpose: Purpose) -> CallId {
-        let call = self.next_call;
-        self.next_call += 1;
-        self.calls.insert(call, (n, purpose));
-        call
-    }
-}
 
 impl World {
     /// Begins a timeline now.
@@ -275,7 +153,7 @@ impl World {
     }
 
     pub(crate) fn client_call(&mut self, n: u64, event: GatewayEvent) {
-        let at = self.now + self.costs.door;
+        let at = self.now + self.costs.client_hop;
         self.agenda
             .push(at, WorldEvent::ClientCall(ClientCall { n, event }));
     }
@@ -288,7 +166,7 @@ impl World {
             _ => return,
         };
         if !self.control.up {
-            self.client_in(self.costs.door, ClientEvent::Reset(call, false));
+            self.client_in(self.costs.client_hop, ClientEvent::Reset(call, false));
             return;
         }
         if self.control.paused {
@@ -302,7 +180,11 @@ impl World {
 
     /// Connections to a control plane that died break; those to a paused one time out.
     pub(crate) fn break_connections(&mut self, gone: bool) {
-        let after = if gone { self.costs.door } else { ATTEMPT_TIMEOUT };
+        let after = if gone {
+            self.costs.client_hop
+        } else {
+            ATTEMPT_TIMEOUT
+        };
         let calls: Vec<CallId> = self.control.calls.keys().copied().collect();
         for call in calls {
             self.client_in(after, ClientEvent::Reset(call, true));

@@ -12,7 +12,7 @@ pub struct Costs {
     /// One way of a packet between two processes of the platform (gRPC over loopback, both wake-ups included).
     pub hop: Duration,
     /// One way between a client and the gateway (HTTP over loopback).
-    pub door: Duration,
+    pub client_hop: Duration,
     /// A question to queue or store that needs no disk.
     pub local: Duration,
     /// One durable commit. Writes that wait while one runs share the next (group commit), so this is no bound on their rate.
@@ -44,6 +44,9 @@ pub struct Machine {
     pub event: Duration,
     /// The start of a pod, before the [time](Costs::pod_start) that it waits.
     pub pod_start: Duration,
+    /// The threads that do this work for all pods: those of kubelet, container runtime and API server. They take as much from the
+    /// working pods for one start as for many, only for a shorter time.
+    pub starters: u32,
     /// Pods that start at the same time; further ones wait.
     pub starting: usize,
 }
@@ -53,9 +56,10 @@ impl Machine {
     pub const fn new(processors: u32) -> Self {
         Self {
             processors,
-            // Both are fitted to `burst` on two cores (docs/benchmarks.md).
-            event: Duration::from_micros(480),
-            pod_start: Duration::from_millis(720),
+            // These three are fitted to `burst` on two cores (docs/benchmarks.md).
+            event: Duration::from_micros(370),
+            pod_start: Duration::from_millis(800),
+            starters: 9,
             // As in platform/io/kubernetes/src/cluster.rs.
             starting: 6,
         }
@@ -66,7 +70,7 @@ impl Default for Costs {
     fn default() -> Self {
         Self {
             hop: Duration::from_micros(150),
-            door: Duration::from_micros(200),
+            client_hop: Duration::from_micros(200),
             local: Duration::from_micros(30),
             commit: Duration::from_micros(1_200),
             linger: Duration::from_millis(3),

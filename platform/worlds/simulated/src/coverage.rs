@@ -6,7 +6,7 @@ use tally_consensus::{Body, pbft};
 use tally_model::{MemberRole, Observation, Protocol, SetRecord, SetState, Step};
 use tally_roles::packet::Packet;
 
-use crate::checker::Sent;
+use crate::invariant::Sent;
 use crate::timeline::Request;
 
 /// Something that has to happen in some runs.

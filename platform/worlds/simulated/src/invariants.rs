@@ -24,7 +24,7 @@ use tally_consensus::{Body, Message};
 use tally_model::{Epoch, PlatformConfig, Protocol, SetId};
 use tally_roles::packet::Packet;
 
-use crate::checker::{Invariant, Oracle, Sent};
+use crate::invariant::{Invariant, Oracle, Sent};
 
 /// Those that apply to a platform.
 pub(crate) fn all(config: &PlatformConfig, oracle: Oracle) -> Vec<Box<dyn Invariant>> {

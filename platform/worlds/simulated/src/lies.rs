@@ -7,6 +7,7 @@ use tally_roles::packet::Packet;
 use tally_substrate::PodIndex;
 
 use crate::coverage::Sometimes;
+use crate::pods::Lying;
 use crate::pods::{PodEvent, PodMachine};
 use crate::world::World;
 
@@ -27,13 +28,6 @@ const fn counts_as(lie: Lie) -> Sometimes {
         Lie::Giant => Sometimes::LieGiant,
         Lie::Tamper => Sometimes::LieTamper,
     }
-}
-
-/// A pod that lies.
-#[derive(Debug)]
-pub(crate) struct Lying {
-    pub(crate) liar: Liar,
-    pub(crate) twin: Option<PodMachine>,
 }
 
 impl World {

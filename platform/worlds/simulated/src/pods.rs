@@ -4,12 +4,11 @@ use std::time::Duration;
 
 use tally_consensus::{Effort, Keys, Unsupported};
 use tally_model::{Instant, Machine, NodeId, Observation, Operation, PlatformConfig, SetId, Suite, TaskId};
-use tally_roles::lies::{Count, Lie};
+use tally_roles::lies::{Count, Liar, Lie};
 use tally_roles::packet::Packet;
 use tally_roles::replica::{ReplicaCommand, ReplicaEvent, ReplicaRole};
 use tally_roles::worker::{WorkerCommand, WorkerEvent, WorkerRole};
 
-use crate::lies::Lying;
 use crate::world_event::WorldEvent;
 
 /// A command of a pod.
@@ -288,4 +287,11 @@ impl Places {
             NodeId::Control => {}
         }
     }
+}
+
+/// A pod that lies.
+#[derive(Debug)]
+pub(crate) struct Lying {
+    pub(crate) liar: Liar,
+    pub(crate) twin: Option<PodMachine>,
 }

@@ -10,13 +10,13 @@ use tally_model::{Instant, nanos};
 
 /// Parts of a nanosecond in which processor time is counted; in 64 bits they last for 200 days.
 const PARTS: u64 = 1_024;
-/// Roles request 100m of a processor and workers 10m (deploy/base), and the kernel shares by that.
+/// The weight of a normal thread over a light one: roles request 100 millicores and workers 10 (deploy/base).
 const WEIGHT: u128 = 10;
 
 /// The job queue of a thread.
 #[derive(Debug)]
-struct Line<J> {
-    /// The end of the first job, as a value of [`Processors::given`].
+struct JobQueue<J> {
+    /// The end of the first job, as a value of [`Processors::virtual_time`].
     end: u64,
     /// Jobs with the processor time that they need.
     jobs: VecDeque<(u64, J)>,
@@ -28,9 +28,9 @@ pub(crate) struct Processors<T, J> {
     count: u32,
     now: Instant,
     /// The virtual clocks: the processor time of a thread that has run since the beginning, for normal and for light threads.
-    given: [u64; 2],
+    virtual_time: [u64; 2],
     light: fn(T) -> bool,
-    lines: BTreeMap<T, Line<J>>,
+    queues: BTreeMap<T, JobQueue<J>>,
     /// The ends of all first jobs.
     ends: [BTreeSet<(u64, T)>; 2],
     /// Threads that spin until a point in time, however little processor time they get.
@@ -43,9 +43,9 @@ impl<T: Copy + Ord, J> Processors<T, J> {
         Self {
             count: count.max(1),
             now: Instant::ZERO,
-            given: [0; 2],
+            virtual_time: [0; 2],
             light: |_| false,
-            lines: BTreeMap::new(),
+            queues: BTreeMap::new(),
             ends: Default::default(),
             spinning: BTreeSet::new(),
         }
@@ -78,49 +78,49 @@ impl<T: Copy + Ord, J> Processors<T, J> {
         }
     }
 
-    fn pass(&mut self, now: Instant) {
+    fn advance_to(&mut self, now: Instant) {
         let passed = u128::from(nanos(now.since(self.now))) * u128::from(PARTS);
         for (class, (part, whole)) in self.shares().into_iter().enumerate() {
-            self.given[class] += (passed * part / whole) as u64;
+            self.virtual_time[class] += (passed * part / whole) as u64;
         }
         self.now = now;
     }
 
     /// Appends a job that needs `takes` of processor time to a thread's queue.
     pub(crate) fn add(&mut self, now: Instant, thread: T, takes: Duration, job: J) {
-        self.pass(now);
+        self.advance_to(now);
         let takes = nanos(takes).saturating_mul(PARTS);
-        if let Some(line) = self.lines.get_mut(&thread) {
-            line.jobs.push_back((takes, job));
+        if let Some(queue) = self.queues.get_mut(&thread) {
+            queue.jobs.push_back((takes, job));
             return;
         }
-        let end = self.given[self.class(thread)].saturating_add(takes);
+        let end = self.virtual_time[self.class(thread)].saturating_add(takes);
         let jobs = VecDeque::from([(takes, job)]);
-        self.lines.insert(thread, Line { end, jobs });
+        self.queues.insert(thread, JobQueue { end, jobs });
         self.ends[self.class(thread)].insert((end, thread));
     }
 
     /// Puts a job at the front of a thread's queue.
     pub(crate) fn interject(&mut self, now: Instant, thread: T, takes: Duration, job: J) {
-        let Some(mut line) = self.leave(now, thread) else {
+        let Some(mut queue) = self.leave(now, thread) else {
             self.add(now, thread, takes, job);
             return;
         };
-        if let Some((left, _)) = line.jobs.front_mut() {
-            *left = line.end.saturating_sub(self.given[self.class(thread)]);
+        if let Some((left, _)) = queue.jobs.front_mut() {
+            *left = queue.end.saturating_sub(self.virtual_time[self.class(thread)]);
         }
         let takes = nanos(takes).saturating_mul(PARTS);
-        line.jobs.push_front((takes, job));
-        line.end = self.given[self.class(thread)].saturating_add(takes);
-        self.ends[self.class(thread)].insert((line.end, thread));
-        self.lines.insert(thread, line);
+        queue.jobs.push_front((takes, job));
+        queue.end = self.virtual_time[self.class(thread)].saturating_add(takes);
+        self.ends[self.class(thread)].insert((queue.end, thread));
+        self.queues.insert(thread, queue);
     }
 
-    fn leave(&mut self, now: Instant, thread: T) -> Option<Line<J>> {
-        self.pass(now);
-        let line = self.lines.remove(&thread)?;
-        self.ends[self.class(thread)].remove(&(line.end, thread));
-        Some(line)
+    fn leave(&mut self, now: Instant, thread: T) -> Option<JobQueue<J>> {
+        self.advance_to(now);
+        let queue = self.queues.remove(&thread)?;
+        self.ends[self.class(thread)].remove(&(queue.end, thread));
+        Some(queue)
     }
 
     /// Removes a thread and all its jobs.
@@ -131,7 +131,7 @@ impl<T: Copy + Ord, J> Processors<T, J> {
 
     /// A thread computes from now on until it [ends](Self::end), without a job.
     pub(crate) fn spin(&mut self, now: Instant, thread: T) {
-        self.pass(now);
+        self.advance_to(now);
         self.spinning.insert(thread);
     }
 
@@ -143,7 +143,7 @@ impl<T: Copy + Ord, J> Processors<T, J> {
             .enumerate()
             .filter_map(|(class, (part, whole))| {
                 let (end, _) = self.ends[class].first()?;
-                let left = u128::from(end.saturating_sub(self.given[class])) * whole;
+                let left = u128::from(end.saturating_sub(self.virtual_time[class])) * whole;
                 Some(left.div_ceil(part * u128::from(PARTS)))
             });
         Some(self.now + Duration::from_nanos(each.min()? as u64))
@@ -151,15 +151,16 @@ impl<T: Copy + Ord, J> Processors<T, J> {
 
     /// Takes a job that is done, and begins the next of its thread.
     pub(crate) fn take(&mut self, now: Instant) -> Option<J> {
-        self.pass(now);
-        let mut classes = self.ends.iter().zip(self.given);
-        let (_, thread) = *classes.find_map(|(ends, given)| ends.first().filter(|(end, _)| *end <= given))?;
-        let mut line = self.leave(now, thread)?;
-        let done = line.jobs.pop_front();
-        if let Some((takes, _)) = line.jobs.front() {
-            line.end = self.given[self.class(thread)].saturating_add(*takes);
-            self.ends[self.class(thread)].insert((line.end, thread));
-            self.lines.insert(thread, line);
+        self.advance_to(now);
+        let mut classes = self.ends.iter().zip(self.virtual_time);
+        let (_, thread) =
+            *classes.find_map(|(ends, virtual_time)| ends.first().filter(|(end, _)| *end <= virtual_time))?;
+        let mut queue = self.leave(now, thread)?;
+        let done = queue.jobs.pop_front();
+        if let Some((takes, _)) = queue.jobs.front() {
+            queue.end = self.virtual_time[self.class(thread)].saturating_add(*takes);
+            self.ends[self.class(thread)].insert((queue.end, thread));
+            self.queues.insert(thread, queue);
         }
         done.map(|(_, job)| job)
     }

@@ -2,48 +2,14 @@
 
 use std::time::Duration;
 
-use tally_model::{Instant, QueueName};
+use tally_model::QueueName;
 use tally_roles::port::PortEvent;
 
 use crate::coverage::Sometimes;
 use crate::ports::wrap;
+use crate::state::receivers::Waiter;
 use crate::world::World;
-use crate::world_event::{Life, Role, Station, WorldEvent};
-
-/// A receive that waits for messages.
-#[derive(Clone, Copy, Debug)]
-struct Waiter {
-    life: Life,
-    role: Role,
-    limit: usize,
-    until: Instant,
-}
-
-/// The waiting receives of each queue.
-#[derive(Debug, Default)]
-pub(crate) struct Receivers {
-    waiters: [Vec<Waiter>; QueueName::ALL.len()],
-    /// Whether a delivery is scheduled already.
-    noted: [bool; QueueName::ALL.len()],
-    armed: [Option<Instant>; QueueName::ALL.len()],
-}
-
-impl Receivers {
-    /// Whether this wake-up of the queue is the current one; it counts once.
-    pub(crate) fn disarm(&mut self, queue: QueueName, now: Instant) -> bool {
-        let armed = &mut self.armed[queue.index()];
-        let counts = *armed == Some(now);
-        if counts {
-            *armed = None;
-        }
-        counts
-    }
-
-    /// Drops all waiting receives.
-    pub(crate) fn clear(&mut self) {
-        self.waiters.iter_mut().for_each(Vec::clear);
-    }
-}
+use crate::world_event::{Role, Station, WorldEvent};
 
 impl World {
     pub(crate) fn receive(&mut self, role: Role, queue: QueueName, limit: usize, wait: Duration) {

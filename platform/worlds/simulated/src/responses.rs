@@ -5,9 +5,11 @@ use std::sync::Arc;
 use tally_model::{AnswerMessage, RequestId};
 use tally_roles::gateway::{CallId, GatewayEvent, Response};
 
-use crate::clients::{ClientEvent, Purpose, REREAD};
+use crate::clients::REREAD;
+use crate::state::clients::Purpose;
 use crate::timeline::{Missing, Sight};
 use crate::world::World;
+use crate::world_event::ClientEvent;
 
 impl World {
     /// A response of the gateway arrives.

@@ -2,69 +2,17 @@
 //!
 //! Only in a world with [`Costs::machine`](crate::Costs::machine); everywhere else state machines take no time.
 
-use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use tally_model::Instant;
 use tally_substrate::PodIndex;
 
-use crate::costs::Machine;
 use crate::pods::{PodEvent, PodRequest};
-use crate::processors::Processors;
+use crate::state::machine::{Job, Thread};
 use crate::world::World;
-use crate::world_event::{Role, RoleEvent, Station, WorldEvent};
+use crate::world_event::{Station, WorldEvent};
 
-/// A thread that uses the processors.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Thread {
-    /// A role of the control plane, including the work of queue and store for it.
-    Role(Role),
-    /// The work of starting a pod.
-    Start(PodIndex),
-    /// The state machine of a pod.
-    Pod(PodIndex),
-    /// A task that burns processor time in a pod.
-    Spin(PodIndex),
-}
-
-/// What happens when a thread finishes a job.
-#[derive(Debug)]
-pub(crate) enum Job {
-    /// A role gets an event.
-    Tell(RoleEvent),
-    /// A role is woken.
-    Wake(Role),
-    /// A pod gets an event.
-    Turn(PodIndex, PodEvent),
-    /// A pod has signed its messages; the flag is set for the twin machine of a liar.
-    Say(PodIndex, Vec<PodRequest>, bool),
-    /// A pod was started, and comes up.
-    Start(PodIndex),
-}
-
-/// The machine, if there is one.
-#[derive(Debug)]
-pub(crate) struct Shared {
-    pub(crate) costs: Machine,
-    processors: Processors<Thread, Job>,
-    armed: Option<Instant>,
-    /// Pods that are starting, and those that wait to start.
-    starting: BTreeSet<PodIndex>,
-    waiting: VecDeque<PodIndex>,
-}
-
-impl Shared {
-    pub(crate) fn new(costs: Machine) -> Self {
-        Self {
-            costs,
-            processors: Processors::new(costs.processors)
-                .with_light(|thread| matches!(thread, Thread::Pod(_) | Thread::Spin(_))),
-            armed: None,
-            starting: BTreeSet::new(),
-            waiting: VecDeque::new(),
-        }
-    }
-}
+/// The steps of a start. Pods that start together take turns, step by step.
+const STEPS: u32 = 8;
 
 impl World {
     /// Lets a thread do a job that takes as long as an event.
@@ -94,25 +42,43 @@ impl World {
 
     /// Removes the threads and jobs of a pod that is gone.
     pub(crate) fn stops_computing(&mut self, pod: PodIndex) {
-        self.threads_end([Thread::Start(pod), Thread::Pod(pod), Thread::Spin(pod)]);
+        self.threads_end([Thread::Pod(pod), Thread::Spin(pod)]);
         self.started(pod);
     }
 
     fn start_next(&mut self) {
-        let Some(shared) = &mut self.shared else { return };
-        let Machine {
-            pod_start, starting, ..
-        } = shared.costs;
-        while shared.starting.len() < starting.max(1)
+        while let Some(shared) = &mut self.shared
+            && shared.starting.len() < shared.costs.starting.max(1)
             && let Some(pod) = shared.waiting.pop_front()
         {
             shared.starting.insert(pod);
-            let job = Job::Start(pod);
-            shared
-                .processors
-                .add(self.now, Thread::Start(pod), pod_start, job);
+            self.continue_start(pod, STEPS);
         }
         self.arm_processors();
+    }
+
+    /// Gives the next of `left` steps to all threads that start pods, unless the pod is gone.
+    fn continue_start(&mut self, pod: PodIndex, left: u32) {
+        let Some(shared) = self
+            .shared
+            .as_mut()
+            .filter(|shared| shared.starting.contains(&pod))
+        else {
+            return;
+        };
+        let starters = shared.costs.starters.max(1);
+        let takes = shared.costs.pod_start / (starters * STEPS);
+        for number in 0..starters {
+            // All have equal work and equal shares, so they end together.
+            let job = if number == 0 {
+                Job::Start(pod, left - 1)
+            } else {
+                Job::Nothing
+            };
+            shared
+                .processors
+                .add(self.now, Thread::Starter(number), takes, job);
+        }
     }
 
     fn comes_up(&mut self, pod: PodIndex) {
@@ -189,7 +155,9 @@ impl World {
             Job::Turn(pod, PodEvent::Wake) => self.wake_pod(pod),
             Job::Turn(pod, event) => self.turned(pod, event),
             Job::Say(pod, mut wishes, of_twin) => self.grant(pod, &mut wishes, self.now, of_twin),
-            Job::Start(pod) => self.comes_up(pod),
+            Job::Start(pod, 0) => self.comes_up(pod),
+            Job::Start(pod, left) => self.continue_start(pod, left),
+            Job::Nothing => {}
         }
     }
 }

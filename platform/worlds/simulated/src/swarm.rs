@@ -4,13 +4,14 @@
 //! A seed determines a platform, a load and a schedule of faults. In the safety phase the faults happen; then all end, and
 //! the platform has to answer every accepted request. All messages are checked against the invariants.
 
+mod case;
 mod draw;
 mod fault;
 mod run;
 mod scenario;
 mod shrink;
 
-pub use draw::Draw;
+pub use case::Draw;
 pub use fault::{Clock, Fault, FaultKind};
 pub use run::{Report, run};
 pub use shrink::shrink;

@@ -5,7 +5,7 @@ use tally_substrate::PodIndex;
 
 use crate::control::RoleRequest;
 use crate::pods::{PodEvent, PodMachine, PodRequest};
-use crate::sharing::{Job, Thread};
+use crate::state::machine::{Job, Thread};
 use crate::world::World;
 use crate::world_event::{Role, RoleEvent, Station, WorldEvent};
 
@@ -111,14 +111,14 @@ impl World {
                 RoleRequest::Observe(observation) => self.observe(observation),
                 RoleRequest::Respond(call, response) => {
                     if self.control.calls.remove(&call).is_some() {
-                        let at = self.now + self.costs.door;
+                        let at = self.now + self.costs.client_hop;
                         self.agenda.push(at, WorldEvent::Reply(call, response));
                     }
                 }
                 RoleRequest::Publish(answer) => {
-                    let event = crate::clients::ClientEvent::Answer(answer);
+                    let event = crate::world_event::ClientEvent::Answer(answer);
                     self.agenda
-                        .push(self.now + self.costs.door, WorldEvent::Client(event));
+                        .push(self.now + self.costs.client_hop, WorldEvent::Client(event));
                 }
                 RoleRequest::Route(node, address) => self.route(node, address.as_deref()),
                 RoleRequest::Send(to, packet) => self.send_outward(to, packet),

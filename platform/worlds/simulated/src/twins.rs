@@ -19,7 +19,8 @@ use tally_model::{
 use tally_roles::packet::Packet;
 use tally_substrate::PodIndex;
 
-use crate::checker::{Checker, Oracle, Violation};
+use crate::checker::{Checker, Violation};
+use crate::invariant::Oracle;
 
 /// The number of distinct rounds: 16 splits times 4 numbers of timeouts.
 pub const ROUNDS: u64 = 64;
@@ -120,7 +121,7 @@ fn keys(node: NodeId) -> Keys {
     Keys::simulated([seed; 32])
 }
 
-fn seat(node: NodeId) -> MemberIdentity {
+fn identity(node: NodeId) -> MemberIdentity {
     MemberIdentity {
         cluster: CLUSTER,
         node,
@@ -153,12 +154,12 @@ fn record() -> SetRecord {
 impl Scene {
     fn new(oracle: Oracle) -> Result<Self, Unsupported> {
         let machines: Result<Vec<_>, _> = (0..MACHINES)
-            .map(|machine| replica(seat(place(machine))))
+            .map(|machine| replica(identity(place(machine))))
             .collect();
         let mut scene = Self {
             now: Instant::from_nanos(1_000_000_000),
             machines: machines?,
-            client: client(seat(NodeId::Worker(SET)))?,
+            client: client(identity(NodeId::Worker(SET)))?,
             groups: [false; MACHINES],
             line: VecDeque::new(),
             certified: BTreeMap::new(),

@@ -7,35 +7,15 @@
 //!
 //! [`Costs::linger`]: crate::Costs::linger
 
-use std::collections::BTreeMap;
-
 use tally_model::{Entry, Instant, Precondition, QueueName};
 use tally_roles::port::{PortEvent, Token};
 use tally_substrate::MessageId;
 
 use crate::coverage::Sometimes;
 use crate::ports::wrap;
+use crate::state::unwritten::Sent;
 use crate::world::World;
 use crate::world_event::{Role, WorldEvent};
-
-/// One send that is on its way to the disk.
-#[derive(Debug)]
-struct Sent {
-    /// The role to notify when it is durable; none if the sender saw the call fail.
-    sender: Option<(Role, Token)>,
-    messages: Vec<MessageId>,
-    /// The key and value that are written with it, if it is not only a send.
-    key: Option<(String, String)>,
-}
-
-/// Every send that is on its way to the disk.
-#[derive(Debug, Default)]
-pub(crate) struct Unwritten {
-    next: u64,
-    sends: BTreeMap<u64, Sent>,
-    /// Sends that wait to share a commit, in order.
-    riding: Vec<u64>,
-}
 
 impl World {
     /// A role sends: what it sends can be received at once. `sender` is told when it is durable.

@@ -2,7 +2,9 @@
 
 use tally_model::{Instant, NodeId, Observation, Operation, PlatformConfig, SetRecord, SetState};
 
-use crate::checker::{Last, Violation};
+use crate::checker::Violation;
+use crate::invariant::Last;
+use crate::state::totals::{Usage, Work};
 use crate::timeline::{Request, Sight, Stray};
 use crate::world::World;
 
@@ -17,26 +19,6 @@ pub struct LayerView {
     pub ready: u32,
     /// Sets that are being created or repaired.
     pub starting: u32,
-}
-
-/// What was used so far.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Usage {
-    /// Seconds that pods existed, workers and replicas together.
-    pub pod_seconds: f64,
-    /// Seconds that sets existed, by operation (workers' seconds).
-    pub set_seconds: [f64; 4],
-}
-
-/// What the simulation itself did.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Work {
-    /// Events that were passed to a machine: a role, a pod, or a model of an external service.
-    pub events: u64,
-    /// The events that went to the platform's own machines.
-    pub turns: u64,
-    /// Packets that were put on links, whether they arrive or not.
-    pub packets: u64,
 }
 
 impl World {

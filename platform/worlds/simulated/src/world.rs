@@ -11,18 +11,19 @@ use tally_model::{Instant, Observation, PlatformConfig, Scaler, SetId, SetRecord
 use tally_roles::autoscaler::Advisers;
 use tally_substrate::{Agenda, Cluster, Harms, Link, LinkConditions, PodIndex, Queues, Settings, Store};
 
-use crate::checker::{Checker, Oracle};
-use crate::clients::Clients;
+use crate::checker::Checker;
 use crate::control::{Control, RoleRequest};
 use crate::costs::Costs;
 use crate::disk::Disk;
+use crate::invariant::Oracle;
 use crate::pods::{Out, Places, PodEvent, PodLife, PodRequest};
-use crate::port_faults::{HeldLinks, PortFaults};
-use crate::receivers::Receivers;
-use crate::sharing::Shared;
+use crate::state::clients::Clients;
+use crate::state::faults::{HeldLinks, PortFaults};
+use crate::state::machine::Shared;
+use crate::state::receivers::Receivers;
+use crate::state::totals::{Usage, Work};
+use crate::state::unwritten::Unwritten;
 use crate::trace::Trace;
-use crate::unwritten::Unwritten;
-use crate::view::{Usage, Work};
 use crate::world_event::{RoleEvent, WorldEvent};
 
 /// How a world is made.

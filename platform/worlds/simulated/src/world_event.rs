@@ -1,13 +1,13 @@
 //! All events of the simulation.
 
-use tally_model::{NodeId, QueueName, TaskId};
+use std::sync::Arc;
+
+use tally_model::{AnswerMessage, NodeId, QueueName, TaskId};
 use tally_roles::gateway::{CallId, GatewayEvent, Response};
 use tally_roles::packet::Packet;
 use tally_roles::port::PortCommand;
 use tally_roles::{admin, autoscaler, fleet, scheduler};
 use tally_substrate::PodIndex;
-
-use crate::clients::ClientEvent;
 
 /// The five roles of the control plane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -152,4 +152,23 @@ pub(crate) struct ClientCall {
     /// The request it is about.
     pub(crate) n: u64,
     pub(crate) event: GatewayEvent,
+}
+
+/// What happens to clients.
+#[derive(Debug)]
+pub(crate) enum ClientEvent {
+    /// The next request with a due time is due.
+    Due,
+    /// The think time of a user of this group is over.
+    Thought(usize),
+    /// A request is tried again.
+    Retry(u64),
+    /// A connection failed; whether the platform was reached.
+    Reset(CallId, bool),
+    /// An answer arrives on the stream.
+    Answer(Arc<AnswerMessage>),
+    /// Outstanding answers are asked for.
+    Reread,
+    /// Requests whose acceptance is unknown are sent again under their keys.
+    Resolve,
 }

@@ -47,7 +47,7 @@ fn world(servers: u32, distribution: WorkDistribution, seed: u64) -> World {
     let nothing = Duration::ZERO;
     let costs = Costs {
         hop: nothing,
-        door: nothing,
+        client_hop: nothing,
         local: nothing,
         commit: nothing,
         linger: nothing,

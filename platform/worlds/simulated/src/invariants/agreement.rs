@@ -7,7 +7,7 @@ use tally_model::{Epoch, SetId};
 use tally_substrate::PodIndex;
 
 use super::of_pbft;
-use crate::checker::{Invariant, Sent, Verdict};
+use crate::invariant::{Invariant, Sent, Verdict};
 
 type Place = (SetId, Epoch, u64);
 

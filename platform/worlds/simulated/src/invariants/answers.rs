@@ -1,6 +1,6 @@
 //! Every value is correct, byte for byte, and the platform gives up no request, whatever dies.
 
-use crate::checker::{Invariant, Oracle, Verdict};
+use crate::invariant::{Invariant, Oracle, Verdict};
 use crate::timeline::Request;
 
 /// Compares answers with an evaluator that shares no code with the platform.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use tally_model::{NodeId, Observation, PlatformConfig, SetId, SetRecord, SetState, Step, TaskId};
 use tally_roles::packet::Packet;
 
-use crate::checker::{Invariant, Sent, Verdict};
+use crate::invariant::{Invariant, Sent, Verdict};
 
 /// The counted sets and tasks.
 #[derive(Debug)]

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tally_consensus::{Verifier, hexadecimal};
 use tally_model::AnswerMessage;
 
-use crate::checker::{Invariant, Last, Verdict};
+use crate::invariant::{Invariant, Last, Verdict};
 use crate::timeline::Request;
 
 /// Answers, verified at the end, when every record is known.

@@ -6,7 +6,7 @@ use tally_consensus::{Digest, pbft};
 use tally_model::{Epoch, SetId};
 
 use super::of_pbft;
-use crate::checker::{Invariant, Sent, Verdict};
+use crate::invariant::{Invariant, Sent, Verdict};
 
 /// The digest of a CHECKPOINT covers the client table and everything executed before it.
 #[derive(Debug, Default)]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use tally_model::{Epoch, NodeId, SetId, SetRecord};
 
-use crate::checker::{Invariant, Verdict};
+use crate::invariant::{Invariant, Verdict};
 
 /// Who is a member: place, incarnation, key.
 type Members = Vec<(NodeId, u32, String)>;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use tally_model::{NodeId, SetId, SetRecord};
 use tally_roles::fleet::lock_holder;
 
-use crate::checker::{Invariant, Verdict};
+use crate::invariant::{Invariant, Verdict};
 
 /// The holder of each set's lock.
 #[derive(Debug, Default)]

@@ -2,7 +2,7 @@
 
 use tally_model::QueueName;
 
-use crate::checker::{Invariant, Last, Verdict};
+use crate::invariant::{Invariant, Last, Verdict};
 use crate::timeline::Request;
 
 /// Requests that were accepted and ended without an answer.

@@ -7,7 +7,7 @@ use tally_model::Epoch;
 use tally_substrate::PodIndex;
 
 use super::of_pbft;
-use crate::checker::{Invariant, Sent, Verdict};
+use crate::invariant::{Invariant, Sent, Verdict};
 
 /// The highest view in which a member took part, and the highest it asked for.
 #[derive(Debug, Default)]

@@ -6,7 +6,7 @@ use tally_consensus::{Body, pbft};
 use tally_model::{Epoch, Outcome, SetId};
 
 use super::of_set;
-use crate::checker::{Invariant, Sent, Verdict};
+use crate::invariant::{Invariant, Sent, Verdict};
 
 /// Set, epoch, slot, timestamp: a new worker comes with a new epoch.
 type Request = (SetId, Epoch, u8, u64);

@@ -7,7 +7,7 @@ use tally_model::{Epoch, SetId};
 use tally_substrate::PodIndex;
 
 use super::of_set;
-use crate::checker::{Invariant, Sent, Verdict};
+use crate::invariant::{Invariant, Sent, Verdict};
 
 /// Kind of statement, epoch, view and place.
 type Place = (u8, Epoch, u32, u64);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use tally_model::{Observation, Outcome, RequestId, Step};
 
-use crate::checker::{Invariant, Verdict};
+use crate::invariant::{Invariant, Verdict};
 use crate::timeline::{Request, Sight};
 
 /// The first id and outcome seen for each request.

@@ -1,6 +1,6 @@
 //! A refused request never gets an outcome.
 
-use crate::checker::{Invariant, Last, Verdict};
+use crate::invariant::{Invariant, Last, Verdict};
 use crate::timeline::{Missing, Request};
 
 /// Every stored answer belongs to a request that was accepted, or may have been.

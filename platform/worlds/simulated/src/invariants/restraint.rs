@@ -1,6 +1,6 @@
 //! Messages do not cause ever more messages: a member that floods the others must not make them flood each other.
 
-use crate::checker::{Invariant, Sent, Verdict};
+use crate::invariant::{Invariant, Sent, Verdict};
 
 /// The most packets of correct members and the control plane within one second. The busiest second of a swarm (see `tally
 /// sim --seeds 1000 --protocols pbft`) has less than half as many, and an endless exchange exceeds any limit.

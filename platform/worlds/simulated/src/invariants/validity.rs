@@ -6,7 +6,7 @@ use tally_consensus::{Body, pbft};
 use tally_model::SetId;
 
 use super::of_set;
-use crate::checker::{Invariant, Sent, Verdict};
+use crate::invariant::{Invariant, Sent, Verdict};
 
 /// What workers asked for: set, slot, timestamp.
 #[derive(Debug, Default)]

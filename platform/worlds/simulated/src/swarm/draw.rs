@@ -11,32 +11,15 @@ use tally_model::{
 use tally_roles::lies::Lie;
 use tally_substrate::LinkConditions;
 
+use super::case::{Draw, SAFETY, chance};
 use super::fault::{Clock, Fault, FaultKind};
 use super::scenario;
-use crate::port_faults::PortFaults;
+use crate::state::faults::PortFaults;
 
 /// Salt that derives a separate random stream from a seed.
 const APART: u64 = 0xc10c_1e55;
 /// Salt of the random stream that chooses the dispatch mode.
 const DISPATCH: u64 = 0xd159_a7c4;
-/// Length of the safety phase.
-pub(super) const SAFETY: Duration = Duration::from_secs(6);
-
-/// The platform, load and faults of one seed.
-#[derive(Clone, Debug)]
-pub struct Draw {
-    /// The seed.
-    pub seed: u64,
-    /// The platform.
-    pub config: PlatformConfig,
-    /// Requests, and the time between two.
-    pub requests: u64,
-    /// See `requests`.
-    pub every: Duration,
-    /// The faults, ordered by time.
-    pub faults: Vec<Fault>,
-}
-
 impl Draw {
     /// Draws everything from `seed`, for one of `protocols`.
     pub fn new(seed: u64, protocols: &[Protocol]) -> Self {
@@ -132,15 +115,6 @@ impl Draw {
             self.faults.push(Fault { at, lasts, what });
         }
     }
-
-    /// Whether store and queue are one: in three of four seeds.
-    pub const fn joint(&self) -> bool {
-        !self.seed.is_multiple_of(4)
-    }
-}
-
-pub(super) fn chance(rng: &mut ChaCha8Rng, percent: u32) -> bool {
-    rng.random_range(0..100) < percent
 }
 
 fn config(seed: u64, protocol: Protocol, rng: &mut ChaCha8Rng) -> PlatformConfig {

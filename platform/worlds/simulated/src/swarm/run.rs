@@ -7,12 +7,13 @@ use rand_chacha::ChaCha8Rng;
 use tally_consensus::SharedProofs;
 use tally_model::Instant;
 
-use super::draw::Draw;
+use super::case::Draw;
 use super::fault::Undo;
-use crate::checker::{Oracle, Violation};
+use crate::checker::Violation;
 use crate::coverage::Coverage;
+use crate::invariant::Oracle;
+use crate::state::totals::Work;
 use crate::timeline::{Shot, Stray, Timeline};
-use crate::view::Work;
 use crate::world::{Options, World};
 
 /// How long a platform may take to come up.

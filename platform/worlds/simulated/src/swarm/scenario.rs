@@ -6,9 +6,9 @@ use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 use tally_model::{Protocol, Work, WorkDistribution, WorkKind};
 
-use super::draw::{Draw, SAFETY, chance};
+use super::case::{Draw, SAFETY, chance};
 use super::fault::{Clock, Fault, FaultKind};
-use crate::port_faults::PortFaults;
+use crate::state::faults::PortFaults;
 
 /// The percentage of seeds that get each scenario.
 const OFTEN: u32 = 15;

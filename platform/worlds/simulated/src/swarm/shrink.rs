@@ -1,9 +1,9 @@
 //! Reduces a failing schedule: leaves out everything without which it still fails (delta debugging, Zeller and Hildebrandt,
 //! IEEE TSE 2002).
 
-use super::draw::Draw;
+use super::case::Draw;
 use super::run::run;
-use crate::checker::Oracle;
+use crate::invariant::Oracle;
 
 /// Runs at most; each takes a fraction of a second.
 const RUNS: usize = 400;

@@ -1,0 +1,38 @@
+//! What a seed stands for: a platform, a load and faults.
+
+use std::time::Duration;
+
+use rand::RngExt as _;
+use rand_chacha::ChaCha8Rng;
+use tally_model::PlatformConfig;
+
+use super::fault::Fault;
+
+/// Length of the safety phase.
+pub(super) const SAFETY: Duration = Duration::from_secs(6);
+
+/// The platform, load and faults of one seed.
+#[derive(Clone, Debug)]
+pub struct Draw {
+    /// The seed.
+    pub seed: u64,
+    /// The platform.
+    pub config: PlatformConfig,
+    /// Requests, and the time between two.
+    pub requests: u64,
+    /// See `requests`.
+    pub every: Duration,
+    /// The faults, ordered by time.
+    pub faults: Vec<Fault>,
+}
+
+impl Draw {
+    /// Whether store and queue are one: in three of four seeds.
+    pub const fn joint(&self) -> bool {
+        !self.seed.is_multiple_of(4)
+    }
+}
+
+pub(super) fn chance(rng: &mut ChaCha8Rng, percent: u32) -> bool {
+    rng.random_range(0..100) < percent
+}
