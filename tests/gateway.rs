@@ -15,7 +15,7 @@ use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use door::GatewayHandle;
+use door::GatewayClient;
 use killing::{Killer, Prey};
 use program::{Sandbox, send, turn};
 use rustix::process::Signal;
@@ -35,7 +35,7 @@ fn up() -> Sandbox {
 fn an_idempotency_key_names_one_request() {
     let _turn = turn();
     let sandbox = up();
-    let door = GatewayHandle::of(&sandbox);
+    let door = GatewayClient::of(&sandbox);
     let first = door.submit("one", "(1+2)*3");
     assert_eq!(first.status, 202, "{}", first.text());
     let id = first.json()["id"].as_str().unwrap().to_owned();
@@ -60,7 +60,7 @@ fn an_idempotency_key_names_one_request() {
 fn accepted_requests_outlive_every_process() {
     let _turn = turn();
     let sandbox = up();
-    let door = GatewayHandle::of(&sandbox);
+    let door = GatewayClient::of(&sandbox);
     let accept = |round: u32| -> Vec<(String, u32)> {
         let one = |n: u32| {
             let reply = door.submit(&format!("{round}-{n}"), &format!("{n}+{round}"));
@@ -92,7 +92,7 @@ fn accepted_requests_outlive_every_process() {
     sandbox
         .tally(&["up", "--protocol", "none", "--wait", "100"])
         .expect(0);
-    let door = GatewayHandle::of(&sandbox);
+    let door = GatewayClient::of(&sandbox);
     for ((id, _), answer) in answered.iter().zip(&before) {
         assert_eq!(door.answer(id), *answer, "an answer changed");
     }
@@ -109,7 +109,7 @@ fn accepted_requests_outlive_every_process() {
 fn a_dead_platform_is_taken_over_by_its_own_kind_alone() {
     let _turn = turn();
     let sandbox = up();
-    let door = GatewayHandle::of(&sandbox);
+    let door = GatewayClient::of(&sandbox);
     let accepted = door.submit("before", "3*4").json();
     let id = accepted["id"].as_str().unwrap();
     assert_eq!(door.answer(id)["value"], "12");
@@ -141,7 +141,7 @@ fn a_dead_platform_is_taken_over_by_its_own_kind_alone() {
     sandbox
         .tally(&["up", "--protocol", "none", "--wait", "100"])
         .expect(0);
-    let door = GatewayHandle::of(&sandbox);
+    let door = GatewayClient::of(&sandbox);
     assert_eq!(door.answer(id)["value"], "12");
     assert_eq!(sandbox.tally(&["calc", "((3+5)*(4/2))"]).expect(0).out, "16\n");
 
@@ -162,7 +162,7 @@ fn a_dead_platform_is_taken_over_by_its_own_kind_alone() {
 fn the_events_of_one_expression_end_with_its_answer() {
     let _turn = turn();
     let sandbox = up();
-    let door = GatewayHandle::of(&sandbox);
+    let door = GatewayClient::of(&sandbox);
     for (expression, done) in [("((3+5)*(4/2))", "\"16\""), ("1/(2-2)", "error:div_by_zero")] {
         let id = door.submit(expression, expression).json()["id"]
             .as_str()
@@ -183,7 +183,7 @@ fn the_events_of_one_expression_end_with_its_answer() {
 fn bad_requests_are_refused_by_name() {
     let _turn = turn();
     let sandbox = up();
-    let door = GatewayHandle::of(&sandbox);
+    let door = GatewayClient::of(&sandbox);
     let deep = format!("{}1{}", "(".repeat(300), ")".repeat(300));
     let long = "1+".repeat(40_000);
     let expressions = [
@@ -251,7 +251,7 @@ fn bad_requests_are_refused_by_name() {
 fn operators_are_told_how_it_stands() {
     let _turn = turn();
     let sandbox = up();
-    let door = GatewayHandle::of(&sandbox);
+    let door = GatewayClient::of(&sandbox);
     for n in 0..3 {
         let id = door.submit(&format!("{n}"), "2*3").json()["id"]
             .as_str()
@@ -298,7 +298,7 @@ fn a_full_disk_for_logs_costs_no_answer() {
     sandbox
         .tally(&["up", "--protocol", "none", "--wait", "100"])
         .expect(0);
-    let door = GatewayHandle::of(&sandbox);
+    let door = GatewayClient::of(&sandbox);
     let mut killer = Killer::new(&sandbox, 6);
     for prey in [
         Prey::Member(MemberRole::Worker),

@@ -14,7 +14,7 @@ mod program;
 
 use std::time::Duration;
 
-use door::GatewayHandle;
+use door::GatewayClient;
 use killing::{Killer, Prey};
 use program::{Job, Sandbox, turn, until};
 use rand::rngs::StdRng;
@@ -174,7 +174,7 @@ fn no_request_pays_for_the_deaths_of_its_receivers() {
     sandbox
         .tally(&["up", "--protocol", "none", "--wait", "100"])
         .expect(0);
-    let door = GatewayHandle::of(&sandbox);
+    let door = GatewayClient::of(&sandbox);
     let sum = vec!["1"; 2_000].join("+");
     let accept = |n: u32| {
         let reply = door.submit(&n.to_string(), &sum);

@@ -19,7 +19,7 @@ mod door;
 #[allow(dead_code, reason = "shared with tests that use more of it")]
 mod program;
 
-use door::GatewayHandle;
+use door::GatewayClient;
 use program::{Sandbox, turn, until};
 
 /// Starts a platform in the report's mode, with a period that never ends during the test.
@@ -106,7 +106,7 @@ fn a_call_takes_what_waits_for_the_period() {
     let _turn = turn();
     let sandbox = Sandbox::new();
     let (mut child, state) = up(&sandbox);
-    let (door, scheduler) = (GatewayHandle::of(&sandbox), Scheduler::of(&state));
+    let (door, scheduler) = (GatewayClient::of(&sandbox), Scheduler::of(&state));
     let asked = |path: &str| door.exchange("GET", path, "text/plain", "").json();
     let accepted = |key: &str, expression: &str| {
         let reply = door.submit(key, expression);

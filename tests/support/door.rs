@@ -26,9 +26,9 @@ impl Reply {
 
 /// Where the platform of a desk listens.
 #[derive(Clone, Copy)]
-pub(crate) struct GatewayHandle(SocketAddr);
+pub(crate) struct GatewayClient(SocketAddr);
 
-impl GatewayHandle {
+impl GatewayClient {
     pub(crate) fn of(sandbox: &Sandbox) -> Self {
         let text = std::fs::read(sandbox.path("state/platform.json")).unwrap();
         Self(serde_json::from_slice::<State>(&text).unwrap().http)

@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::Rate;
+use crate::pattern_keys::{Keys, ValueType};
 
 /// How requests of one load arrive. All but `closed` are open loop: fixed before the run, whatever the platform does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,31 +89,6 @@ pub enum Pattern {
         /// Between an answer and the next request of the same user.
         think: Duration,
     },
-}
-
-/// The values of a pattern's keys in a file; zero or empty for a missing key.
-pub trait Keys {
-    /// Requests per time.
-    fn rate(&self, key: &str) -> Rate;
-    /// A length of time.
-    fn time(&self, key: &str) -> Duration;
-    /// A whole number.
-    fn number(&self, key: &str) -> u32;
-    /// A list of whole numbers.
-    fn counts(&self, key: &str) -> Vec<u32>;
-}
-
-/// The type of a pattern key's value.
-#[derive(Clone, Copy, Debug)]
-pub enum ValueType {
-    /// Requests per time.
-    Rate,
-    /// A duration of at least this many milliseconds.
-    Time(u64),
-    /// A whole number between these bounds.
-    Number(u32, u32),
-    /// A list of whole numbers.
-    Counts,
 }
 
 /// The keys of all patterns, each with what it takes and means, in the order of the manual.

@@ -163,7 +163,7 @@ metrics! {
     Goodput = "goodput", ALL, DuringTrial, Source::Pace(WindowSummary::goodput),
         "Answered requests per second.";
     Rss = "rss", ALL, DuringTrial, Source::Bytes(Sample::largest),
-        "Resident memory of the largest process of the platform, looked at five times a second; the looks in the window count. No data where processes cannot be looked at, as in virtual time and on a cluster.";
+        "Resident memory of the largest process of the platform, or of the programs that Tally started, looked at five times a second; the looks in the window count. No data where processes cannot be looked at, as in virtual time and on a cluster.";
     Offered = "offered", ALL, DuringTrial, Source::Requested(|counts| counts.offered),
         "Requests that were due.";
     Late = "late", ALL, DuringTrial, Source::Requested(|counts| counts.late),

@@ -1,6 +1,6 @@
 //! Hands answers over for checking: the sending thread copies their bytes, and another thread builds responses from them.
 //!
-//! Answers travel in batches (parcels), so that a busy sending thread rarely wakes the other one. The checker may be slower than
+//! Answers travel in batches (batches), so that a busy sending thread rarely wakes the other one. The checker may be slower than
 //! the server for a while; the backlog is bounded, and beyond the bound requests are delayed, which shows as lag.
 
 use std::collections::VecDeque;
@@ -9,11 +9,11 @@ use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use crate::message::Message;
 use crate::{Response, Sent};
 
-/// A parcel is handed over when it is this old, in nanoseconds, or when it reaches one of the limits below.
+/// A batch is handed over when it is this old, in nanoseconds, or when it reaches one of the limits below.
 const OLD: u64 = 1_000_000;
 const FULL_BYTES: usize = 64 << 10;
 const FULL_ITEMS: usize = 256;
-/// Capacity of the parcel channel.
+/// Capacity of the batch channel.
 const PARCELS: usize = 64;
 /// The most bytes of answers that may wait for room in that channel.
 const MOST_WAITING: usize = 64 << 20;
@@ -49,9 +49,9 @@ pub(crate) struct Delivery {
     to: SyncSender<ResultBatch>,
     empty: Receiver<ResultBatch>,
     open: ResultBatch,
-    /// When the open parcel got its first item.
+    /// When the open batch got its first item.
     since: u64,
-    /// The answer to the request that is about to be resolved; its bytes are the last of the open parcel.
+    /// The answer to the request that is about to be resolved; its bytes are the last of the open batch.
     answer: Option<Message>,
     waiting: VecDeque<ResultBatch>,
     waiting_bytes: usize,
@@ -67,14 +67,14 @@ pub(crate) struct ResponseBuilder {
 
 /// Creates both ends; finished exchanges are sent to `to`.
 pub(crate) fn delivery(to: SyncSender<Exchange>) -> (Delivery, ResponseBuilder) {
-    let (parcels, from) = sync_channel(PARCELS);
+    let (batches, from) = sync_channel(PARCELS);
     let (back, empty) = sync_channel(PARCELS);
     for _ in 0..4 {
-        // Cannot fail: the channel has room for these parcels.
+        // Cannot fail: the channel has room for these batches.
         let _ = back.try_send(ResultBatch::new());
     }
     let delivery = Delivery {
-        to: parcels,
+        to: batches,
         empty,
         open: ResultBatch::new(),
         since: 0,
@@ -119,7 +119,7 @@ impl Delivery {
         }
     }
 
-    /// Called when the sender is idle: hands over parcels that are old enough. Returns when to call again, if the open parcel has
+    /// Called when the sender is idle: hands over batches that are old enough. Returns when to call again, if the open batch has
     /// items.
     pub(crate) fn rest(&mut self, now: u64) -> Option<u64> {
         let is_old = !self.open.items.is_empty() && self.since + OLD <= now;
@@ -129,7 +129,7 @@ impl Delivery {
         (!self.open.items.is_empty()).then_some(self.since + OLD)
     }
 
-    /// Hands over pending parcels, as far as the channel has room.
+    /// Hands over pending batches, as far as the channel has room.
     fn hand_over(&mut self) {
         if !self.open.items.is_empty() {
             let next = self.empty.try_recv().unwrap_or_else(|_| ResultBatch::new());
@@ -137,11 +137,11 @@ impl Delivery {
             self.waiting_bytes += full.bytes.len();
             self.waiting.push_back(full);
         }
-        while let Some(parcel) = self.waiting.pop_front() {
-            let size = parcel.bytes.len();
-            match self.to.try_send(parcel) {
+        while let Some(batch) = self.waiting.pop_front() {
+            let size = batch.bytes.len();
+            match self.to.try_send(batch) {
                 Ok(()) | Err(TrySendError::Disconnected(_)) => self.waiting_bytes -= size,
-                Err(TrySendError::Full(parcel)) => return self.waiting.push_front(parcel),
+                Err(TrySendError::Full(batch)) => return self.waiting.push_front(batch),
             }
         }
     }
@@ -154,9 +154,9 @@ impl Delivery {
     /// Hands over everything. This blocks, so call it only after sending has ended.
     pub(crate) fn close(mut self) {
         self.hand_over();
-        for parcel in self.waiting {
+        for batch in self.waiting {
             // This fails only if the other thread has exited, and that thread reports the reason.
-            let _ = self.to.send(parcel);
+            let _ = self.to.send(batch);
         }
     }
 }
@@ -165,15 +165,15 @@ impl ResponseBuilder {
     /// Builds responses until the sending thread is done. Returns how many exchanges had no receiver.
     pub(crate) fn run(self) -> u64 {
         let mut unwanted = 0;
-        while let Ok(mut parcel) = self.from.recv() {
-            for (sent, answer) in parcel.items.drain(..) {
-                let response = answer.map(|message| Response::new(&parcel.bytes, &message));
+        while let Ok(mut batch) = self.from.recv() {
+            for (sent, answer) in batch.items.drain(..) {
+                let response = answer.map(|message| Response::new(&batch.bytes, &message));
                 unwanted += u64::from(self.to.send(Exchange { sent, response }).is_err());
             }
-            parcel.bytes.clear();
-            parcel.bytes.shrink_to(4 * FULL_BYTES);
-            // If the recycling channel is full, the parcel is simply dropped.
-            let _ = self.empty.try_send(parcel);
+            batch.bytes.clear();
+            batch.bytes.shrink_to(4 * FULL_BYTES);
+            // If the recycling channel is full, the batch is simply dropped.
+            let _ = self.empty.try_send(batch);
         }
         unwanted
     }

@@ -71,7 +71,7 @@ pub(crate) fn handshakes(
         asked: Arc::clone(&asked),
         shaken: Arc::clone(&shaken),
     };
-    let shaker = HandshakeWorker {
+    let worker = HandshakeWorker {
         security,
         timeout,
         epoll,
@@ -81,7 +81,7 @@ pub(crate) fn handshakes(
         shaken,
         open: BTreeMap::new(),
     };
-    Ok((handshakes, shaker))
+    Ok((handshakes, worker))
 }
 
 /// Edge-triggered, so that a counter need never be read.

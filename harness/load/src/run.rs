@@ -67,11 +67,11 @@ pub fn run(options: &Options, shots: &dyn Source, control: &Control) -> Result<R
                 Some(security) => {
                     let security = security.offering(options.endpoint.protocol.name());
                     let timeout = options.retry.attempt_timeout;
-                    let (handshakes, shaker) = handshakes(security, timeout, options.connections_max)
+                    let (handshakes, worker) = handshakes(security, timeout, options.connections_max)
                         .inspect_err(|_| control.stop())?;
                     // Ends when the sending thread does.
                     spawn(format!("tally-shake-{index}"))
-                        .spawn_scoped(scope, move || shaker.run())
+                        .spawn_scoped(scope, move || worker.run())
                         .inspect_err(|_| control.stop())?;
                     Some(handshakes)
                 }

@@ -5,14 +5,15 @@ mod partition;
 mod pod_loss;
 mod rollout;
 
+use kube::core::DynamicObject;
 use serde::{Deserialize, Serialize};
 use tally_chaos::{Fault, Order, Problem};
 use tally_plan::{FaultKind, WorkloadName};
 
 use crate::deployed::Deployed;
-use crate::docker;
 use crate::rights::Need;
 use crate::server::Server;
+use crate::{docker, machine};
 
 pub(crate) use pod_loss::api;
 
@@ -38,6 +39,18 @@ pub(crate) fn make<'a>(
     })
 }
 
+/// Refuses, before anything is changed, a fault that cannot be done to the workload `object`.
+pub(crate) fn check(
+    kind: &FaultKind,
+    server: &Server,
+    object: &DynamicObject,
+) -> Result<(), tally_service::Problem> {
+    match kind {
+        FaultKind::Network(_) => machine::can_cut_off(server, object),
+        _ => Ok(()),
+    }
+}
+
 /// How to end a fault that would outlive a killed harness. The fault has it stored in the Lease before it changes anything
 /// ([`Deployed::remember`]); the next run or `tally down` carries out what is left there.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -61,9 +74,9 @@ impl Undo {
     }
 }
 
-/// What `faults` do in the namespace of a workload whose resource is `kind`.
-pub(crate) fn rights(faults: &[FaultKind], kind: &'static str) -> impl Iterator<Item = Need> {
-    needs(kind)
+/// What `faults` do in the namespace of a workload of this `resource`, such as `deployments`.
+pub(crate) fn rights(faults: &[FaultKind], resource: &'static str) -> impl Iterator<Item = Need> {
+    needs(resource)
         .into_iter()
         .filter_map(|(fault, need)| faults.contains(&fault).then_some(need))
 }
@@ -74,7 +87,7 @@ pub(crate) fn kinds() -> Vec<FaultKind> {
     in_namespace.chain([FaultKind::NodeKill]).collect()
 }
 
-fn needs(kind: &'static str) -> Vec<(FaultKind, Need)> {
+fn needs(resource: &'static str) -> Vec<(FaultKind, Need)> {
     vec![
         (
             FaultKind::PodDelete,
@@ -90,7 +103,7 @@ fn needs(kind: &'static str) -> Vec<(FaultKind, Need)> {
         ),
         (
             FaultKind::Rollout,
-            (&["patch"], "apps", kind, "for the fault rollout"),
+            (&["patch"], "apps", resource, "for the fault rollout"),
         ),
     ]
 }

@@ -52,8 +52,8 @@ impl Found {
         } else {
             Vec::new()
         };
-        if faults.contains(&FaultKind::PARTITION) {
-            machine::can_cut_off(server, object)?;
+        for kind in &faults {
+            crate::fault::check(kind, server, object)?;
         }
         let maker = match &autoscaler {
             // A scaling program cannot replace KEDA; that case is rejected like any other owner.

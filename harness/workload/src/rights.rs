@@ -73,12 +73,12 @@ fn needed(workload: &Workload, faults: &[FaultKind], uses: Uses) -> Vec<Right> {
     needed.extend(crate::fault::rights(faults, kind));
     needed.extend(of_options(workload, uses));
     if workload.scaler.is_some() || workload.recreate_autoscaler || uses.restores_size {
-        let scale = if kind == "deployments" {
-            "deployments/scale"
-        } else {
-            "statefulsets/scale"
-        };
-        needed.push((&["patch"], "apps", scale, "to set the number of its pods"));
+        needed.push((
+            &["patch"],
+            "apps",
+            scale_of(kind),
+            "to set the number of its pods",
+        ));
     }
     let namespace = Some(workload.object.namespace.clone());
     let one = |verb, group, resource, reason| Right {
@@ -112,6 +112,15 @@ fn needed(workload: &Workload, faults: &[FaultKind], uses: Uses) -> Vec<Right> {
         ..one(verb, "", "events", "to time image pulls")
     }));
     rights
+}
+
+/// The subresource that sets the number of pods.
+pub(crate) fn scale_of(resource: &str) -> &'static str {
+    if resource == "deployments" {
+        "deployments/scale"
+    } else {
+        "statefulsets/scale"
+    }
 }
 
 /// Verbs, API group, resource and reason.

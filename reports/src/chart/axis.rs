@@ -137,6 +137,7 @@ impl Axis {
             .find(|place| *place > high * 1.01)
             .unwrap_or(high);
         let decades = (to / from).log10();
+        // Beyond three decades, only powers of ten get a label.
         let named = |value: f64| {
             let first = value / 10f64.powf(value.log10().floor());
             decades <= 3.2 || !(1.5..=9.5).contains(&first)
@@ -172,7 +173,7 @@ impl Axis {
         self.ticks.iter().map(|(place, _)| *place)
     }
 
-    /// Factors, as logarithms, that hold all of `values` and 1 in the middle; a narrow one names fewer.
+    /// A logarithmic axis of ratios that holds all of `values`, centred on 1; with fewer labels if `narrow`.
     pub(crate) fn factors(values: impl IntoIterator<Item = f64>, narrow: bool) -> Self {
         const NAMED: [(f64, &str); 8] = [
             (1.1, "10 %"),
@@ -206,7 +207,7 @@ impl Axis {
             } else {
                 name
             };
-            (place, name.replace("1/10 %", "-10 %"))
+            (place, name)
         };
         let ticks = below.chain([(0.0, "same".to_owned())]).chain(above).map(label);
         Self {

@@ -86,15 +86,18 @@ pub(crate) fn machines(suite: Suite) -> (SetRecord, Client, Vec<Replica>) {
         created: Instant::ZERO,
         ready: None,
     };
-    let seat = |(node, keys): &(NodeId, Keys)| MemberIdentity {
+    let identity = |(node, keys): &(NodeId, Keys)| MemberIdentity {
         cluster: [7; 16],
         node: *node,
         incarnation: 0,
         keys: keys.clone(),
         config: config.clone(),
     };
-    let client = Client::new(seat(nodes.last().unwrap()));
-    let replicas = nodes.iter().take(usize::from(N)).map(|it| Replica::new(seat(it)));
+    let client = Client::new(identity(nodes.last().unwrap()));
+    let replicas = nodes
+        .iter()
+        .take(usize::from(N))
+        .map(|it| Replica::new(identity(it)));
     (record, client, replicas.collect())
 }
 

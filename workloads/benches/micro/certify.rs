@@ -138,17 +138,17 @@ impl Set {
             created: Instant::ZERO,
             ready: None,
         };
-        let seat = |node, place| MemberIdentity {
+        let identity = |node, place| MemberIdentity {
             cluster: CLUSTER,
             node,
             incarnation: 0,
             keys: keys(place),
             config: config.clone(),
         };
-        let mut client = client(seat(WORKER, N)).unwrap();
+        let mut client = client(identity(WORKER, N)).unwrap();
         client.configure(Instant::ZERO, &record, &mut Vec::new()).unwrap();
         let replicas = (0..N).map(|index| {
-            let mut replica = replica(seat(NodeId::Replica(SET, index), index)).unwrap();
+            let mut replica = replica(identity(NodeId::Replica(SET, index), index)).unwrap();
             replica
                 .configure(Instant::ZERO, &record, &mut Vec::new())
                 .unwrap();

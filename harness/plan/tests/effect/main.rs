@@ -169,12 +169,12 @@ const RUNTIMES: &[(&str, &str, &str)] = &[
     ),
 ];
 
-/// An experiment that kills this target.
+/// An experiment with this target. It has no fault, because runtimes differ in those that they can inject.
 fn managed(target: &str) -> String {
     format!(
         "version = 1\nname = 'x'\nphases = {{ measure = '9s' }}\n\
          load = [{{ name = 'a', pattern = 'constant', rate = '9/s', request = 'GET /' }}]\n\
-         fault = [{{ name = 'f', kind = 'kill', at = '1s', for = '1s' }}]\n[target]\n{target}\n"
+         [target]\n{target}\n"
     )
 }
 

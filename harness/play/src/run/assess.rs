@@ -10,7 +10,7 @@ use tally_trial::Played;
 use super::checking::check_options;
 use super::conclusion::Judgement;
 use super::facts::{Facts, measure};
-use super::judge::{Evidence, Generator, Judged, heard_late, ran_dry, verdict};
+use super::judge::{Evidence, Generator, Judged, ran_dry, verdict, warn_of_late_answers};
 use super::outcome::{generator_facts, memory_lines, report_correctness, turned_away};
 use super::watch::Stop;
 use tally_output::Exit;
@@ -74,19 +74,20 @@ pub(super) fn assess(
     analysis.write_interval_logs(directory)?;
     let summary = analysis.summary(measure(plan));
     let latency_p99 = summary.window("always").map_or(0, |window| window.latency.p99);
-    let ended = interrupted || stop.is_some();
-    let generator = Generator::of(&played.lanes, latency_p99, ended);
+    let ended_early = interrupted || stop.is_some();
+    let generator = Generator::of(&played.lanes, latency_p99, ended_early);
     let workload = analysis.workload().cloned();
     let is_changed = workload.as_ref().is_some_and(|workload| workload.changed);
+    let flaws = [
+        (!generator.valid, Flaw::GeneratorLate),
+        (played.ran_dry || ran_dry(&played.lanes), Flaw::NoMoreRequests),
+        (!played.lost.is_empty() || summary.torn, Flaw::RecordIncomplete),
+        (is_changed, Flaw::SettingsChanged),
+    ];
     let standing = Standing::with(
-        [
-            (!generator.valid, Flaw::GeneratorLate),
-            (played.ran_dry || ran_dry(&played.lanes), Flaw::NoMoreRequests),
-            (!played.lost.is_empty() || summary.torn, Flaw::RecordIncomplete),
-            (is_changed, Flaw::SettingsChanged),
-        ]
-        .into_iter()
-        .filter_map(|(is_so, flaw)| is_so.then_some(flaw)),
+        flaws
+            .into_iter()
+            .filter_map(|(is_so, flaw)| is_so.then_some(flaw)),
     );
     let facts = Facts {
         analysis: &analysis,
@@ -99,7 +100,7 @@ pub(super) fn assess(
     let mut warnings = Vec::new();
     let mut exit = Exit::Pass;
     // A platform that was unhealthy before the first fault was not tested.
-    let asked = !stop.as_ref().is_some_and(Stop::is_before_faults);
+    let was_tested = !stop.as_ref().is_some_and(Stop::is_before_faults);
     if let Some(stop) = &stop {
         warnings.push((stop.sentence(), stop.remedy().into()));
         let judged = &mut expectations[stop.index];
@@ -109,7 +110,7 @@ pub(super) fn assess(
             judged.shown.clone_from(&stop.shown);
         }
         exit = match judged.held {
-            Some(false) if asked => Exit::Fail,
+            Some(false) if was_tested => Exit::Fail,
             Some(false) => Exit::Setup,
             _ => Exit::Inconclusive,
         };
@@ -117,16 +118,16 @@ pub(super) fn assess(
     let evidence = Evidence {
         check: &check,
         faults: &played.faults,
-        planned_faults: if asked { plan.faults.len() } else { 0 },
+        planned_faults: if was_tested { plan.faults.len() } else { 0 },
         generator: &generator,
         standing: &standing,
         lost: &played.lost,
-        // For a service no answers are outstanding: what it lost was missing when it was asked.
-        ended: ended && experiment.service.is_none(),
+        // A service's losses are found by checks afterwards, so an early end excuses none.
+        ended: ended_early && experiment.service.is_none(),
     };
-    let judged = if asked { expectations.as_slice() } else { &[] };
+    let judged = if was_tested { expectations.as_slice() } else { &[] };
     let exit = exit.worse(verdict(judged, &evidence, &mut warnings));
-    let exit = if ended {
+    let exit = if ended_early {
         exit
     } else {
         exit.worse(measured(&summary, judged, &mut warnings))
@@ -137,7 +138,7 @@ pub(super) fn assess(
         correctness.examples.extend(turned_away(&check));
     }
     let exit = with_crashes(played.crashes, exit, &mut warnings);
-    heard_late(played.dropped, &played.lanes, &mut warnings);
+    warn_of_late_answers(played.dropped, &played.lanes, &mut warnings);
     let events = reader.events()?.0;
     if experiment.platform.scaling.program.is_some() {
         warnings.extend(tally_platform::own_policy::silences(&events));

@@ -175,7 +175,7 @@ fn void(evidence: &Evidence<'_>, warnings: &mut Vec<(String, String)>) {
 }
 
 /// Adds warnings for answers that were received late or could not be parsed.
-pub(super) fn heard_late(dropped: u64, sent: &[LaneReport], warnings: &mut Vec<(String, String)>) {
+pub(super) fn warn_of_late_answers(dropped: u64, sent: &[LaneReport], warnings: &mut Vec<(String, String)>) {
     let unanswered: u64 = sent.iter().map(|lane| lane.report.unanswered).sum();
     if dropped > 0 {
         warnings.push((

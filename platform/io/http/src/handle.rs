@@ -51,7 +51,7 @@ impl fmt::Debug for GatewayHandle {
     }
 }
 
-/// The gateway cannot be asked: its queue is full, it is gone, or the door is closed.
+/// The gateway cannot be asked: its queue is full, it is gone, or the server is closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct GatewayUnavailable;
 
@@ -101,7 +101,7 @@ impl GatewayHandle {
         *self.inner.closed.write().unwrap_or_else(PoisonError::into_inner) = None;
     }
 
-    /// Why the door is closed, if it is.
+    /// Why the server is closed, if it is.
     pub(crate) fn closed(&self) -> Option<String> {
         let closed = self.inner.closed.read();
         closed.unwrap_or_else(PoisonError::into_inner).clone()
@@ -182,7 +182,7 @@ impl GatewayHandle {
         let (sender, receiver) = oneshot::channel();
         self.calls().insert(id, sender);
         let call = Call {
-            door: self,
+            handle: self,
             id,
             done: AtomicBool::new(false),
         };
@@ -199,17 +199,17 @@ impl GatewayHandle {
 
 /// An open call. If it is dropped before its response, the gateway learns that the client went away.
 struct Call<'a> {
-    door: &'a GatewayHandle,
+    handle: &'a GatewayHandle,
     id: CallId,
     done: AtomicBool,
 }
 
 impl Drop for Call<'_> {
     fn drop(&mut self) {
-        if !self.done.load(Ordering::Relaxed) && self.door.calls().remove(&self.id).is_some() {
+        if !self.done.load(Ordering::Relaxed) && self.handle.calls().remove(&self.id).is_some() {
             // If there is no room the call simply runs to its end: its wait is bounded.
             let _full = self
-                .door
+                .handle
                 .inner
                 .events
                 .try_send(DoorEvent::Cancel { call: self.id });

@@ -38,10 +38,10 @@ pub(crate) async fn healthz() -> &'static str {
 
 /// `GET /readyz`: gateway and store answer. They are asked for a request that does not exist.
 pub(crate) async fn readyz(State(app): State<App>) -> Result<&'static str, Problem> {
-    let message = if let Some(reason) = app.door.closed() {
+    let message = if let Some(reason) = app.handle.closed() {
         reason
-    } else if app.door.gauge().ready {
-        match tokio::time::timeout(PATIENCE, app.door.lookup(NOBODYS)).await {
+    } else if app.handle.gauge().ready {
+        match tokio::time::timeout(PATIENCE, app.handle.lookup(NOBODYS)).await {
             Ok(Ok(Response::Unavailable { message, .. })) => message,
             Ok(Ok(_)) => return Ok("ready\n"),
             Ok(Err(_)) | Err(_) => "the gateway does not answer".to_owned(),
@@ -54,14 +54,14 @@ pub(crate) async fn readyz(State(app): State<App>) -> Result<&'static str, Probl
 
 /// `GET /metrics`.
 pub(crate) async fn metrics(State(app): State<App>, headers: HeaderMap) -> impl IntoResponse {
-    let (kind, page) = tally_listen::exposition(&headers, metrics::page(&app.door));
+    let (kind, page) = tally_listen::exposition(&headers, metrics::page(&app.handle));
     ([(header::CONTENT_TYPE, kind)], page)
 }
 
 /// `GET /v1/status`.
 pub(crate) async fn status(State(app): State<App>) -> Json<Value> {
-    let gauge = app.door.gauge();
-    let status = app.door.inner.source.status();
+    let gauge = app.handle.gauge();
+    let status = app.handle.inner.source.status();
     // Leave out the forecast that some policies get: it is as long as the experiment.
     let config = status.config.map(|mut config| {
         config.scaling.forecast = None;
@@ -86,5 +86,5 @@ pub(crate) async fn status(State(app): State<App>) -> Json<Value> {
 
 /// `GET /v1/sets`.
 pub(crate) async fn sets(State(app): State<App>) -> Json<Vec<SetRecord>> {
-    Json(app.door.inner.source.sets())
+    Json(app.handle.inner.source.sets())
 }

@@ -1,4 +1,4 @@
-//! The public HTTP door: requests in, answers and events out, with limits.
+//! The public HTTP API: requests in, answers and events out, with limits.
 //!
 //! Only HTTP/1.1 is spoken, so attacks that flood HTTP/2 streams do not apply. All limits come from
 //! [`tally_model::Limits`]. The accept loop (`tally-listen`) limits connections, and each connection has one request at a
@@ -10,7 +10,7 @@
 //!
 //! ```no_run
 //! use std::sync::Arc;
-//! use tally_http::{Door, PlatformStatus, StatusSource, serve};
+//! use tally_http::{GatewayHandle, PlatformStatus, StatusSource, serve};
 //! use tally_model::{Instant, Limits, Machine, SetRecord, Timing};
 //! use tally_roles::gateway::Gateway;
 //!
@@ -22,9 +22,9 @@
 //!
 //! # async fn glue(clock: impl Fn() -> Instant + Clone + Send + Sync + 'static) -> std::io::Result<()> {
 //! let limits = Limits::default();
-//! let (door, mut events) = Door::new(limits, Arc::new(clock.clone()), Arc::new(Nothing));
+//! let (handle, mut events) = GatewayHandle::new(limits, Arc::new(clock.clone()), Arc::new(Nothing));
 //! let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
-//! tokio::spawn(serve(listener, door.clone(), std::future::pending()));
+//! tokio::spawn(serve(listener, handle.clone(), std::future::pending()));
 //!
 //! let mut gateway = Gateway::new(limits, Timing::default());
 //! let mut out = Vec::new();
@@ -33,7 +33,7 @@
 //!     // and, in the same select: GatewayEvent::Port(event) from the ports, gateway.wake at gateway.deadline()
 //!     gateway.handle(clock(), event, &mut out);
 //!     for command in out.drain(..) {
-//!         if let Some(port) = door.obey(command) {
+//!         if let Some(port) = handle.obey(command) {
 //!             let _ = port; // carry it out; its answer comes back as GatewayEvent::Port
 //!         }
 //!     }

@@ -64,14 +64,14 @@ impl Metrics {
 }
 
 /// The whole page; ends with `# EOF` as the format demands.
-pub(crate) fn page(door: &GatewayHandle) -> String {
-    let metrics = &door.inner.metrics;
+pub(crate) fn page(handle: &GatewayHandle) -> String {
+    let metrics = &handle.inner.metrics;
     let mut text = String::with_capacity(4096);
     // Writing to a String cannot fail.
     let _infallible = answers(&mut text, metrics)
         .and_then(|()| latency(&mut text, metrics))
-        .and_then(|()| levels(&mut text, door))
-        .and_then(|()| layers(&mut text, door));
+        .and_then(|()| levels(&mut text, handle))
+        .and_then(|()| layers(&mut text, handle));
     text.push_str("# EOF\n");
     text
 }
@@ -134,9 +134,9 @@ fn count(text: &mut String, name: &str, help: &str, value: u64) -> std::fmt::Res
     )
 }
 
-fn levels(text: &mut String, door: &GatewayHandle) -> std::fmt::Result {
-    let metrics = &door.inner.metrics;
-    let gauge = door.gauge();
+fn levels(text: &mut String, handle: &GatewayHandle) -> std::fmt::Result {
+    let metrics = &handle.inner.metrics;
+    let gauge = handle.gauge();
     let load = |value: &AtomicUsize| value.load(Ordering::Relaxed) as u64;
     level(
         text,
@@ -154,7 +154,7 @@ fn levels(text: &mut String, door: &GatewayHandle) -> std::fmt::Result {
         text,
         "tally_open_connections",
         "Client connections.",
-        load(&door.inner.connections.open),
+        load(&handle.inner.connections.open),
     )?;
     level(
         text,
@@ -197,12 +197,12 @@ fn levels(text: &mut String, door: &GatewayHandle) -> std::fmt::Result {
         text,
         "tally_refused_connections",
         "Connections above the cap.",
-        get(&door.inner.connections.refused),
+        get(&handle.inner.connections.refused),
     )
 }
 
-fn layers(text: &mut String, door: &GatewayHandle) -> std::fmt::Result {
-    let status = door.inner.source.status();
+fn layers(text: &mut String, handle: &GatewayHandle) -> std::fmt::Result {
+    let status = handle.inner.source.status();
     writeln!(
         text,
         "# HELP tally_queue_depth Messages of a layer.\n# TYPE tally_queue_depth gauge"

@@ -37,13 +37,13 @@ pub(crate) async fn read(
         }
     }
     let response = match wait {
-        None => app.door.lookup(id).await,
+        None => app.handle.lookup(id).await,
         Some(wait) => {
-            let until = (app.door.inner.now)() + wait.min(app.door.inner.limits.wait);
-            app.door.wait(id, until).await
+            let until = (app.handle.inner.now)() + wait.min(app.handle.inner.limits.wait);
+            app.handle.wait(id, until).await
         }
     };
-    render(response.map_err(|_| deaf(&app.door))?, certificate)
+    render(response.map_err(|_| deaf(&app.handle))?, certificate)
 }
 
 /// The id in a path.
@@ -69,8 +69,8 @@ pub(crate) fn unknown(name: &str, known: &str) -> Problem {
 }
 
 /// The gateway is too busy to be asked, or gone.
-pub(crate) fn deaf(door: &GatewayHandle) -> Problem {
-    let reason = door.closed();
+pub(crate) fn deaf(handle: &GatewayHandle) -> Problem {
+    let reason = handle.closed();
     let reason = reason.as_deref().unwrap_or("the gateway is busy");
     Problem::unavailable(format!("{reason}; try again with the same Idempotency-Key"))
 }

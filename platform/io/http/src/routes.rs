@@ -17,7 +17,7 @@ use crate::{inspect, read, streams, submit, unread};
 /// What handlers share.
 #[derive(Clone, Debug)]
 pub(crate) struct App {
-    pub(crate) door: GatewayHandle,
+    pub(crate) handle: GatewayHandle,
     /// Cancelled when the server shuts down; streams end with it.
     pub(crate) stop: CancellationToken,
 }
@@ -93,10 +93,10 @@ impl Drop for Active<'_> {
 }
 
 async fn count(State(app): State<App>, request: Request, next: Next) -> Response {
-    app.door.inner.metrics.begin();
-    let _active = Active(&app.door);
+    app.handle.inner.metrics.begin();
+    let _active = Active(&app.handle);
     let response = next.run(request).await.into_response();
-    app.door.inner.metrics.responded(response.status().as_u16());
+    app.handle.inner.metrics.responded(response.status().as_u16());
     response
 }
 

@@ -1,4 +1,4 @@
-//! The public server: the door's routes behind the accept loop.
+//! The public server: the server's routes behind the accept loop.
 
 use std::sync::Arc;
 
@@ -20,15 +20,15 @@ connection: close\r\ncontent-length: 122\r\n\r\n\
 
 /// Serves until `shutdown` resolves, then lets requests under way end, for at most five seconds. Must run inside a tokio
 /// runtime with time and IO.
-pub async fn serve(listener: TcpListener, door: GatewayHandle, shutdown: impl Future<Output = ()>) {
+pub async fn serve(listener: TcpListener, handle: GatewayHandle, shutdown: impl Future<Output = ()>) {
     let stop = CancellationToken::new();
     let listen = Listen {
         service: router(App {
-            door: door.clone(),
+            handle: handle.clone(),
             stop: stop.clone(),
         }),
-        limits: door.inner.limits,
-        connections: Arc::clone(&door.inner.connections),
+        limits: handle.inner.limits,
+        connections: Arc::clone(&handle.inner.connections),
         refusal: REFUSAL,
         ambiguous,
         stop,

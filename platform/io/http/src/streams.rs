@@ -36,7 +36,7 @@ pub(crate) async fn events(
     path: Result<Path<String>, PathRejection>,
 ) -> Result<HttpResponse, Problem> {
     let id = read::id(path)?;
-    let known = app.door.lookup(id).await.map_err(|_| read::deaf(&app.door))?;
+    let known = app.handle.lookup(id).await.map_err(|_| read::deaf(&app.handle))?;
     if !matches!(known, Response::Pending { .. } | Response::Answered { .. }) {
         return read::render(known, false);
     }
@@ -55,10 +55,10 @@ pub(crate) async fn events(
                 // The client reconnects and asks again.
                 _ => return None,
             }
-            let until = (app.door.inner.now)() + app.door.inner.limits.wait;
+            let until = (app.handle.inner.now)() + app.handle.inner.limits.wait;
             response = tokio::select! {
                 () = app.stop.cancelled() => return None,
-                response = app.door.wait(id, until) => response.ok()?,
+                response = app.handle.wait(id, until) => response.ok()?,
             };
         }
     });
@@ -83,7 +83,7 @@ pub(crate) async fn answers(State(app): State<App>, uri: Uri) -> Result<HttpResp
         }
     }
     let tag = tag.ok_or_else(|| Problem::bad("say whose answers you want: `?tag=NAME`"))?;
-    let subscription = app.door.inner.audience.subscribe(tag);
+    let subscription = app.handle.inner.audience.subscribe(tag);
     let items = stream::unfold((subscription, app.stop), |(mut subscription, stop)| async move {
         let item = tokio::select! {
             () = stop.cancelled() => None,
@@ -104,7 +104,7 @@ pub(crate) async fn observations(
     headers: HeaderMap,
     uri: Uri,
 ) -> Result<HttpResponse, Problem> {
-    let mut from = app.door.inner.journal.end();
+    let mut from = app.handle.inner.journal.end();
     for (name, value) in read::query(&uri)? {
         match (name.as_str(), value.parse()) {
             ("since", Ok(since)) => from = since,
@@ -126,7 +126,7 @@ pub(crate) async fn observations(
 async fn page(app: &App, from: u64, stop: &CancellationToken) -> Option<(Vec<Event>, u64)> {
     let page = tokio::select! {
         () = stop.cancelled() => return None,
-        page = app.door.inner.journal.page(from) => page,
+        page = app.handle.inner.journal.page(from) => page,
     };
     let mut events = Vec::with_capacity(page.entries.len() + 1);
     if page.lost > 0 {

@@ -32,11 +32,11 @@ pub(crate) async fn submit(
     let key = input::token(&headers, &KEY, MOST_KEY)?;
     let tag = input::token(&headers, &TAG, MOST_TAG)?;
     let work_key = input::number(&headers, &WORK_KEY)?;
-    let expression = input::expression(&app.door.inner.limits, &headers, body).await?;
+    let expression = input::expression(&app.handle.inner.limits, &headers, body).await?;
     // Kept to show error positions; the gateway gets the other copy.
     let text = expression.clone();
-    let response = app.door.submit(expression, key, tag, work_key).await;
-    match response.map_err(|_| read::deaf(&app.door))? {
+    let response = app.handle.submit(expression, key, tag, work_key).await;
+    match response.map_err(|_| read::deaf(&app.handle))? {
         Response::Accepted { id } => {
             let this = format!("/v1/expressions/{id}");
             let links = json!({"self": this, "events": format!("{this}/events")});
@@ -59,7 +59,7 @@ pub(crate) async fn parse(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<Value>, Problem> {
-    let text = input::expression(&app.door.inner.limits, &headers, body).await?;
+    let text = input::expression(&app.handle.inner.limits, &headers, body).await?;
     let parsed = tally_expression::parse(&text);
     let expression = parsed.map_err(|error| refusal(&text, error.failure, &error.diagnostics))?;
     let dag = expression.dag();

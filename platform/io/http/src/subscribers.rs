@@ -140,7 +140,7 @@ impl Subscriber {
 }
 
 impl Subscription {
-    /// The next item; `None` when the door is gone.
+    /// The next item; `None` when the server is gone.
     pub(crate) async fn next(&mut self) -> Option<Item> {
         let lost = self.backlog.lost.swap(0, Ordering::AcqRel);
         if lost > 0 {

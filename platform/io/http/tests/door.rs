@@ -1,4 +1,4 @@
-//! The door over real sockets, in front of the real gateway machine and a store in memory.
+//! The server over real sockets, in front of the real gateway machine and a store in memory.
 
 #![allow(clippy::unwrap_used, reason = "in a test a panic is the report")]
 

@@ -13,6 +13,6 @@ pub type JointPut<'a> = Pin<Box<dyn Future<Output = Result<Put, Box<dyn Failure>
 /// A combined key store and queue, which writes a key and a message atomically.
 pub trait Joint: Send + Sync + 'static {
     /// Writes a key if it does not exist and, if it was written, sends a message: both or neither. Durable when it returns. The
-    /// message may be received earlier, but only by a receiver that dies if the write fails.
+    /// message may be received earlier, but only in this process, which ends if the write fails.
     fn put_and_send(&self, entry: Entry) -> JointPut<'_>;
 }

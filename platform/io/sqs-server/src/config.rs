@@ -27,7 +27,7 @@ pub struct ServerConfig {
     pub in_flight: u64,
     /// Bytes of requests being read or answered at once; more wait.
     pub request_bytes: usize,
-    /// Connections, header bytes and time-outs; the other limits of the public door do not concern a queue.
+    /// Connections, header bytes and time-outs; the other limits of the public API do not concern a queue.
     pub limits: Limits,
 }
 

@@ -95,10 +95,10 @@ pub trait Client: std::fmt::Debug + Send {
 ///
 /// # Errors
 /// [`Unsupported`] if the protocol has no replicas.
-pub fn client(seat: MemberIdentity) -> Result<Box<dyn Client>, Unsupported> {
-    match seat.config.protocol {
-        Protocol::Collect => Ok(Box::new(CollectClient::new(seat))),
-        Protocol::Pbft | Protocol::Vote => Ok(Box::new(crate::pbft::Client::new(seat))),
+pub fn client(identity: MemberIdentity) -> Result<Box<dyn Client>, Unsupported> {
+    match identity.config.protocol {
+        Protocol::Collect => Ok(Box::new(CollectClient::new(identity))),
+        Protocol::Pbft | Protocol::Vote => Ok(Box::new(crate::pbft::Client::new(identity))),
         other @ Protocol::None => Err(Unsupported(other)),
     }
 }

@@ -68,14 +68,14 @@ enum Duty {
 /// Signs and verifies with this member's keys, and counts both.
 #[derive(Debug)]
 struct Signer {
-    seat: MemberIdentity,
+    identity: MemberIdentity,
     effort: Effort,
 }
 
 impl Signer {
     fn sign(&mut self, statement: &[u8]) -> Signature {
         self.effort.signed += 1;
-        self.seat.keys.sign(statement)
+        self.identity.keys.sign(statement)
     }
 
     fn verify(&mut self, key: &crate::PublicKey, statement: &[u8], signature: &[u8]) -> Result<(), Refusal> {
@@ -153,14 +153,14 @@ pub(crate) fn leaves(suite: Suite, digests: &[Digest], outcomes: &[Outcome]) -> 
 }
 
 impl CollectReplica {
-    pub(crate) fn new(seat: MemberIdentity) -> Self {
-        let index = match seat.node {
+    pub(crate) fn new(identity: MemberIdentity) -> Self {
+        let index = match identity.node {
             NodeId::Replica(_, index) => index,
             NodeId::Control | NodeId::Worker(_) => u8::MAX,
         };
         Self {
             signer: Signer {
-                seat,
+                identity,
                 effort: Effort::default(),
             },
             index,
@@ -195,14 +195,14 @@ impl CollectReplica {
     fn duty_in(&self, membership: &Membership) -> Duty {
         match membership.replica(self.index) {
             Some(peer)
-                if peer.incarnation == self.signer.seat.incarnation
-                    && &peer.key == self.signer.seat.keys.public_key() => {}
+                if peer.incarnation == self.signer.identity.incarnation
+                    && &peer.key == self.signer.identity.keys.public_key() => {}
             _ => return Duty::None,
         }
         if membership.leader() == self.index {
             Duty::Lead(Box::new(Leader::new(
                 self.index,
-                self.signer.seat.config.timing.quorum_timeout,
+                self.signer.identity.config.timing.quorum_timeout,
             )))
         } else {
             Duty::Follow(Follower::new(self.index))
@@ -223,10 +223,11 @@ impl Replica for CollectReplica {
         record: &SetRecord,
         out: &mut Vec<Outgoing>,
     ) -> Result<(), MembershipError> {
-        if self.signer.seat.node.set() != Some(record.id) {
+        if self.signer.identity.node.set() != Some(record.id) {
             return Ok(());
         }
-        let fresh = Membership::from_record(record, self.signer.seat.cluster, &self.signer.seat.config)?;
+        let fresh =
+            Membership::from_record(record, self.signer.identity.cluster, &self.signer.identity.config)?;
         if !is_news(self.membership.as_ref(), record.epoch, &fresh) {
             return Ok(());
         }
@@ -249,7 +250,7 @@ impl Replica for CollectReplica {
 
     fn handle(&mut self, now: Instant, from: NodeId, message: Message, out: &mut Vec<Outgoing>) {
         let known = self.membership.as_ref().map(Membership::epoch);
-        let result = if Some(message.set) != self.signer.seat.node.set() {
+        let result = if Some(message.set) != self.signer.identity.node.set() {
             Err(Refusal::OtherSet)
         } else if known.is_none_or(|known| message.epoch > known) {
             self.early.keep(from, message)

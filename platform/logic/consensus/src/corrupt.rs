@@ -25,7 +25,7 @@ const REMEMBERED: usize = 256;
 /// Wraps a replica of any protocol.
 #[derive(Debug)]
 pub(crate) struct Corruptible {
-    seat: MemberIdentity,
+    identity: MemberIdentity,
     inner: Box<dyn Replica>,
     membership: Option<Membership>,
     lies: bool,
@@ -43,9 +43,9 @@ fn wrong(outcome: &Outcome) -> Outcome {
 }
 
 impl Corruptible {
-    pub(crate) fn new(seat: MemberIdentity, inner: Box<dyn Replica>) -> Self {
+    pub(crate) fn new(identity: MemberIdentity, inner: Box<dyn Replica>) -> Self {
         Self {
-            seat,
+            identity,
             inner,
             membership: None,
             lies: false,
@@ -55,7 +55,7 @@ impl Corruptible {
     }
 
     fn remember(&mut self, slot: u8, timestamp: u64, items: &[Item]) {
-        let suite = self.seat.config.suite;
+        let suite = self.identity.config.suite;
         let digests = items.iter().map(|item| job_digest(suite, &item.job)).collect();
         if self.jobs.insert((slot, timestamp), digests).is_none() {
             self.order.push_back((slot, timestamp));
@@ -105,7 +105,7 @@ impl Corruptible {
                     order.outcomes = order.outcomes.iter().map(wrong).collect();
                     if let Some(ballot) = self.ballot(of, order.sequence, &order.outcomes) {
                         let statement = ballot.statement(&membership.scope, membership.leader());
-                        order.signature = self.seat.keys.sign(&statement);
+                        order.signature = self.identity.keys.sign(&statement);
                     }
                 }
                 _ => {}
@@ -118,7 +118,7 @@ impl Corruptible {
         if let Some(ballot) = self.ballot((reply.slot, reply.timestamp), reply.sequence, &outcomes) {
             reply.outcomes = outcomes;
             reply.signature = self
-                .seat
+                .identity
                 .keys
                 .sign(&ballot.executed(&membership.scope, reply.member));
         }
@@ -126,7 +126,7 @@ impl Corruptible {
 
     fn ballot(&self, of: (u8, u64), sequence: u64, outcomes: &[Outcome]) -> Option<Ballot> {
         let jobs = self.jobs.get(&of)?;
-        let suite = self.seat.config.suite;
+        let suite = self.identity.config.suite;
         Some(Ballot {
             sequence,
             leaves: jobs.len() as u16,
@@ -142,7 +142,7 @@ impl Replica for Corruptible {
         record: &SetRecord,
         out: &mut Vec<Outgoing>,
     ) -> Result<(), MembershipError> {
-        let fresh = Membership::from_record(record, self.seat.cluster, &self.seat.config)?;
+        let fresh = Membership::from_record(record, self.identity.cluster, &self.identity.config)?;
         self.membership = Some(fresh);
         let before = out.len();
         let result = self.inner.configure(now, record, out);

@@ -141,16 +141,16 @@ impl std::error::Error for Unsupported {}
 ///
 /// # Errors
 /// [`Unsupported`] if the protocol has no replicas.
-pub fn replica(seat: MemberIdentity) -> Result<Box<dyn Replica>, Unsupported> {
-    let corruptible = seat.config.corruptible.then(|| seat.clone());
-    let made: Box<dyn Replica> = match seat.config.protocol {
-        Protocol::Collect => Box::new(CollectReplica::new(seat)),
-        Protocol::Pbft => Box::new(crate::pbft::Replica::new(seat)),
-        Protocol::Vote => Box::new(VoteReplica::new(seat)),
+pub fn replica(identity: MemberIdentity) -> Result<Box<dyn Replica>, Unsupported> {
+    let corruptible = identity.config.corruptible.then(|| identity.clone());
+    let made: Box<dyn Replica> = match identity.config.protocol {
+        Protocol::Collect => Box::new(CollectReplica::new(identity)),
+        Protocol::Pbft => Box::new(crate::pbft::Replica::new(identity)),
+        Protocol::Vote => Box::new(VoteReplica::new(identity)),
         other @ Protocol::None => return Err(Unsupported(other)),
     };
     Ok(match corruptible {
-        Some(seat) => Box::new(Corruptible::new(seat, made)),
+        Some(identity) => Box::new(Corruptible::new(identity, made)),
         None => made,
     })
 }

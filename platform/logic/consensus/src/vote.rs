@@ -35,13 +35,13 @@ pub(crate) struct VoteReplica {
 }
 
 impl VoteReplica {
-    pub(crate) fn new(seat: MemberIdentity) -> Self {
-        let me = match seat.node {
+    pub(crate) fn new(identity: MemberIdentity) -> Self {
+        let me = match identity.node {
             NodeId::Replica(_, index) => index,
             NodeId::Control | NodeId::Worker(_) => u8::MAX,
         };
         Self {
-            signer: Signer::new(seat),
+            signer: Signer::new(identity),
             me,
             membership: None,
             replies: BTreeMap::new(),
@@ -71,7 +71,7 @@ impl VoteReplica {
     ) -> Result<(), Refusal> {
         let mine = membership
             .replica(self.me)
-            .is_some_and(|peer| &peer.key == self.signer.seat.keys.public_key());
+            .is_some_and(|peer| &peer.key == self.signer.identity.keys.public_key());
         if !mine {
             return Err(Refusal::NotAMember);
         }
@@ -131,10 +131,11 @@ impl Replica for VoteReplica {
         record: &SetRecord,
         out: &mut Vec<Outgoing>,
     ) -> Result<(), MembershipError> {
-        if self.signer.seat.node.set() != Some(record.id) {
+        if self.signer.identity.node.set() != Some(record.id) {
             return Ok(());
         }
-        let fresh = Membership::from_record(record, self.signer.seat.cluster, &self.signer.seat.config)?;
+        let fresh =
+            Membership::from_record(record, self.signer.identity.cluster, &self.signer.identity.config)?;
         if !is_news(self.membership.as_ref(), record.epoch, &fresh) {
             return Ok(());
         }
@@ -151,7 +152,7 @@ impl Replica for VoteReplica {
 
     fn handle(&mut self, _now: Instant, from: NodeId, message: Message, out: &mut Vec<Outgoing>) {
         let known = self.membership.as_ref().map(Membership::epoch);
-        let result = if Some(message.set) != self.signer.seat.node.set() {
+        let result = if Some(message.set) != self.signer.identity.node.set() {
             Err(Refusal::OtherSet)
         } else if known.is_none_or(|known| message.epoch > known) {
             self.early.keep(from, message)

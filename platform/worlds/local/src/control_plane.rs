@@ -48,7 +48,7 @@ impl World for Local {
 
 /// The servers of the control plane.
 struct Servers {
-    door: GatewayHandle,
+    handle: GatewayHandle,
     events: mpsc::Receiver<DoorEvent>,
     status: Arc<Status>,
 }
@@ -74,7 +74,7 @@ async fn run(config: ControlPlaneConfig) -> Result<(), Error> {
     say(&FaultNotice::Clock(clock.now().as_nanos()));
     let ground = FaultyDisk::listen(config.disk)?;
     let front = front(&config, clock)?;
-    let store = Arc::new(open_store(&config, &ground.disk, &front.door).await?);
+    let store = Arc::new(open_store(&config, &ground.disk, &front.handle).await?);
     // Only after the store is open: opening a damaged file may panic, which the store catches.
     end_with_a_panic();
     tokio::spawn(ground.prove(Arc::clone(&store)));
@@ -93,11 +93,11 @@ async fn run(config: ControlPlaneConfig) -> Result<(), Error> {
     scheduler::start(&context, streams, stream_events, triggers, hints);
     let kept = Arc::clone(&front.status);
     fleet::start(&context, pod_config(&config)?, move |record| kept.keep(record));
-    gateway::start(&context, front.door.clone(), front.events);
+    gateway::start(&context, front.handle.clone(), front.events);
     status::start(&context, &front.status);
-    let (announcement, served) = listen(&context, front.door.clone(), &config, trigger_sender).await?;
+    let (announcement, served) = listen(&context, front.handle.clone(), &config, trigger_sender).await?;
     announce(&announcement)?;
-    until_over(&store, &context.shutdown, &front.door, served).await
+    until_over(&store, &context.shutdown, &front.handle, served).await
 }
 
 fn front(config: &ControlPlaneConfig, clock: SystemClock) -> Result<Servers, Error> {
@@ -105,8 +105,12 @@ fn front(config: &ControlPlaneConfig, clock: SystemClock) -> Result<Servers, Err
     let history = History::open(&sets).map_err(Error::system(format!("cannot keep {}", sets.display())))?;
     let status = Arc::new(Status::new(config.platform.clone(), history));
     let now = Arc::new(move || clock.now());
-    let (door, events) = GatewayHandle::new(config.platform.limits, now, Arc::clone(&status) as Arc<_>);
-    Ok(Servers { door, events, status })
+    let (handle, events) = GatewayHandle::new(config.platform.limits, now, Arc::clone(&status) as Arc<_>);
+    Ok(Servers {
+        handle,
+        events,
+        status,
+    })
 }
 
 fn context(
@@ -122,7 +126,7 @@ fn context(
     let log = ObservationLog::in_file(events.join("control.jsonl"));
     let cluster = ClusterClient::new(&config.supervisor.to_string())
         .map_err(|error| Error::Start(error.to_string()))?;
-    let (door, status) = (front.door.clone(), Arc::clone(&front.status));
+    let (handle, status) = (front.handle.clone(), Arc::clone(&front.status));
     let ahead = config.clock;
     Ok(RoleContext {
         platform: config.platform.clone(),
@@ -142,7 +146,7 @@ fn context(
             });
             let observation = right.as_ref().unwrap_or(observation);
             log.record(observation);
-            door.observe(observation);
+            handle.observe(observation);
             status.note(observation);
         }),
         tasks: TaskTracker::new(),
@@ -174,7 +178,7 @@ fn hints(
 async fn open_store(
     config: &ControlPlaneConfig,
     disk: &Disk,
-    door: &GatewayHandle,
+    handle: &GatewayHandle,
 ) -> Result<Embedded, Error> {
     let settings = Settings {
         visibility: config.platform.timing.visibility,
@@ -196,11 +200,11 @@ async fn open_store(
     let stop = CancellationToken::new();
     let served = tokio::spawn(tally_http::serve(
         listener,
-        door.clone(),
+        handle.clone(),
         stop.clone().cancelled_owned(),
     ));
     let store = loop {
-        door.close(no_store(&refusal));
+        handle.close(no_store(&refusal));
         // There is no event for the recovery of a disk, so poll.
         tokio::time::sleep(TRY_AGAIN).await;
         match open() {
@@ -212,7 +216,7 @@ async fn open_store(
     stop.cancel();
     // The same address is listened on again right after this.
     drop(served.await);
-    door.open();
+    handle.open();
     Ok(store)
 }
 
@@ -243,7 +247,7 @@ fn pod_config(config: &ControlPlaneConfig) -> Result<String, Error> {
 
 async fn listen(
     context: &RoleContext<Local>,
-    door: GatewayHandle,
+    handle: GatewayHandle,
     config: &ControlPlaneConfig,
     triggers: mpsc::Sender<tally_grpc::TriggerParsing>,
 ) -> Result<(Announcement, oneshot::Receiver<()>), Error> {
@@ -263,14 +267,14 @@ async fn listen(
             tracing::error!(%error, "the gRPC server ended");
         }
     });
-    let door = tally_http::serve(http, door, context.shutdown.clone().cancelled_owned());
+    let handle = tally_http::serve(http, handle, context.shutdown.clone().cancelled_owned());
     let (end, served) = oneshot::channel();
     keep(
         &context.tasks,
         &context.shutdown,
         "the gateway's server",
         async move {
-            door.await;
+            handle.await;
             drop(end);
         },
     );
@@ -286,7 +290,7 @@ async fn listen(
 async fn until_over(
     store: &Embedded,
     shutdown: &CancellationToken,
-    door: &GatewayHandle,
+    handle: &GatewayHandle,
     served: oneshot::Receiver<()>,
 ) -> Result<(), Error> {
     let error = tokio::select! {
@@ -300,7 +304,7 @@ async fn until_over(
         StoreError::Broken { detail } => detail.clone(),
         other => other.to_string(),
     };
-    door.close(no_store(&detail));
+    handle.close(no_store(&detail));
     shutdown.cancel();
     // Clients that have not read their response by then get none.
     drop(tokio::time::timeout(LAST_WORDS, served).await);

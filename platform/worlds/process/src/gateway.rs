@@ -1,4 +1,4 @@
-//! Runs the gateway between the HTTP door and the ports.
+//! Runs the gateway between the HTTP server and the ports.
 
 use tally_http::{DoorEvent, GatewayHandle};
 use tally_roles::gateway::{Gateway, GatewayCommand, GatewayEvent};
@@ -7,11 +7,11 @@ use tokio::sync::mpsc;
 
 use crate::{RoleContext, World};
 
-/// Starts the gateway behind `door`, whose events come by `door_events`.
+/// Starts the gateway behind `handle`, whose events come by `handle_events`.
 pub fn start<W: World>(
     context: &RoleContext<W>,
-    door: GatewayHandle,
-    mut door_events: mpsc::Receiver<DoorEvent>,
+    handle: GatewayHandle,
+    mut handle_events: mpsc::Receiver<DoorEvent>,
 ) {
     let (sender, receiver) = inbox();
     let mut machine = Gateway::new(context.platform.limits, context.platform.timing);
@@ -23,13 +23,13 @@ pub fn start<W: World>(
     let obey = move |command| match command {
         GatewayCommand::Observe(observation) => out.observe(&observation),
         command => {
-            if let Some(command) = door.obey(command) {
+            if let Some(command) = handle.obey(command) {
                 runner.run(command);
             }
         }
     };
     context.tasks.spawn(async move {
-        while let Some(event) = door_events.recv().await {
+        while let Some(event) = handle_events.recv().await {
             if sender.send(event).await.is_err() {
                 return;
             }

@@ -114,14 +114,14 @@ pub async fn run(settings: Settings, listener: TcpListener) -> Result<(), Error>
             node.run_worker(machine, stream_events).await
         }
         NodeId::Replica(..) => {
-            let seat = MemberIdentity {
+            let identity = MemberIdentity {
                 cluster,
                 node: me,
                 incarnation,
                 keys,
                 config: platform,
             };
-            let machine = ByzantineReplica::new(seat).map_err(unsupported)?;
+            let machine = ByzantineReplica::new(identity).map_err(unsupported)?;
             node.run_replica(machine, stream_events, lies, orders).await
         }
         NodeId::Control => Err(Error::Config("the control plane is no pod".into())),

@@ -113,7 +113,7 @@ async fn readiness_ends_with_the_store() {
     assert_eq!(world.get("/readyz").await.status(), 200);
 }
 
-/// A closed door gives waiting and new clients the reason, without calling the gateway; once reopened, it calls the gateway
+/// A closed server gives waiting and new clients the reason, without calling the gateway; once reopened, it calls the gateway
 /// again.
 #[tokio::test]
 async fn a_closed_door_says_why() {

@@ -1,4 +1,4 @@
-//! A running door, and a client that writes bytes.
+//! A running server, and a client that writes bytes.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -34,7 +34,7 @@ pub(crate) enum Part {
     Store,
 }
 
-/// A door in front of a gateway whose scheduler answers what the test tells it to.
+/// A server in front of a gateway whose scheduler answers what the test tells it to.
 pub(crate) struct World {
     pub(crate) address: SocketAddr,
     pub(crate) door: GatewayHandle,
@@ -49,7 +49,7 @@ impl World {
         Self::start_with(limits, None).await
     }
 
-    /// Starts a door with a port that fails from the beginning.
+    /// Starts a server with a port that fails from the beginning.
     pub(crate) async fn start_with(limits: Limits, broken: Option<Part>) -> Self {
         let (world, events, answers, clock) = Self::built(limits, broken).await;
         let fake = Fake {
@@ -63,7 +63,7 @@ impl World {
         world
     }
 
-    /// Starts a door without a gateway: its events stay in the channel.
+    /// Starts a server without a gateway: its events stay in the channel.
     pub(crate) async fn unheard(limits: Limits) -> (Self, mpsc::Receiver<GatewayEvent>) {
         let (world, events, ..) = Self::built(limits, None).await;
         (world, events)

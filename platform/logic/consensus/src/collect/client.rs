@@ -39,11 +39,11 @@ pub(crate) struct CollectClient {
 }
 
 impl CollectClient {
-    pub(crate) fn new(seat: MemberIdentity) -> Self {
+    pub(crate) fn new(identity: MemberIdentity) -> Self {
         Self {
-            patience: QuorumTimeout::new(seat.config.timing.quorum_timeout),
+            patience: QuorumTimeout::new(identity.config.timing.quorum_timeout),
             signer: Signer {
-                seat,
+                identity,
                 effort: Effort::default(),
             },
             membership: None,
@@ -181,10 +181,11 @@ impl Client for CollectClient {
         record: &SetRecord,
         out: &mut Vec<ClientEvent>,
     ) -> Result<(), MembershipError> {
-        if self.signer.seat.node.set() != Some(record.id) {
+        if self.signer.identity.node.set() != Some(record.id) {
             return Ok(());
         }
-        let fresh = Membership::from_record(record, self.signer.seat.cluster, &self.signer.seat.config)?;
+        let fresh =
+            Membership::from_record(record, self.signer.identity.cluster, &self.signer.identity.config)?;
         if !is_news(self.membership.as_deref(), record.epoch, &fresh) {
             return Ok(());
         }
@@ -217,7 +218,7 @@ impl Client for CollectClient {
 
     fn handle(&mut self, now: Instant, from: NodeId, message: Message, out: &mut Vec<ClientEvent>) {
         let known = self.membership.as_ref().map(|known| known.epoch());
-        let result = if Some(message.set) != self.signer.seat.node.set() {
+        let result = if Some(message.set) != self.signer.identity.node.set() {
             Err(Refusal::OtherSet)
         } else if known.is_none_or(|known| message.epoch > known) {
             self.early.keep(from, message)

@@ -29,7 +29,7 @@ const RESENDS: u32 = 16;
 /// The worker's clients of a `pbft` set, one per slot.
 #[derive(Debug)]
 pub struct Client {
-    seat: MemberIdentity,
+    identity: MemberIdentity,
     /// True for `pbft`. False for `vote`, which has no leader: requests go to all replicas.
     ordered: bool,
     effort: Effort,
@@ -52,12 +52,12 @@ pub struct Client {
 }
 
 impl Client {
-    /// The client of the worker in `seat`.
-    pub fn new(seat: MemberIdentity) -> Self {
-        let timeout = seat.config.timing.quorum_timeout;
+    /// The client of the worker in `identity`.
+    pub fn new(identity: MemberIdentity) -> Self {
+        let timeout = identity.config.timing.quorum_timeout;
         Self {
-            ordered: seat.config.protocol != Protocol::Vote,
-            seat,
+            ordered: identity.config.protocol != Protocol::Vote,
+            identity,
             effort: Effort::default(),
             membership: None,
             waiting: VecDeque::new(),
@@ -74,7 +74,7 @@ impl Client {
     }
 
     fn resend_after(&self) -> Duration {
-        self.seat.config.timing.quorum_timeout / RESENDS
+        self.identity.config.timing.quorum_timeout / RESENDS
     }
 
     /// The view in which at least one correct replica is: the (f+1)-th highest that was heard.
@@ -124,7 +124,7 @@ impl Client {
         out: &mut Vec<ClientEvent>,
     ) {
         let mut request = Request {
-            incarnation: self.seat.incarnation,
+            incarnation: self.identity.incarnation,
             slot,
             timestamp,
             items,
@@ -133,7 +133,7 @@ impl Client {
         let content = Content::of(membership.suite(), &request);
         self.effort.signed += 1;
         request.signature = self
-            .seat
+            .identity
             .keys
             .sign(&statement::request(&membership.scope, content.digest));
         let leader = primary(membership, self.view(membership));
@@ -180,10 +180,10 @@ impl crate::Client for Client {
         record: &SetRecord,
         out: &mut Vec<ClientEvent>,
     ) -> Result<(), MembershipError> {
-        if self.seat.node.set() != Some(record.id) {
+        if self.identity.node.set() != Some(record.id) {
             return Ok(());
         }
-        let fresh = Membership::from_record(record, self.seat.cluster, &self.seat.config)?;
+        let fresh = Membership::from_record(record, self.identity.cluster, &self.identity.config)?;
         let known = self.membership.as_deref();
         if fresh.founded().is_none() || !is_news(known, record.epoch, &fresh) {
             return Ok(());
@@ -200,7 +200,7 @@ impl crate::Client for Client {
             self.guess = guess;
             self.views.clear();
             self.broken_connections = BrokenConnections::default();
-            self.reply_monitor = ReplyMonitor::new(self.seat.config.timing.quorum_timeout);
+            self.reply_monitor = ReplyMonitor::new(self.identity.config.timing.quorum_timeout);
             // Under the same timestamps: what the old epoch executed is answered, not executed again.
             for (slot, flight) in std::mem::take(&mut self.flights) {
                 let Request { timestamp, items, .. } = flight.request;
@@ -221,7 +221,7 @@ impl crate::Client for Client {
 
     fn handle(&mut self, now: Instant, from: NodeId, message: Message, out: &mut Vec<ClientEvent>) {
         let known = self.membership.as_ref().map(|known| known.epoch());
-        let result = if Some(message.set) != self.seat.node.set() {
+        let result = if Some(message.set) != self.identity.node.set() {
             Err(Refusal::OtherSet)
         } else if known.is_none_or(|known| message.epoch > known) {
             self.early.keep(from, message)
@@ -272,7 +272,7 @@ impl crate::Client for Client {
         let (Some(membership), NodeId::Replica(_, index)) = (self.membership.clone(), peer) else {
             return;
         };
-        let grace = Settings::of(&self.seat.config).grace;
+        let grace = Settings::of(&self.identity.config).grace;
         let news = self.broken_connections.broke(now, index, grace);
         if news && self.ordered && index == primary(&membership, self.view(&membership)) {
             for flight in self.flights.values() {

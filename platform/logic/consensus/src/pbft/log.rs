@@ -11,7 +11,7 @@ use crate::Signature;
 use crate::certificate::Vote;
 use crate::digest::Digest;
 
-/// One place in the order.
+/// The state of one sequence number.
 #[derive(Debug, Default)]
 pub(super) struct Entry {
     /// The PRE-PREPARE accepted in this view.
@@ -113,12 +113,12 @@ impl Log {
         }
     }
 
-    /// h.
+    /// The low watermark (h in OSDI'99).
     pub(super) const fn low(&self) -> u64 {
         self.low
     }
 
-    /// H.
+    /// The high watermark (H in OSDI'99).
     pub(super) const fn high(&self) -> u64 {
         self.low.saturating_add(self.window)
     }

@@ -62,8 +62,8 @@ impl Replica {
 
     fn is_mine(&self, fresh: &Membership) -> bool {
         fresh.replica(self.me).is_some_and(|peer| {
-            peer.incarnation == self.signer.seat.incarnation
-                && &peer.key == self.signer.seat.keys.public_key()
+            peer.incarnation == self.signer.identity.incarnation
+                && &peer.key == self.signer.identity.keys.public_key()
         })
     }
 

@@ -59,19 +59,19 @@ pub struct Replica {
 
 impl Replica {
     /// A replica with the sizes that are used in operation.
-    pub fn new(seat: MemberIdentity) -> Self {
-        let settings = Settings::of(&seat.config);
-        Self::with_settings(seat, settings)
+    pub fn new(identity: MemberIdentity) -> Self {
+        let settings = Settings::of(&identity.config);
+        Self::with_settings(identity, settings)
     }
 
     /// A replica with other sizes. All replicas of a set need the same.
-    pub fn with_settings(seat: MemberIdentity, settings: Settings) -> Self {
-        let me = match seat.node {
+    pub fn with_settings(identity: MemberIdentity, settings: Settings) -> Self {
+        let me = match identity.node {
             NodeId::Replica(_, index) => index,
             NodeId::Control | NodeId::Worker(_) => u8::MAX,
         };
         Self {
-            signer: Signer::new(seat),
+            signer: Signer::new(identity),
             me,
             settings,
             epochs: Epochs::default(),
@@ -131,7 +131,7 @@ impl Replica {
 
     /// Digest of the state, as a checkpoint here would have it.
     pub fn state_digest(&self) -> Digest {
-        state_digest(self.signer.seat.config.suite, &self.execution.snapshot())
+        state_digest(self.signer.identity.config.suite, &self.execution.snapshot())
     }
 
     /// The last executed places, at most a window of them, oldest first.
@@ -267,10 +267,11 @@ impl crate::Replica for Replica {
         record: &SetRecord,
         out: &mut Vec<Outgoing>,
     ) -> Result<(), MembershipError> {
-        if self.signer.seat.node.set() != Some(record.id) {
+        if self.signer.identity.node.set() != Some(record.id) {
             return Ok(());
         }
-        let fresh = Membership::from_record(record, self.signer.seat.cluster, &self.signer.seat.config)?;
+        let fresh =
+            Membership::from_record(record, self.signer.identity.cluster, &self.signer.identity.config)?;
         let known = self.epochs.number();
         if fresh.founded().is_none() || known.is_some_and(|known| known >= fresh.epoch()) {
             return Ok(()); // The set is being built, or this is no news: within an epoch nobody is replaced.
@@ -283,7 +284,7 @@ impl crate::Replica for Replica {
     fn handle(&mut self, now: Instant, from: NodeId, message: Message, out: &mut Vec<Outgoing>) {
         self.broken_connections.heard(now, from);
         let known = self.epochs.number();
-        let result = if Some(message.set) != self.signer.seat.node.set() {
+        let result = if Some(message.set) != self.signer.identity.node.set() {
             Err(Refusal::OtherSet)
         } else if known.is_none_or(|known| message.epoch > known) {
             self.ahead(now, from, message, out)
@@ -336,7 +337,7 @@ impl crate::Replica for Replica {
 
     fn peer_lost(&mut self, now: Instant, peer: NodeId, _out: &mut Vec<Outgoing>) {
         if let NodeId::Replica(set, index) = peer
-            && Some(set) == self.signer.seat.node.set()
+            && Some(set) == self.signer.identity.node.set()
         {
             self.broken_connections.broke(now, index, self.settings.grace);
         }

@@ -19,16 +19,16 @@ pub struct Macs {
 /// This member's keys, with counters.
 #[derive(Debug)]
 pub(crate) struct Signer {
-    pub(crate) seat: MemberIdentity,
+    pub(crate) identity: MemberIdentity,
     pub(crate) effort: Effort,
     pub(super) macs: Macs,
     pairs: BTreeMap<u8, [u8; 32]>,
 }
 
 impl Signer {
-    pub(crate) fn new(seat: MemberIdentity) -> Self {
+    pub(crate) fn new(identity: MemberIdentity) -> Self {
         Self {
-            seat,
+            identity,
             effort: Effort::default(),
             macs: Macs::default(),
             pairs: BTreeMap::new(),
@@ -37,12 +37,12 @@ impl Signer {
 
     /// Derives the keys shared with every other member, in `modern`. Both ends derive the same, and nobody else can.
     pub(super) fn pair_up(&mut self, membership: &Membership, me: u8) {
-        let own = self.seat.keys.public_key().to_string();
+        let own = self.identity.keys.public_key().to_string();
         self.pairs = membership
             .replicas()
             .filter(|(index, _)| *index != me)
             .filter_map(|(index, peer)| {
-                let secret = self.seat.keys.shared_secret(&peer.key)?;
+                let secret = self.identity.keys.shared_secret(&peer.key)?;
                 let other = peer.key.to_string();
                 let (low, high) = if own < other {
                     (&own, &other)
@@ -62,7 +62,7 @@ impl Signer {
 
     pub(crate) fn sign(&mut self, statement: &[u8]) -> Signature {
         self.effort.signed += 1;
-        self.seat.keys.sign(statement)
+        self.identity.keys.sign(statement)
     }
 
     pub(crate) fn verify(
@@ -95,7 +95,7 @@ impl Signer {
         self.macs.made += 1;
         match self.pairs.get(&to) {
             Some(key) => Signature::from_slice(blake3::keyed_hash(key, statement).as_bytes()),
-            None => self.seat.keys.sign(statement),
+            None => self.identity.keys.sign(statement),
         }
     }
 

@@ -72,7 +72,7 @@ fn record(set: SetId, epoch: Epoch) -> SetRecord {
     }
 }
 
-fn seat(cluster: [u8; 16], node: NodeId, number: u8) -> MemberIdentity {
+fn identity(cluster: [u8; 16], node: NodeId, number: u8) -> MemberIdentity {
     MemberIdentity {
         cluster,
         node,
@@ -89,7 +89,7 @@ fn membership(record: &SetRecord) -> Membership {
 /// The replicas of a record, in view 0.
 fn replicas_of(cluster: [u8; 16], record: &SetRecord) -> Vec<Replica> {
     let made = (0..4).map(|index| {
-        let mut replica = Replica::new(seat(cluster, NodeId::Replica(record.id, index), index));
+        let mut replica = Replica::new(identity(cluster, NodeId::Replica(record.id, index), index));
         replica.configure(Instant::ZERO, record, &mut Vec::new()).unwrap();
         replica
     });

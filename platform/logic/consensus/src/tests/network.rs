@@ -103,7 +103,7 @@ impl Network {
             created: Instant::ZERO,
             ready: None,
         };
-        let seat = |node, keys| MemberIdentity {
+        let identity = |node, keys| MemberIdentity {
             cluster: CLUSTER,
             node,
             incarnation: 0,
@@ -112,9 +112,9 @@ impl Network {
         };
         let mut network = Self {
             now: Instant::ZERO,
-            client: client(seat(WORKER, keys(suite, WORKER_KEY))).unwrap(),
+            client: client(identity(WORKER, keys(suite, WORKER_KEY))).unwrap(),
             replicas: (0..n)
-                .map(|index| replica(seat(replica_node(index), keys(suite, u32::from(index)))).unwrap())
+                .map(|index| replica(identity(replica_node(index), keys(suite, u32::from(index)))).unwrap())
                 .collect(),
             adversary: Box::new(|_, _, message| vec![message]),
             told: Vec::new(),

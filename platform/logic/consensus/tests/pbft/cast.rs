@@ -72,7 +72,7 @@ fn key_number(node: NodeId, incarnation: u32) -> u32 {
     base + 100 * incarnation
 }
 
-pub fn seat(config: &PlatformConfig, node: NodeId, incarnation: u32) -> MemberIdentity {
+pub fn identity(config: &PlatformConfig, node: NodeId, incarnation: u32) -> MemberIdentity {
     MemberIdentity {
         cluster: CLUSTER,
         node,

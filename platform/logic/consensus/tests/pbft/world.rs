@@ -8,7 +8,7 @@ use tally_consensus::pbft::{Client, Replica, Settings};
 use tally_consensus::{Client as _, ClientEvent, Message, Outgoing, Replica as _};
 use tally_model::{Instant, NodeId, PlatformConfig, SetRecord};
 
-use crate::cast::{WORKER, config, first_record, item, node, seat, with_replaced};
+use crate::cast::{WORKER, config, first_record, identity, item, node, with_replaced};
 use crate::invariants::{Facts, Invariants};
 use crate::rng::Rng;
 
@@ -77,7 +77,7 @@ impl World {
         let copies = (0..config.replicas)
             .map(|index| Copy {
                 index,
-                replica: Replica::with_settings(seat(&config, node(index), 0), settings),
+                replica: Replica::with_settings(identity(&config, node(index), 0), settings),
                 up: true,
                 correct: true,
             })
@@ -85,7 +85,7 @@ impl World {
         let mut world = Self {
             seed,
             now: Instant::ZERO,
-            client: Client::new(seat(&config, WORKER, 0)),
+            client: Client::new(identity(&config, WORKER, 0)),
             copies,
             told: Vec::new(),
             weather: Weather::FAIR,
@@ -154,7 +154,7 @@ impl World {
         let number = self.number_of(index);
         self.copies[number] = Copy {
             index,
-            replica: Replica::with_settings(seat(&self.config, node(index), incarnation), self.settings),
+            replica: Replica::with_settings(identity(&self.config, node(index), incarnation), self.settings),
             up: true,
             correct: true,
         };
@@ -164,7 +164,7 @@ impl World {
     /// Puts a new worker in place of the old one.
     pub fn new_worker(&mut self, record: &SetRecord) {
         let incarnation = record.worker.as_ref().unwrap().incarnation;
-        self.client = Client::new(seat(&self.config, WORKER, incarnation));
+        self.client = Client::new(identity(&self.config, WORKER, incarnation));
         self.announce(record);
     }
 
@@ -184,7 +184,7 @@ impl World {
     pub fn twin(&mut self, index: u8) {
         let number = self.number_of(index);
         self.copies[number].correct = false;
-        let mut replica = Replica::with_settings(seat(&self.config, node(index), 0), self.settings);
+        let mut replica = Replica::with_settings(identity(&self.config, node(index), 0), self.settings);
         let mut out = Vec::new();
         replica.configure(self.now, &self.record, &mut out).unwrap();
         self.copies.push(Copy {

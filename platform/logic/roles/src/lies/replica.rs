@@ -62,7 +62,7 @@ pub enum Command {
 /// A replica that lies on demand.
 #[derive(Debug)]
 pub struct ByzantineReplica {
-    seat: Box<MemberIdentity>,
+    identity: Box<MemberIdentity>,
     replica: ReplicaRole,
     /// The newest record of its set, to configure a twin.
     record: Option<SetRecord>,
@@ -84,14 +84,14 @@ struct Case {
     random: ChaCha8Rng,
 }
 
-fn machine(seat: &MemberIdentity) -> Result<ReplicaRole, Unsupported> {
+fn machine(identity: &MemberIdentity) -> Result<ReplicaRole, Unsupported> {
     let MemberIdentity {
         cluster,
         node,
         incarnation,
         keys,
         config,
-    } = seat.clone();
+    } = identity.clone();
     ReplicaRole::new(config, cluster, node, incarnation, keys)
 }
 
@@ -100,10 +100,10 @@ impl ByzantineReplica {
     ///
     /// # Errors
     /// [`Unsupported`] if the protocol has no replicas.
-    pub fn new(seat: MemberIdentity) -> Result<Self, Unsupported> {
+    pub fn new(identity: MemberIdentity) -> Result<Self, Unsupported> {
         Ok(Self {
-            replica: machine(&seat)?,
-            seat: Box::new(seat),
+            replica: machine(&identity)?,
+            identity: Box::new(identity),
             record: None,
             case: None,
             late: VecDeque::new(),
@@ -114,7 +114,7 @@ impl ByzantineReplica {
     fn begin(&mut self, now: Instant, order: Order, out: &mut Vec<Command>) {
         self.end(now, out);
         let twin = match (order.lie, &self.record) {
-            (Lie::Twin(_), Some(record)) => machine(&self.seat).ok().map(|mut twin| {
+            (Lie::Twin(_), Some(record)) => machine(&self.identity).ok().map(|mut twin| {
                 let packet = Packet::Configure(record.clone());
                 let from = NodeId::Control;
                 // The twin's output is discarded: the set has already heard it from the first machine.
@@ -185,7 +185,7 @@ impl ByzantineReplica {
                     continue;
                 }
             };
-            let truth = SentPacket::truly(self.seat.node, to, packet);
+            let truth = SentPacket::truly(self.identity.node, to, packet);
             let told = if case.is_over {
                 vec![case.liar.tell_truly(truth)]
             } else {

@@ -111,11 +111,11 @@ impl ControlPlane<'_> {
         let status = Arc::new(Status::new(self.config.platform.clone(), History::elsewhere()));
         let clock = SystemClock::start();
         let now = Arc::new(move || clock.now());
-        let (door, events) =
+        let (handle, events) =
             GatewayHandle::new(self.config.platform.limits, now, Arc::clone(&status) as Arc<_>);
         let (log, seen, noted) = (
             ObservationLog::standard_output(),
-            door.clone(),
+            handle.clone(),
             Arc::clone(&status),
         );
         let observer: Observer = Arc::new(move |observation| {
@@ -124,12 +124,12 @@ impl ControlPlane<'_> {
             noted.note(observation);
         });
         let context = self.visitor(Role::Gateway, observer)?;
-        gateway::start(&context, door.clone(), events);
+        gateway::start(&context, handle.clone(), events);
         status::start(&context, &status);
         context.tasks.spawn(collect_history(context.clone(), status));
         let listener = bind(self.config.http).await?;
         let shutdown = self.shutdown.clone().cancelled_owned();
-        context.tasks.spawn(tally_http::serve(listener, door, shutdown));
+        context.tasks.spawn(tally_http::serve(listener, handle, shutdown));
         serve_grpc(grpc(), self.config.grpc, self.shutdown).await
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tally_model::{Epoch, Instant, NodeId, SetId, SetRecord, Suite};
 
 use super::said::{STABLE, TO, is_untouched, message, order, request, said, sealed, spoilt, stable, take};
-use super::{CLUSTER, SET, member, membership, record, replicas, replicas_of, seat};
+use super::{CLUSTER, SET, identity, member, membership, record, replicas, replicas_of};
 use crate::Signature;
 use crate::digest::Digest;
 use crate::pbft::execution::state_digest;
@@ -311,9 +311,9 @@ fn a_newcomer_has_no_vote_before_it_has_a_state() {
     let ordered = order(&mut there, vec![request(0, 1, 1)]);
     let ordered = sealed(&mut there, 0, ordered);
     let node = NodeId::Replica(SET, TO);
-    let mut again = seat(CLUSTER, node, TO);
+    let mut again = identity(CLUSTER, node, TO);
     again.incarnation = 1;
-    for stranger in [again, seat(CLUSTER, node, 100)] {
+    for stranger in [again, identity(CLUSTER, node, 100)] {
         let mut replica = Replica::new(stranger);
         replica.configure(Instant::ZERO, &next, &mut Vec::new()).unwrap();
         assert_eq!(replica.standing(), Standing::Outsider);
@@ -321,7 +321,7 @@ fn a_newcomer_has_no_vote_before_it_has_a_state() {
         assert_eq!((result, sent), (Err(Refusal::NotAMember), Vec::new()));
         assert!(is_untouched(&replica));
     }
-    let mut replica = Replica::new(seat(CLUSTER, node, TO));
+    let mut replica = Replica::new(identity(CLUSTER, node, TO));
     replica.configure(Instant::ZERO, &next, &mut Vec::new()).unwrap();
     assert_eq!(replica.standing(), Standing::Learner);
     assert_eq!(take(&mut replica, 0, ordered), (Ok(()), Vec::new()));

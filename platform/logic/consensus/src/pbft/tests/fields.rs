@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tally_model::{Epoch, Instant, NodeId, Outcome, PlatformConfig, Suite};
 
 use super::said::{TO, is_untouched, item, message, request, said, take};
-use super::{CLUSTER, SET, WORKER, config, keys, listener, record, replicas, seat};
+use super::{CLUSTER, SET, WORKER, config, identity, keys, listener, record, replicas};
 use crate::certificate::Ballot;
 use crate::collect::{execute, leaves};
 use crate::membership::Membership;
@@ -168,7 +168,7 @@ fn reply(member: u8, outcomes: Vec<Outcome>, sequence: u64) -> Reply {
 
 /// A worker that waits for the answer to its first request in `epoch`.
 fn asking(epoch: Epoch) -> Client {
-    let mut client = Client::new(seat(CLUSTER, NodeId::Worker(SET), WORKER));
+    let mut client = Client::new(identity(CLUSTER, NodeId::Worker(SET), WORKER));
     let record = record(SET, epoch);
     client.configure(Instant::ZERO, &record, &mut Vec::new()).unwrap();
     client.submit(Instant::ZERO, item(1), &mut Vec::new());
@@ -299,7 +299,7 @@ fn a_code_is_a_signature_where_there_are_no_pairs() {
     let signer = |index| {
         let mut signer = Signer::new(MemberIdentity {
             keys: made(index),
-            ..seat(CLUSTER, NodeId::Replica(SET, index), index)
+            ..identity(CLUSTER, NodeId::Replica(SET, index), index)
         });
         signer.pair_up(&membership, index);
         signer

@@ -3,7 +3,7 @@
 use tally_model::{Epoch, Instant, NodeId};
 
 use super::said::{item, order, request, sealed, take};
-use super::{CLUSTER, SET, WORKER, listener, record, replicas, seat};
+use super::{CLUSTER, SET, WORKER, identity, listener, record, replicas};
 use crate::pbft::message::{Body as Said, Request};
 use crate::pbft::{Client, EAGER, SLOTS, SMALL_BYTES};
 use crate::{Body, Client as _, ClientEvent, Item, MAX_BATCH, Refusal};
@@ -22,7 +22,7 @@ fn wide(number: u128, digits: usize) -> Item {
 
 /// As [`sent`], with left operands of so many digits.
 fn sent_of(jobs: usize, digits: usize) -> Vec<usize> {
-    let mut client = Client::new(seat(CLUSTER, NodeId::Worker(SET), WORKER));
+    let mut client = Client::new(identity(CLUSTER, NodeId::Worker(SET), WORKER));
     client
         .configure(Instant::ZERO, &record(SET, Epoch(1)), &mut Vec::new())
         .unwrap();

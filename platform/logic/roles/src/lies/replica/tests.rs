@@ -46,7 +46,7 @@ impl Set {
         };
         let n = config.replicas_per_set();
         let node = |index| NodeId::Replica(SET, index);
-        let seat = |index| MemberIdentity {
+        let identity = |index| MemberIdentity {
             cluster: [3; 16],
             node: node(index),
             incarnation: 0,
@@ -69,7 +69,7 @@ impl Set {
             now: Instant::ZERO,
             worker: WorkerRole::new(config.clone(), [3; 16], WORKER, 0, keys(99)).unwrap(),
             replicas: (0..n)
-                .map(|index| ByzantineReplica::new(seat(index)).unwrap())
+                .map(|index| ByzantineReplica::new(identity(index)).unwrap())
                 .collect(),
             flying: (0..n).map(node).chain([WORKER]).map(configure).collect(),
             done: Vec::new(),
