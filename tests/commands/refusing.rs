@@ -120,11 +120,13 @@ fn a_comparison_in_a_file_is_not_passed_over() {
         sandbox.tally(&line).expect(0).out
     };
     let own = plan(&[]);
-    assert!(own.contains("on 3 arms: hpa, fixed-2, fixed-1"), "{own}");
+    assert!(own.contains("on 2 arms: hpa, fixed-2, in"), "{own}");
     assert!(
         own.contains("trial 6, seed") && own.contains("trial 2, seed"),
         "{own}"
     );
+    let told = sandbox.tally(&["explain", "small.toml"]).expect(0).out;
+    assert!(told.contains("6 trials of each of 2 arms"), "{told}");
     let named = plan(&["--against", "kpa", "--trials", "1"]);
     assert!(named.contains("on 2 arms: kpa, fixed-1"), "{named}");
     assert!(!plan(&["--no-compare"]).contains("arms"));

@@ -52,12 +52,11 @@ fn write(experiment: &Experiment, plan: &Plan, out: &mut String) -> std::fmt::Re
         writeln!(out, "{}: {}", experiment.name, experiment.title)?;
     }
     writeln!(out, "seed {}, plan {}", experiment.seed, plan.fingerprint)?;
-    // The number of arms is known only if they are given as tables: a list of names may be extended by the file's own policy. A
-    // single table is compared with the unchanged file.
+    // A single arm is compared with the unchanged file.
     let arms = experiment
         .compare
         .as_ref()
-        .filter(|compare| !compare.changes.is_empty())
+        .filter(|compare| !compare.arms.is_empty())
         .map_or(1, |compare| compare.arms.len().max(2) as u32);
     let played = experiment.trials.saturating_mul(arms);
     let total = phases.total().saturating_mul(played);

@@ -164,6 +164,7 @@ fn contest(
     let (mut source, mut own) = load(file, overrides, output)?;
     let of_file = own.compare.as_ref().map(|compare| compare.arms.as_slice());
     let list = of_file.filter(|_| args.against.is_empty());
+    let is_complete = list.is_some_and(|arms| arms.len() > 1);
     let arms = Arm::parse_all(list.unwrap_or(&args.against), &args.target, &own);
     let arms = &arms.map_err(|problems| {
         for problem in problems {
@@ -183,7 +184,12 @@ fn contest(
             ));
         }
     }
-    let arms = on_equal_terms(with_own(arms, &own), &own, output);
+    let arms = if is_complete {
+        arms.clone()
+    } else {
+        with_own(arms, &own)
+    };
+    let arms = on_equal_terms(arms, &own, output);
     let mut experiments = Vec::new();
     for arm in &arms {
         let mut pairs = Vec::new();
