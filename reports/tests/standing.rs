@@ -86,6 +86,18 @@ fn a_void_trial_is_compared_by_its_answers_alone() {
     assert!(all.contains("3 on kalman"), "{all}");
 }
 
+/// Each arm has five trials that count, but only four pairs do.
+#[test]
+fn advice_counts_the_pairs_that_are_left() {
+    let mut arms = [arm("threshold", 1.0, 6), arm("kalman", 0.5, 6)];
+    for (pair, arm) in arms.iter_mut().enumerate() {
+        arm.runs[pair].report.trials[0].generator.valid = false;
+    }
+    let notes = compare(&arms).notes;
+    let advice = "4 trials, no interval: 95 % need 6; 2 more would do.";
+    assert!(notes.iter().any(|note| note == advice), "{notes:?}");
+}
+
 /// The run with so many answered requests in its measure phase.
 fn answered(count: u64) -> RunReport {
     let mut report = synthetic::run(60);
@@ -151,4 +163,15 @@ fn a_trial_that_began_with_other_pods_is_not_compared() {
         notes.contains("began with 3 ready pod(s), the first arm with 1"),
         "{notes}"
     );
+}
+
+/// With one fault, the row for all faults would repeat its own.
+#[test]
+fn a_single_fault_has_one_row_of_latencies() {
+    let mut report = synthetic::run(60);
+    let windows = &mut report.trials[0].summary.windows;
+    windows.retain(|window| !window.name.starts_with("during:") || window.name == "during:kill-leader");
+    let page = html(&report).unwrap();
+    assert!(page.contains(">during kill-leader</th>"));
+    assert!(!page.contains(">while a fault was felt</th>"));
 }

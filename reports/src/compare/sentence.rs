@@ -127,20 +127,29 @@ pub(super) fn notes(comparison: &Comparison, interleaved: bool) -> Vec<String> {
 fn certainty(comparison: &Comparison) -> Option<String> {
     let counting = |arm: &super::Arm| arm.trials.iter().filter(|trial| trial.valid).count();
     let fewest = comparison.arms.iter().map(counting).min().unwrap_or(0);
-    let told = || {
-        let mut differences = comparison
-            .numbers
-            .iter()
-            .flat_map(|number| &number.differences)
-            .flatten();
-        differences.any(|difference| difference.interval.is_some())
-    };
-    match (fewest, missing(fewest)) {
+    let mut differences = comparison
+        .numbers
+        .iter()
+        .flat_map(|number| &number.differences)
+        .flatten();
+    let has_interval = differences.any(|difference| difference.interval.is_some());
+    // A void trial takes its whole pair with it. The first number is a latency, which every trial that counts has.
+    let latencies = comparison
+        .numbers
+        .iter()
+        .take(1)
+        .flat_map(|number| number.differences.iter().flatten());
+    let used = latencies
+        .map(|difference| difference.trials)
+        .min()
+        .unwrap_or(fewest)
+        .min(fewest);
+    match (fewest, missing(used)) {
         (0, _) => Some("An arm has no trial that counts, so nothing is said about time.".into()),
         (1, _) => Some("One trial, no interval: this is what happened once.".into()),
-        (_, more) if more > 0 && !told() => Some(format!(
-            "{fewest} trials, no interval: 95 % need {}; {more} more would do.",
-            fewest + more
+        (_, more) if more > 0 && !has_interval => Some(format!(
+            "{used} trials, no interval: 95 % need {}; {more} more would do.",
+            used + more
         )),
         _ => None,
     }
