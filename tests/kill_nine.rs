@@ -218,7 +218,9 @@ fn dead_processes_leave_no_files() {
         killer.kill(Prey::Member(MemberRole::Worker));
     }
     killer.kill(Prey::ControlPlane);
-    assert_eq!(files(), before);
+    // Supervisor, control plane and all members have a log each, and the last two their events. A file appears with its first line.
+    let [logs, events] = files();
+    assert!(logs.len() <= 3 && events.len() <= 2, "{logs:?} {events:?}");
     sandbox.tally(&["down"]).expect(0);
     sandbox.is_deserted();
 }

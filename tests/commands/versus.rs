@@ -342,10 +342,14 @@ fn virtual_time_is_an_arm() {
         .filter(|error| error["measured"].as_f64() > Some(0.0) && error["simulated"].as_f64() > Some(0.0))
         .filter_map(|error| error["name"].as_str())
         .collect();
-    assert!(
-        names.contains(&"p50 latency") && names.contains(&"p50 critical path"),
-        "{names:?}"
-    );
+    // The times of a void trial are not compared.
+    let is_void = comparison["arms"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .any(|arm| arm["trials"][0]["valid"] == false);
+    let has_times = names.contains(&"p50 latency") && names.contains(&"p50 critical path");
+    assert_eq!(has_times, !is_void, "{names:?}");
     sandbox.is_deserted();
 }
 

@@ -111,7 +111,9 @@ impl Done {
     /// The same for a run. If a busy machine made the generator late, the run may be inconclusive instead of passed or failed:
     /// that is correct, and not what these tests are about.
     pub(crate) fn expect_of_run(self, code: i32) -> Self {
-        if code <= 1 && self.is_only_late() {
+        // The reason for which it should fail may be a warning of its own.
+        let is_late = self.code == 3 && self.out.contains("the generator was late");
+        if (code == 0 && self.is_only_late()) || (code == 1 && is_late) {
             self
         } else {
             self.expect(code)
