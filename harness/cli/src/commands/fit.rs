@@ -36,7 +36,7 @@ fn comparison(experiment: &Experiment) -> Option<Idle> {
             "the arms {} of [compare] are not played here",
             compare.arms.join(", ")
         ),
-        "`tally run` plays them, with --target sim in virtual time".to_owned(),
+        "play them with `tally run FILE`; add `--target sim` for virtual time".to_owned(),
     ))
 }
 

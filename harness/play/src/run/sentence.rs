@@ -153,8 +153,12 @@ fn faults(trials: &[TrialReport]) -> Option<String> {
     let answered: u64 = felt().map(|window| window.counts.answered).sum();
     Some(match (due, answered) {
         (0, _) => format!("{were}."),
-        _ if answered == due => format!("{were}; all {due} requests that were due meanwhile were answered."),
-        _ => format!("{were}; {answered} of {due} requests that were due meanwhile were answered."),
+        _ if answered == due => {
+            format!("{were}; all {due} requests that were due or under way meanwhile were answered.")
+        }
+        _ => format!(
+            "{were}; {answered} of {due} requests that were due or under way meanwhile were answered."
+        ),
     })
 }
 
@@ -316,7 +320,7 @@ mod tests {
         during.name = "during".into();
         (during.counts.offered, during.counts.answered) = (9, 7);
         faulty.summary.windows.push(during);
-        let own = "; 7 of 9 requests that were due meanwhile were answered. ";
+        let own = "; 7 of 9 requests that were due or under way meanwhile were answered. ";
         assert!(
             told(&faulty).starts_with(&format!("{whole}{own}")),
             "{}",
