@@ -168,10 +168,8 @@ fn a_trial_that_began_with_other_pods_is_not_compared() {
 /// With one fault, the row for all faults would repeat its own.
 #[test]
 fn a_single_fault_has_one_row_of_latencies() {
-    let mut report = synthetic::run(60);
-    let windows = &mut report.trials[0].summary.windows;
-    windows.retain(|window| !window.name.starts_with("during:") || window.name == "during:kill-leader");
-    let page = html(&report).unwrap();
+    let page = html(&synthetic::run(60)).unwrap();
+    assert!(page.contains(r#""row">before the faults<"#));
     assert!(page.contains(">during kill-leader</th>"));
-    assert!(!page.contains(">while a fault was felt</th>"));
+    assert!(!page.contains(r#""row">while a fault was felt<"#));
 }

@@ -77,15 +77,14 @@ pub(super) fn windows(summary: &Summary) -> Vec<Vec<String>> {
             time(0.0, latency.max),
         ]
     };
-    // With one fault, the windows of all faults repeat its own.
-    let is_single = summary
-        .windows
-        .iter()
-        .filter(|window| window.name.starts_with("during:"))
-        .count()
-        == 1;
-    let repeats = |name: &str| is_single && matches!(name, "before" | "during" | "after");
-    let used = (summary.windows.iter()).filter(|window| window.counts.offered > 0 && !repeats(&window.name));
+    let used = || summary.windows.iter().filter(|window| window.counts.offered > 0);
+    // With one fault, `during` repeats `during:NAME`, and so do `before` and `after`.
+    let is_single = used().filter(|window| window.name.starts_with("during:")).count() == 1;
+    let repeats = |all: &WindowSummary| {
+        let own = format!("{}:", all.name);
+        is_single && used().any(|one| one.name.starts_with(&own) && one.counts.offered == all.counts.offered)
+    };
+    let used = used().filter(|window| !repeats(window));
     used.take(LINES).map(row).collect()
 }
 
