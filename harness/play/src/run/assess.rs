@@ -69,8 +69,7 @@ pub(super) fn assess(
         options.planned = None;
     }
     let check = tally_check::check_trial(&reader, &options)?;
-    let threads = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-    let analysis = Analysis::read(&reader, threads)?;
+    let analysis = Analysis::read(&reader, threads())?;
     analysis.write_interval_logs(directory)?;
     let summary = analysis.summary(measure(plan));
     let latency_p99 = summary.window("always").map_or(0, |window| window.latency.p99);
@@ -167,4 +166,8 @@ pub(super) fn assess(
         check,
         warnings,
     })
+}
+
+fn threads() -> usize {
+    std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
 }
