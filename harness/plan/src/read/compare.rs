@@ -19,7 +19,7 @@ pub(crate) fn read(table: &Reader<'_>, has_target: bool, problems: &mut Problems
         for arm in tables {
             let mut own = changed(arm, problems);
             for (key, _) in &mut own {
-                lengthen(key, has_target);
+                add_table(key, has_target);
             }
             changes.push(own);
             arms.push(arm.key.clone());
@@ -47,7 +47,7 @@ pub(crate) fn read(table: &Reader<'_>, has_target: bool, problems: &mut Problems
 }
 
 /// Puts the table before a key that an arm wrote without it.
-fn lengthen(key: &mut String, has_target: bool) {
+fn add_table(key: &mut String, has_target: bool) {
     let first = key.split('.').next().unwrap_or_default();
     if first == "scaler" && !has_target {
         key.insert_str(0, "platform.");

@@ -45,7 +45,7 @@ pub(crate) struct Inner {
 
 impl fmt::Debug for GatewayHandle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Door")
+        f.debug_struct("GatewayHandle")
             .field("gauge", &self.gauge())
             .finish_non_exhaustive()
     }

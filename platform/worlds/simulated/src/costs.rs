@@ -44,8 +44,8 @@ pub struct Machine {
     pub event: Duration,
     /// The start of a pod, before the [time](Costs::pod_start) that it waits.
     pub pod_start: Duration,
-    /// The threads that do this work for all pods: those of kubelet, container runtime and API server. They take as much from the
-    /// working pods for one start as for many, only for a shorter time.
+    /// The threads that do this work for all pods: those of kubelet, container runtime and API server. So one start slows the working
+    /// pods down as much as many do, but not for as long.
     pub starters: u32,
     /// Pods that start at the same time; further ones wait.
     pub starting: usize,

@@ -45,10 +45,15 @@ fn world(processors: Option<u32>, protocol: Protocol) -> World {
 
 /// Two hundred sums a second for two seconds; all are answered.
 fn requests(world: &mut World) -> Vec<Request> {
-    let shots = (0..400_u64).map(|n| Shot {
+    requests_of(world, "((3+5)*(4/2))-1")
+}
+
+/// The same with another expression whose value is 15.
+fn requests_of(world: &mut World, expression: &'static str) -> Vec<Request> {
+    let shots = (0..400_u64).map(move |n| Shot {
         n,
         due: Duration::from_millis(5 * n),
-        expression: "((3+5)*(4/2))-1".to_owned(),
+        expression: expression.to_owned(),
         work_key: n,
     });
     world.play(Timeline {
@@ -123,4 +128,38 @@ fn equal_runs_on_a_shared_machine_are_equal() {
         world.trace_hash()
     };
     assert_eq!(trace(), trace());
+}
+
+/// As on kind, a single start takes most of a busy machine, also from a layer that it has nothing to do with.
+#[test]
+fn one_start_halves_the_answers_of_a_busy_machine() {
+    let answered_early = |has_start: bool| {
+        let config = PlatformConfig {
+            protocol: Protocol::None,
+            scaler: Scaler::Fixed(1),
+            ..PlatformConfig::default()
+        };
+        let costs = Costs {
+            machine: Some(Machine::new(2)),
+            ..Costs::default()
+        };
+        let mut world = World::new(Options {
+            costs,
+            ..Options::new(config, 1)
+        })
+        .unwrap();
+        world.settle(Duration::from_mins(5)).unwrap();
+        if has_start {
+            world.kill("mul-1-worker-0").unwrap();
+        }
+        let requests = requests_of(&mut world, "7+8");
+        let until =
+            requests.iter().map(|request| request.intended).min().unwrap() + Duration::from_millis(400);
+        requests
+            .iter()
+            .filter(|request| request.done.is_some_and(|done| done < until))
+            .count()
+    };
+    let (calm, starting) = (answered_early(false), answered_early(true));
+    assert!(calm > 70 && starting < calm / 2, "{calm} {starting}");
 }
