@@ -25,6 +25,13 @@ at = "8s"
 for = "10s"
 "#;
 
+/// A first question may go to a pod that has just left, and take its whole timeout. There must be time for another.
+#[test]
+fn a_workload_is_asked_again_after_a_timeout() {
+    let service = parse(CHECKOUT).unwrap().service.unwrap();
+    assert!(service.patience > 2 * service.connection.timeout, "{service:#?}");
+}
+
 /// A workload's settings are all read, survive a JSON round trip as in a stored run, and appear in the explanation.
 #[test]
 fn a_workload_is_read_whole() {

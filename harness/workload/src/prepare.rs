@@ -100,6 +100,7 @@ impl Deployed {
         if workload.scaler.is_some() {
             // Starts from the minimum, as an idle autoscaler would.
             shrink()?;
+            self.view.with(|now| now.expect_size(least as u32));
         }
         let is_new = workload.recreate_autoscaler || change.note.found.is_none();
         self.view.with(|now| {

@@ -12,6 +12,8 @@ use tally_capture::{
 
 /// How long a trial waits for an autoscaler that cannot read its metric, as is usual with new pods. Then it begins, and its report says so.
 const FIRST_METRIC: Duration = Duration::from_mins(2);
+/// How long the routes of a Service get to follow its pods. No API tells when they have: each node rewrites its own, at most once a second.
+const ROUTED: Duration = Duration::from_secs(3);
 
 /// The latest state reported by the watches.
 #[derive(Debug, Default)]
@@ -26,6 +28,10 @@ pub(crate) struct WorkloadState {
     pub(crate) is_scaled: bool,
     /// The initial pod count of a newly created autoscaler. It holds that count although it has seen no load.
     pub(crate) fresh_with: Option<u32>,
+    /// The size that Tally has asked for, until a watch reports it.
+    pub(crate) asked_for: Option<u32>,
+    /// When a pod last came, went or changed.
+    pods_changed: Option<Instant>,
     /// Whether pods were listed yet.
     pub(crate) listed: bool,
     /// Uids of pods that a fault has taken or is about to take. The API may call them ready for a while.
@@ -70,6 +76,11 @@ impl WorkloadState {
         self.listed && calm && self.size.is_some_and(|[wanted, ..]| wanted as usize == all)
     }
 
+    /// Notes that the workload was just scaled to `pods`; what the watches still say of the size before is no rest.
+    pub(crate) fn expect_size(&mut self, pods: u32) {
+        self.asked_for = Some(pods).filter(|pods| self.size.is_none_or(|[wanted, ..]| wanted != *pods));
+    }
+
     /// Whether it is to have an autoscaler, and none was seen.
     pub(crate) const fn lacks_autoscaler(&self) -> bool {
         self.is_scaled && self.look.is_none()
@@ -77,6 +88,12 @@ impl WorkloadState {
 
     /// Why the workload is not stable at `moment`; none if it has been stable for `calm`.
     pub(crate) fn unrest(&self, moment: Instant, calm: Duration) -> Option<String> {
+        let since = |then: Option<Instant>| {
+            then.map_or(Duration::ZERO, |then| moment.saturating_duration_since(then))
+        };
+        if let Some(asked_for) = self.asked_for {
+            return Some(format!("it is to have {asked_for} pod(s)"));
+        }
         if !self.is_settled() {
             let wanted = self.size.map_or(0, |[wanted, ..]| wanted);
             let ready = self.ready().count();
@@ -86,6 +103,9 @@ impl WorkloadState {
                 format!("{ready} of {wanted} pods are ready")
             });
         }
+        if self.pods_changed.is_some() && since(self.pods_changed) < ROUTED {
+            return Some("its Service is to follow its pods".to_owned());
+        }
         let Some(WorkloadFact::Look { conditions, .. }) = &self.look else {
             let why = "its autoscaler has no status yet";
             return self.is_scaled.then(|| why.to_owned());
@@ -94,9 +114,7 @@ impl WorkloadState {
         if !is_fresh && conditions.iter().any(|one| one.reason == "ScaleDownStabilized") {
             return Some("its autoscaler still remembers more load".to_owned());
         }
-        let waited = self
-            .since
-            .map_or(Duration::ZERO, |since| moment.saturating_duration_since(since));
+        let waited = since(self.since);
         if waited < FIRST_METRIC && conditions.iter().any(HpaCondition::lacks_metric) {
             return Some("its autoscaler cannot read its metric yet".to_owned());
         }
@@ -110,6 +128,7 @@ impl WorkloadState {
                     self.since = Some(heard);
                 }
                 self.size = Some([*wanted, *there, *ready]);
+                self.asked_for.take_if(|asked_for| asked_for == wanted);
             }
             WorkloadFact::Rule { name, spec } => {
                 self.rule = Some((name.clone(), spec.clone()));
@@ -118,9 +137,11 @@ impl WorkloadState {
             WorkloadFact::Look { .. } => self.look = Some(fact.clone()),
             WorkloadFact::Pod(pod) => {
                 self.pods.insert(pod.uid.clone(), pod.clone());
+                self.pods_changed = Some(heard);
             }
             WorkloadFact::Gone { uid } => {
                 self.pods.remove(uid);
+                self.pods_changed = Some(heard);
             }
             WorkloadFact::Tested { .. } | WorkloadFact::Pulled { .. } => {}
         }
@@ -275,7 +296,7 @@ mod tests {
         assert!(settled());
     }
 
-    /// Before a trial, an autoscaler must have reconciled and forgotten earlier load; without one there is nothing to wait for.
+    /// Before a trial, an autoscaler must have reconciled and forgotten earlier load.
     #[test]
     fn a_workload_rests_when_its_autoscaler_does() {
         let (view, heard) = (View::default(), Instant::now());
@@ -288,7 +309,7 @@ mod tests {
         view.list();
         let calm = Duration::from_secs(35);
         let unrest = |after| view.with(|now| now.unrest(heard + Duration::from_secs(after), calm));
-        assert_eq!(unrest(0), None);
+        assert_eq!(unrest(3), None);
         view.with(|now| now.is_scaled = true);
         assert!(unrest(99).is_some_and(|why| why.contains("no status")));
         let look = |reason: &str| WorkloadFact::Look {
@@ -324,6 +345,28 @@ mod tests {
         view.hear(heard, [look("FailedGetResourceMetric")]);
         assert!(unrest(119).is_some_and(|why| why.contains("cannot read its metric")));
         assert_eq!(unrest(120), None);
+    }
+
+    /// Without an autoscaler to wait for, a trial must still not begin on the size before, or on routes to pods that are gone.
+    #[test]
+    fn a_workload_that_was_just_scaled_does_not_rest() {
+        let (view, heard) = (View::default(), Instant::now());
+        let at = |seconds| heard + Duration::from_secs(seconds);
+        let unrest = |seconds| view.with(|now| now.unrest(at(seconds), Duration::ZERO));
+        let size = |wanted| WorkloadFact::Size {
+            wanted,
+            there: wanted,
+            ready: wanted,
+        };
+        view.hear(heard, [size(2), pod("a", true), pod("b", true)]);
+        view.list();
+        view.with(|now| now.expect_size(2));
+        assert_eq!(unrest(10), None);
+        view.with(|now| now.expect_size(1));
+        assert!(unrest(10).is_some_and(|why| why.contains("to have 1 pod")));
+        view.hear(at(10), [size(1), WorkloadFact::Gone { uid: "b".into() }]);
+        assert!(unrest(12).is_some_and(|why| why.contains("Service")));
+        assert_eq!(unrest(13), None);
     }
 
     /// The record begins with the current state, and then has only changes.

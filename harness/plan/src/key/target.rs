@@ -112,7 +112,7 @@ const OWN: &[Key] = &[
     optional(
         "patience",
         Kind::Duration { min: 1, max: HOUR },
-        "How long the service may take until it is ready; the last question gets its full `timeout`. Default 30s for one that Tally starts, 2s for any other.",
+        "How long the service may take until it is ready; the last question gets its full `timeout`. Default 30s for one that Tally starts and for a `workload`, 2s for any other.",
     ),
     optional(
         "headers",

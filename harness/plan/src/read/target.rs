@@ -35,8 +35,9 @@ pub(crate) fn read(top: &Reader<'_>, problems: &mut Problems) -> Option<Service>
             .label("in this table")
             .help("add `url = \"http://127.0.0.1:8080\"`, or `command` to have it started");
     }
-    // A service that Tally does not start is either up already or will not come up, so the wait is short.
-    let patience = Duration::from_secs(if programs.is_empty() { 2 } else { 30 });
+    // A service that Tally neither starts nor scales is up already or will not come up, so the wait is short.
+    let is_up_or_not = programs.is_empty() && workload.is_none();
+    let patience = Duration::from_secs(if is_up_or_not { 2 } else { 30 });
     let ready = request(&target, "ready", problems);
     let is_called = grpc::is_called(top, problems);
     let proto = grpc::read(&target, is_called, problems);
