@@ -18,10 +18,9 @@ pub(crate) struct Contention {
     starting: Option<Instant>,
     /// When starts last slowed tasks down.
     slowed: Option<Instant>,
-    /// Since when the present sets have been on trial, and the backlog then.
-    trial: Option<(Instant, u64)>,
-    /// They did not reduce the backlog.
-    is_short: bool,
+    /// When the first of the present starts was seen.
+    first_start: Option<Instant>,
+    has_watched: bool,
     /// Tasks that were answered during the present starts while enough waited, and how many the ready sets would have answered before.
     answered: (f64, f64),
 }
@@ -35,9 +34,7 @@ impl Contention {
     const ENOUGH: f64 = 20.0;
     /// How long reports after a start still have tasks that it slowed down.
     const SETTLE: Duration = Duration::from_secs(3);
-    /// How long the sets then get to reduce a backlog.
-    const TRIAL: Duration = Duration::from_secs(6);
-    /// How long the machine is taken to be full after that.
+    /// How long the machine is taken to be full after a slowdown.
     const MEMORY: Duration = Duration::from_mins(1);
 
     pub(crate) fn observe(
@@ -49,13 +46,14 @@ impl Contention {
         is_surge: bool,
     ) {
         let now = signal.now;
+        self.first_start = (signal.starting > 0).then(|| self.first_start.unwrap_or(now));
         // A surge often comes to all layers, and others may start their sets first.
         if signal.starting > 0 || is_surge {
             self.starting = Some(now);
         }
         let is_crowded = signal.is_crowded(backlog);
+        self.has_watched |= is_crowded && signal.starting > 0 && !self.is_unknown(signal);
         if self.is_starting(now) {
-            (self.trial, self.is_short) = (None, false);
             let usual = self.before.service(1.0) + self.before.path();
             if self.before.is_measured() && service.service(-1.0) + service.path() > Self::SLOWER * usual {
                 self.slowed = Some(now);
@@ -69,11 +67,6 @@ impl Contention {
         // Starts of other layers, and the work on a backlog, slow tasks down as well.
         if !is_crowded || self.undisturbed(now).is_none() {
             self.before = service.clone();
-        }
-        let (since, then) = *self.trial.get_or_insert((now, backlog));
-        if now.since(since) >= Self::TRIAL {
-            self.is_short = is_crowded && backlog >= then;
-            self.trial = Some((now, backlog));
         }
     }
 
@@ -97,9 +90,16 @@ impl Contention {
         }
     }
 
-    /// Whether the ready sets have had their time, undisturbed by starts, and a backlog did not shrink.
-    pub(crate) const fn is_short(&self) -> bool {
-        self.is_short
+    /// Whether sets have only just begun to start, so that nobody knows yet what that costs the others.
+    pub(crate) fn is_unknown(&self, signal: &Signal) -> bool {
+        let half = signal.start_delay.unwrap_or_default() / 2;
+        self.first_start
+            .is_some_and(|first| signal.now.since(first) < half)
+    }
+
+    /// Whether a start has ever been watched beside sets that had work.
+    pub(crate) const fn has_watched(&self) -> bool {
+        self.has_watched
     }
 
     fn is_starting(&self, now: Instant) -> bool {

@@ -18,6 +18,7 @@ mod rules;
 mod saturation;
 mod scale_down;
 pub mod service;
+mod shortfall;
 mod signal;
 pub mod station;
 mod surge;

@@ -12,6 +12,7 @@ use crate::peak::Peak;
 use crate::reserve::Reserve;
 use crate::saturation::Saturation;
 use crate::scale_down::ScaleDown;
+use crate::shortfall::Shortfall;
 use crate::station::Station;
 use crate::surge::Surge;
 use crate::{Decision, Policy, Rules, Signal};
@@ -30,6 +31,7 @@ pub struct Kalman {
     recent: Peak<u32>,
     saturation: Saturation,
     contention: Contention,
+    shortfall: Shortfall,
     wanted: u32,
 }
 
@@ -67,6 +69,7 @@ impl Kalman {
             recent: Peak::default(),
             saturation: Saturation::default(),
             contention: Contention::default(),
+            shortfall: Shortfall::default(),
             wanted: rules.min(),
             rules,
         }
@@ -126,12 +129,29 @@ impl Kalman {
     }
 
     /// The most sets on a machine where each start costs those that work: enough for the present rate at the undisturbed service time, with
-    /// none for a trend or a backlog. One more is tried only after the others have failed to reduce the backlog.
+    /// none for a trend or a backlog.
     fn most_when_full(&self, signal: &Signal) -> Option<u32> {
         let service = self.contention.undisturbed(signal.now)?.service(0.0);
         let busy = (self.observed.rate(0, 0.0) * service).ceil() as u32;
-        let tried = signal.ready + u32::from(self.contention.is_short());
-        Some(busy.max(tried).max(self.wanted))
+        Some(busy.max(signal.ready).max(self.wanted))
+    }
+
+    /// The most sets until it is known what the present starts cost: none are added for a trend or a backlog. The first starts of all
+    /// do little more than double the layer, if they are slow ones.
+    fn most_while_unknown(&self, signal: &Signal, outlook: &Outlook) -> Option<u32> {
+        let present = Outlook {
+            rate: self.observed.rate(0, Self::RATE_CAUTION),
+            backlog: 0.0,
+            ..*outlook
+        };
+        let for_rate = (self.contention.is_unknown(signal)).then(|| self.needed(&present).0);
+        let is_slow = signal
+            .start_delay
+            .is_some_and(|delay| delay > self.rules.interval);
+        let doubled = signal.ready.saturating_mul(2).saturating_add(1);
+        let at_first = (is_slow && !self.contention.has_watched()).then_some(doubled);
+        let most = for_rate.into_iter().chain(at_first).min()?;
+        Some(most.max(self.wanted))
     }
 
     fn explain(&self, outlook: &Outlook, backlog: u64, needed: u32, enough: bool) -> String {
@@ -218,16 +238,26 @@ impl Policy for Kalman {
         );
         let fewer = self.most_when_full(signal).filter(|most| *most < needed);
         let (needed, enough) = fewer.map_or((needed, enough), |fewer| (fewer, true));
-        let needed = if outlook.elsewhere {
-            needed.min(self.wanted)
+        let most = if outlook.elsewhere {
+            Some(self.wanted)
+        } else {
+            self.most_while_unknown(signal, &outlook)
+        };
+        let needed = most.map_or(needed, |most| needed.min(most));
+        self.shortfall.observe(signal, backlog, interval.as_ref());
+        let is_tried = (outlook.elsewhere || fewer.is_some()) && self.shortfall.worth_trying() > needed;
+        let needed = if is_tried {
+            self.shortfall.worth_trying()
         } else {
             needed
         };
         self.wanted = self.keep(signal, &outlook, needed, backlog);
         let why = self.explain(&outlook, backlog, needed, enough);
-        Decision::new(
-            self.wanted,
-            why + fewer.map_or("", |_| "; starts slow the others down"),
-        )
+        let because = match (is_tried, fewer) {
+            (true, _) => "; one more is tried, because the backlog stays",
+            (false, Some(_)) => "; starts slow the others down",
+            (false, None) => "",
+        };
+        Decision::new(self.wanted, why + because)
     }
 }

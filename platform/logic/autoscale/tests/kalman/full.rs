@@ -7,6 +7,44 @@ use tally_model::{Depth, Instant, Operation};
 
 use crate::rules;
 
+/// The report of a second in which 50 tasks came: ready sets, starting sets and backlog; answered tasks and the milliseconds of each.
+fn signal(
+    second: u64,
+    (ready, starting, visible): (u32, u32, u64),
+    (answered, millis): (u32, u64),
+) -> Signal {
+    let (now, service) = (
+        Instant::ZERO + Duration::from_secs(second),
+        Duration::from_millis(millis),
+    );
+    let interval = Interval {
+        length: Duration::from_secs(1),
+        arrivals: 50,
+        completions: answered.into(),
+        busy: service * answered,
+        busy_squares: 2.0 * f64::from(answered) * service.as_secs_f64().powi(2),
+        waiting: Duration::ZERO,
+        response: service * answered,
+    };
+    Signal {
+        now,
+        operation: Operation::Add,
+        arrivals: 50,
+        reading: Some(Reading {
+            at: now,
+            depth: Depth {
+                visible,
+                in_flight: 0,
+            },
+            oldest_wait: None,
+        }),
+        interval: Some(Ok(interval)),
+        start_delay: None,
+        ready,
+        starting,
+    }
+}
+
 /// The decisions of each second, for 50 tasks a second that take 20 ms, and 80 ms after the tenth. `state` gives the ready sets, the
 /// starting ones and the backlog of each later second.
 fn decisions(seconds: u64, state: impl Fn(u64) -> (u32, u32, u64)) -> Vec<u32> {
@@ -18,38 +56,12 @@ fn decisions_at(seconds: u64, later: (u32, u64), state: impl Fn(u64) -> (u32, u3
     let mut policy = Kalman::new(rules(8));
     policy.start(Some(2));
     let decide = |second| {
-        let now = Instant::ZERO + Duration::from_secs(second);
         let is_slow = second > 10;
         let (ready, starting, visible) = if is_slow { state(second) } else { (2, 0, 0) };
         let (answered, millis) = if is_slow { later } else { (50, 20) };
-        let service = Duration::from_millis(millis);
-        let interval = Interval {
-            length: Duration::from_secs(1),
-            arrivals: 50,
-            completions: answered.into(),
-            busy: service * answered,
-            busy_squares: 2.0 * f64::from(answered) * service.as_secs_f64().powi(2),
-            waiting: Duration::ZERO,
-            response: service * answered,
-        };
-        let signal = Signal {
-            now,
-            operation: Operation::Add,
-            arrivals: 50,
-            reading: Some(Reading {
-                at: now,
-                depth: Depth {
-                    visible,
-                    in_flight: 0,
-                },
-                oldest_wait: None,
-            }),
-            interval: Some(Ok(interval)),
-            start_delay: None,
-            ready,
-            starting,
-        };
-        policy.decide(&signal).wanted
+        policy
+            .decide(&signal(second, (ready, starting, visible), (answered, millis)))
+            .wanted
     };
     (1..=seconds).map(decide).collect()
 }
@@ -62,9 +74,9 @@ fn starts_that_slow_tasks_down_call_for_no_more_starts() {
     assert_eq!(most(1), 2);
 }
 
-/// After the starts, tasks stay slow, because other layers start theirs. A backlog that shrinks gets no further set, one that grows gets one.
+/// After the starts, tasks stay slow, because other layers start theirs. A backlog that shrinks gets no further set, one that stays gets one.
 #[test]
-fn a_full_machine_gets_one_set_at_a_time_and_only_if_the_backlog_grows() {
+fn a_full_machine_gets_one_set_at_a_time_and_only_if_the_backlog_stays() {
     let after_starts = |backlog: fn(u64) -> u64| {
         let state = |second| {
             if second <= 13 {
@@ -75,9 +87,9 @@ fn a_full_machine_gets_one_set_at_a_time_and_only_if_the_backlog_grows() {
         };
         decisions(30, state).split_off(13)
     };
-    assert_eq!(after_starts(|second| 400 - second), [2; 17]);
+    assert_eq!(after_starts(|second| 620 - 16 * second), [2; 17]);
     let growing = after_starts(|second| 400 + second);
-    assert_eq!((&growing[..8], growing[16]), (&[2; 8][..], 3), "{growing:?}");
+    assert_eq!((&growing[..3], growing[16]), (&[2; 3][..], 3), "{growing:?}");
 }
 
 /// Queue and scheduler are slowed down as well. Then service times say nothing, and only the number of answers shows the full machine.
@@ -86,4 +98,77 @@ fn sets_that_answer_less_while_others_start_call_for_no_more_starts() {
     let first = |answered| decisions_at(11, (answered, 20), |_| (1, 1, 400))[10];
     assert!(first(50) > 2);
     assert_eq!(first(15), 2);
+}
+
+/// The most sets in a minute behind a backlog, if so many sets answer `pace` tasks a second. A task takes 20 ms, and a start no time.
+fn most_sets(pace: fn(u32) -> u32) -> u32 {
+    let mut policy = Kalman::new(rules(20));
+    policy.start(Some(2));
+    let (mut ready, mut backlog, mut most) = (2, 400, 0);
+    for second in 1..=60 {
+        let answered = pace(ready).min(backlog + 50);
+        backlog = backlog + 50 - answered;
+        let wanted = policy
+            .decide(&signal(second, (ready, 0, backlog.into()), (answered, 20)))
+            .wanted;
+        // The first reports do not yet show that the sets are idle.
+        if second > 3 {
+            (ready, most) = (wanted, most.max(wanted));
+        }
+    }
+    most
+}
+
+/// On a busy machine a set waits long for its next task, so it looks idle, and yet another set helps. Behind a slow store none does,
+/// and one try shows that.
+#[test]
+fn idle_sets_get_company_as_long_as_that_helps() {
+    assert!(most_sets(|sets| 8 * sets) >= 7);
+    assert!(most_sets(|_| 16) <= most_sets(|sets| 8 * sets) - 2);
+}
+
+/// While the first new set starts, its cost to the others is unknown. A backlog gets more sets only after half of a start's time.
+#[test]
+fn a_second_round_of_starts_waits_for_news_of_the_first() {
+    let mut policy = Kalman::new(rules(8));
+    policy.start(Some(2));
+    let decide = |second| {
+        let state = if second > 10 { (1, 1, 400) } else { (2, 0, 0) };
+        let mut signal = signal(second, state, (50, 20));
+        signal.start_delay = Some(Duration::from_secs(4));
+        policy.decide(&signal).wanted
+    };
+    let wanted: Vec<u32> = (1..=13).map(decide).collect();
+    assert!(wanted[11] == 2 && wanted[12] > 2, "{wanted:?}");
+}
+
+/// A policy that has never seen a start beside working sets answers a surge with three sets for one, and asks for the rest later.
+#[test]
+fn the_first_starts_of_all_are_few() {
+    let first = |start| {
+        let mut policy = Kalman::new(rules(8));
+        policy.start(Some(1));
+        let mut signal = signal(1, (1, 0, 400), (50, 20));
+        signal.start_delay = Some(Duration::from_millis(start));
+        policy.decide(&signal).wanted
+    };
+    assert_eq!((first(3_000), first(30) > 3), (3, true));
+}
+
+/// After a stall, tasks come in a bunch that looks like a surge. Such bunches must not keep a layer from ever trying another set.
+#[test]
+fn bunches_of_tasks_do_not_put_off_the_next_set() {
+    let mut policy = Kalman::new(rules(8));
+    policy.start(Some(2));
+    let decide = |second| {
+        let state = match second {
+            ..=10 => (2, 0, 0),
+            11..=13 => (1, 1, 400),
+            _ => (2, 0, 400 + second),
+        };
+        let mut signal = signal(second, state, if second > 10 { (30, 60) } else { (50, 20) });
+        signal.arrivals = if second > 13 && second % 3 == 0 { 200 } else { 50 };
+        policy.decide(&signal).wanted
+    };
+    assert_eq!((1..=30).map(decide).last(), Some(3));
 }
