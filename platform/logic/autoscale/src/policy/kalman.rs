@@ -57,6 +57,8 @@ impl Kalman {
     const SERVICE_CAUTION: f64 = 0.6;
     /// How many times `scale-down-after` the sets for a past surge are kept.
     const RESERVE: u32 = 5;
+    /// Sets are tried until there are more than this many times those that the rate would keep busy.
+    const MOST_TRIED: f64 = 3.2;
 
     /// Starts at the minimum.
     pub fn new(rules: Rules) -> Self {
@@ -134,6 +136,16 @@ impl Kalman {
         let service = self.contention.undisturbed(signal.now)?.service(0.0);
         let busy = (self.observed.rate(0, 0.0) * service).ceil() as u32;
         Some(busy.max(signal.ready).max(self.wanted))
+    }
+
+    /// Where trying ends. On a noisy machine every further set seems to help sooner or later.
+    fn most_on_trial(&self, signal: &Signal) -> u32 {
+        let service = self
+            .contention
+            .undisturbed(signal.now)
+            .unwrap_or(&self.observed.service);
+        let busy = self.observed.rate(0, 0.0) * service.service(0.0);
+        ((Self::MOST_TRIED * busy) as u32).saturating_add(1)
     }
 
     /// The most sets until it is known what the present starts cost: none are added for a trend or a backlog. The first starts of all
@@ -245,12 +257,9 @@ impl Policy for Kalman {
         };
         let needed = most.map_or(needed, |most| needed.min(most));
         self.shortfall.observe(signal, backlog, interval.as_ref());
-        let is_tried = (outlook.elsewhere || fewer.is_some()) && self.shortfall.worth_trying() > needed;
-        let needed = if is_tried {
-            self.shortfall.worth_trying()
-        } else {
-            needed
-        };
+        let tried = self.shortfall.worth_trying().min(self.most_on_trial(signal));
+        let is_tried = (outlook.elsewhere || fewer.is_some()) && tried > needed;
+        let needed = if is_tried { tried } else { needed };
         self.wanted = self.keep(signal, &outlook, needed, backlog);
         let why = self.explain(&outlook, backlog, needed, enough);
         let because = match (is_tried, fewer) {

@@ -100,21 +100,24 @@ fn sets_that_answer_less_while_others_start_call_for_no_more_starts() {
     assert_eq!(first(15), 2);
 }
 
-/// The most sets in a minute behind a backlog, if so many sets answer `pace` tasks a second. A task takes 20 ms, and a start no time.
+/// The most sets after a start has slowed two sets down and left a backlog, if so many sets answer `pace` tasks a second. A task takes
+/// 20 ms, and further starts no time.
 fn most_sets(pace: fn(u32) -> u32) -> u32 {
     let mut policy = Kalman::new(rules(20));
     policy.start(Some(2));
-    let (mut ready, mut backlog, mut most) = (2, 400, 0);
-    for second in 1..=60 {
+    for second in 1..=10 {
+        policy.decide(&signal(second, (2, 0, 0), (50, 20)));
+    }
+    let mut ready = policy.decide(&signal(11, (1, 1, 400), (15, 20))).wanted;
+    assert_eq!(ready, 2);
+    let (mut backlog, mut most) = (400, ready);
+    for second in 12..=60 {
         let answered = pace(ready).min(backlog + 50);
         backlog = backlog + 50 - answered;
-        let wanted = policy
+        ready = policy
             .decide(&signal(second, (ready, 0, backlog.into()), (answered, 20)))
             .wanted;
-        // The first reports do not yet show that the sets are idle.
-        if second > 3 {
-            (ready, most) = (wanted, most.max(wanted));
-        }
+        most = most.max(ready);
     }
     most
 }
@@ -123,8 +126,14 @@ fn most_sets(pace: fn(u32) -> u32) -> u32 {
 /// and one try shows that.
 #[test]
 fn idle_sets_get_company_as_long_as_that_helps() {
-    assert!(most_sets(|sets| 8 * sets) >= 7);
-    assert!(most_sets(|_| 16) <= most_sets(|sets| 8 * sets) - 2);
+    assert_eq!(most_sets(|sets| 14 * sets), 4);
+    assert_eq!(most_sets(|_| 28), 3);
+}
+
+/// Tasks that keep one set busy never get more than four on trial, however much each seems to help.
+#[test]
+fn trying_has_an_end() {
+    assert_eq!(most_sets(|sets| 5 * sets), 4);
 }
 
 /// While the first new set starts, its cost to the others is unknown. A backlog gets more sets only after half of a start's time.
