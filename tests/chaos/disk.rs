@@ -45,19 +45,17 @@ fn confirmed(ledger: &Value) {
 #[test]
 fn a_disk_that_fails_loses_nothing_that_was_accepted() {
     let _turn = turn();
-    let sandbox = Sandbox::new();
-    let text = [
-        BUSY.to_owned(),
-        fault("full", "kind = \"disk-full\"\nat = \"500ms\"\nfor = \"1s\""),
-        fault("broken", "kind = \"disk-fail\"\nat = \"3s\"\nfor = \"1s\""),
-        fault("dark", "kind = \"power-loss\"\nat = \"6s\"\nfor = \"500ms\""),
-    ];
-    let file = sandbox.write("ground.toml", &text.concat());
-    sandbox.tally(&["run", &file]).expect_of_run(0);
-    let ledgers = ledgers(&sandbox, "ground");
-    assert_eq!(ledgers.len(), 3);
-    ledgers.iter().for_each(confirmed);
-    sandbox.is_deserted();
+    // A run for each: on a slow machine, the next fault would end the process that is to show the healing of the last.
+    for kind in ["disk-full", "disk-fail", "power-loss"] {
+        let sandbox = Sandbox::new();
+        let keys = format!("kind = \"{kind}\"\nat = \"1s\"\nfor = \"1s\"");
+        let file = sandbox.write("ground.toml", &[BUSY, &fault("disk", &keys)].concat());
+        sandbox.tally(&["run", &file]).expect_of_run(0);
+        let ledgers = ledgers(&sandbox, "ground");
+        assert_eq!(ledgers.len(), 1, "{kind}");
+        ledgers.iter().for_each(confirmed);
+        sandbox.is_deserted();
+    }
 }
 
 /// The same loss of power with a disk that confirms syncs too early: accepted requests are lost, and the run reports it.
