@@ -280,7 +280,7 @@ fn requests(trial: &TrialReport, page: &mut Paint) {
     for (count, name) in [
         (counts.failed, "failed"),
         (counts.timeout, "without an outcome"),
-        (counts.late, "sent late"),
+        (counts.late, "sent late (by over 5 ms)"),
         (counts.dropped, "never sent"),
         (counts.recovered, "answered after a retry"),
     ] {

@@ -56,6 +56,15 @@ fn the_lost_writes_of_the_page_are_found() {
     let file = sandbox.write("orders.toml", &blocks("your-own-service.md", "toml")[0]);
     let done = sandbox.tally(&["run", &file]).expect(4);
     assert!(done.out.contains("before `crash`"), "{}", done.out);
+    let told = done
+        .err
+        .lines()
+        .find(|line| line.ends_with("trial 1 of 1: UNSAFE"));
+    assert!(
+        told.is_some_and(|line| line.starts_with(" \u{2717}")),
+        "{}",
+        done.err
+    );
     let again = sandbox.tally(&["check", "latest"]).expect(4);
     assert!(again.out.contains("lost: request "), "{}", again.out);
     sandbox.tally(&["report", "latest"]).expect(0);

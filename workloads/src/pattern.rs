@@ -310,7 +310,10 @@ impl Pattern {
                 base, peak, length, ..
             } => format!("{base} with {peak} for {}", time(*length)),
             Self::Step { from, to, at } => {
-                format!("at random, {from} on average, {to} from {} on", time(*at))
+                format!(
+                    "at random, {from} on average, {to} after {} of the measure phase",
+                    time(*at)
+                )
             }
             Self::Hill { base, peak } => format!("at random, a hill from {base} up to {peak}"),
             Self::Square { base, peak, period } => {

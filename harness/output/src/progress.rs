@@ -44,14 +44,23 @@ impl Progress {
 
     /// Reports that a step was reached.
     pub fn step(&mut self, text: &str) {
+        self.marked('\u{2713}', text);
+    }
+
+    /// Reports a step that came out badly.
+    pub fn failed(&mut self, text: &str) {
+        self.marked('\u{2717}', text);
+    }
+
+    fn marked(&mut self, mark: char, text: &str) {
         match self.kind {
             Kind::Auto => {
                 if let Some(bar) = &self.bar {
-                    bar.println(harmless(&format!(" \u{2713} {text}"), false));
+                    bar.println(harmless(&format!(" {mark} {text}"), false));
                 }
             }
             Kind::Plain => write_plain(&format!(
-                " \u{2713} {:>6.1} s  {text}",
+                " {mark} {:>6.1} s  {text}",
                 self.started.elapsed().as_secs_f64()
             )),
             Kind::Json => self.json("phase", text),

@@ -56,9 +56,15 @@ fn cause(
             Some(format!("`{}` failed: {}.{more}", line.text, line.shown))
         }
         Exit::Interrupted | Exit::Terminated => Some("It was ended early.".to_owned()),
-        Exit::Inconclusive => first().map(|text| format!("Cannot tell: {text}.")),
-        _ => first().map(|text| format!("There is no result: {text}.")),
+        Exit::Inconclusive => first().map(|text| format!("Cannot tell: {}", closed(text))),
+        _ => first().map(|text| format!("There is no result: {}", closed(text))),
     }
+}
+
+/// `text` with a full stop, unless it ends a sentence already.
+fn closed(text: &str) -> String {
+    let stop = if text.ends_with(['.', '?']) { "" } else { "." };
+    format!("{text}{stop}")
 }
 
 /// Everything that was found in the answers, by name.
@@ -102,7 +108,10 @@ fn answers(exit: Exit, trials: &[TrialReport]) -> Option<String> {
     let of_service = of_service(trials);
     if accepted == 0 {
         let none = if of_service { "acknowledged" } else { "accepted" };
-        return Some(format!("No request was {none}."));
+        let found = trials.iter().filter_map(|trial| trial.correctness.as_ref());
+        let example = found.flat_map(|found| &found.examples).next();
+        let example = example.map_or(String::new(), |example| format!(" ({example})"));
+        return Some(format!("No request was {none}{example}."));
     }
     let found = match exit {
         Exit::Unsafe => String::new(),
@@ -269,6 +278,25 @@ mod tests {
             &[warning("trial 1 has no result: other settings")],
         );
         assert_eq!(told, "There is no result: other settings.");
+    }
+
+    #[test]
+    fn a_question_gets_no_full_stop() {
+        let told = sentence(Exit::BadInput, &[], &[], &[warning("trial 1: is it running?")]);
+        assert_eq!(told, "There is no result: is it running?");
+    }
+
+    /// A wrong path gives 404 for every request, and a late generator must not hide that.
+    #[test]
+    fn a_void_trial_tells_why_nothing_was_acknowledged() {
+        let mut trial = trial(0, false);
+        let found = trial.correctness.as_mut().unwrap();
+        (found.unmet, found.examples) = (Some(0), vec!["refused: request 0: GET /x: status 404".into()]);
+        let told = sentence(Exit::Inconclusive, &[], &[trial], &[warning("trial 1: late")]);
+        assert!(
+            told.contains("acknowledged (refused: request 0: GET /x: status 404)."),
+            "{told}"
+        );
     }
 
     #[test]

@@ -59,12 +59,12 @@ impl Turn<'_> {
                 .push((error, "`tally status --leaks` shows what is left".into()));
             judgement.exit = judgement.exit.worse(Exit::Cleanup);
         }
-        stage.step(&format!(
-            "trial {} of {}: {}",
-            self.number,
-            self.experiment.trials.max(1),
-            judgement.exit.word()
-        ));
+        let trials = self.experiment.trials.max(1);
+        let text = format!("trial {} of {trials}: {}", self.number, judgement.exit.word());
+        stage.progress(&mut |progress| match judgement.exit {
+            Exit::Pass => progress.step(&text),
+            _ => progress.failed(&text),
+        });
         Ok(judgement)
     }
 
