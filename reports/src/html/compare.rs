@@ -161,9 +161,24 @@ fn row(comparison: &Comparison, arm: usize) -> (String, Vec<Cell>) {
     )
 }
 
+/// The same text, in which no line can break between a number and its unit.
+fn with_units_attached(text: &str) -> String {
+    let mut attached = String::with_capacity(text.len());
+    for word in text.split(' ') {
+        let is_unit = attached.ends_with(|last: char| last.is_ascii_digit())
+            && word.starts_with(|first: char| first == '%' || first.is_alphabetic());
+        if !attached.is_empty() {
+            attached.push(if is_unit { '\u{a0}' } else { ' ' });
+        }
+        attached.push_str(word);
+    }
+    attached
+}
+
 fn cell(number: &Number, arm: usize) -> Cell {
     let estimate = &number.arms[arm];
-    let show = |value: f64| phrase::value(number.unit, value);
+    let plain = |value: f64| phrase::value(number.unit, value);
+    let show = |value: f64| with_units_attached(&plain(value));
     let seen: Vec<f64> = estimate.values.iter().flatten().copied().collect();
     let range = || {
         let low = seen.iter().copied().reduce(f64::min)?;
@@ -181,9 +196,11 @@ fn cell(number: &Number, arm: usize) -> Cell {
         Verdict::NoDifferenceShown | Verdict::CannotTell => None,
     });
     Cell {
-        value: estimate.median.map_or_else(|| number.missing(), show),
+        value: estimate.median.map_or_else(|| number.missing(), plain),
         spread,
-        difference: found.map_or_else(String::new, |found| phrase::difference(number, found)),
+        difference: found.map_or_else(String::new, |found| {
+            with_units_attached(&phrase::difference(number, found))
+        }),
         badge: tone
             .zip(found)
             .map(|(tone, found)| Badge::new(tone, phrase::verdict(found.verdict))),
