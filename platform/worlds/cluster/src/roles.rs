@@ -16,6 +16,7 @@ mod selector;
 mod serving;
 
 use tally_process::Error;
+use tokio::runtime::Builder;
 
 use crate::Role;
 use config::Config;
@@ -27,8 +28,8 @@ use config::Config;
 pub(crate) fn serve(role: Role) -> Result<(), Error> {
     tally_process::end_with_a_panic();
     let config = Config::from_env(role, &|name| std::env::var(name).ok()).map_err(Error::Config)?;
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
+    let processors = rustix::thread::sched_getaffinity(None).map_or(1, |set| set.count());
+    let runtime = runtime_for(role, processors)
         .enable_all()
         .build()
         .map_err(Error::system("cannot start a runtime"))?;
@@ -43,4 +44,31 @@ pub(crate) fn serve(role: Role) -> Result<(), Error> {
             | Role::Metrics => control::run(role, config).await,
         }
     })
+}
+
+/// Handing work from one thread to another costs processor time, so a role gets a second thread only if it can use one, and if the
+/// machine has `processors` to spare.
+fn runtime_for(role: Role, processors: u32) -> Builder {
+    if matches!(role, Role::Worker | Role::Replica) || processors <= 2 {
+        return Builder::new_current_thread();
+    }
+    let mut builder = Builder::new_multi_thread();
+    builder.worker_threads(2);
+    builder
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_control_plane_of_a_large_machine_has_two_threads() {
+        let threads = |role, processors| {
+            let runtime = runtime_for(role, processors).build().unwrap();
+            runtime.metrics().num_workers()
+        };
+        assert_eq!(threads(Role::Gateway, 2), 1);
+        assert_eq!(threads(Role::Gateway, 4), 2);
+        assert_eq!(threads(Role::Worker, 64), 1);
+    }
 }
