@@ -23,12 +23,16 @@ pub(crate) struct Contention {
     has_watched: bool,
     /// Tasks that were answered during the present starts while enough waited, and how many the ready sets would have answered before.
     answered: (f64, f64),
+    /// The ready sets at the last report, if enough has waited ever since; otherwise 0.
+    crowded_sets: u32,
 }
 
 impl Contention {
     /// Tasks count as slowed down if they take this many times as long, beyond the uncertainty of both estimates.
     const SLOWER: f64 = 1.25;
-    /// They also do if sets that have work answer less than this share of what they did before,
+    /// That uncertainty, in standard deviations. With less, chance alone makes machines look full.
+    const DOUBT: f64 = 1.5;
+    /// Tasks also count as slowed down if sets that have work answer less than this share of what they did before,
     const PACE: f64 = 0.6;
     /// in a time that would have been enough for this many tasks.
     const ENOUGH: f64 = 20.0;
@@ -53,13 +57,15 @@ impl Contention {
         }
         let is_crowded = signal.is_crowded(backlog);
         self.has_watched |= is_crowded && signal.starting > 0 && !self.is_unknown(signal);
+        let working = self.sets_at_work(signal, is_crowded, interval.is_some());
         if self.is_starting(now) {
-            let usual = self.before.service(1.0) + self.before.path();
-            if self.before.is_measured() && service.service(-1.0) + service.path() > Self::SLOWER * usual {
+            let usual = self.before.service(Self::DOUBT) + self.before.path();
+            let present = service.service(-Self::DOUBT) + service.path();
+            if self.before.is_measured() && present > Self::SLOWER * usual {
                 self.slowed = Some(now);
             }
             if let Some(interval) = interval.filter(|_| is_crowded) {
-                self.weigh(signal, interval);
+                self.weigh(now, working, interval);
             }
             return;
         }
@@ -70,13 +76,25 @@ impl Contention {
         }
     }
 
+    /// The sets that had work during the whole interval of a report. Those that became ready in it, or were idle until a surge began
+    /// in it, answer less without being slow.
+    fn sets_at_work(&mut self, signal: &Signal, is_crowded: bool, is_report: bool) -> u32 {
+        let since_report = self.crowded_sets.min(signal.ready);
+        if !is_crowded {
+            self.crowded_sets = 0;
+        } else if is_report {
+            self.crowded_sets = signal.ready;
+        }
+        since_report
+    }
+
     /// Compares what the ready sets answer with what they could before. This shows a slowdown sooner than service times do, which
     /// leave out the way of a task through queue and scheduler.
-    fn weigh(&mut self, signal: &Signal, interval: &Interval) {
-        if !self.before.is_measured() {
+    fn weigh(&mut self, now: Instant, sets: u32, interval: &Interval) {
+        if sets == 0 || !self.before.is_measured() {
             return;
         }
-        let usual = f64::from(signal.ready) * interval.length.as_secs_f64() / self.before.service(0.0);
+        let usual = f64::from(sets) * interval.length.as_secs_f64() / self.before.service(0.0);
         let (done, able) = (
             self.answered.0 + interval.completions as f64,
             self.answered.1 + usual,
@@ -85,7 +103,7 @@ impl Contention {
         if able >= Self::ENOUGH {
             self.answered = (0.0, 0.0);
             if done < Self::PACE * able {
-                self.slowed = Some(signal.now);
+                self.slowed = Some(now);
             }
         }
     }

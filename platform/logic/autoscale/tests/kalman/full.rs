@@ -48,17 +48,12 @@ fn signal(
 /// The decisions of each second, for 50 tasks a second that take 20 ms, and 80 ms after the tenth. `state` gives the ready sets, the
 /// starting ones and the backlog of each later second.
 fn decisions(seconds: u64, state: impl Fn(u64) -> (u32, u32, u64)) -> Vec<u32> {
-    decisions_at(seconds, (50, 80), state)
-}
-
-/// The same, where `later` gives the tasks that are answered in each later second, and the milliseconds that each takes.
-fn decisions_at(seconds: u64, later: (u32, u64), state: impl Fn(u64) -> (u32, u32, u64)) -> Vec<u32> {
     let mut policy = Kalman::new(rules(8));
     policy.start(Some(2));
     let decide = |second| {
         let is_slow = second > 10;
         let (ready, starting, visible) = if is_slow { state(second) } else { (2, 0, 0) };
-        let (answered, millis) = if is_slow { later } else { (50, 20) };
+        let (answered, millis) = if is_slow { (50, 80) } else { (50, 20) };
         policy
             .decide(&signal(second, (ready, starting, visible), (answered, millis)))
             .wanted
@@ -92,26 +87,46 @@ fn a_full_machine_gets_one_set_at_a_time_and_only_if_the_backlog_stays() {
     assert_eq!((&growing[..3], growing[16]), (&[2; 3][..], 3), "{growing:?}");
 }
 
-/// Queue and scheduler are slowed down as well. Then service times say nothing, and only the number of answers shows the full machine.
-#[test]
-fn sets_that_answer_less_while_others_start_call_for_no_more_starts() {
-    let first = |answered| decisions_at(11, (answered, 20), |_| (1, 1, 400))[10];
-    assert!(first(50) > 2);
-    assert_eq!(first(15), 2);
-}
-
-/// The most sets after a start has slowed two sets down and left a backlog, if so many sets answer `pace` tasks a second. A task takes
-/// 20 ms, and further starts no time.
-fn most_sets(pace: fn(u32) -> u32) -> u32 {
+/// A policy after ten calm seconds with two sets, and its decision after three more `reports`. In those a set starts, which takes 4 s, and
+/// 1,000 tasks wait. Each gives the ready sets and the tasks that they answered, in 20 ms each.
+fn during_a_start(reports: [(u32, u32); 3]) -> (Kalman, u32) {
     let mut policy = Kalman::new(rules(20));
     policy.start(Some(2));
     for second in 1..=10 {
         policy.decide(&signal(second, (2, 0, 0), (50, 20)));
     }
-    let mut ready = policy.decide(&signal(11, (1, 1, 400), (15, 20))).wanted;
+    let mut wanted = 0;
+    for (second, (ready, answered)) in (11..).zip(reports) {
+        let mut signal = signal(second, (ready, 1, 1_000), (answered, 20));
+        signal.start_delay = Some(Duration::from_secs(4));
+        wanted = policy.decide(&signal).wanted;
+    }
+    (policy, wanted)
+}
+
+/// Queue and scheduler are slowed down as well. Then service times say nothing, and only the number of answers shows the full machine.
+#[test]
+fn sets_that_answer_less_while_others_start_call_for_no_more_starts() {
+    assert!(during_a_start([(1, 50); 3]).1 > 2);
+    assert_eq!(during_a_start([(1, 15); 3]).1, 2);
+}
+
+/// A set that had work for only a part of a second answers little, however much room the machine has.
+#[test]
+fn sets_that_have_only_begun_to_work_do_not_look_slow() {
+    let idle_until_the_surge = [(1, 15), (1, 50), (1, 50)];
+    assert!(during_a_start(idle_until_the_surge).1 > 2);
+    let one_just_ready = [(1, 50), (2, 55), (2, 100)];
+    assert!(during_a_start(one_just_ready).1 > 2);
+}
+
+/// The most sets after a start has slowed two sets down and left a backlog, if so many sets answer `pace` tasks a second. A task takes
+/// 20 ms, and further starts no time.
+fn most_sets(pace: fn(u32) -> u32) -> u32 {
+    let (mut policy, mut ready) = during_a_start([(1, 15); 3]);
     assert_eq!(ready, 2);
     let (mut backlog, mut most) = (400, ready);
-    for second in 12..=60 {
+    for second in 14..=60 {
         let answered = pace(ready).min(backlog + 50);
         backlog = backlog + 50 - answered;
         ready = policy
