@@ -316,16 +316,6 @@ fn the_page_is_whole_and_small() {
     }
 }
 
-/// In the narrow columns of the headline table, a line may break between two numbers but not before a unit.
-#[test]
-fn numbers_stay_with_their_units() {
-    let arms = three(8);
-    let page = comparison_html(&compare(&arms), &arms).unwrap();
-    assert!(page.contains("-60\u{a0}% [-60, -60]"));
-    assert!(page.contains("[99.5\u{a0}%, 99.5\u{a0}%]"));
-    assert!(page.contains("0\u{a0}points [0, 0]"));
-}
-
 /// Labels and settings of a run are only text, in both forms.
 #[test]
 fn strings_of_a_run_are_only_text() {

@@ -266,3 +266,12 @@ fn what_is_cut_is_found() {
         );
     }
 }
+
+/// In the narrow columns of the headline table, a line may break between two numbers but not before a unit.
+#[test]
+fn numbers_stay_with_their_units() {
+    let page = compared();
+    assert!(page.contains("-60\u{a0}% [-60, -60]"));
+    assert!(page.contains("0\u{a0}points [0, 0]"));
+    assert!(page.contains("\u{a0}ms, ") && page.contains("\u{a0}ms]"));
+}
