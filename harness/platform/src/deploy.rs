@@ -86,13 +86,13 @@ impl Deploy {
             .map(|_| ())
     }
 
-    /// Applies an overlay of `kind` or `eks`.
+    /// Applies an overlay of `kind` or `eks`. Its roles stay stopped, because they would run with the overlay's configuration.
     fn apply(&self, target: &ClusterTarget, overlay: &str, progress: &mut Progress) -> Result<(), String> {
         let family = if target.kind.is_some() { "kind" } else { "eks" };
         let path = self.folder.join(family).join("overlays").join(overlay);
         let path = path.to_string_lossy().into_owned();
-        let apply = self.script("apply.sh").args([target.context.as_str(), &path]);
-        apply.run(progress).map(|_| ())
+        let apply = [target.context.as_str(), &path, "--stopped"];
+        self.script("apply.sh").args(apply).run(progress).map(|_| ())
     }
 
     /// Removes a kind cluster.

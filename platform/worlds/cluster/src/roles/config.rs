@@ -1,6 +1,7 @@
 //! The settings of a pod: environment variables, and the platform's configuration in a mounted file.
 
 use std::net::SocketAddr;
+use std::path::Path;
 
 use serde::de::DeserializeOwned;
 use tally_model::{NodeId, Operation, PlatformConfig, SetId};
@@ -106,12 +107,22 @@ impl Reader<'_> {
         }
     }
 
-    fn cluster(&mut self) -> Option<[u8; 16]> {
+    /// The platform's name. The kubelet mounts a config map first and reads variables from it later, so a pod that starts while it is
+    /// rewritten can have the new name and the old configuration. The name mounted beside `platform_file` tells.
+    fn cluster(&mut self, platform_file: &str) -> Option<[u8; 16]> {
         let name = self.optional("TALLY_CLUSTER").unwrap_or_default();
         let bytes = tally_process::cluster_bytes(&name);
+        let mounted = std::fs::read_to_string(Path::new(platform_file).with_file_name("cluster"));
         if bytes.is_none() {
             self.problems.push(format!(
                 "TALLY_CLUSTER=`{name}`: expected the platform's name, 32 hexadecimal digits"
+            ));
+        } else if let Ok(mounted) = mounted
+            && mounted.trim() != name.trim()
+        {
+            self.problems.push(format!(
+                "TALLY_CLUSTER=`{name}`: {platform_file} is that of platform `{}`; the config map changed while this pod started",
+                mounted.trim()
             ));
         }
         bytes
@@ -171,8 +182,9 @@ impl Config {
         };
         let any = |port| SocketAddr::from(([0, 0, 0, 0], port));
         let file = reader.text("TALLY_CONFIG", PLATFORM_FILE);
+        // In this order, an update of the mount between the two reads cannot hide an old configuration.
+        let cluster = reader.cluster(&file);
         let platform = reader.file("TALLY_CONFIG", &file);
-        let cluster = reader.cluster();
         let node = if role.is_node() { reader.node() } else { None };
         let (grpc, http, health) = (
             reader.address("TALLY_GRPC", any(7000)),
@@ -260,6 +272,26 @@ mod tests {
         assert_eq!(config.stores.queue, None);
         assert_eq!(config.stores.ca_bundle.as_deref(), Some("/etc/authorities.pem"));
         assert_eq!(config.node, None);
+    }
+
+    /// With the name of a new platform and the settings of an old one, a role would write sets into the store that nobody asked for.
+    #[test]
+    fn the_configuration_of_another_platform_is_refused() {
+        let mount = tempfile::tempdir().unwrap();
+        let file = mount.path().join("platform.json");
+        std::fs::copy(platform_file(), &file).unwrap();
+        let env = environment(&[
+            ("TALLY_CONFIG", file.to_str().unwrap()),
+            ("TALLY_CLUSTER", NAME),
+            ("TALLY_ETCD_URL", "http://etcd:2379"),
+        ]);
+        let read = |mounted: &str| {
+            std::fs::write(mount.path().join("cluster"), mounted).unwrap();
+            Config::from_env(Role::Fleet, &env)
+        };
+        assert!(read(NAME).is_ok());
+        let problem = read(&"0".repeat(32)).unwrap_err();
+        assert!(problem.contains("the config map changed"), "{problem}");
     }
 
     /// All problems are reported at once, each with its variable.
