@@ -71,7 +71,8 @@ impl Contention {
         }
         self.answered = (0.0, 0.0);
         // Starts of other layers, and the work on a backlog, slow tasks down as well.
-        if !is_crowded || self.undisturbed(now).is_none() {
+        let is_calm = !is_crowded || self.undisturbed(now).is_none();
+        if is_calm && (service.is_measured() || !self.before.is_measured()) {
             self.before = service.clone();
         }
     }

@@ -76,6 +76,8 @@ pub struct ServiceFilter {
     variation: f64,
     /// Answered tasks so far.
     seen: u64,
+    /// Those that the service time rests on: a surprise makes the filter forget the earlier ones.
+    since_surprise: u64,
 }
 
 /// The answered tasks of an interval; times in seconds.
@@ -109,6 +111,7 @@ impl ServiceFilter {
             path,
             variation: 1.0,
             seen: 0,
+            since_surprise: 0,
         }
     }
 
@@ -126,7 +129,9 @@ impl ServiceFilter {
         let count = answered.count as f64;
         let service = (answered.busy / count).max(Self::FLOOR[0]);
         let path = ((answered.unqueued - answered.busy) / count).max(Self::FLOOR[1]);
-        if !self.service.update(service, answered.count, self.variation) {
+        if self.service.update(service, answered.count, self.variation) {
+            self.since_surprise = 0;
+        } else {
             // Compared with the estimated mean: the mean of a few tasks would hide half of their variation.
             let square = answered.busy_squares / count / self.service.value(0.0).powi(2);
             let memory = self.seen.min(Self::MEMORY) + Self::PRIOR;
@@ -136,6 +141,7 @@ impl ServiceFilter {
         }
         self.path.update(path, answered.count, 1.0);
         self.seen = self.seen.saturating_add(answered.count);
+        self.since_surprise = self.since_surprise.saturating_add(answered.count);
     }
 
     /// Service time with this many standard deviations added.
@@ -143,9 +149,9 @@ impl ServiceFilter {
         self.service.value(deviations).max(Self::FLOOR[0])
     }
 
-    /// Whether the estimates rest on more than the assumptions at the start.
+    /// Whether the estimates rest on more than the assumptions at the start, or than a few surprising tasks.
     pub(crate) const fn is_measured(&self) -> bool {
-        self.seen >= Self::PRIOR
+        self.since_surprise >= Self::PRIOR
     }
 
     /// Path of a task that does not wait.

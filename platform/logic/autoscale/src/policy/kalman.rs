@@ -138,14 +138,15 @@ impl Kalman {
         Some(busy.max(signal.ready).max(self.wanted))
     }
 
-    /// Where trying ends. On a noisy machine every further set seems to help sooner or later.
+    /// Where trying ends. On a noisy machine every further set seems to help sooner or later. A layer that falls short keeps at least
+    /// one set busy, however short its tasks once were.
     fn most_on_trial(&self, signal: &Signal) -> u32 {
         let service = self
             .contention
             .undisturbed(signal.now)
             .unwrap_or(&self.observed.service);
         let busy = self.observed.rate(0, 0.0) * service.service(0.0);
-        ((Self::MOST_TRIED * busy) as u32).saturating_add(1)
+        ((Self::MOST_TRIED * busy.max(1.0)) as u32).saturating_add(1)
     }
 
     /// The most sets until it is known what the present starts cost: none are added for a trend or a backlog. The first starts of all

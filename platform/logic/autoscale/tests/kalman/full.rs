@@ -196,3 +196,42 @@ fn bunches_of_tasks_do_not_put_off_the_next_set() {
     };
     assert_eq!((1..=30).map(decide).last(), Some(3));
 }
+
+/// The seconds until a layer with one set wants a second one in a surge to 50 tasks a second that take 23 ms. Before, five came each
+/// second, and `calm` gives their milliseconds.
+fn seconds_until_a_second_set(calm: &[u64]) -> Option<u64> {
+    let mut policy = Kalman::new(rules(8));
+    policy.start(Some(1));
+    for (second, millis) in (1..).zip(calm) {
+        let mut signal = signal(second, (1, 0, 0), (5, *millis));
+        signal.arrivals = 5;
+        signal.interval = signal.interval.map(|report| {
+            report.map(|report| Interval {
+                arrivals: 5,
+                ..report
+            })
+        });
+        assert_eq!(policy.decide(&signal).wanted, 1);
+    }
+    // The surge is seen before any report of it.
+    let mut early = signal(calm.len() as u64, (1, 0, 4), (0, 0));
+    early.now = early.now + Duration::from_millis(500);
+    (early.arrivals, early.interval) = (25, None);
+    assert_eq!(policy.decide(&early).wanted, 1);
+    (1..=50).find(|second| {
+        let signal = signal(calm.len() as u64 + second, (1, 0, 7 * second), (43, 23));
+        policy.decide(&signal).wanted > 1
+    })
+}
+
+/// Five tasks in a row can be short by chance. Later tasks are not slowed down because they take longer than those.
+#[test]
+fn a_few_short_tasks_before_a_surge_do_not_make_the_machine_look_full() {
+    assert_eq!(seconds_until_a_second_set(&[23, 23, 23, 23, 23, 2]), Some(1));
+}
+
+/// Tasks that become slower with a surge look like a full machine. A set is tried, however short they were before.
+#[test]
+fn a_layer_of_short_tasks_may_try_a_set() {
+    assert_eq!(seconds_until_a_second_set(&[3; 6]), Some(5));
+}
