@@ -90,7 +90,7 @@ impl Task {
             ..platform.clone()
         };
         let mut world = World::new(options(plan, platform, &[], costs)).map_err(|error| error.to_string())?;
-        come_up(&mut world)?;
+        come_up(&mut world, platform, plan.seed)?;
         let zero = TrialStart(world.now());
         world.play(timeline(plan, "arm"));
         let mut seen = ArmSamples::new(self, platform, zero);

@@ -97,14 +97,27 @@ pub(super) fn options(plan: &Plan, platform: &PlatformConfig, shadows: &[Scaler]
 }
 
 /// Waits until the platform is ready, and then as long as a real harness takes to notice that and to begin. By then the
-/// scheduler knows all sets.
+/// scheduler knows all sets. On a simulated machine the load then begins anywhere in an autoscaler's period, as on a cluster.
 ///
 /// # Errors
 /// The platform does not start.
-pub(super) fn come_up(world: &mut World) -> Result<(), String> {
+pub(super) fn come_up(world: &mut World, platform: &PlatformConfig, seed: u64) -> Result<(), String> {
     world.settle(SETTLE).map_err(|error| error.to_string())?;
-    world.advance(Duration::from_millis(10));
+    world.advance(Duration::from_millis(10) + phase(platform, seed));
     Ok(())
+}
+
+/// A part of the period of the HorizontalPodAutoscaler's model. Steps of the golden ratio spread consecutive seeds evenly over it.
+fn phase(platform: &PlatformConfig, seed: u64) -> Duration {
+    let is_periodic = matches!(
+        platform.scaler,
+        Scaler::Hpa | Scaler::HpaCpu80 | Scaler::HpaCpu50 | Scaler::Keda
+    );
+    if !is_periodic || platform.scaling.processors.is_none() {
+        return Duration::ZERO;
+    }
+    let part = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) as f64 / u64::MAX as f64;
+    platform.scaling.hpa.period.mul_f64(part)
 }
 
 /// Plays the trial and writes its files.
@@ -122,7 +135,7 @@ pub fn play(
     };
     let mut world = World::new(options).map_err(|error| Problem::Setup(error.to_string()))?;
     let (started, cpu) = (Instant::now(), thread_cpu());
-    come_up(&mut world).map_err(Problem::Setup)?;
+    come_up(&mut world, setup.platform, setup.plan.seed).map_err(Problem::Setup)?;
     let zero = TrialStart(world.now());
     let tag = format!("{}-{}", setup.tag, setup.number);
     world.play(timeline(setup.plan, &tag));

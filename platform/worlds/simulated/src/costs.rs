@@ -57,7 +57,7 @@ impl Machine {
         Self {
             processors,
             // These three are fitted to `burst` on two cores (docs/benchmarks.md).
-            event: Duration::from_micros(370),
+            event: Duration::from_micros(240),
             pod_start: Duration::from_millis(800),
             starters: 9,
             // As in platform/io/kubernetes/src/cluster.rs.
