@@ -5,6 +5,7 @@ mod arm;
 mod facts;
 mod fault;
 mod record;
+mod start;
 mod swarm;
 mod threads;
 mod timeline;

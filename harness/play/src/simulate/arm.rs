@@ -16,8 +16,8 @@ use tally_roles::worker::service_time;
 use tally_simulated::{Costs, Request, World};
 
 use super::record::TrialStart;
+use super::start::{SETTLE, come_up, options};
 use super::timeline::timeline;
-use super::trial::{SETTLE, come_up, options};
 
 /// Windows in which the objective is judged.
 const WINDOW: Duration = Duration::from_secs(5);
