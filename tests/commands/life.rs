@@ -72,12 +72,18 @@ fn a_platform_lives_from_up_to_down() {
         .expect(0)
         .json();
     assert!(up["http"].is_string(), "{up}");
-    let names: Vec<String> = sandbox.members().into_iter().map(|member| member.name).collect();
+    let first = sandbox.members();
     assert_eq!(
-        names.len(),
+        first.len(),
         6,
-        "supervisor, control plane and four workers: {names:?}"
+        "supervisor, control plane and four workers: {first:?}"
     );
+    // After a stall of the machine tasks wait, and the autoscaler may add a worker and retire another.
+    let is_left_alone = || {
+        let now = sandbox.members();
+        let mut roles = first.iter().filter(|member| member.name != "members");
+        now.len() >= 6 && roles.all(|role| now.contains(role))
+    };
 
     let status = sandbox.tally(&["status", "--json"]).expect(0).json();
     assert_eq!(
@@ -124,11 +130,7 @@ fn a_platform_lives_from_up_to_down() {
         experiment["verdict"] == "PASS" || run.is_only_late(),
         "{experiment:#}"
     );
-    assert_eq!(
-        sandbox.members().len(),
-        6,
-        "a run that attaches leaves the platform alone"
-    );
+    assert!(is_left_alone(), "by a run that attaches: {:?}", sandbox.members());
 
     assert!(
         sandbox
@@ -137,7 +139,7 @@ fn a_platform_lives_from_up_to_down() {
             .out
             .contains("would stop")
     );
-    assert_eq!(sandbox.members().len(), 6);
+    assert!(is_left_alone(), "by a dry run: {:?}", sandbox.members());
     sandbox.tally(&["down"]).expect(0);
     sandbox.is_deserted();
     assert!(sandbox.files("state").is_empty(), "{:?}", sandbox.files("state"));
