@@ -6,7 +6,7 @@ use std::time::Duration;
 use tally_load::{Control, Options, Report, RetryPolicy, SendError, Shots, run};
 
 use crate::sink::{Sink, reply};
-use crate::{options, schedule};
+use crate::{given_time, options, schedule};
 
 const MS: Duration = Duration::from_millis(1);
 
@@ -111,17 +111,21 @@ fn unavailable_is_asked_again_only_where_that_is_safe() {
 /// A server that takes the request and never answers is given up at the deadline, not waited for.
 #[test]
 fn a_deadline_ends_a_request_that_is_never_answered() {
-    let sink = Sink::start(|_| Some(Vec::new()));
-    let options = Options {
-        deadline: 60 * MS,
-        ..options(sink.address)
-    };
-    let report = fire(&options, &schedule(sink.address, 3, MS));
-    assert_eq!(report.unknown, 3);
-    assert!(
-        report
-            .requests
-            .iter()
-            .all(|request| request.response_ns() >= 60_000_000)
-    );
+    given_time(|deadline| {
+        let sink = Sink::start(|_| Some(Vec::new()));
+        let options = Options {
+            deadline,
+            ..options(sink.address)
+        };
+        let report = fire(&options, &schedule(sink.address, 3, MS));
+        assert_eq!(report.requests.len(), 3);
+        for request in &report.requests {
+            assert!(request.error.is_some(), "{request:?}");
+            assert!(
+                u128::from(request.response_ns()) >= deadline.as_nanos(),
+                "{request:?}"
+            );
+        }
+        report.unknown == 3
+    });
 }

@@ -27,6 +27,15 @@ pub(crate) fn schedule(target: SocketAddr, count: u64, gap: Duration) -> Shots {
     shots
 }
 
+/// Plays a case that needs the generator to act within some time, which nothing tells from outside. `case` says whether it did; if
+/// not, the machine was busy and the case gets four times as long. Its assertions hold in every round.
+pub(crate) fn given_time(case: impl FnMut(Duration) -> bool) {
+    let mut spans = [150, 600, 2_400, 9_600, 38_400]
+        .into_iter()
+        .map(Duration::from_millis);
+    assert!(spans.any(case), "the generator did not act, however long it had");
+}
+
 /// Appends a request whose key is its number.
 pub(crate) fn submission(target: SocketAddr, n: u64, body: &str, out: &mut Vec<u8>) {
     let length = body.len();

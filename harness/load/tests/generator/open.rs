@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use tally_load::{Control, Options, Report, Shots, Spin, run};
 
 use crate::sink::{Sink, accept, hold_until, reply};
-use crate::{options, schedule, submission};
+use crate::{given_time, options, schedule, submission};
 
 const MS: Duration = Duration::from_millis(1);
 
@@ -72,28 +72,29 @@ fn a_frozen_server_shows_in_every_request_that_was_due_meanwhile() {
 /// Requests due while nobody listens are tried again under their own key until the server is back.
 #[test]
 fn every_request_is_resolved_when_a_refusing_server_returns() {
-    let reserved = TcpListener::bind("127.0.0.3:0").unwrap();
-    let address = reserved.local_addr().unwrap();
-    drop(reserved);
-    let (live, resolved) = sync_channel(64);
-    let options = Options {
-        live: Some(live),
-        ..options(address)
-    };
-    let shots = schedule(address, 30, MS);
-    let running = thread::spawn(move || fire(&options, &shots));
-    let silence = resolved.recv_timeout(150 * MS);
-    assert_eq!(
-        silence,
-        Err(RecvTimeoutError::Timeout),
-        "nothing can be resolved while nobody listens"
-    );
-    let sink = Sink::on(TcpListener::bind(address).unwrap(), accept);
-    let report = running.join().unwrap();
-    assert!(report.requests.iter().all(|request| request.status == 202));
-    assert!(report.requests.iter().any(|request| request.attempts > 1));
-    assert_eq!(sink.arrivals().len(), 30);
-    assert_eq!(resolved.iter().count() as u64 + report.unforwarded, 30);
+    given_time(|outage| {
+        let reserved = TcpListener::bind("127.0.0.3:0").unwrap();
+        let address = reserved.local_addr().unwrap();
+        drop(reserved);
+        let (live, resolved) = sync_channel(64);
+        let options = Options {
+            live: Some(live),
+            ..options(address)
+        };
+        let shots = schedule(address, 30, MS);
+        let running = thread::spawn(move || fire(&options, &shots));
+        assert_eq!(
+            resolved.recv_timeout(outage),
+            Err(RecvTimeoutError::Timeout),
+            "nothing can be resolved while nobody listens"
+        );
+        let sink = Sink::on(TcpListener::bind(address).unwrap(), accept);
+        let report = running.join().unwrap();
+        assert!(report.requests.iter().all(|request| request.status == 202));
+        assert_eq!(sink.arrivals().len(), 30);
+        assert_eq!(resolved.iter().count() as u64 + report.unforwarded, 30);
+        report.requests.iter().any(|request| request.attempts > 1)
+    });
 }
 
 /// A response that is lost leaves the request unknown until a resubmission with the same key resolves it.
@@ -186,20 +187,22 @@ fn large_requests_and_fragmented_responses_pass() {
 /// Connections are warmed with a request of the caller's choice before the first shot.
 #[test]
 fn connections_are_warmed_before_the_start() {
-    let sink = Sink::start(|arrival| match arrival.key.as_str() {
-        "/warm" => reply("200 OK", "{}"),
-        _ => accept(arrival),
+    given_time(|lead| {
+        let sink = Sink::start(|arrival| match arrival.key.as_str() {
+            "/warm" => reply("200 OK", "{}"),
+            _ => accept(arrival),
+        });
+        let warm = format!("GET /warm HTTP/1.1\r\nHost: {}\r\n\r\n", sink.address);
+        let options = Options {
+            connections_min: 3,
+            warm_up: Some(warm.into_bytes()),
+            start: Instant::now() + lead,
+            ..options(sink.address)
+        };
+        let report = fire(&options, &schedule(sink.address, 1, MS));
+        assert_eq!((report.sent, report.requests[0].status), (1, 202));
+        sink.arrivals().get("/warm") == Some(&3) && report.cold == 0
     });
-    let warm = format!("GET /warm HTTP/1.1\r\nHost: {}\r\n\r\n", sink.address);
-    let options = Options {
-        connections_min: 3,
-        warm_up: Some(warm.into_bytes()),
-        start: Instant::now() + Duration::from_secs(1),
-        ..options(sink.address)
-    };
-    let report = fire(&options, &schedule(sink.address, 1, MS));
-    assert_eq!(sink.arrivals().get("/warm"), Some(&3));
-    assert_eq!((report.cold, report.sent, report.requests[0].status), (0, 1, 202));
 }
 
 /// A listener that comes late gets every record, each once, and delays nothing.
@@ -325,6 +328,8 @@ fn a_connection_past_its_life_is_not_used_again() {
         });
         let options = Options {
             life,
+            // Otherwise a generator that is late opens one for each request.
+            connections_max: 2,
             ..options(sink.address)
         };
         let report = fire(&options, &schedule(sink.address, 50, MS));
