@@ -4,7 +4,7 @@ use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpListener};
 use std::sync::mpsc::sync_channel;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tally_load::{
     Control, Endpoint, Exchange, FetchError, Options, Report, RetryPolicy, SendError, Shots, fetch, run,
@@ -131,14 +131,16 @@ fn what_is_no_answer_is_handed_over_as_none() {
 }
 
 /// A server that closes connections while nobody uses them, as at a reload, costs no request, though each is tried only once.
+/// The generator waits 250 ms for the reset that tells so: a server that a busy machine holds up for longer may cost one.
 #[test]
 fn a_connection_closed_while_idle_costs_no_request() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let (read, answered) = sync_channel(1_000);
+    let (closed, closings) = sync_channel(1_000);
     thread::spawn(move || {
         for mut stream in listener.incoming().flatten() {
-            let read = read.clone();
+            let (read, closed) = (read.clone(), closed.clone());
             thread::spawn(move || {
                 if stream.read(&mut [0; 4096]).unwrap_or(0) == 0 {
                     return;
@@ -147,9 +149,12 @@ fn a_connection_closed_while_idle_costs_no_request() {
                 stream
                     .write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi")
                     .unwrap();
+                let began = Instant::now();
                 // What comes from here on is never read, and a reset says so when the connection is closed.
                 stream.shutdown(Shutdown::Write).unwrap();
                 thread::sleep(Duration::from_millis(2));
+                drop(stream);
+                closed.send(began.elapsed()).unwrap();
             });
         }
     });
@@ -159,8 +164,12 @@ fn a_connection_closed_while_idle_costs_no_request() {
         .iter()
         .filter(|exchange| exchange.response.is_none())
         .count();
-    assert_eq!((lost, report.unknown, report.refused), (0, 0, 0));
-    assert_eq!(answered.try_iter().count(), 400, "none was made twice");
+    let made = answered.try_iter().count();
+    assert_eq!(made + lost, 400, "none was made twice");
+    let closings = closings.iter().take(made);
+    let held_up = closings.filter(|took| took.as_millis() >= 200).count();
+    assert!(lost <= held_up, "{lost} lost, {held_up} closed late");
+    assert_eq!((report.unknown, report.refused), (lost as u64, 0));
 }
 
 /// If a server resets an idle connection just as a request arrives, safe requests are retried and unsafe ones are not.
