@@ -131,9 +131,24 @@ fn what_is_no_answer_is_handed_over_as_none() {
 }
 
 /// A server that closes connections while nobody uses them, as at a reload, costs no request, though each is tried only once.
-/// The generator waits 250 ms for the reset that tells so: a server that a busy machine holds up for longer may cost one.
 #[test]
 fn a_connection_closed_while_idle_costs_no_request() {
+    ask_a_closing_server(400, false, |options| options.connections_max = 4);
+}
+
+/// Nor does one that closes just as the next request arrives, without reading it.
+#[test]
+fn a_request_that_was_never_read_is_sent_again() {
+    let exchanges = ask_a_closing_server(2, true, |options| {
+        (options.connections_min, options.connections_max) = (1, 1);
+    });
+    assert!(exchanges[1].response.is_none() || exchanges[1].sent.attempts == 2);
+}
+
+/// Sends `count` requests to a server that answers one on each connection and then closes it: at once, or if it `lingers`, when
+/// the next has arrived. The generator waits 250 ms for the reset that shows a request unread, so only a server that a busy
+/// machine holds up for about that long may cost one.
+fn ask_a_closing_server(count: usize, lingers: bool, change: fn(&mut Options)) -> Vec<Exchange> {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let (read, answered) = sync_channel(1_000);
@@ -149,6 +164,9 @@ fn a_connection_closed_while_idle_costs_no_request() {
                 stream
                     .write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi")
                     .unwrap();
+                if lingers {
+                    let _ = stream.peek(&mut [0]);
+                }
                 let began = Instant::now();
                 // What comes from here on is never read, and a reset says so when the connection is closed.
                 stream.shutdown(Shutdown::Write).unwrap();
@@ -158,18 +176,19 @@ fn a_connection_closed_while_idle_costs_no_request() {
             });
         }
     });
-    let asked = vec![("POST", "/"); 400];
-    let (report, exchanges) = ask(address, &asked, |options| options.connections_max = 4);
+    let asked = vec![("POST", "/"); count];
+    let (report, exchanges) = ask(address, &asked, change);
     let lost = exchanges
         .iter()
         .filter(|exchange| exchange.response.is_none())
         .count();
     let made = answered.try_iter().count();
-    assert_eq!(made + lost, 400, "none was made twice");
+    assert_eq!(made + lost, count, "none was made twice");
     let closings = closings.iter().take(made);
     let held_up = closings.filter(|took| took.as_millis() >= 200).count();
     assert!(lost <= held_up, "{lost} lost, {held_up} closed late");
     assert_eq!((report.unknown, report.refused), (lost as u64, 0));
+    exchanges
 }
 
 /// If a server resets an idle connection just as a request arrives, safe requests are retried and unsafe ones are not.
