@@ -173,8 +173,8 @@ fn takes(key: &Value) -> String {
 /// The tables of `docs/experiment-file.md`: every key, and then every name that a value can have; shared values are listed
 /// once.
 fn reference() -> String {
-    let schema = tally_plan::schema();
-    let mut names = tally_plan::vocabulary();
+    let schema = tally_config::schema();
+    let mut names = tally_config::vocabulary();
     names.sort_by_key(|name| !name.is_key());
     let (mut text, mut topic, mut told) = (String::new(), "", BTreeSet::new());
     for name in &names {
@@ -267,7 +267,7 @@ fn experiments_on_pages_are_valid() {
             .filter(|block| block.contains("version = 1"))
         {
             seen += 1;
-            if let Err(problems) = tally_plan::parse(block) {
+            if let Err(problems) = tally_config::parse(block) {
                 panic!("an experiment in {page} is not valid: {problems:#?}\n{block}");
             }
         }

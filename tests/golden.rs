@@ -4,8 +4,8 @@
 //!
 //! | claim | test |
 //! |---|---|
-//! | while a server stands still, requests are sent all the same | `harness/load/tests/generator/open.rs` |
-//! | a delay of a server is the latency that is recorded | `harness/load/tests/generator/open.rs` |
+//! | while a server stands still, requests are sent all the same | `harness/clients/tests/generator/open.rs` |
+//! | a delay of a server is the latency that is recorded | `harness/clients/tests/generator/open.rs` |
 //! | etcd is as late as its network was made | `tests/commands/faults.rs` |
 //! | a fault of a service without effect gives exit code 3 | `tests/commands/faults.rs` |
 //! | a fault of the platform without effect gives exit code 3 | `tests/chaos/faults.rs` |

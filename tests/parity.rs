@@ -13,7 +13,7 @@ mod program;
 use std::collections::BTreeMap;
 
 use program::{Sandbox, in_turns};
-use tally_capture::{
+use tally_history::{
     CertificateLine, HistoryLine, Operation, RunReader, TrialReader, fold_frames, parse_line,
 };
 use tally_model::CertifiedTask;

@@ -9,7 +9,7 @@ use std::process::Command;
 use std::{env, fs, io};
 
 /// The top-level folders with crates.
-const CRATES: [&str; 4] = ["harness", "platform", "reports", "workloads"];
+const CRATES: [&str; 5] = ["harness", "libs", "platform", "reports", "workloads"];
 /// What goes into the binary, of a crate's folder.
 const INPUTS: [&str; 5] = ["Cargo.toml", "src", "templates", "catalog", "traces"];
 /// What is left out of deploy/: a script that needs the sources, and what commands leave behind.

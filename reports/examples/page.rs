@@ -23,8 +23,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .map(|n| synthetic::trial(n, seconds))
         .collect();
     if let [Some("run"), Some(directory)] = [0, 1].map(|at| arguments.get(at).map(String::as_str)) {
-        let run = tally_capture::RunReader::open(Path::new("runs"), directory)?;
-        report = run.document(tally_capture::Document::Results)?;
+        let run = tally_history::RunReader::open(Path::new("runs"), directory)?;
+        report = run.document(tally_history::Document::Results)?;
         report.attach(&run)?;
     }
     let made = match arguments.first().map(String::as_str) {

@@ -18,7 +18,7 @@ mod workload;
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use tally_capture::SCHEMA_VERSION;
+use tally_history::SCHEMA_VERSION;
 
 pub use calibration::{Calibration, CalibrationError};
 pub use expected::{Expected, Outcome};
@@ -40,7 +40,7 @@ use workload::WORKLOAD_METRICS;
 /// A comparison, as `results.json` has it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Comparison {
-    /// `tally_capture::SCHEMA_VERSION`.
+    /// `tally_history::SCHEMA_VERSION`.
     pub schema_version: u32,
     /// Name of the experiment.
     pub name: String,

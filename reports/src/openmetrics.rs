@@ -6,7 +6,7 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, text};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::{Registry, Unit};
-use tally_capture::Distribution;
+use tally_history::Distribution;
 
 use crate::clean::clean;
 use crate::run_report::RunReport;

@@ -3,7 +3,7 @@
 mod expected;
 mod reaction;
 
-use tally_capture::{CheckResult, Effect, FailureCount, FaultRecord, ScaleUp, Stage, Validity, is_decided};
+use tally_history::{CheckResult, Effect, FailureCount, FaultRecord, ScaleUp, Stage, Validity, is_decided};
 
 use crate::compare::{
     Calibration, CalibrationError, Difference, Number, Part, Reached, Reaction, Unit, Verdict,

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use tally_capture::{
-    CheckResult, Draw, FaultRecord, Flaw, RunReader, Sample, Standing, Step, Summary, Validity,
+use tally_history::{
+    CheckResult, Draw, FaultRecord, InvalidReason, RunReader, Sample, Step, Summary, TrialValidity, Validity,
     WorkloadSummary, independent, is_default,
 };
 use tally_model::Observation;
@@ -14,7 +14,7 @@ use crate::live_hpa::LiveAutoscaler;
 /// One run, judged. All durations are nanoseconds, all moments nanoseconds since the trial began.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RunReport {
-    /// `tally_capture::SCHEMA_VERSION`.
+    /// `tally_history::SCHEMA_VERSION`.
     pub schema_version: u32,
     /// Name of the experiment: `burst`.
     pub name: String,
@@ -73,8 +73,8 @@ pub struct TrialReport {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub draw: Option<Draw>,
     /// Why it does not count, beside a late generator; see [`TrialReport::standing`].
-    #[serde(default, skip_serializing_if = "Standing::counts")]
-    pub void: Standing,
+    #[serde(default, skip_serializing_if = "TrialValidity::counts")]
+    pub void: TrialValidity,
     /// Counts, latencies, seconds, windows, layers.
     pub summary: Summary,
     /// The platform's state over time. Not stored again: `series.jsonl` has it, see [`RunReport::attach`].
@@ -276,9 +276,9 @@ pub(crate) const SIMULATED: &str = "sim";
 
 impl TrialReport {
     /// Whether it counts, and if not, why.
-    pub fn standing(&self) -> Standing {
-        let late = (!self.generator.valid).then_some(Flaw::GeneratorLate);
-        Standing::with(self.void.flaws().iter().copied().chain(late))
+    pub fn standing(&self) -> TrialValidity {
+        let late = (!self.generator.valid).then_some(InvalidReason::GeneratorLate);
+        TrialValidity::with(self.void.flaws().iter().copied().chain(late))
     }
 }
 
@@ -295,7 +295,7 @@ impl RunReport {
     ///
     /// # Errors
     /// If a file is missing or damaged; a torn tail is not an error.
-    pub fn attach(&mut self, run: &RunReader) -> tally_capture::Result<()> {
+    pub fn attach(&mut self, run: &RunReader) -> tally_history::Result<()> {
         for reader in run.trials()? {
             let Some(trial) = self
                 .trials

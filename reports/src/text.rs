@@ -11,7 +11,7 @@ mod policies;
 mod reaction;
 mod workload;
 
-use tally_capture::WindowSummary;
+use tally_history::WindowSummary;
 
 use crate::chart::bears_p99;
 use crate::phrase::{self, Tone};

@@ -1,6 +1,6 @@
 //! What a report says of a workload on Kubernetes: how its autoscaler reacted, and what that cost.
 
-use tally_capture::{WorkloadRise, WorkloadStage, WorkloadSummary};
+use tally_history::{WorkloadRise, WorkloadStage, WorkloadSummary};
 
 use crate::unit;
 

@@ -14,7 +14,7 @@ mod synthetic;
 use arms::{arm, three};
 use golden::golden;
 use serde_json::json;
-use tally_capture::{FaultTimes, ScaleUp, Stage};
+use tally_history::{FaultTimes, ScaleUp, Stage};
 use tally_reports::{Comparison, Contestant, MOST_BYTES, Verdict, comparison_html, comparison_text};
 
 fn compare(contestants: &[Contestant]) -> Comparison {

@@ -3,11 +3,11 @@
 #[path = "support/synthetic.rs"]
 mod synthetic;
 
-use tally_capture::{CaptureError, Document, Environment, RunReader, RunStart, RunStatus, RunWriter};
+use tally_history::{Document, Environment, HistoryError, RunReader, RunStart, RunStatus, RunWriter};
 use tally_reports::{RunReport, html, text};
 
 /// Stores `report` as the caller does: raw files while the run goes on, `results.json` after.
-fn store(root: &std::path::Path, report: &RunReport) -> Result<(), CaptureError> {
+fn store(root: &std::path::Path, report: &RunReport) -> Result<(), HistoryError> {
     let start = RunStart {
         seed: report.seed,
         plan: &report.plan,

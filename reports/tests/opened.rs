@@ -14,8 +14,8 @@ mod synthetic;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use tally_capture::elasticity::Scores;
-use tally_capture::{WorkloadRise, WorkloadSummary};
+use tally_history::elasticity::Scores;
+use tally_history::{WorkloadRise, WorkloadSummary};
 use tally_reports::{
     Comparison, Curves, PolicyArm, PolicyCase, PolicyComparison, PolicyRun, RunReport, comparison_html, html,
     policies_html,

@@ -9,7 +9,7 @@ mod arms;
 mod synthetic;
 
 use arms::arm;
-use tally_capture::{Draw, Flaw, Standing};
+use tally_history::{Draw, InvalidReason, TrialValidity};
 use tally_reports::{Comparison, Contestant, RunReport, Verdict, comparison_text, html, markdown, text};
 
 fn compare(contestants: &[Contestant]) -> Comparison {
@@ -79,7 +79,7 @@ fn a_void_trial_is_compared_by_its_answers_alone() {
     assert_eq!(verdict(&one), (Verdict::CannotTell, 5));
     assert_eq!(one.arms[1].unsafe_answers, Some(3));
     for run in &mut arms[1].runs {
-        run.report.trials[0].void = Standing::with([Flaw::NoMoreRequests]);
+        run.report.trials[0].void = TrialValidity::with([InvalidReason::NoMoreRequests]);
     }
     let all = comparison_text(&compare(&arms), 110, false);
     assert!(all.contains("kalman has no trial that counts."), "{all}");
@@ -145,7 +145,7 @@ fn a_void_trial_is_called_void_where_its_times_stand() {
 fn a_trial_that_began_with_other_pods_is_not_compared() {
     let mut arms = [arm("hpa", 1.0, 6), arm("kalman", 0.4, 6)];
     let begin = |run: &mut tally_reports::ComparedRun, pods| {
-        run.report.trials[0].workload = Some(tally_capture::WorkloadSummary {
+        run.report.trials[0].workload = Some(tally_history::WorkloadSummary {
             sizes: vec![(0, [pods; 3])],
             ..Default::default()
         });

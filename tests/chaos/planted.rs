@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use tally_capture::{
+use tally_history::{
     CertificateLine, Fate, FrameDecoder, FrameReader, FrameWriter, HistoryLine, Read, Sight, parse_line,
     split_lines,
 };

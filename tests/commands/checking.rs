@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use serde_json::Value;
-use tally_capture::{FrameDecoder, FrameReader, FrameWriter, parse_line, split_lines};
+use tally_history::{FrameDecoder, FrameReader, FrameWriter, parse_line, split_lines};
 
 use super::SMALL;
 use super::program::Sandbox;
@@ -84,7 +84,7 @@ fn every_trial_has_its_interval_logs() {
         }
     }
     assert_eq!(
-        tally_capture::verify_seal(&run).unwrap(),
+        tally_history::verify_seal(&run).unwrap(),
         Vec::<std::path::PathBuf>::new()
     );
 }

@@ -167,15 +167,15 @@ fn names_are_those_that_runs_can_have() {
         &long[..40],
     ] {
         let text = SMALL.replace("name = \"small\"", &format!("name = \"{name}\""));
-        let start = tally_capture::RunStart {
+        let start = tally_history::RunStart {
             seed: 1,
             plan: "",
             target: "local",
             command: &[],
             experiment: b"",
         };
-        let environment = tally_capture::Environment::observe("test");
-        let made = tally_capture::RunWriter::create(&sandbox.path("runs"), name, start, "", "", environment);
+        let environment = tally_history::Environment::observe("test");
+        let made = tally_history::RunWriter::create(&sandbox.path("runs"), name, start, "", "", environment);
         let code = i32::from(made.is_err()) * 2;
         sandbox
             .tally(&["validate", &sandbox.write("named.toml", &text)])

@@ -3,7 +3,7 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
-use tally_capture::{FrameDecoder, FrameReader};
+use tally_history::{FrameDecoder, FrameReader};
 
 use super::answering::{Answering, response};
 use super::program::{Done, Sandbox, installed, service_turn};

@@ -133,7 +133,7 @@ fn a_read_only_directory_does_not_spoil_a_pass() {
         for (directory, mode) in [("store/sealed", 0o000), ("store", 0o555)] {
             std::fs::set_permissions(data.join(directory), std::fs::Permissions::from_mode(mode)).unwrap();
         }
-        tally_capture::remove_data(&data).unwrap();
+        tally_history::remove_data(&data).unwrap();
         assert!(!data.exists());
     };
     std::thread::spawn(remove).join().unwrap();

@@ -43,8 +43,10 @@ impl Killer {
     /// The newest records of the sets; the gateway may be down for a moment.
     fn sets(&self) -> Vec<SetRecord> {
         until("the gateway's answer", || {
-            let mut client =
-                tally_platform::gateway::Client::new(self.state.http, std::time::Duration::from_secs(5));
+            let mut client = tally_platform_target::gateway::Client::new(
+                self.state.http,
+                std::time::Duration::from_secs(5),
+            );
             let reply = client.get("/v1/sets").ok()?;
             let records: Vec<SetRecord> = serde_json::from_slice(&reply.body).ok()?;
             let newest: std::collections::BTreeMap<SetId, SetRecord> =

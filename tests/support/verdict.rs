@@ -1,7 +1,7 @@
 //! Judges a run that is inconclusive because a busy machine made the generator late, on what lateness cannot change.
 
 use serde_json::Value;
-use tally_plan::{Function, Metric, MetricRef, Sample, parse_condition};
+use tally_config::{Function, Metric, MetricRef, Sample, parse_condition};
 
 /// What the reports (`results.json`) of one command show apart from timing.
 #[derive(Debug, Default)]

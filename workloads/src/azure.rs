@@ -14,7 +14,7 @@ mod synthetic;
 
 use std::collections::BTreeSet;
 
-use tally_tables::{Problem, Table};
+use tally_tables::{Table, TableError};
 
 pub use synthetic::{SYNTHETIC_SEED, synthetic};
 
@@ -53,7 +53,7 @@ pub fn read_trace(
     mut invocations: Table,
     durations: Option<Table>,
     part: TracePart<'_>,
-) -> Result<Recorded, Vec<Problem>> {
+) -> Result<Recorded, Vec<TableError>> {
     let mut problems = Vec::new();
     let read = if invocations
         .optional("end_timestamp")
@@ -113,14 +113,14 @@ impl<'n> Choice<'n> {
     }
 
     /// Whether anything was chosen.
-    fn check(&self) -> Result<(), Problem> {
+    fn check(&self) -> Result<(), TableError> {
         match self.wanted {
             _ if self.found => Ok(()),
-            Some(wanted) => Err(Problem::new(
+            Some(wanted) => Err(TableError::new(
                 format!("there is no function `{}`", wanted.escape_debug()),
                 format!("the first of the file are {}", self.first.join(", ")),
             )),
-            None => Err(Problem::new(
+            None => Err(TableError::new(
                 "there are no functions in it",
                 "is this the whole file?",
             )),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tally_model::nanos;
+use tally_base::nanos;
 
 use crate::{Pattern, Rate, Span, Stream};
 

@@ -3,7 +3,7 @@
 
 use std::io::Cursor;
 
-use tally_tables::{Problem, Table};
+use tally_tables::{Table, TableError};
 use tally_workloads::{Recorded, SYNTHETIC_SEED, TracePart, read_trace, synthetic};
 
 const INVOCATIONS: &str =
@@ -22,7 +22,7 @@ fn table(bytes: impl AsRef<[u8]>, name: &str) -> Table {
     Table::read(Cursor::new(bytes.as_ref().to_vec()), Some(name)).unwrap()
 }
 
-fn read(invocations: &str, durations: &str, part: TracePart<'_>) -> Result<Recorded, Vec<Problem>> {
+fn read(invocations: &str, durations: &str, part: TracePart<'_>) -> Result<Recorded, Vec<TableError>> {
     read_trace(
         table(invocations, "inv.csv"),
         Some(table(durations, "run.csv")),
@@ -30,8 +30,8 @@ fn read(invocations: &str, durations: &str, part: TracePart<'_>) -> Result<Recor
     )
 }
 
-fn told(result: Result<Recorded, Vec<Problem>>) -> String {
-    let told: Vec<String> = result.unwrap_err().iter().map(Problem::to_string).collect();
+fn told(result: Result<Recorded, Vec<TableError>>) -> String {
+    let told: Vec<String> = result.unwrap_err().iter().map(TableError::to_string).collect();
     told.join("\n")
 }
 

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::sync::{Mutex, PoisonError};
 
-use tally_plan::Plan;
+use tally_config::Plan;
 use tally_trial::LaneReport;
 
 use crate::message::{Assignment, Data, Frame, Note, Order};
@@ -131,7 +131,7 @@ impl Harness {
     }
 
     /// Reports that all requests were sent, or the problem that prevented it. The harness waits for this message.
-    pub fn sent(&self, lanes: Result<Vec<LaneReport>, tally_trial::Problem>) {
+    pub fn sent(&self, lanes: Result<Vec<LaneReport>, tally_trial::TrialError>) {
         match lanes {
             Ok(lanes) => {
                 for LaneReport { open, report, .. } in lanes {

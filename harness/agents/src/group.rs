@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
-use tally_load::LAG_FLOOR;
-use tally_plan::{Experiment, Plan};
+use tally_clients::LAG_FLOOR;
+use tally_config::{Experiment, Plan};
 use tally_trial::{LaneReport, Stage};
 
 use super::hosts::{AgentHosts, ChildProcesses};

@@ -5,7 +5,7 @@
 use std::io::{self, Read};
 
 use serde::{Deserialize, Serialize};
-use tally_plan::{Experiment, Share};
+use tally_config::{Experiment, Share};
 
 /// The largest body of a frame: an answer with thousands of certificates.
 const BODY_MAX: usize = 64 << 20;
@@ -78,7 +78,7 @@ pub struct Data {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Note {
-    /// Ready to start; has the [`tally_plan::Plan::hash`] of the agent's plan.
+    /// Ready to start; has the [`tally_config::Plan::hash`] of the agent's plan.
     Ready(String),
     /// The wall clock, in nanoseconds since 1970.
     Clock(u64),
@@ -88,7 +88,7 @@ pub(crate) enum Note {
     Lane {
         /// Whether its requests had fixed due times.
         open: bool,
-        report: Box<tally_load::Report>,
+        report: Box<tally_clients::Report>,
     },
     /// All lanes have been sent.
     Sent,
@@ -170,7 +170,7 @@ mod tests {
     use std::io::Cursor;
 
     use proptest::prelude::*;
-    use tally_load::{Report, nanos_histogram};
+    use tally_clients::{Report, nanos_histogram};
 
     use super::*;
 

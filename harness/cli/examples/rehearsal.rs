@@ -13,8 +13,8 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
-use tally_capture::{Analysis, Environment, Function, Metric, RunReader, RunStart, RunWriter, Window};
-use tally_plan::Plan;
+use tally_config::Plan;
+use tally_history::{Analysis, Environment, Function, Metric, RunReader, RunStart, RunWriter, Window};
 
 type Failure = Box<dyn std::error::Error>;
 
@@ -49,7 +49,7 @@ fn play(count: u64, rate: u64, target: std::net::SocketAddr) -> Result<(), Failu
          [[load]]\nname = \"all\"\npattern = \"constant\"\nrate = \"{rate}/s\"\nexpr = {{ kind = \"tree\", depth = 2 }}\n\
          [[expect]]\nthat = \"lost == 0\"\n"
     );
-    let experiment = tally_plan::parse(&text).map_err(|problems| format!("{problems:?}"))?;
+    let experiment = tally_config::parse(&text).map_err(|problems| format!("{problems:?}"))?;
     let root = tempfile::tempdir()?;
     let plan = Plan::expand(&experiment);
     say("plan");
@@ -68,7 +68,7 @@ fn play(count: u64, rate: u64, target: std::net::SocketAddr) -> Result<(), Failu
     println!("{played:?} in {:.1} s", begun.elapsed().as_secs_f64());
     say("trial");
     let trial = RunReader::open(root.path(), "latest")?.trials()?.remove(0);
-    let check = tally_check::check_trial(&trial, &tally_check::Options::default())?;
+    let check = tally_checkers::check_trial(&trial, &tally_checkers::Options::default())?;
     say("check");
     let summary = Analysis::read(&trial, 2)?.summary(Window::ALWAYS);
     say("analysis");

@@ -1,7 +1,7 @@
 //! What the build script put into this binary.
 
-use tally_capture::Build;
-use tally_platform::deploy::Bundle;
+use tally_history::Build;
+use tally_platform_target::deploy::Bundle;
 
 /// The folder deploy/, and whether this binary can run in its pods.
 pub(crate) const BUNDLE: Bundle = Bundle {

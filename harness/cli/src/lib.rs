@@ -1,6 +1,6 @@
 //! The tally command line: one binary for the platform and the harness.
 //!
-//! `args/` has the flags and `commands/` a file per command; `tally_play` plays experiments.
+//! `args/` has the flags and `commands/` a file per command; `tally_runner` plays experiments.
 
 mod args;
 mod built;
@@ -13,8 +13,8 @@ pub use tally_agents::AGENTS_MAX;
 pub use tally_output::Exit;
 use tally_output::refuse;
 #[doc(hidden)]
-pub use tally_platform::{Rehearsed, rehearse};
-pub use tally_play::Played;
+pub use tally_platform_target::{Rehearsed, rehearse};
+pub use tally_runner::Played;
 
 /// Messages make many small allocations; with the C library's allocator these took a tenth of the processor time of
 /// consensus.
@@ -35,16 +35,16 @@ pub fn main() -> ExitCode {
     tally_output::with_write_errors(exit).into()
 }
 
-/// Runs an experiment inside another program, such as a benchmark; see [`tally_play::run_experiment`].
+/// Runs an experiment inside another program, such as a benchmark; see [`tally_runner::run_experiment`].
 ///
 /// # Errors
 /// Everything that is wrong with the experiment.
 pub fn run_experiment(
     source: &str,
     runs_dir: &std::path::Path,
-) -> Result<Played, Vec<tally_model::Diagnostic>> {
+) -> Result<Played, Vec<tally_base::Diagnostic>> {
     build().register();
-    tally_play::run_experiment(source, runs_dir)
+    tally_runner::run_experiment(source, runs_dir)
 }
 
 /// Reads a command line without running it, so that the manual's commands can be tested.

@@ -5,7 +5,7 @@ use miette::{
     NarratableReportHandler, Report, Severity,
 };
 use serde::Serialize;
-use tally_model::Diagnostic;
+use tally_base::Diagnostic;
 
 use super::harmless::{acts, harmless};
 
@@ -93,7 +93,7 @@ fn problem_place(problem: &Diagnostic, source: &str) -> Option<(usize, usize)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tally_model::Span;
+    use tally_base::Span;
 
     /// The place, the words under it and the remedy are all shown.
     #[test]

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use serde::Serialize;
 use serde_json::{Value, json};
-use tally_model::Diagnostic;
+use tally_base::Diagnostic;
 use tally_runtime::LogLines;
 
 pub use exit::{Exit, table};

@@ -5,7 +5,7 @@ use std::io::{self, BufRead, BufReader, Cursor, Read};
 use encoding_rs::{Decoder, DecoderResult, Encoding};
 
 use crate::encoding::{Coding, detect, malformed, newlines};
-use crate::problem::Problem;
+use crate::error::TableError;
 
 /// A stream of text.
 pub(crate) type Source = Box<dyn BufRead + Send>;
@@ -16,7 +16,7 @@ const CHUNK: usize = 64 << 10;
 /// The bytes of a file as UTF-8, and the declared code page for any bytes that are not UTF-8.
 pub(crate) fn decoded(
     mut file: impl Read + Send + 'static,
-) -> Result<(Source, Option<&'static Encoding>), Problem> {
+) -> Result<(Source, Option<&'static Encoding>), TableError> {
     let mut start = Vec::new();
     file.by_ref()
         .take(CHUNK as u64)
@@ -43,10 +43,10 @@ pub(crate) fn decoded(
 }
 
 /// Converts an I/O error, or an error found while decoding, into a problem.
-pub(crate) fn unreadable(error: io::Error) -> Problem {
-    match error.downcast::<Problem>() {
+pub(crate) fn unreadable(error: io::Error) -> TableError {
+    match error.downcast::<TableError>() {
         Ok(problem) => problem,
-        Err(error) => Problem::new(format!("cannot be read: {error}"), ""),
+        Err(error) => TableError::new(format!("cannot be read: {error}"), ""),
     }
 }
 

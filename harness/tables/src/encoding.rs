@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use encoding_rs::{DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
-use crate::problem::{Problem, quoted};
+use crate::error::{TableError, quoted};
 
 /// How the bytes of a file become text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,7 +62,7 @@ const NOT_TEXT: [(&[u8], &str, &str); 8] = [
 ///
 /// # Errors
 /// The first place that cannot be read, with its line.
-pub fn text(bytes: &[u8]) -> Result<String, Problem> {
+pub fn text(bytes: &[u8]) -> Result<String, TableError> {
     let text = decode(bytes)?;
     // Classic Mac line endings (CR alone), which current text formats do not support.
     let is_old = text.contains('\r') && !text.contains('\n');
@@ -78,7 +78,7 @@ pub fn beginning(bytes: &[u8]) -> String {
     }
 }
 
-fn decode(bytes: &[u8]) -> Result<String, Problem> {
+fn decode(bytes: &[u8]) -> Result<String, TableError> {
     match detect(bytes)? {
         Coding::Wide { mark, encoding } => wide(&bytes[mark..], encoding),
         Coding::Bytes { mark, declared } => {
@@ -90,12 +90,12 @@ fn decode(bytes: &[u8]) -> Result<String, Problem> {
 }
 
 /// Which encoding a file is in that begins with `start`.
-pub(crate) fn detect(start: &[u8]) -> Result<Coding, Problem> {
+pub(crate) fn detect(start: &[u8]) -> Result<Coding, TableError> {
     if let Some((_, what, help)) = NOT_TEXT.iter().find(|(magic, ..)| start.starts_with(magic)) {
-        return Err(Problem::new(format!("this is no text but {what}"), *help));
+        return Err(TableError::new(format!("this is no text but {what}"), *help));
     }
     if start.starts_with(b"\xff\xfe\0\0") || start.starts_with(b"\0\0\xfe\xff") {
-        return Err(Problem::new(
+        return Err(TableError::new(
             "this is UTF-32, which hardly anything reads",
             SAVE_AS_UTF_8,
         ));
@@ -111,7 +111,10 @@ pub(crate) fn detect(start: &[u8]) -> Result<Coding, Problem> {
         return Ok(Coding::Wide { mark: 0, encoding });
     }
     if start.contains(&0) {
-        return Err(Problem::new("this is no text: it has bytes of 0", SAVE_AS_UTF_8));
+        return Err(TableError::new(
+            "this is no text: it has bytes of 0",
+            SAVE_AS_UTF_8,
+        ));
     }
     let declared = declared(start)?;
     Ok(Coding::Bytes { mark: 0, declared })
@@ -136,7 +139,7 @@ fn unmarked_wide(start: &[u8]) -> Option<&'static Encoding> {
 }
 
 /// The code page that a comment in the first two lines names, as editors and Python read it.
-fn declared(start: &[u8]) -> Result<Option<&'static Encoding>, Problem> {
+fn declared(start: &[u8]) -> Result<Option<&'static Encoding>, TableError> {
     let lines = start.split(|byte| *byte == b'\n').take(2).enumerate();
     for (index, line) in lines.filter(|(_, line)| line.trim_ascii_start().starts_with(b"#")) {
         let line = String::from_utf8_lossy(line);
@@ -150,7 +153,7 @@ fn declared(start: &[u8]) -> Result<Option<&'static Encoding>, Problem> {
         return match Encoding::for_label(plain.as_bytes()) {
             Some(encoding) => Ok(Some(encoding)),
             None => Err(
-                Problem::new(format!("no encoding is called {}", quoted(&label)), SAVE_AS_UTF_8)
+                TableError::new(format!("no encoding is called {}", quoted(&label)), SAVE_AS_UTF_8)
                     .at(index as u64 + 1),
             ),
         };
@@ -180,7 +183,7 @@ const CODE_PAGES: [&Encoding; 14] = [
 pub(crate) fn narrow<'b>(
     bytes: &'b [u8],
     declared: Option<&'static Encoding>,
-) -> Result<Cow<'b, str>, Problem> {
+) -> Result<Cow<'b, str>, TableError> {
     if let Ok(text) = str::from_utf8(bytes) {
         return Ok(Cow::Borrowed(text));
     }
@@ -196,7 +199,7 @@ pub(crate) fn narrow<'b>(
                 "it is declared as {}, and has bytes that are not",
                 encoding.name()
             );
-            Problem::new(message, SAVE_AS_UTF_8)
+            TableError::new(message, SAVE_AS_UTF_8)
         };
         return read(encoding).map(|(_, text)| text).ok_or_else(unreadable);
     }
@@ -208,7 +211,7 @@ pub(crate) fn narrow<'b>(
 }
 
 /// A problem that shows the possible readings of a word.
-fn ambiguous(word: &[u8]) -> Problem {
+fn ambiguous(word: &[u8]) -> TableError {
     let mut readings: Vec<(&str, Cow<'_, str>)> = Vec::new();
     for encoding in CODE_PAGES {
         let text = encoding.decode_without_bom_handling_and_without_replacement(word);
@@ -226,7 +229,7 @@ fn ambiguous(word: &[u8]) -> Problem {
             shown.join(", ")
         ),
     };
-    Problem::new(message, SAVE_AS_UTF_8)
+    TableError::new(message, SAVE_AS_UTF_8)
 }
 
 /// The offset of the first byte that is not UTF-8.
@@ -246,7 +249,7 @@ fn word(bytes: &[u8]) -> &[u8] {
     &bytes[start..end]
 }
 
-fn wide(bytes: &[u8], encoding: &'static Encoding) -> Result<String, Problem> {
+fn wide(bytes: &[u8], encoding: &'static Encoding) -> Result<String, TableError> {
     let mut decoder = encoding.new_decoder_without_bom_handling();
     let room = decoder.max_utf8_buffer_length_without_replacement(bytes.len());
     let mut text = String::with_capacity(room.unwrap_or(bytes.len()));
@@ -259,12 +262,12 @@ fn wide(bytes: &[u8], encoding: &'static Encoding) -> Result<String, Problem> {
     }
 }
 
-pub(crate) fn malformed(encoding: &'static Encoding) -> Problem {
+pub(crate) fn malformed(encoding: &'static Encoding) -> TableError {
     let message = format!(
         "it begins as {} and has bytes that are not, or ends within a character",
         encoding.name()
     );
-    Problem::new(message, SAVE_AS_UTF_8)
+    TableError::new(message, SAVE_AS_UTF_8)
 }
 
 pub(crate) fn newlines(bytes: &[u8]) -> u64 {

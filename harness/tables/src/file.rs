@@ -6,18 +6,18 @@ use std::path::Path;
 
 use crate::decoded::unreadable;
 use crate::encoding::text;
-use crate::problem::Problem;
+use crate::error::TableError;
 
 /// The size of the first read.
 const FIRST: u64 = 64 << 10;
 
 /// The problem of an input that has more than `limit` bytes, a whole number of MiB.
-pub fn too_large(limit: u64) -> Problem {
+pub fn too_large(limit: u64) -> TableError {
     let size = match limit >> 20 {
         mib if mib % 1_024 == 0 => format!("{} GiB", mib / 1_024),
         mib => format!("{mib} MiB"),
     };
-    Problem::new(
+    TableError::new(
         format!("is larger than {size}, the limit for this kind of file"),
         "",
     )
@@ -27,7 +27,7 @@ pub fn too_large(limit: u64) -> Problem {
 ///
 /// # Errors
 /// If it cannot be read, or is longer.
-pub fn read_rest(mut source: impl Read, bytes: &mut Vec<u8>, limit: u64) -> Result<(), Problem> {
+pub fn read_rest(mut source: impl Read, bytes: &mut Vec<u8>, limit: u64) -> Result<(), TableError> {
     while (bytes.len() as u64) < limit {
         let length = bytes.len() as u64;
         let more = length.max(FIRST).min(limit - length);
@@ -48,7 +48,7 @@ pub fn read_rest(mut source: impl Read, bytes: &mut Vec<u8>, limit: u64) -> Resu
 ///
 /// # Errors
 /// If it cannot be read, or is larger; the problem names the file.
-pub fn read_bytes(path: &Path, limit: u64) -> Result<Vec<u8>, Problem> {
+pub fn read_bytes(path: &Path, limit: u64) -> Result<Vec<u8>, TableError> {
     let read = || {
         let file = File::open(path).map_err(unreadable)?;
         if file.metadata().map_err(unreadable)?.len() > limit {
@@ -64,7 +64,7 @@ pub fn read_bytes(path: &Path, limit: u64) -> Result<Vec<u8>, Problem> {
 ///
 /// # Errors
 /// Those of both.
-pub fn read_text(path: &Path, limit: u64) -> Result<String, Problem> {
+pub fn read_text(path: &Path, limit: u64) -> Result<String, TableError> {
     text(&read_bytes(path, limit)?).map_err(|problem| problem.of(Some(&path.display().to_string())))
 }
 

@@ -8,7 +8,7 @@ use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
 use crate::decoded::unreadable;
-use crate::problem::{Problem, quoted};
+use crate::error::{TableError, quoted};
 use crate::row::JsonType;
 
 /// The longest line, in bytes.
@@ -77,7 +77,7 @@ impl<R: BufRead> Objects<R> {
     }
 
     /// The entries of the next line that has any, and its number.
-    pub(crate) fn next(&mut self) -> Result<Option<(u64, Vec<(String, Field)>)>, Problem> {
+    pub(crate) fn next(&mut self) -> Result<Option<(u64, Vec<(String, Field)>)>, TableError> {
         let mut line = Vec::new();
         loop {
             line.clear();
@@ -88,7 +88,8 @@ impl<R: BufRead> Objects<R> {
             self.line += 1;
             if line.len() as u64 == MAX_LINE {
                 return Err(
-                    Problem::new("this line is longer than 16 MiB", "write one object a line").at(self.line),
+                    TableError::new("this line is longer than 16 MiB", "write one object a line")
+                        .at(self.line),
                 );
             }
             if !is_filler(&line) {
@@ -101,10 +102,10 @@ impl<R: BufRead> Objects<R> {
         }
     }
 
-    fn not_an_object(&self, line: &[u8], error: &serde_json::Error) -> Problem {
+    fn not_an_object(&self, line: &[u8], error: &serde_json::Error) -> TableError {
         if line.trim_ascii_start().starts_with(b"[") || error.is_eof() {
             let message = "this is JSON, but not one object a line";
-            return Problem::new(
+            return TableError::new(
                 message,
                 "write it so: `jq -c '.[]' FILE` for a list, `jq -c . FILE` for objects",
             )
@@ -116,12 +117,12 @@ impl<R: BufRead> Objects<R> {
             "this is no object of JSON: {told} at character {}",
             error.column()
         );
-        Problem::new(message, "each line is one object, `{\"column\": \"value\"}`").at(self.line)
+        TableError::new(message, "each line is one object, `{\"column\": \"value\"}`").at(self.line)
     }
 }
 
 /// The keys of the objects in `start`, in order of first appearance.
-pub(crate) fn columns(start: &[u8], more: bool) -> Result<Vec<String>, Problem> {
+pub(crate) fn columns(start: &[u8], more: bool) -> Result<Vec<String>, TableError> {
     let mut objects = Objects::new(start);
     let mut columns: Vec<String> = Vec::new();
     loop {
@@ -146,7 +147,7 @@ pub(crate) fn in_order(
     columns: &[String],
     line: u64,
     entries: Vec<(String, Field)>,
-) -> Result<(Vec<String>, Vec<JsonType>), Problem> {
+) -> Result<(Vec<String>, Vec<JsonType>), TableError> {
     let mut values: Vec<Option<Field>> = vec![None; columns.len()];
     for (key, value) in entries {
         let slot = columns
@@ -157,11 +158,11 @@ pub(crate) fn in_order(
             Some(slot @ None) => *slot = Some(value),
             Some(Some(_)) => {
                 let message = format!("the key {} is there twice", quoted(&key));
-                return Err(Problem::new(message, "leave one out").at(line));
+                return Err(TableError::new(message, "leave one out").at(line));
             }
             None => {
                 let message = format!("the key {} is not in the first lines of the file", quoted(&key));
-                return Err(Problem::new(
+                return Err(TableError::new(
                     message,
                     "write every key into the first object, with `null` if empty",
                 )

@@ -2,8 +2,8 @@
 
 use csv::ByteRecord;
 
+use crate::error::TableError;
 use crate::number::{Decimals, reading};
-use crate::problem::Problem;
 use crate::records::Records;
 
 /// Field separators in order of preference; the comma is last because it also occurs in text.
@@ -34,7 +34,7 @@ impl SampledRow {
 }
 
 /// The layout of a file that begins with `start` and goes on after it if `more`.
-pub(crate) fn layout(start: &[u8], more: bool) -> Result<Layout, Problem> {
+pub(crate) fn layout(start: &[u8], more: bool) -> Result<Layout, TableError> {
     let (separator, rows) = match told(start) {
         Some(separator) => (separator, rows(start, separator, more)?.split_off(1)),
         None => separated(start, more)?,
@@ -43,7 +43,7 @@ pub(crate) fn layout(start: &[u8], more: bool) -> Result<Layout, Problem> {
     // A title stands in the first cell and leaves most of the others empty.
     let is_title = |row: &&SampledRow| width > 1 && row.filled() * 2 <= width && !row.cells[0].is_empty();
     let Some(at) = rows.iter().position(|row| !is_title(&row)) else {
-        return Err(Problem::new(
+        return Err(TableError::new(
             "the file is empty",
             "its first row names the columns",
         ));
@@ -54,7 +54,7 @@ pub(crate) fn layout(start: &[u8], more: bool) -> Result<Layout, Problem> {
         .iter()
         .all(|cell| cell.is_empty() || reading(cell).is_some())
     {
-        return Err(Problem::new(
+        return Err(TableError::new(
             "the first row has numbers where the names of the columns are expected",
             "write a row of names above it",
         )
@@ -83,7 +83,7 @@ fn told(start: &[u8]) -> Option<u8> {
 }
 
 /// The separator by which most rows have equally many fields, and those rows.
-fn separated(start: &[u8], more: bool) -> Result<(u8, Vec<SampledRow>), Problem> {
+fn separated(start: &[u8], more: bool) -> Result<(u8, Vec<SampledRow>), TableError> {
     let mut best: Option<(usize, u8, Vec<SampledRow>)> = None;
     for separator in SEPARATORS {
         // A quote can be open for one separator and not for another.
@@ -116,7 +116,7 @@ fn alike(rows: &[SampledRow]) -> usize {
 }
 
 /// The rows of the beginning that are not empty; the last is left out if it may be cut.
-fn rows(start: &[u8], separator: u8, more: bool) -> Result<Vec<SampledRow>, Problem> {
+fn rows(start: &[u8], separator: u8, more: bool) -> Result<Vec<SampledRow>, TableError> {
     let mut records = Records::new(start, separator);
     let mut record = ByteRecord::new();
     let mut rows = Vec::new();

@@ -5,17 +5,17 @@
 
 mod decoded;
 mod encoding;
+mod error;
 mod file;
 mod json_lines;
 mod layout;
 mod number;
-mod problem;
 mod records;
 mod row;
 mod table;
 
 pub use encoding::{beginning, text};
+pub use error::TableError;
 pub use file::{read_bytes, read_rest, read_text, too_large};
-pub use problem::Problem;
 pub use row::{JsonType, Record, Row};
 pub use table::Table;

@@ -5,7 +5,7 @@ use std::io::{self, BufRead, Read};
 use csv::ByteRecord;
 
 use crate::decoded::unreadable;
-use crate::problem::Problem;
+use crate::error::TableError;
 
 /// The longest record, in bytes: a day of minutes is 10 KB, and a quote that nobody closed has no end.
 const MAX_RECORD: usize = 16 << 20;
@@ -38,7 +38,7 @@ impl<R: BufRead> Records<R> {
     }
 
     /// Reads the next record and returns its line; none after the last.
-    pub(crate) fn next(&mut self, record: &mut ByteRecord) -> Result<Option<u64>, Problem> {
+    pub(crate) fn next(&mut self, record: &mut ByteRecord) -> Result<Option<u64>, TableError> {
         let lines = self.reader.get_mut();
         lines.begun = None;
         lines.room = MAX_RECORD;
@@ -60,14 +60,14 @@ impl<R: BufRead> Records<R> {
                     Err(open_quote(line))
                 }
                 csv::ErrorKind::Io(error) => Err(unreadable(error)),
-                other => Err(Problem::new(format!("{other:?}"), "").at(line)),
+                other => Err(TableError::new(format!("{other:?}"), "").at(line)),
             },
         }
     }
 }
 
-fn open_quote(line: u64) -> Problem {
-    Problem::new(
+fn open_quote(line: u64) -> TableError {
+    TableError::new(
         "the row that begins here has a quote that is not closed",
         "close it, and write a quote inside of quotes twice: `\"\"`",
     )

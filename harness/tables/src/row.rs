@@ -6,8 +6,8 @@ use csv::ByteRecord;
 use encoding_rs::Encoding;
 
 use crate::encoding::narrow;
+use crate::error::{TableError, quoted};
 use crate::number::{Decimals, Reading, reading};
-use crate::problem::{Problem, quoted};
 
 /// A row that owns its fields.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,10 +52,10 @@ impl<'t> Record<'t> {
     }
 
     /// A problem with a field of this row.
-    pub fn problem(&self, column: usize, message: impl Into<String>, help: impl Into<String>) -> Problem {
+    pub fn problem(&self, column: usize, message: impl Into<String>, help: impl Into<String>) -> TableError {
         let name = self.headers.get(column).filter(|name| !name.is_empty());
         let name = name.map_or_else(|| format!("number {}", column + 1), String::clone);
-        Problem::new(message, help)
+        TableError::new(message, help)
             .at(self.line)
             .column(&name)
             .of(self.file)
@@ -70,7 +70,7 @@ impl<'t> Record<'t> {
     ///
     /// # Errors
     /// If its encoding cannot be known.
-    pub fn text(&self, column: usize) -> Result<Cow<'t, str>, Problem> {
+    pub fn text(&self, column: usize) -> Result<Cow<'t, str>, TableError> {
         let bytes = if self.exact {
             self.fields.get(column).unwrap_or_default()
         } else {
@@ -83,7 +83,7 @@ impl<'t> Record<'t> {
     ///
     /// # Errors
     /// If the field is not a number, or is ambiguous.
-    pub fn number(&self, column: usize) -> Result<f64, Problem> {
+    pub fn number(&self, column: usize) -> Result<f64, TableError> {
         let text = self.text(column)?;
         let Some(reading) = reading(&text) else {
             return Err(self.not(column, &text, "a number"));
@@ -102,7 +102,7 @@ impl<'t> Record<'t> {
     ///
     /// # Errors
     /// If the field is not such a number.
-    pub fn count(&self, column: usize) -> Result<u64, Problem> {
+    pub fn count(&self, column: usize) -> Result<u64, TableError> {
         let bytes = self.bytes(column);
         if (1..=18).contains(&bytes.len()) && bytes.iter().all(u8::is_ascii_digit) {
             return Ok(bytes
@@ -122,7 +122,7 @@ impl<'t> Record<'t> {
         }
     }
 
-    fn not(&self, column: usize, text: &str, what: &str) -> Problem {
+    fn not(&self, column: usize, text: &str, what: &str) -> TableError {
         if text.is_empty() {
             return self.problem(
                 column,

@@ -10,10 +10,10 @@ use encoding_rs::Encoding;
 
 use crate::decoded::{Source, decoded, unreadable};
 use crate::encoding::narrow;
+use crate::error::{TableError, quoted};
 use crate::json_lines::{Objects, columns, in_order, is_json};
 use crate::layout::layout;
 use crate::number::Decimals;
-use crate::problem::{Problem, quoted};
 use crate::records::Records;
 use crate::row::{JsonType, Record, Row};
 
@@ -57,7 +57,7 @@ impl Table {
     ///
     /// # Errors
     /// If it cannot be read, or has no row of names.
-    pub fn open(path: &Path) -> Result<Self, Problem> {
+    pub fn open(path: &Path) -> Result<Self, TableError> {
         let name = path.display().to_string();
         let file = File::open(path).map_err(|error| unreadable(error).of(Some(&name)))?;
         Self::read(file, Some(&name))
@@ -67,11 +67,11 @@ impl Table {
     ///
     /// # Errors
     /// As [`Table::open`].
-    pub fn read(source: impl Read + Send + 'static, name: Option<&str>) -> Result<Self, Problem> {
+    pub fn read(source: impl Read + Send + 'static, name: Option<&str>) -> Result<Self, TableError> {
         Self::begin(source, name).map_err(|problem| problem.of(name))
     }
 
-    fn begin(source: impl Read + Send + 'static, name: Option<&str>) -> Result<Self, Problem> {
+    fn begin(source: impl Read + Send + 'static, name: Option<&str>) -> Result<Self, TableError> {
         let (mut source, declared) = decoded(source)?;
         let mut start = Vec::new();
         source
@@ -124,7 +124,7 @@ impl Table {
     ///
     /// # Errors
     /// If several columns match the name.
-    pub fn optional(&self, name: &str) -> Result<Option<usize>, Problem> {
+    pub fn optional(&self, name: &str) -> Result<Option<usize>, TableError> {
         let named = |is_meant: &dyn Fn(&str) -> bool| {
             let headers = self.headers.iter().enumerate();
             let meant = headers.filter(|(_, header)| is_meant(header));
@@ -145,7 +145,7 @@ impl Table {
             [only] => Ok(Some(*only)),
             _ => {
                 let message = format!("{} columns are called {}", found.len(), quoted(name));
-                Err(Problem::new(message, "give each a name of its own").of(self.file.as_deref()))
+                Err(TableError::new(message, "give each a name of its own").of(self.file.as_deref()))
             }
         }
     }
@@ -154,7 +154,7 @@ impl Table {
     ///
     /// # Errors
     /// If the column is missing (the error lists the existing ones), or several match the name.
-    pub fn column(&self, name: &str) -> Result<usize, Problem> {
+    pub fn column(&self, name: &str) -> Result<usize, TableError> {
         self.optional(name)?.ok_or_else(|| {
             let there = self.headers.iter().filter(|header| !header.is_empty());
             let mut listed: Vec<String> = there
@@ -167,7 +167,7 @@ impl Table {
                 more => listed.push(format!("{more} more")),
             }
             let help = format!("it has {}", listed.join(", "));
-            Problem::new(format!("there is no column {}", quoted(name)), help).of(self.file.as_deref())
+            TableError::new(format!("there is no column {}", quoted(name)), help).of(self.file.as_deref())
         })
     }
 
@@ -175,7 +175,7 @@ impl Table {
     ///
     /// # Errors
     /// If the row is not of the form, or the file cannot be read further.
-    pub fn advance(&mut self) -> Result<Option<Record<'_>>, Problem> {
+    pub fn advance(&mut self) -> Result<Option<Record<'_>>, TableError> {
         if self.ended {
             return Ok(None);
         }
@@ -193,7 +193,7 @@ impl Table {
         }))
     }
 
-    fn next_line(&mut self) -> Result<Option<u64>, Problem> {
+    fn next_line(&mut self) -> Result<Option<u64>, TableError> {
         match &mut self.rows {
             Rows::Objects(objects) => {
                 let Some((line, entries)) = objects.next()? else {
@@ -211,9 +211,11 @@ impl Table {
                 if !self.record.iter().skip(self.headers.len()).all(is_empty) {
                     let (has, wanted) = (self.record.len(), self.headers.len());
                     let message = format!("this row has {has} fields, and there are names for {wanted}");
-                    return Err(
-                        Problem::new(message, "put a text that has a separator in it into quotes").at(line),
-                    );
+                    return Err(TableError::new(
+                        message,
+                        "put a text that has a separator in it into quotes",
+                    )
+                    .at(line));
                 }
                 // A table that was copied from Markdown ends with a fence.
                 let is_fence = self.record.len() == 1 && self.record[0].trim_ascii() == b"```";
@@ -226,7 +228,7 @@ impl Table {
 }
 
 impl Iterator for Table {
-    type Item = Result<Row, Problem>;
+    type Item = Result<Row, TableError>;
 
     fn next(&mut self) -> Option<Self::Item> {
         let columns = self.headers.len();

@@ -3,17 +3,17 @@
 
 use std::io::Cursor;
 
-use tally_tables::{JsonType, Problem, Table, text};
+use tally_tables::{JsonType, Table, TableError, text};
 
 const CLEAN: &str = "name,city,count\nann,Bern,363\nbob,\"Rome, old\",7\n";
 
-fn read(bytes: impl AsRef<[u8]>) -> Result<Vec<(u64, Vec<String>)>, Problem> {
+fn read(bytes: impl AsRef<[u8]>) -> Result<Vec<(u64, Vec<String>)>, TableError> {
     let mut table = open(bytes)?;
     let rows = table.by_ref().map(|row| row.map(|row| (row.line, row.fields)));
     rows.collect()
 }
 
-fn open(bytes: impl AsRef<[u8]>) -> Result<Table, Problem> {
+fn open(bytes: impl AsRef<[u8]>) -> Result<Table, TableError> {
     Table::read(Cursor::new(bytes.as_ref().to_vec()), Some("t.csv"))
 }
 

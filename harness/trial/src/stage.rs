@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::mpsc::Receiver;
 
-use tally_capture::FaultRecord;
+use tally_history::FaultRecord;
 use tally_output::Progress;
 
 /// The runner of a trial: it receives progress, and may end the trial early.

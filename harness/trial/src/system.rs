@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use tally_capture::{FaultRecord, RunWriter, TrialWriter};
-use tally_load::Report;
-use tally_plan::{Experiment, Plan};
+use tally_clients::Report;
+use tally_config::{Experiment, Plan};
+use tally_history::{FaultRecord, RunWriter, TrialWriter};
 
-use crate::{Problem, Stage};
+use crate::{Stage, TrialError};
 
-/// A system under test. It sends load only where the user allows it; for services `harness/service/src/address.rs` sees to that.
+/// A system under test. It sends load only where the user allows it; for services `harness/targets/service/src/address.rs` sees to that.
 pub trait System {
     /// Starts or finds the system, plays the trial, and leaves everything as it was before.
     fn play(&self, trial: &Trial<'_>, stage: &dyn Stage) -> Ended;
@@ -33,7 +33,7 @@ impl Trial<'_> {
     ///
     /// # Errors
     /// If it cannot be written.
-    pub fn record(&self) -> Result<TrialWriter, Problem> {
+    pub fn record(&self) -> Result<TrialWriter, TrialError> {
         let writer = self.run.trial(self.number)?;
         // The first trial has the plan of the run.
         if self.number > 1 {
@@ -62,14 +62,14 @@ pub fn tag_of(id: &str) -> String {
 #[derive(Debug)]
 pub struct Ended {
     /// The trial's result, or why there is none.
-    pub played: Result<Played, Problem>,
+    pub played: Result<TrialResult, TrialError>,
     /// What could not be stopped, removed or put back.
     pub left: Result<(), String>,
 }
 
-impl From<Problem> for Ended {
+impl From<TrialError> for Ended {
     /// A trial that failed before anything was started.
-    fn from(problem: Problem) -> Self {
+    fn from(problem: TrialError) -> Self {
         Self {
             played: Err(problem),
             left: Ok(()),
@@ -79,7 +79,7 @@ impl From<Problem> for Ended {
 
 /// The results of a trial, apart from its record on disk.
 #[derive(Debug, Default)]
-pub struct Played {
+pub struct TrialResult {
     /// The ledgers of its faults.
     pub faults: Vec<FaultRecord>,
     /// One report per run of the generator.

@@ -1,6 +1,6 @@
 //! Charts of a comparison over time: one panel per arm, on one scale.
 
-use tally_capture::Second;
+use tally_history::Second;
 
 use super::latency::bears_p99;
 use super::line::Point;

@@ -1,6 +1,6 @@
 //! Percentile curves: how latency, or the generator's lag, grows towards the slowest requests.
 
-use tally_capture::{Quantiles, Summary};
+use tally_history::{Quantiles, Summary};
 
 use super::axis::SHARES;
 use super::line::Point;
@@ -85,7 +85,7 @@ fn points(quantiles: &Quantiles) -> Vec<(&'static str, Point)> {
     SHARES
         .into_iter()
         .zip(values)
-        .filter(|((share, _), _)| tally_capture::is_decided(quantiles.count, *share))
+        .filter(|((share, _), _)| tally_history::is_decided(quantiles.count, *share))
         .map(|((share, name), value)| (name, (share, Some(value.max(1) as f64))))
         .collect()
 }

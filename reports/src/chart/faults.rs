@@ -1,6 +1,6 @@
 //! Faults as windows behind a chart.
 
-use tally_capture::FaultRecord;
+use tally_history::FaultRecord;
 
 use super::Key;
 use super::ink::Ink;

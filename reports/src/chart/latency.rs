@@ -1,6 +1,6 @@
 //! Latency over time: median, longest and, where there are requests enough, 99th percentile of every second.
 
-use tally_capture::{Second, is_decided};
+use tally_history::{Second, is_decided};
 
 use super::line::{Point, per_row};
 use super::{Axis, Chart, Error, Ink, Key, Line, ROWS, Table, Timeline};

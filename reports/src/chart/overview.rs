@@ -1,6 +1,6 @@
 //! The picture that opens a comparison: load, ready workers and latency of all arms on one time axis.
 
-use tally_capture::Second;
+use tally_history::Second;
 
 use super::arms::{Trials, end, middle, timeline};
 use super::latency::bears_p99;

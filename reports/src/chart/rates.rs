@@ -1,6 +1,6 @@
 //! What was offered and what came of it, per second.
 
-use tally_capture::Second;
+use tally_history::Second;
 
 use super::line::per_row;
 use super::{Axis, Chart, Error, Ink, Key, Line, ROWS, Table, Timeline};

@@ -1,6 +1,6 @@
 //! Pods of a workload over time: needed, asked for, and ready.
 
-use tally_capture::WorkloadSummary;
+use tally_history::WorkloadSummary;
 
 use super::line::per_row;
 use super::{Axis, Chart, Error, Ink, Key, Line, ROWS, Table, Timeline};

@@ -1,7 +1,7 @@
 //! Compares virtual time with real time: the same settings, played both ways.
 
 use serde::{Deserialize, Serialize};
-use tally_capture::{Function, Metric};
+use tally_history::{Function, Metric};
 
 use super::input::{Contestant, Entry};
 use super::statistics;

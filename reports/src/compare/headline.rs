@@ -1,10 +1,10 @@
 //! The numbers of the headline table: what they are called there, which way is better, and which metric they are.
 //!
-//! How a metric is computed stands in the list of `tally_capture`, from which expectations take it too.
+//! How a metric is computed stands in the list of `tally_history`, from which expectations take it too.
 
 use serde::{Deserialize, Serialize};
-use tally_capture::Function::{self, Max, Median, Value};
-use tally_capture::{Metric as Measured, Sample, ScaleUp, Scaling, Stage, Window};
+use tally_history::Function::{self, Max, Median, Value};
+use tally_history::{Metric as Measured, Sample, ScaleUp, Scaling, Stage, Window};
 
 use crate::run_report::TrialReport;
 

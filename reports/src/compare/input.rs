@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use serde_json::Value;
-use tally_capture::{Document, Environment, RunReader, independent, told_changed};
+use tally_history::{Document, Environment, RunReader, independent, told_changed};
 
 use crate::run_report::{RunReport, SIMULATED, TrialReport};
 
@@ -37,7 +37,7 @@ impl ComparedRun {
     ///
     /// # Errors
     /// If a file is missing (the run crashed, or was not judged) or damaged.
-    pub fn read(id: &str, run: &RunReader) -> tally_capture::Result<Self> {
+    pub fn read(id: &str, run: &RunReader) -> tally_history::Result<Self> {
         let mut report: RunReport = run.document(Document::Results)?;
         report.attach(run)?;
         let record = run.record();

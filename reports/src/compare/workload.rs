@@ -1,6 +1,6 @@
 //! Numbers of the headline table that only a workload on Kubernetes has.
 
-use tally_capture::{Function, Metric as Measured, Window};
+use tally_history::{Function, Metric as Measured, Window};
 
 use super::Entry;
 use super::headline::{Metric, Unit, middle, scaling};

@@ -1,7 +1,7 @@
 //! What the template is given: the run as a whole.
 
 use serde::Serialize;
-use tally_capture::{Function, Metric};
+use tally_history::{Function, Metric};
 
 use super::trial::{TrialPage, trial};
 use crate::error::Error;
@@ -194,7 +194,7 @@ fn headlines(report: &RunReport) -> Vec<Headline> {
             unit::digits,
         ),
     ];
-    let sum = |of: fn(&tally_capture::Counts) -> u64| {
+    let sum = |of: fn(&tally_history::Counts) -> u64| {
         let windows = report.trials.iter().filter_map(|trial| trial.summary.window(""));
         windows.map(|window| of(&window.counts)).sum::<u64>()
     };

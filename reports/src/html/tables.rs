@@ -1,7 +1,7 @@
 //! The tables of one trial: windows, faults, correctness.
 
 use serde::Serialize;
-use tally_capture::{Effect, FaultRecord, Step, Summary, Transcript, WindowSummary};
+use tally_history::{Effect, FaultRecord, Step, Summary, Transcript, WindowSummary};
 
 use super::page::Badge;
 use crate::phrase::{self, Tone};

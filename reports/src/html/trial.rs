@@ -1,7 +1,7 @@
 //! What the template is given about one trial.
 
 use serde::Serialize;
-use tally_capture::WorkloadSummary;
+use tally_history::WorkloadSummary;
 
 use super::page::Badge;
 use super::platform::{Phase, phases};

@@ -1,6 +1,6 @@
 //! Overloads that a policy did nothing about, in one sentence.
 
-use tally_capture::{ScaleUp, Stage};
+use tally_history::{ScaleUp, Stage};
 use tally_model::Operation;
 
 use crate::unit;

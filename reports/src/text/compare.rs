@@ -1,6 +1,6 @@
 //! A comparison for a terminal.
 
-use tally_capture::Stage;
+use tally_history::Stage;
 
 use super::expected::expectations;
 use super::grid::grid;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tally_capture::FaultRecord;
+use tally_history::FaultRecord;
 
 use super::paint::Paint;
 use crate::phrase::{self, Tone};

@@ -1,7 +1,7 @@
 //! Made-up arms of a comparison: the made-up run, slower or faster.
 
 use serde_json::{Value, json};
-use tally_capture::Environment;
+use tally_history::Environment;
 use tally_reports::{ComparedRun, Contestant};
 
 use crate::synthetic;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use tally_capture::{
-    Counts, Effect, FaultRecord, FaultTimes, LayerTimes, Quantiles, Sample, Second, Standing, Summary,
+use tally_history::{
+    Counts, Effect, FaultRecord, FaultTimes, LayerTimes, Quantiles, Sample, Second, Summary, TrialValidity,
     Window, WindowSummary, scale_ups,
 };
 use tally_model::{Instant, Observation, Operation, SetId, Step};
@@ -263,7 +263,7 @@ pub(crate) fn trial(number: u32, seconds: u64) -> TrialReport {
     TrialReport {
         number,
         draw: None,
-        void: Standing::default(),
+        void: TrialValidity::default(),
         summary: summary(seconds),
         samples: (0..seconds * 2).map(|n| sample(n, seconds)).collect(),
         events: events(seconds),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tally_tables::{Problem, Record, Table};
+use tally_tables::{Record, Table, TableError};
 
 use super::MAX_PROBLEMS;
 
@@ -26,8 +26,8 @@ impl Known {
     pub(super) fn read(
         table: Option<Table>,
         with_app: bool,
-        problems: &mut Vec<Problem>,
-    ) -> Result<Self, Problem> {
+        problems: &mut Vec<TableError>,
+    ) -> Result<Self, TableError> {
         let mut known = Self {
             by_name: BTreeMap::new(),
             with_app,
@@ -64,7 +64,7 @@ impl Known {
         }
         if rows == 0 {
             let message = "there are names of columns and no execution times";
-            return Err(Problem::new(message, "is this the whole file?").of(table.file()));
+            return Err(TableError::new(message, "is this the whole file?").of(table.file()));
         }
         Ok(known)
     }

@@ -1,6 +1,6 @@
 //! The form of 2021: a row for each invocation.
 
-use tally_tables::{Problem, Table};
+use tally_tables::{Table, TableError};
 
 use super::{Choice, MAX_PROBLEMS, Recorded, TracePart};
 
@@ -9,11 +9,11 @@ pub(super) fn read(
     table: &mut Table,
     durations: Option<&Table>,
     part: TracePart<'_>,
-    problems: &mut Vec<Problem>,
-) -> Result<Recorded, Problem> {
+    problems: &mut Vec<TableError>,
+) -> Result<Recorded, TableError> {
     if let Some(durations) = durations {
         let message = "the trace tells of each invocation how long it took";
-        return Err(Problem::new(message, "leave out the file of execution times").of(durations.file()));
+        return Err(TableError::new(message, "leave out the file of execution times").of(durations.file()));
     }
     let [app, function] = [table.column("app")?, table.column("func")?];
     let [end, duration] = [table.column("end_timestamp")?, table.column("duration")?];
@@ -68,7 +68,7 @@ pub(super) fn read(
             choice.apps.len(),
             wanted.escape_debug()
         );
-        return Err(Problem::new(
+        return Err(TableError::new(
             message,
             format!("name one with its application: {}", apps.join(", ")),
         )

@@ -1,6 +1,6 @@
 //! The form of 2019: a row for each function, a column for each minute.
 
-use tally_tables::{Problem, Record, Table};
+use tally_tables::{Record, Table, TableError};
 
 use super::durations::Known;
 use super::{Choice, MAX_PROBLEMS, Recorded, TracePart};
@@ -13,8 +13,8 @@ pub(super) fn read(
     table: &mut Table,
     durations: Option<Table>,
     part: TracePart<'_>,
-    problems: &mut Vec<Problem>,
-) -> Result<Recorded, Problem> {
+    problems: &mut Vec<TableError>,
+) -> Result<Recorded, TableError> {
     let minutes = minutes(table)?;
     let function = table.column("HashFunction")?;
     let app = table.optional("HashApp")?;
@@ -134,7 +134,7 @@ fn is_note(record: Record<'_>, minutes: &[usize]) -> bool {
 }
 
 /// The columns of the minutes in the order of time: `1`, `2`, ... or `minute_1`, `minute_2`, ..., from any number on.
-fn minutes(table: &Table) -> Result<Vec<usize>, Problem> {
+fn minutes(table: &Table) -> Result<Vec<usize>, TableError> {
     let number = |(column, header): (usize, &String)| {
         let name = header.to_lowercase();
         let digits = name
@@ -157,12 +157,12 @@ fn minutes(table: &Table) -> Result<Vec<usize>, Problem> {
             },
         };
         let message = "there are no columns of minutes, `1`, `2` and so on, and none called `end_timestamp`";
-        return Err(Problem::new(message, help).of(table.file()));
+        return Err(TableError::new(message, help).of(table.file()));
     }
     if let Some(pair) = minutes.windows(2).find(|pair| pair[0].0 + 1 != pair[1].0) {
         let (before, after) = (pair[0].0, pair[1].0);
         let message = format!("the column of minute {before} is followed by that of minute {after}");
-        return Err(Problem::new(message, "each minute has one column").of(table.file()));
+        return Err(TableError::new(message, "each minute has one column").of(table.file()));
     }
     Ok(minutes.into_iter().map(|(_, column)| column).collect())
 }

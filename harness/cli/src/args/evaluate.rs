@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::PossibleValuesParser;
-use tally_play::evaluation::TOPICS;
+use tally_runner::evaluation::TOPICS;
 
 use super::ClusterArgs;
 

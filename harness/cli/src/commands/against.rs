@@ -3,8 +3,8 @@
 use std::time::Instant;
 
 use serde_json::{Value, json};
+use tally_config::{Experiment, Plan};
 use tally_model::Protocol;
-use tally_plan::{Experiment, Plan};
 use tally_reports::{Comparison, JunitFound, JunitSuite};
 
 use super::changes::changes;
@@ -13,9 +13,9 @@ use super::validate::{load, load_live};
 use crate::args::{Global, Run};
 use tally_agents::Agents;
 use tally_output::{Exit, Output};
-use tally_platform::Target;
-use tally_play::comparison::{Arm, Contest, conclude, play_all};
-use tally_play::run::{Interrupt, Settings, seed};
+use tally_platform_target::Target;
+use tally_runner::comparison::{Arm, Contest, conclude, play_all};
+use tally_runner::run::{Interrupt, Settings, seed};
 
 /// Plays every file on every arm. `overrides` are those of the whole run.
 pub(super) fn run(

@@ -8,9 +8,9 @@ use tally_model::{Outcome, PlatformConfig};
 
 use crate::args::Calc;
 use tally_output::{Exit, Output};
-use tally_platform::gateway::{Client, Submission};
-use tally_platform::{Local, wait_until_ready};
-use tally_play::run::Interrupt;
+use tally_platform_target::gateway::{Client, Submission};
+use tally_platform_target::{Local, wait_until_ready};
+use tally_runner::run::Interrupt;
 
 /// The longest that a platform for one expression may take to start.
 const START: Duration = Duration::from_secs(30);

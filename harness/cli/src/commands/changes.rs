@@ -1,6 +1,6 @@
 //! What a command line changes in an experiment, for the script that plays it again.
 
-use tally_play::run::sets;
+use tally_runner::run::sets;
 
 use crate::args::{ClusterArgs, Run};
 

@@ -3,12 +3,12 @@
 use std::path::Path;
 
 use serde_json::{Value, json};
-use tally_capture::{CaptureError, Document, RunReader, RunStatus, told_changed};
-use tally_check::{AuditLimit, CheckReport, Options, Safety};
+use tally_checkers::{AuditLimit, CheckReport, Options, Safety};
+use tally_history::{Document, HistoryError, RunReader, RunStatus, told_changed};
 
 use crate::args::{Check, Global};
 use tally_output::{Exit, Output};
-use tally_play::run::{check_options, is_only_owed, is_unsafe_in_part, plan_of};
+use tally_runner::run::{check_options, is_only_owed, is_unsafe_in_part, plan_of};
 
 /// Checks every trial of every run again.
 pub(crate) fn run(args: &Check, global: &Global, output: &Output) -> Exit {
@@ -39,7 +39,7 @@ pub(crate) fn run(args: &Check, global: &Global, output: &Output) -> Exit {
 type Checked = Result<(Exit, Value), (Exit, String)>;
 
 fn one(run: &RunReader, args: &Check, output: &Output) -> Checked {
-    let unreadable = |error: CaptureError| (Exit::Environment, error.to_string());
+    let unreadable = |error: HistoryError| (Exit::Environment, error.to_string());
     let stored = run.trials().map_err(unreadable)?;
     if stored.is_empty() {
         return Err((Exit::BadInput, format!("{} has no trial to check", run.id())));
@@ -62,11 +62,11 @@ fn one(run: &RunReader, args: &Check, output: &Output) -> Checked {
         if args.audit_all {
             options.audit = AuditLimit::All;
         }
-        let report = tally_check::check_trial(&trial, &options).map_err(unreadable)?;
+        let report = tally_checkers::check_trial(&trial, &options).map_err(unreadable)?;
         exit = exit.worse(judge(&report, status));
-        let line = tally_play::run::check_line(&report);
+        let line = tally_runner::run::check_line(&report);
         output.line(&format!("{} trial {}: {line}", run.id(), trial.number()));
-        for violation in tally_play::run::violations(&report) {
+        for violation in tally_runner::run::violations(&report) {
             output.line(&format!("  {violation}"));
             for step in &violation.evidence {
                 output.line(&format!("    {step}"));

@@ -5,7 +5,7 @@ use std::path::Path;
 use tally_reports::{JunitFound, JunitSuite, RunReport, junit};
 
 use tally_output::{Exit, Output};
-use tally_play::run::Finished;
+use tally_runner::run::Finished;
 
 /// A finished experiment with its name.
 pub(super) struct Entry {

@@ -2,7 +2,7 @@
 
 use crate::args::{Compare, Global, Summary};
 use tally_output::{Exit, Output};
-use tally_play::comparison::{Form, gather, present};
+use tally_runner::comparison::{Form, gather, present};
 
 /// Compares runs and comparisons that are stored.
 pub(crate) fn run(args: &Compare, global: &Global, output: &Output) -> Exit {
@@ -36,7 +36,7 @@ pub(crate) fn run(args: &Compare, global: &Global, output: &Output) -> Exit {
         None => {
             let first = gathered.arms.first().and_then(|arm| arm.runs.first());
             let name = first.map_or("", |run| run.report.name.as_str());
-            tally_capture::comparison_directory(&global.runs_dir, name).map_err(|error| error.to_string())
+            tally_history::comparison_directory(&global.runs_dir, name).map_err(|error| error.to_string())
         }
     };
     let directory = match directory {

@@ -3,13 +3,13 @@
 use std::time::Instant;
 
 use serde_json::json;
-use tally_capture::{CertificateLine, FrameDecoder, FrameReader, RunReader, parse_line, split_lines};
+use tally_history::{CertificateLine, FrameDecoder, FrameReader, RunReader, parse_line, split_lines};
 use tally_workloads::catalog_entry;
 
 use super::closing::Entry;
 use crate::args::{Demo, Global};
 use tally_output::{Exit, Output};
-use tally_play::run::{Interrupt, Settings, play};
+use tally_runner::run::{Interrupt, Settings, play};
 
 /// Runs the demo experiment.
 pub(crate) fn run(args: &Demo, global: &Global, output: &Output) -> Exit {
@@ -20,7 +20,7 @@ pub(crate) fn run(args: &Demo, global: &Global, output: &Output) -> Exit {
         .collect();
     // The demo is an ordinary experiment of the catalog.
     let text = catalog_entry("demo").map_or("", |entry| entry.source);
-    let experiment = match tally_plan::parse_with(text, &overrides) {
+    let experiment = match tally_config::parse_with(text, &overrides) {
         Ok(experiment) => experiment,
         Err(problems) => {
             output.diagnostics("demo", text, &problems);

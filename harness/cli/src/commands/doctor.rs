@@ -47,7 +47,7 @@ fn faults(works: &dyn Fn(&str) -> bool) -> Vec<(&'static str, Option<&'static st
         };
         (kind, needs.iter().copied().find(|check| !works(check)))
     };
-    tally_plan::fault_kinds().map(fault).collect()
+    tally_config::fault_kinds().map(fault).collect()
 }
 
 /// Checks this machine and reports what is missing.
@@ -114,7 +114,7 @@ fn processors() -> Finding {
 
 fn load() -> Finding {
     let count = std::thread::available_parallelism().map_or(1, std::num::NonZero::get) as f64;
-    let load = tally_capture::load_average().map_or(0.0, |load| load[0]);
+    let load = tally_history::load_average().map_or(0.0, |load| load[0]);
     Finding {
         check: "load average",
         state: if load <= count * 0.5 {
@@ -188,7 +188,7 @@ fn processes() -> Finding {
 }
 
 fn realtime() -> Finding {
-    let allowed = tally_load::realtime_allowed();
+    let allowed = tally_clients::realtime_allowed();
     Finding {
         check: "real-time scheduling",
         state: if allowed { State::Ok } else { State::Limited },
@@ -281,7 +281,7 @@ fn pod_image() -> Finding {
         state,
         found: found.to_owned(),
         needed_for: "--target kind outside a checkout",
-        fix: tally_platform::deploy::INSTALL_WITH_ROLES,
+        fix: tally_platform_target::deploy::INSTALL_WITH_ROLES,
     }
 }
 

@@ -2,10 +2,10 @@
 
 use serde_json::{Value, json};
 use tally_output::{Exit, Output};
-use tally_platform::Target;
-use tally_play::evaluation::{Remaining, Schedule, TOPICS, Topic, roughly, write};
-use tally_play::run::{Interrupt, Settings};
+use tally_platform_target::Target;
 use tally_reports::{Evaluation, evaluation_summary};
+use tally_runner::evaluation::{Remaining, Schedule, TOPICS, Topic, roughly, write};
+use tally_runner::run::{Interrupt, Settings};
 
 use crate::args::{Evaluate, Global};
 

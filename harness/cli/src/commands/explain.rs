@@ -4,8 +4,8 @@ use std::path::Path;
 use std::sync::LazyLock;
 
 use serde_json::json;
+use tally_config::Meaning;
 use tally_expression::Operand;
-use tally_plan::Meaning;
 use tally_workloads::{CATALOG, catalog_entry};
 
 use super::source;
@@ -34,7 +34,7 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
         return Exit::Pass;
     }
     let path = Path::new(what);
-    let mut meanings = tally_plan::meanings(what);
+    let mut meanings = tally_config::meanings(what);
     let called = Exit::ALL.into_iter().filter(|exit| is_called(*exit, what));
     meanings.extend(called.map(verdict));
     if meanings.is_empty() {
@@ -61,7 +61,7 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
     }
     match load(path, &[], output) {
         Ok((_, experiment)) => {
-            let text = tally_plan::explain(&experiment);
+            let text = tally_config::explain(&experiment);
             output.line(&text);
             output.document(
                 &json!({ "what": what, "help": help, "meanings": told, "name": experiment.name, "timeline": text }),
@@ -149,7 +149,7 @@ fn document(meaning: &Meaning) -> serde_json::Value {
 
 /// Lists all names by topic, one per line.
 fn everything(output: &Output) -> Exit {
-    let mut all = tally_plan::vocabulary();
+    let mut all = tally_config::vocabulary();
     all.extend(Exit::ALL.map(verdict));
     let mut topic = "";
     for meaning in &all {
@@ -177,11 +177,11 @@ fn listed((name, help): (&str, &str)) -> String {
 
 /// A suggestion for an unknown name.
 fn instead(what: &str) -> String {
-    let all = tally_plan::vocabulary();
+    let all = tally_config::vocabulary();
     let names = all.iter().map(|meaning| meaning.name);
     let names = names.chain(CATALOG.iter().map(|entry| entry.name));
     let names = names.chain(Exit::ALL.into_iter().map(Exit::name));
-    match tally_plan::did_you_mean(what, names) {
+    match tally_config::did_you_mean(what, names) {
         Some(near) => format!("did you mean `{near}`? `tally explain` lists all names"),
         None => "`tally explain` lists all names; --expr '1+2' explains an expression".to_owned(),
     }

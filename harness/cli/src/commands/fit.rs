@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use tally_config::{Experiment, WorkloadName};
 use tally_model::{Limits, Scaling};
-use tally_plan::{Experiment, WorkloadName};
 
 use tally_output::{Exit, Output};
-use tally_platform::{Target, own_policy};
+use tally_platform_target::{Target, own_policy};
 
 /// What has no effect, and what to do about it.
 type Idle = (String, String);
@@ -201,7 +201,7 @@ mod tests {
             "version = 1\nname = \"x\"\ntrials = 6\nphases = {{ measure = \"9s\", drain = \"60s\" }}\n{lines}\n\
              [[load]]\nname = \"l\"\npattern = \"constant\"\nrate = \"9/s\"\nexpr = {{ kind = \"flat\" }}\n"
         );
-        tally_plan::parse(&text).unwrap_or_else(|problems| panic!("{problems:#?}"))
+        tally_config::parse(&text).unwrap_or_else(|problems| panic!("{problems:#?}"))
     }
 
     /// Each setting is refused, with a remedy that can be typed, on the targets where it has no effect, and accepted on the
@@ -249,7 +249,7 @@ mod tests {
             }
         }
         let mut service = with("");
-        service.service = tally_plan::parse(
+        service.service = tally_config::parse(
             "version = 1\nname = \"x\"\nphases = { measure = \"9s\" }\n[target]\nurl = \"http://127.0.0.1:1\"\n\
              [[load]]\nname = \"l\"\npattern = \"constant\"\nrate = \"9/s\"\nrequest = \"GET /\"\n",
         )
@@ -272,7 +272,7 @@ mod tests {
         assert!(http_limits(&{
             let text = "version = 1\nname = \"x\"\nphases = { measure = \"9s\" }\n[platform]\nconnections = 9\n[[load]]\nname = \"l\"\n\
                         pattern = \"constant\"\nrate = \"9/s\"\nexpr = { kind = \"flat\" }\n";
-            tally_plan::parse_with(text, &[(key, value)]).unwrap().platform.limits
+            tally_config::parse_with(text, &[(key, value)]).unwrap().platform.limits
         })
         .is_empty());
     }

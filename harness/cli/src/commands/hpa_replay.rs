@@ -1,11 +1,11 @@
 //! `tally hpa-replay RUN...`: replays the live autoscalers of stored runs through the current model, or with other settings.
 
 use serde_json::{Value, json};
-use tally_capture::{RunReader, TrialReader, WorkloadLine};
+use tally_history::{RunReader, TrialReader, WorkloadLine};
 use tally_output::{Exit, Output};
-use tally_play::hpa_settings::{Alternatives, Settings, WhatIf, try_settings};
-use tally_play::live_hpa::against_model;
 use tally_reports::{Agreement, LiveAutoscaler, grid};
+use tally_runner::hpa_settings::{Alternatives, Settings, WhatIf, try_settings};
+use tally_runner::live_hpa::against_model;
 
 use crate::args::{Global, HpaReplay};
 
@@ -53,12 +53,12 @@ pub(crate) fn run(args: &HpaReplay, global: &Global, output: &Output) -> Exit {
 /// Reads a manifest; the error has the problem and its remedy.
 fn settings(file: &std::path::Path) -> Result<Settings, (String, String)> {
     let name = file.display().to_string();
-    let text = tally_tables::read_text(file, tally_plan::MAX_FILE_BYTES as u64).map_err(|problem| {
+    let text = tally_tables::read_text(file, tally_config::MAX_FILE_BYTES as u64).map_err(|problem| {
         let help = "name the manifest of a HorizontalPodAutoscaler";
         (problem.to_string(), help.to_owned())
     })?;
-    let spec =
-        tally_workload::autoscaler_spec(&text).map_err(|(what, help)| (format!("{name}: {what}"), help))?;
+    let spec = tally_kubernetes_target::autoscaler_spec(&text)
+        .map_err(|(what, help)| (format!("{name}: {what}"), help))?;
     Ok(Settings { name, spec })
 }
 

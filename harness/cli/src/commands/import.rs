@@ -9,7 +9,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde_json::json;
-use tally_tables::{Problem, Table};
+use tally_tables::{Table, TableError};
 use tally_workloads::{Recorded, TracePart, read_trace};
 
 use crate::args::Import;
@@ -30,7 +30,7 @@ fn trace(args: &Import, output: &Output) -> Exit {
     match import(args) {
         Ok(text) => tell(args, &text, output),
         Err(problems) => {
-            let problems: Vec<String> = problems.iter().map(Problem::to_string).collect();
+            let problems: Vec<String> = problems.iter().map(TableError::to_string).collect();
             for problem in &problems {
                 output.error(problem, None);
             }
@@ -43,7 +43,7 @@ fn trace(args: &Import, output: &Output) -> Exit {
     }
 }
 
-fn import(args: &Import) -> Result<String, Vec<Problem>> {
+fn import(args: &Import) -> Result<String, Vec<TableError>> {
     let bucket = flags(args).map_err(|problem| vec![problem])?;
     let open = |file: &Path| Table::open(file).map_err(|problem| vec![problem]);
     let invocations = open(&args.file)?;
@@ -59,13 +59,13 @@ fn import(args: &Import) -> Result<String, Vec<Problem>> {
         return Err(vec![silent(args, &recorded)]);
     }
     let text = experiment(args, &recorded, &counts, bucket);
-    match tally_plan::parse(&text) {
+    match tally_config::parse(&text) {
         Ok(_) => Ok(text),
         Err(found) => {
-            let told = |problem: tally_model::Diagnostic| {
+            let told = |problem: tally_base::Diagnostic| {
                 let message = format!("the experiment would not be valid: {}", problem.message);
                 let help = problem.help.unwrap_or_default();
-                Problem::new(
+                TableError::new(
                     message,
                     format!("{help}; take fewer --minutes, or another --scale or --bucket"),
                 )
@@ -76,9 +76,9 @@ fn import(args: &Import) -> Result<String, Vec<Problem>> {
 }
 
 /// Checks the bounds of all flags, and returns how long a minute of the trace is played.
-fn flags(args: &Import) -> Result<Duration, Problem> {
+fn flags(args: &Import) -> Result<Duration, TableError> {
     let refuse = |flag: &str, value: String, help: &str| {
-        Err(Problem::new(format!("`{flag} {value}` cannot be"), help))
+        Err(TableError::new(format!("`{flag} {value}` cannot be"), help))
     };
     if !BUCKET.contains(&args.bucket) {
         return refuse(
@@ -101,7 +101,7 @@ fn flags(args: &Import) -> Result<Duration, Problem> {
     Ok(Duration::from_micros((args.bucket * 1e6).round() as u64))
 }
 
-fn silent(args: &Import, recorded: &Recorded) -> Problem {
+fn silent(args: &Import, recorded: &Recorded) -> TableError {
     let help = match recorded.busy {
         Some(_) if recorded.counts.iter().any(|count| *count > 0) => {
             "a larger --scale leaves some".to_owned()
@@ -111,7 +111,7 @@ fn silent(args: &Import, recorded: &Recorded) -> Problem {
         }
         None => "there is nothing in the whole trace".to_owned(),
     };
-    Problem::new("nothing is invoked in these minutes", help).of(Some(&args.file.display().to_string()))
+    TableError::new("nothing is invoked in these minutes", help).of(Some(&args.file.display().to_string()))
 }
 
 /// The counts times `scale`, as whole requests. Remainders are carried over to the next minute.

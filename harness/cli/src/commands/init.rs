@@ -40,7 +40,7 @@ pub(crate) fn run(args: &Init, output: &Output) -> Exit {
         .into_iter()
         .map(|(name, source)| (format!("{name}.toml"), format!("{DIRECTIVE}{source}")))
         .collect();
-    let schema = serde_json::to_string_pretty(&tally_plan::schema()).unwrap_or_default();
+    let schema = serde_json::to_string_pretty(&tally_config::schema()).unwrap_or_default();
     files.push((SCHEMA.to_owned(), schema + "\n"));
     files.push(("ci.sh".to_owned(), CI.to_owned()));
     write_all(&args.place, &files, args.force, output)
@@ -77,7 +77,7 @@ fn catalog() -> Vec<Named> {
 
 /// Lists the templates and the catalog.
 fn list(output: &Output) -> Exit {
-    let templates = tally_plan::templates();
+    let templates = tally_config::templates();
     let catalog = catalog();
     for (head, texts) in [
         ("Templates: --template NAME", templates),
@@ -97,13 +97,13 @@ fn list(output: &Output) -> Exit {
 fn chosen(args: &Init, output: &Output) -> Option<Vec<Named>> {
     let (wanted, what, texts) = match (&args.from, &args.template) {
         (Some(from), _) => (from, "experiment in the catalog called", catalog()),
-        (None, Some(template)) => (template, "template", tally_plan::templates().to_vec()),
-        (None, None) => return Some(tally_plan::templates().to_vec()),
+        (None, Some(template)) => (template, "template", tally_config::templates().to_vec()),
+        (None, None) => return Some(tally_config::templates().to_vec()),
     };
     let found = texts.iter().find(|(name, _)| name == wanted);
     if found.is_none() {
         let names: Vec<&str> = texts.iter().map(|(name, _)| *name).collect();
-        let near = tally_plan::did_you_mean(wanted, names.iter().copied());
+        let near = tally_config::did_you_mean(wanted, names.iter().copied());
         let near = near.map_or_else(String::new, |near| format!("did you mean `{near}`? "));
         let help = format!("{near}there are {}", names.join(", "));
         output.error(&format!("there is no {what} `{wanted}`"), Some(&help));

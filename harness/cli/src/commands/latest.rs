@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use tally_capture::{ComparisonReader, RunReader};
+use tally_history::{ComparisonReader, RunReader};
 
 use tally_output::Output;
 

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use tally_plan::Url;
+use tally_config::Url;
 use tally_request::{MAX_BODY, Request, Within, body_text, split_url};
 use toml::{Table, Value};
 
@@ -11,7 +11,7 @@ use super::validate::with_contents;
 use super::writing::{USUAL, Wrong, connect_to, file as written, save, table, text};
 use crate::args::{Global, Load};
 use tally_output::{Exit, Output};
-use tally_play::run::Settings;
+use tally_runner::run::Settings;
 
 /// How often `--location` follows redirects.
 pub(super) const MOST_REDIRECTS: i64 = 10;
@@ -31,7 +31,7 @@ pub(crate) fn run(args: &Load, global: &Global, output: &Output) -> Exit {
             return Exit::BadInput;
         }
     };
-    let mut experiment = match tally_plan::parse(&text) {
+    let mut experiment = match tally_config::parse(&text) {
         Ok(experiment) => experiment,
         Err(problems) => {
             output.diagnostics("your flags, as an experiment", &text, &problems);
@@ -351,7 +351,8 @@ mod tests {
             "8080",
         ])
         .unwrap();
-        let experiment = tally_plan::parse(&text).unwrap_or_else(|problems| panic!("{text}\n{problems:#?}"));
+        let experiment =
+            tally_config::parse(&text).unwrap_or_else(|problems| panic!("{text}\n{problems:#?}"));
         let service = experiment.service.unwrap();
         let request = &service.asks[0].requests[0];
         assert_eq!(request.line(), "POST /orders?a=1");
@@ -390,7 +391,7 @@ mod tests {
             ],
         ] {
             let text = written(words).unwrap();
-            let service = tally_plan::parse(&text).unwrap().service.unwrap();
+            let service = tally_config::parse(&text).unwrap().service.unwrap();
             assert!(service.is_called() && service.connection.http2);
             assert_eq!(service.asks[0].requests[0].line(), "GRPC shop.Orders/Create");
             assert!(!text.contains("Content-Type"), "{text}");

@@ -6,8 +6,8 @@ use tally_cluster::{LOAD, Operator, PodFact, SYSTEM, WORKERS};
 use crate::args::{ClusterArgs, Down, Run, Status, Up};
 use crate::built::BUNDLE;
 use tally_output::{Exit, Output};
-use tally_platform::deploy::{self, Arm, ClusterTarget, Deploy, Flags, install, start};
-use tally_play::run::Settings;
+use tally_platform_target::deploy::{self, Arm, ClusterTarget, Deploy, Flags, install, start};
+use tally_runner::run::Settings;
 
 /// The cluster that the flags select, or the exit code after an error.
 pub(crate) fn target(name: &str, args: &ClusterArgs, output: &Output) -> Result<ClusterTarget, Exit> {

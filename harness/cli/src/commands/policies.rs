@@ -5,17 +5,17 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use serde_json::json;
-use tally_capture::write_documents;
+use tally_config::{Experiment, Plan};
+use tally_history::write_documents;
 use tally_model::{PlatformConfig, Scaler};
-use tally_plan::{Experiment, Plan};
 use tally_reports::{
     Curves, PolicyArm, PolicyCase, PolicyComparison, PolicyRun, policies_html, policies_text,
 };
 use tally_simulated::Costs;
 
 use tally_output::{Exit, Output, Progress};
-use tally_play::run::Interrupt;
-use tally_play::simulate::{Played, Task, on_threads};
+use tally_runner::run::Interrupt;
+use tally_runner::simulate::{Played, Task, on_threads};
 
 /// The page of a comparison of policies.
 const PAGE: &str = "policies.html";
@@ -227,7 +227,7 @@ fn arm(policy: Scaler, seeds: &[Experiment], runs: &[Played]) -> PolicyArm {
         refused: played.refused,
         failed: played.failed,
     };
-    let seconds = |curve: &tally_capture::elasticity::StepCurve| {
+    let seconds = |curve: &tally_history::elasticity::StepCurve| {
         let steps = curve.steps();
         steps.map(|(at, sets)| (at as f64 / 1e9, sets)).collect()
     };
@@ -257,7 +257,7 @@ fn write(comparison: &PolicyComparison, runs_dir: &Path) -> Result<PathBuf, Stri
     let json = serde_json::to_string_pretty(comparison).map_err(|error| error.to_string())?;
     let text = policies_text(comparison, 130, false);
     let directory =
-        tally_capture::comparison_directory(runs_dir, "policies").map_err(|error| error.to_string())?;
+        tally_history::comparison_directory(runs_dir, "policies").map_err(|error| error.to_string())?;
     let documents = [
         (PAGE, page),
         ("comparison.json", json + "\n"),

@@ -4,17 +4,17 @@
 use std::sync::Arc;
 
 use serde_json::json;
-use tally_capture::{CaptureError, Environment, RunReader, RunStart, RunWriter};
-use tally_plan::{Experiment, Plan};
+use tally_config::{Experiment, Plan};
+use tally_history::{Environment, HistoryError, RunReader, RunStart, RunWriter};
 use tally_simulated::Costs;
 use tally_simulated::swarm::{self, Draw};
 
 use super::sim::{KNOWN, protocols};
 use crate::args::{Global, Replay};
 use tally_output::{Exit, Output};
-use tally_platform::order as fault_order;
-use tally_play::run::{Watch, plan_of, with_seed};
-use tally_play::simulate::{Facts, Setup, play};
+use tally_platform_target::order as fault_order;
+use tally_runner::run::{Watch, plan_of, with_seed};
+use tally_runner::simulate::{Facts, Setup, play};
 use tally_trial::tag_of;
 
 /// What was played, its trace, and the expected trace.
@@ -74,7 +74,7 @@ fn trial(run: &str, number: u32, global: &Global, output: &Output) -> Result<Pla
         );
         return Err((Exit::BadInput, problem, Some("tally run FILE --target sim")));
     }
-    let unreadable = |error: CaptureError| (Exit::BadInput, error.to_string(), None);
+    let unreadable = |error: HistoryError| (Exit::BadInput, error.to_string(), None);
     let trials = run.trials().map_err(unreadable)?;
     let recorded = trials
         .iter()
@@ -159,13 +159,13 @@ fn again(
 fn of_seed(seed: u64, args: &Replay, output: &Output) -> Result<Played, Problem> {
     let protocols = protocols(&args.protocols).map_err(|problem| (Exit::BadInput, problem, Some(KNOWN)))?;
     let draw = Draw::new(seed, &protocols);
-    let report = swarm::run(&draw, tally_check::reference::evaluate, true);
+    let report = swarm::run(&draw, tally_checkers::reference::evaluate, true);
     for line in &report.lines {
         output.line(line);
     }
     let expected = match &args.expect {
         Some(expected) => expected.clone(),
-        None => swarm::run(&draw, tally_check::reference::evaluate, false).trace,
+        None => swarm::run(&draw, tally_checkers::reference::evaluate, false).trace,
     };
     Ok(Played {
         what: format!("seed {seed}"),

@@ -1,7 +1,7 @@
 //! `tally report RUN...`: writes the reports of stored runs again with the current program.
 
 use serde_json::json;
-use tally_capture::{Analysis, Document, RunReader};
+use tally_history::{Analysis, Document, RunReader};
 use tally_reports::{MeasuredRun, RunReport, Warning, markdown, openmetrics};
 
 use crate::args::{Format, Global, Report};
@@ -91,7 +91,7 @@ fn stored(wanted: &str, global: &Global, output: &Output) -> Result<(RunReader, 
         .document(Document::Results)
         .map_err(|error| error.to_string())?;
     let changed = run.changed().map_err(|error| error.to_string())?;
-    if let Some(text) = tally_capture::told_changed(&changed) {
+    if let Some(text) = tally_history::told_changed(&changed) {
         let warning = Warning {
             code: "changed".into(),
             text: format!("{text}; what is shown here may not be what was measured."),

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use serde_json::json;
-use tally_plan::Experiment;
+use tally_config::Experiment;
 
 use super::changes::changes;
 use super::closing::{Entry, table, write_junit};
@@ -13,8 +13,8 @@ use super::validate::load;
 use crate::args::{Global, Run};
 use tally_agents::{AGENTS_MAX, Agents};
 use tally_output::{Exit, Output};
-use tally_platform::Target;
-use tally_play::run::{Interrupt, Settings, play};
+use tally_platform_target::Target;
+use tally_runner::run::{Interrupt, Settings, play};
 
 /// Runs every experiment, in order.
 pub(crate) fn run(args: &Run, global: &Global, output: &Output) -> Exit {
@@ -212,7 +212,7 @@ pub(crate) fn play_all(
 }
 
 /// Prints the summary of a finished experiment.
-pub(crate) fn show(finished: &tally_play::run::Finished, output: &Output) {
+pub(crate) fn show(finished: &tally_runner::run::Finished, output: &Output) {
     if let Some(report) = &finished.report {
         output.line(&tally_reports::text(report, 110, output.is_colored()));
     }
@@ -251,5 +251,5 @@ pub(crate) fn pairs(set: &[String], output: &Output) -> Option<Vec<(String, Stri
 pub(super) fn explain_one_arm(experiment: &Experiment) -> String {
     let mut alone = experiment.clone();
     alone.compare = None;
-    tally_plan::explain(&alone)
+    tally_config::explain(&alone)
 }

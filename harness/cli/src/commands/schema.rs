@@ -4,7 +4,7 @@ use tally_output::{Exit, Output};
 
 /// Prints the JSON schema of experiment files.
 pub(crate) fn run(output: &Output) -> Exit {
-    match serde_json::to_string_pretty(&tally_plan::schema()) {
+    match serde_json::to_string_pretty(&tally_config::schema()) {
         Ok(text) => {
             output.raw(&text);
             Exit::Pass

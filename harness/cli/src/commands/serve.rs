@@ -14,7 +14,7 @@ pub(crate) fn run(args: &Serve) -> Exit {
         Role::ControlPlane => serve_control_plane().map_err(|error| error.to_string()),
         Role::Agent => tally_agents::serve(|assignment, harness| match assignment.experiment.service {
             Some(_) => tally_service::work(assignment, harness),
-            None => tally_platform::agents::work(assignment, harness),
+            None => tally_platform_target::agents::work(assignment, harness),
         }),
         Role::Keeper => tally_programs::serve().map_err(|error| error.to_string()),
         Role::Queue => serve_queue(&args.queue).map_err(|error| error.to_string()),

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::time::Duration;
 
+use tally_config::Experiment;
 use tally_model::Protocol;
-use tally_plan::Experiment;
 use tally_simulated::Costs;
 
 use super::fit::must_fit;
@@ -14,9 +14,9 @@ use super::sweep::PolicyChoice;
 use super::validate::load;
 use crate::args::{Global, Sim};
 use tally_output::{Exit, Output};
-use tally_platform::Target;
-use tally_play::run::{Settings, sets};
-use tally_play::simulate::{Swarm, all_twins, swarm};
+use tally_platform_target::Target;
+use tally_runner::run::{Settings, sets};
+use tally_runner::simulate::{Swarm, all_twins, swarm};
 
 /// Seeds of a swarm if nobody says how many.
 const SEEDS: u64 = 100;
@@ -34,7 +34,7 @@ pub(crate) fn run(args: &Sim, global: &Global, output: &Output) -> Exit {
             );
             return Exit::BadInput;
         };
-        tally_play::simulate::plant(mutant);
+        tally_runner::simulate::plant(mutant);
     }
     let jobs = args.jobs.unwrap_or_else(cores);
     let (exit, document) = if let Some(rounds) = args.twins {
@@ -165,7 +165,7 @@ fn cores() -> usize {
 fn costs(args: &Sim) -> Result<Costs, String> {
     let mut costs = Costs::default();
     if let Some(delay) = &args.start_delay {
-        costs.pod_start = tally_plan::parse_duration(delay)
+        costs.pod_start = tally_config::parse_duration(delay)
             .ok_or_else(|| format!("`--start-delay {delay}` is not a duration"))?;
     }
     Ok(costs)

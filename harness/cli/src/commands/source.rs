@@ -25,7 +25,7 @@ pub(super) fn read(wanted: &Path, output: &Output) -> Result<Source, Exit> {
                 ));
             }
             let text =
-                tally_tables::read_text(wanted, tally_plan::MAX_FILE_BYTES as u64).map_err(|problem| {
+                tally_tables::read_text(wanted, tally_config::MAX_FILE_BYTES as u64).map_err(|problem| {
                     output.error(&problem.to_string(), None);
                     Exit::BadInput
                 })?;
@@ -64,7 +64,7 @@ fn instead(wanted: &Path) -> String {
     let stem = wanted.file_stem().unwrap_or_default().to_string_lossy();
     let names = || CATALOG.iter().map(|entry| entry.name);
     let all: Vec<&str> = names().collect();
-    let near = tally_plan::did_you_mean(&stem, names());
+    let near = tally_config::did_you_mean(&stem, names());
     let near = near.map_or_else(String::new, |near| format!("did you mean `{near}`? "));
     format!(
         "{near}The catalog has {}; `tally init` writes files to start from",

@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 use tally_local::{MachineStatus, Operator, State, StateFile};
 use tally_model::PodPhase;
-use tally_platform::gateway::Client;
+use tally_platform_target::gateway::Client;
 
 use crate::args::Status;
 use tally_output::{Exit, Output};

@@ -3,9 +3,9 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
+use tally_config::Experiment;
 use tally_model::{PlatformConfig, Scaler, Scaling};
-use tally_plan::Experiment;
-use tally_platform::own_policy;
+use tally_platform_target::own_policy;
 
 use super::policies::{Case, Contest};
 use crate::args::Sim;

@@ -12,7 +12,7 @@ use super::status::{remedy, unreadable};
 use super::validate::load;
 use crate::args::Up;
 use tally_output::{Exit, Output, Progress};
-use tally_platform::{Local, wait_until_ready};
+use tally_platform_target::{Local, wait_until_ready};
 
 /// Starts the supervisor as a daemon and waits until the platform answers. If the last platform crashed and had the same
 /// settings, the new one continues with its files.
@@ -201,7 +201,7 @@ pub(super) fn configured(args: &Up, output: &Output) -> Result<PlatformConfig, E
             output.error(&problem, Some(help));
             return Err(Exit::BadInput);
         }
-        return tally_platform::own_policy::placed(platform).map_err(|problem| {
+        return tally_platform_target::own_policy::placed(platform).map_err(|problem| {
             output.error(&problem, None);
             Exit::BadInput
         });

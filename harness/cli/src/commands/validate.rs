@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use serde_json::json;
-use tally_model::Diagnostic;
-use tally_plan::{Experiment, Service};
+use tally_base::Diagnostic;
+use tally_config::{Experiment, Service};
 
 use super::source::{self, Source};
 use crate::args::Validate;
@@ -50,9 +50,11 @@ fn with_files(file: &Path, loaded: (String, Experiment), output: &Output) -> Loa
     let Some(service) = &loaded.1.service else {
         return Ok(loaded);
     };
-    match tally_service::check_files(&loaded.1, service).and_then(|()| tally_workload::check_files(service)) {
+    match tally_service::check_files(&loaded.1, service)
+        .and_then(|()| tally_kubernetes_target::check_files(service))
+    {
         Ok(()) => Ok(loaded),
-        Err(tally_service::Problem::Input { what, help }) => {
+        Err(tally_service::TrialError::Input { what, help }) => {
             output.error(&format!("{}: {what}", file.display()), Some(&help));
             Err(Exit::BadInput)
         }
@@ -79,7 +81,7 @@ fn with_arms(file: &Path, loaded: (String, Experiment), output: &Output) -> Load
 pub(super) fn with_contents(service: &mut Service, output: &Output) -> Result<(), Exit> {
     tally_service::fingerprint_files(service).map_err(|problem| {
         match problem {
-            tally_service::Problem::Input { what, help } => output.error(&what, Some(&help)),
+            tally_service::TrialError::Input { what, help } => output.error(&what, Some(&help)),
             other => output.error(&other.to_string(), None),
         }
         Exit::BadInput
@@ -91,12 +93,12 @@ type Loaded = Result<(String, Experiment), Exit>;
 
 /// Reads and parses an experiment, a file or one of the catalog, with overrides; problems are printed.
 pub(crate) fn load(file: &Path, overrides: &[(String, String)], output: &Output) -> Loaded {
-    load_by(tally_plan::parse_with, file, overrides, output)
+    load_by(tally_config::parse_with, file, overrides, output)
 }
 
 /// Like [`load`], with the file's changes for comparisons with a live autoscaler.
 pub(crate) fn load_live(file: &Path, overrides: &[(String, String)], output: &Output) -> Loaded {
-    load_by(tally_plan::parse_live, file, overrides, output)
+    load_by(tally_config::parse_live, file, overrides, output)
 }
 
 /// The folder that an experiment's paths are relative to. Links are resolved now, because one such as `runs/orders/latest` may

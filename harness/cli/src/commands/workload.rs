@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use serde_json::json;
+use tally_config::{Experiment, FaultKind};
+use tally_kubernetes_target::{Right, TrialError};
 use tally_output::{Exit, Output};
-use tally_plan::{Experiment, FaultKind};
-use tally_workload::{Problem, Right};
 
 use super::validate::load;
 use crate::args::Doctor;
@@ -38,7 +38,7 @@ fn of_all_arms(file: &Path, in_cluster: bool, output: &Output) -> Result<Vec<Rig
     for arm in read(file, output)? {
         let Some(service) = &arm.service else { continue };
         let faults: Vec<FaultKind> = arm.faults.iter().map(|fault| fault.kind.clone()).collect();
-        let rights = tally_workload::rights(service, &faults, in_cluster);
+        let rights = tally_kubernetes_target::rights(service, &faults, in_cluster);
         let mut rights = rights.map_err(|problem| complain(&problem, Exit::Environment, output))?;
         rights.retain(|right| !all.contains(right));
         all.extend(rights);
@@ -56,7 +56,7 @@ pub(super) fn rights(file: &Path, in_cluster: bool, output: &Output) -> Exit {
 
 /// Like `rights`, but without an experiment, for any Deployment of a namespace.
 pub(super) fn rights_in_namespace(args: &Doctor, output: &Output) -> Exit {
-    match tally_workload::rights_in_namespace(
+    match tally_kubernetes_target::rights_in_namespace(
         args.context.as_deref(),
         args.namespace.as_deref(),
         args.in_cluster,
@@ -98,7 +98,7 @@ pub(super) fn check(experiment: &Experiment, in_cluster: bool, output: &Output) 
     let Some(service) = &experiment.service else {
         return Ok(None);
     };
-    let checked = tally_workload::check(service, &experiment.faults, in_cluster);
+    let checked = tally_kubernetes_target::check(service, &experiment.faults, in_cluster);
     let checked = checked.map_err(|problem| complain(&problem, Exit::Setup, output))?;
     if let Some(put_back) = &checked.put_back {
         output.note(put_back);
@@ -114,7 +114,7 @@ pub(super) fn put_back(file: &Path, output: &Output) -> Exit {
     };
     let mut put = Vec::new();
     for service in arms.iter().filter_map(|arm| arm.service.as_ref()) {
-        match tally_workload::clean_up(service) {
+        match tally_kubernetes_target::clean_up(service) {
             Ok(done) => put.extend(done),
             Err(problem) => return complain(&problem, Exit::Cleanup, output),
         }
@@ -125,9 +125,9 @@ pub(super) fn put_back(file: &Path, output: &Output) -> Exit {
     Exit::Pass
 }
 
-fn complain(problem: &Problem, exit: Exit, output: &Output) -> Exit {
+fn complain(problem: &TrialError, exit: Exit, output: &Output) -> Exit {
     match problem {
-        Problem::Input { what, help } => {
+        TrialError::Input { what, help } => {
             output.error(what, Some(help));
             Exit::BadInput
         }

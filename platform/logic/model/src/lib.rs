@@ -3,10 +3,8 @@
 //! Data only, no behaviour. A type belongs here when two crates exchange it and neither owns it.
 
 mod config;
-mod diagnostic;
 mod fault;
 mod id;
-mod instant;
 mod machine;
 mod message;
 mod named;
@@ -21,10 +19,8 @@ pub use config::{
     Bounds, Dispatch, LeaderChange, Limits, PlatformConfig, Protocol, Suite, Timing, Work, WorkDistribution,
     WorkKind,
 };
-pub use diagnostic::{Diagnostic, Span};
 pub use fault::{FaultEvent, FaultType};
 pub use id::{Epoch, NodeId, ParseIdError, RequestId, SetId, TaskId};
-pub use instant::{Instant, nanos};
 pub use machine::{Deadline, Machine};
 pub use message::{AnswerMessage, CertifiedTask, Job, RequestMessage, TaskMessage};
 pub use observation::{Observation, Step};
@@ -36,3 +32,4 @@ pub use port::{
 };
 pub use scaling::{Drift, Forecast, HpaMetric, HpaRules, HpaVersion, Scaler, Scaling};
 pub use set::{Member, MemberRole, SetRecord, SetState};
+pub use tally_base::{Diagnostic, Instant, Span, nanos};

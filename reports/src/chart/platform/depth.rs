@@ -1,6 +1,6 @@
 //! Queue depth per layer over time.
 
-use tally_capture::Sample;
+use tally_history::Sample;
 use tally_model::Operation;
 
 use crate::chart::line::per_row;

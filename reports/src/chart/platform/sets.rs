@@ -1,6 +1,6 @@
 //! Workers per layer over time: sets that take tasks, sets that start, decisions, and sets becoming ready.
 
-use tally_capture::Sample;
+use tally_history::Sample;
 use tally_model::{Observation, Operation, Step};
 
 use crate::chart::line::per_row;

@@ -5,7 +5,7 @@ use std::collections::{BinaryHeap, VecDeque};
 use std::time::Duration;
 
 use tally_autoscale::{Interval, LayerForecast, Reading, Rules, Signal, policy};
-use tally_capture::elasticity::{Course, ServedTask};
+use tally_history::elasticity::{Course, ServedTask};
 use tally_model::{Depth, Instant, Operation, Scaler};
 
 use super::traces::{Task, Trace};

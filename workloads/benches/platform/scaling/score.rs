@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tally_capture::elasticity::{Criteria, Scores, gap_closed};
+use tally_history::elasticity::{Criteria, Scores, gap_closed};
 use tally_model::Scaler;
 
 use super::layer::Run;

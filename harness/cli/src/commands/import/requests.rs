@@ -10,7 +10,7 @@ use serde_json::json;
 use tally_output::{Exit, Output};
 use tally_request::body_text;
 use tally_request::import::{Imported, Recorded, curl, har, is_curl, is_har, unsupported_format};
-use tally_tables::{Problem, too_large};
+use tally_tables::{TableError, too_large};
 
 use super::{secrets, written};
 use crate::args::Import;
@@ -36,11 +36,11 @@ struct Converted {
 pub(super) fn import(args: &Import, output: &Output) -> Option<Exit> {
     let made = match read(&args.file) {
         Ok(None) if !is_of_requests(args) => return None,
-        Ok(None) => Err(Problem::new(
+        Ok(None) => Err(TableError::new(
             "`--rate`, `--for`, `--host` and `--secrets` are about requests, and this file has a trace",
             "leave them out",
         )),
-        Ok(Some(_)) if is_of_trace(args) => Err(Problem::new(
+        Ok(Some(_)) if is_of_trace(args) => Err(TableError::new(
             "this file has requests; a second file and the flags of traces mean nothing for it",
             "leave them out",
         )),
@@ -77,8 +77,8 @@ fn is_of_trace(args: &Import) -> bool {
 }
 
 /// The text of a file of requests; none if it is another kind of file.
-fn read(file: &Path) -> Result<Option<String>, Problem> {
-    let unreadable = |error: std::io::Error| Problem::new(format!("cannot be read: {error}"), "");
+fn read(file: &Path) -> Result<Option<String>, TableError> {
+    let unreadable = |error: std::io::Error| TableError::new(format!("cannot be read: {error}"), "");
     let is_piped = file == Path::new("-");
     let mut source: Box<dyn Read> = if is_piped {
         Box::new(std::io::stdin())
@@ -91,13 +91,13 @@ fn read(file: &Path) -> Result<Option<String>, Problem> {
     let start = tally_tables::beginning(&bytes);
     if let Some((format, help)) = unsupported_format(&start) {
         let message = format!("this is {format}; `tally import` reads HAR files, curl commands and traces");
-        return Err(Problem::new(message, help));
+        return Err(TableError::new(message, help));
     }
     if !is_har(&start) && !is_curl(&start) {
         if !is_piped {
             return Ok(None);
         }
-        return Err(Problem::new(
+        return Err(TableError::new(
             "there is neither a HAR file nor a command of curl in it",
             "copy a request from the browser as cURL, or save all as HAR; a trace is read from a file",
         ));
@@ -109,16 +109,16 @@ fn read(file: &Path) -> Result<Option<String>, Problem> {
     };
     if !is_piped && std::fs::metadata(file).map_err(unreadable)?.len() > limit {
         let help = "export it without the content of responses, or export fewer requests";
-        return Err(Problem::new(too_large(limit).message, help));
+        return Err(TableError::new(too_large(limit).message, help));
     }
     tally_tables::read_rest(source, &mut bytes, limit)?;
     tally_tables::text(&bytes).map(Some)
 }
 
-fn make(args: &Import, source: &str) -> Result<Converted, Problem> {
+fn make(args: &Import, source: &str) -> Result<Converted, TableError> {
     let folder = args.file.parent().unwrap_or(Path::new(""));
     let body = |name: &str| {
-        let bytes = tally_tables::read_bytes(&folder.join(name), tally_plan::MAX_FILE_BYTES as u64);
+        let bytes = tally_tables::read_bytes(&folder.join(name), tally_config::MAX_FILE_BYTES as u64);
         let text = bytes.map_err(|problem| problem.to_string()).and_then(|bytes| {
             let text = body_text(&bytes).map(str::to_owned);
             text.ok_or_else(|| format!("`{}` is not text", name.escape_debug()))
@@ -141,16 +141,16 @@ fn make(args: &Import, source: &str) -> Result<Converted, Problem> {
             .matches('\n')
             .count() as u64
             + 1;
-        Problem::new(flaw.message, flaw.help).at(line)
+        TableError::new(flaw.message, flaw.help).at(line)
     })?;
     let (requests, others) = chosen(&imported.requests, args.host.as_deref())?;
     if requests.len() > MOST_REQUESTS {
         let message = format!("{} requests are more than {MOST_REQUESTS}", requests.len());
-        return Err(Problem::new(message, "record a part of it"));
+        return Err(TableError::new(message, "record a part of it"));
     }
     let text = written::experiment(args, &imported.connection, &requests)
-        .map_err(|(problem, help)| Problem::new(problem, help))?;
-    match tally_plan::parse(&text) {
+        .map_err(|(problem, help)| TableError::new(problem, help))?;
+    match tally_config::parse(&text) {
         Ok(_) => Ok(Converted {
             text,
             imported,
@@ -162,7 +162,7 @@ fn make(args: &Import, source: &str) -> Result<Converted, Problem> {
                 (first.message, first.help.unwrap_or_default())
             });
             let message = format!("the experiment would not be valid: {message}");
-            Err(Problem::new(message, help))
+            Err(TableError::new(message, help))
         }
     }
 }
@@ -171,7 +171,7 @@ fn make(args: &Import, source: &str) -> Result<Converted, Problem> {
 fn chosen<'a>(
     all: &'a [Recorded],
     wanted: Option<&str>,
-) -> Result<(Vec<&'a Recorded>, Vec<(String, usize)>), Problem> {
+) -> Result<(Vec<&'a Recorded>, Vec<(String, usize)>), TableError> {
     let host = |one: &Recorded| one.origin.split("://").nth(1).unwrap_or_default().to_owned();
     let fits = |one: &&Recorded| {
         let host = host(one);
@@ -187,7 +187,7 @@ fn chosen<'a>(
             "nothing was asked of `{}`",
             wanted.unwrap_or_default().escape_debug()
         );
-        return Err(Problem::new(message, format!("there is {}", hosts.join(", "))));
+        return Err(TableError::new(message, format!("there is {}", hosts.join(", "))));
     };
     let mut others: Vec<(String, usize)> = Vec::new();
     let mut requests = Vec::new();

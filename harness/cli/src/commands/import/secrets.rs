@@ -6,10 +6,10 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use tally_request::import::Secret;
-use tally_tables::Problem;
+use tally_tables::TableError;
 
 /// Writes `export NAME='value'` for each of them into a new file.
-pub(super) fn write(file: &Path, secrets: &[Secret]) -> Result<(), Problem> {
+pub(super) fn write(file: &Path, secrets: &[Secret]) -> Result<(), TableError> {
     let line = |secret: &Secret| {
         let value = secret.value.replace('\'', "'\\''");
         format!("export {}='{value}'\n", secret.variable)
@@ -23,7 +23,7 @@ pub(super) fn write(file: &Path, secrets: &[Secret]) -> Result<(), Problem> {
     let written = opened.and_then(|mut file| file.write_all(lines.as_bytes()));
     written.map_err(|error| {
         let name = file.display().to_string();
-        Problem::new(
+        TableError::new(
             format!("cannot be written: {error}"),
             "name a file that is not there",
         )

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use tally_plan::Url;
+use tally_config::Url;
 use tally_request::Template;
 use tally_request::import::{ConnectionOptions, Recorded};
 use toml::{Table, Value};

@@ -1,0 +1,478 @@
+//! Decides in O(n log n) whether the reads and writes of one key are linearizable, if every written value is unique.
+//!
+//! After Gibbons and Korach (*Testing Shared Memories*, 1997). A write and the reads of its value form a *group*; `first` is when
+//! the earliest of them ended, `last` when the latest began. If `A.first < B.last`, group A must be ordered before group B. The
+//! history is linearizable exactly if no two groups must each precede the other, and no read returns a value that was not written
+//! yet.
+//!
+//! Operations are added in the order in which they ended. Only a read can create a conflict, so that read is the one to blame; it
+//! is then left out, and later operations are not blamed for it.
+
+use std::collections::HashMap;
+
+use tally_history::InitialState;
+
+/// A digest of a key or a value; equal texts have equal marks.
+pub(super) type Mark = [u8; 16];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Read,
+    Write,
+    /// A write that may have taken effect more than once, because it was retried.
+    Repeated,
+}
+
+/// A read that returned a result, or a write that may have taken effect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Access {
+    pub(super) id: u64,
+    pub(super) key: Mark,
+    /// None stands for an absent key.
+    pub(super) value: Option<Mark>,
+    pub(super) kind: Kind,
+    pub(super) start: i64,
+    /// `i64::MAX` for a write without an acknowledgement, which may take effect at any time after its start.
+    pub(super) end: i64,
+}
+
+/// What is wrong with a read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Anomaly {
+    /// No write has its value.
+    Unwritten,
+    /// It ended before the write of its value began.
+    Early,
+    /// Its value had been replaced; the operation `newer` wrote or read the replacement.
+    Stale { newer: u64 },
+}
+
+/// A read that no order explains.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Violation {
+    pub(super) read: u64,
+    pub(super) anomaly: Anomaly,
+    /// The operations that prove it by themselves, the read included.
+    pub(super) ops: Vec<u64>,
+}
+
+/// A broken precondition: the history may hide violations, but the ones found are real.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Problem {
+    /// A value was written twice, or was there before it was written.
+    RepeatedValue,
+    /// A service that was presumed empty had a value before the first write.
+    NotEmpty,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Checked {
+    pub(super) violations: Vec<Violation>,
+    /// With an operation that shows it.
+    pub(super) problem: Option<(u64, Problem)>,
+    /// Some read began after a write had been acknowledged.
+    pub(super) is_tested: bool,
+}
+
+/// How a value came into the register.
+#[derive(Clone, Copy, Debug)]
+struct Source {
+    /// Its earliest write; none for the initial value.
+    write: Option<Access>,
+    /// The value may have been stored more than once, so its reads need not be adjacent.
+    is_ambiguous: bool,
+    group: Option<usize>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Group {
+    /// The time, and the operation that has it; no operation for the initial value.
+    first: (i64, Option<u64>),
+    last: (i64, Option<u64>),
+    write: Option<u64>,
+}
+
+/// The groups in the order of `first`, with a segment tree that finds the latest `last` in a range.
+#[derive(Debug)]
+struct Groups {
+    all: Vec<Group>,
+    tree: Vec<(i64, usize)>,
+}
+
+impl Groups {
+    const NONE: (i64, usize) = (i64::MIN, 0);
+
+    fn with_capacity(capacity: usize) -> Self {
+        Self {
+            all: Vec::new(),
+            tree: vec![Self::NONE; 2 * capacity],
+        }
+    }
+
+    fn push(&mut self, group: Group) -> usize {
+        self.all.push(group);
+        self.extend(self.all.len() - 1, group.last);
+        self.all.len() - 1
+    }
+
+    fn extend(&mut self, index: usize, last: (i64, Option<u64>)) {
+        self.all[index].last = last;
+        let mut node = index + self.tree.len() / 2;
+        while node > 0 {
+            self.tree[node] = self.tree[node].max((last.0, index));
+            node /= 2;
+        }
+    }
+
+    fn latest(&self, from: usize, to: usize) -> (i64, usize) {
+        let leaves = self.tree.len() / 2;
+        let (mut from, mut to, mut latest) = (from + leaves, to + leaves, Self::NONE);
+        while from < to {
+            if from % 2 == 1 {
+                latest = latest.max(self.tree[from]);
+            }
+            if to % 2 == 1 {
+                latest = latest.max(self.tree[to - 1]);
+            }
+            (from, to) = (from.div_ceil(2), to / 2);
+        }
+        latest
+    }
+
+    /// Another group that must follow group `own`, and also precede an operation that begins at `start`.
+    fn between(&self, own: usize, start: i64) -> Option<Group> {
+        let before = self.all.partition_point(|group| group.first.0 < start);
+        let (last, index) = self.latest(0, before.min(own)).max(self.latest(own + 1, before));
+        (last > self.all[own].first.0).then(|| self.all[index])
+    }
+}
+
+/// The source of every value that the register may hold, and the first broken precondition.
+fn sources(
+    accesses: &[Access],
+    initial: InitialState,
+) -> (HashMap<Option<Mark>, Source>, Option<(u64, Problem)>) {
+    let (mut sources, mut problem) = (HashMap::<_, Source>::new(), None);
+    let writes = || accesses.iter().filter(|access| access.kind != Kind::Read);
+    for write in writes() {
+        let source = sources.entry(write.value).or_insert(Source {
+            write: Some(*write),
+            is_ambiguous: write.kind == Kind::Repeated,
+            group: None,
+        });
+        if source.write != Some(*write) {
+            problem = problem.or(Some((write.id, Problem::RepeatedValue)));
+            source.is_ambiguous = true;
+            source.write = source
+                .write
+                .filter(|other| other.start <= write.start)
+                .or(Some(*write));
+        }
+    }
+    // The initial value is what the first read returns that no write explains, unless a write had been acknowledged before.
+    let first_acknowledged = writes().map(|write| write.end).min().unwrap_or(i64::MAX);
+    let is_unexplained = |read: &&Access| {
+        let write = sources.get(&read.value).and_then(|source| source.write);
+        read.kind == Kind::Read
+            && read.start <= first_acknowledged
+            && write.is_none_or(|write| read.end < write.start)
+    };
+    let first = accesses.iter().find(is_unexplained);
+    let first = first.filter(|read| initial != InitialState::Empty && read.value.is_some());
+    if let Some(read) = first.filter(|_| initial == InitialState::PresumedEmpty) {
+        problem = problem.or(Some((read.id, Problem::NotEmpty)));
+    }
+    let source = sources
+        .entry(first.and_then(|read| read.value))
+        .or_insert(Source {
+            write: None,
+            is_ambiguous: false,
+            group: Some(0),
+        });
+    if let Some(write) = source.write.take() {
+        problem = problem.or(Some((write.id, Problem::RepeatedValue)));
+        source.is_ambiguous = true;
+    }
+    (sources, problem)
+}
+
+/// Checks the accesses of one key, which are in the order of their ends.
+pub(super) fn check_key(accesses: &[Access], initial: InitialState) -> Checked {
+    let (mut sources, problem) = sources(accesses, initial);
+    let mut checked = Checked {
+        problem,
+        ..Checked::default()
+    };
+    let mut groups = Groups::with_capacity(accesses.len() + 1);
+    groups.push(Group {
+        first: (i64::MIN, None),
+        last: (i64::MIN, None),
+        write: None,
+    });
+    let mut first_acknowledged = i64::MAX;
+    for access in accesses.iter().take_while(|access| access.end < i64::MAX) {
+        let mut blame = |anomaly, others: &[Option<u64>]| {
+            let mut ops: Vec<u64> = others.iter().flatten().copied().chain([access.id]).collect();
+            ops.sort_unstable();
+            ops.dedup();
+            checked.violations.push(Violation {
+                read: access.id,
+                anomaly,
+                ops,
+            });
+        };
+        if access.kind == Kind::Read {
+            checked.is_tested |= first_acknowledged < access.start;
+        } else {
+            first_acknowledged = first_acknowledged.min(access.end);
+        }
+        let Some(source) = sources.get_mut(&access.value) else {
+            // The key has vanished, or has a value out of nowhere.
+            match groups.between(0, access.start).filter(|_| access.value.is_none()) {
+                Some(Group {
+                    first: (_, Some(newer)),
+                    ..
+                }) => blame(Anomaly::Stale { newer }, &[Some(newer)]),
+                _ => blame(Anomaly::Unwritten, &[]),
+            }
+            continue;
+        };
+        let write = source.write.map(|write| write.id);
+        if source.write.is_some_and(|write| access.end < write.start) {
+            blame(Anomaly::Early, &[write]);
+            continue;
+        }
+        let (own_first, own_last) = ((access.end, Some(access.id)), (access.start, Some(access.id)));
+        match source.group {
+            // Each operation on an ambiguous value is a group of its own: it shows only that the value was there at some moment.
+            _ if source.is_ambiguous => {
+                groups.push(Group {
+                    first: own_first,
+                    last: own_last,
+                    write: None,
+                });
+            }
+            None => {
+                let written = source
+                    .write
+                    .map_or(own_last, |write| (write.start, Some(write.id)));
+                source.group = Some(groups.push(Group {
+                    first: own_first,
+                    last: own_last.max(written),
+                    write,
+                }));
+            }
+            Some(index) if access.start <= groups.all[index].last.0 => {}
+            Some(index) => match groups.between(index, access.start) {
+                None => groups.extend(index, own_last),
+                Some(other) => {
+                    let newer = other.first.1.unwrap_or(access.id);
+                    let own = groups.all[index];
+                    let ops = [own.write, own.first.1, other.write, other.first.1, other.last.1];
+                    blame(Anomaly::Stale { newer }, &ops);
+                }
+            },
+        }
+    }
+    checked
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const UNKNOWN: i64 = i64::MAX;
+
+    fn access(id: u64, kind: Kind, value: u8, start: i64, end: i64) -> Access {
+        Access {
+            id,
+            key: [0; 16],
+            value: (value > 0).then_some([value; 16]),
+            kind,
+            start,
+            end,
+        }
+    }
+
+    fn write(id: u64, value: u8, start: i64, end: i64) -> Access {
+        access(id, Kind::Write, value, start, end)
+    }
+
+    fn read(id: u64, value: u8, start: i64, end: i64) -> Access {
+        access(id, Kind::Read, value, start, end)
+    }
+
+    fn check(accesses: &[Access], initial: InitialState) -> Checked {
+        let mut accesses = accesses.to_vec();
+        accesses.sort_by_key(|access| (access.end, access.id));
+        check_key(&accesses, initial)
+    }
+
+    fn anomalies(accesses: &[Access], initial: InitialState) -> Vec<(u64, Anomaly)> {
+        let violations = check(accesses, initial).violations.into_iter();
+        violations.map(|one| (one.read, one.anomaly)).collect()
+    }
+
+    /// Whether some order of the accesses, each within its interval, has every read return the write before it. Tries them all.
+    fn is_possible(open: &[Access], value: Option<Mark>) -> bool {
+        let deadline = open.iter().map(|access| access.end).min().unwrap_or(UNKNOWN);
+        deadline == UNKNOWN
+            || (0..open.len()).any(|index| {
+                let (access, mut rest) = (open[index], open.to_vec());
+                rest.remove(index);
+                let fits = access.start <= deadline && (access.kind != Kind::Read || access.value == value);
+                fits && is_possible(&rest, access.value)
+            })
+    }
+
+    #[test]
+    fn stale_reads_lost_writes_and_inventions_are_found() {
+        let found = |accesses: &[Access]| anomalies(accesses, InitialState::Empty);
+        let (first, second) = (write(1, 1, 1, 2), write(2, 2, 3, 4));
+        assert_eq!(found(&[first, second, read(3, 2, 5, 6)]), []);
+        assert_eq!(
+            found(&[first, second, read(3, 1, 5, 6)]),
+            [(3, Anomaly::Stale { newer: 2 })]
+        );
+        assert_eq!(
+            found(&[first, read(3, 0, 5, 6)]),
+            [(3, Anomaly::Stale { newer: 1 })]
+        );
+        assert_eq!(found(&[first, read(3, 9, 5, 6)]), [(3, Anomaly::Unwritten)]);
+        assert_eq!(found(&[read(3, 2, 1, 2), second]), [(3, Anomaly::Early)]);
+        let unknown = write(4, 4, 5, UNKNOWN);
+        assert_eq!(found(&[first, unknown, read(5, 1, 6, 7), read(6, 4, 8, 9)]), []);
+    }
+
+    #[test]
+    fn one_stale_read_is_one_violation() {
+        let pair = |n: u8| {
+            let at = i64::from(n) * 10;
+            [
+                write(u64::from(n), n, at, at + 1),
+                read(100 + u64::from(n), n, at + 2, at + 3),
+            ]
+        };
+        let mut accesses: Vec<Access> = (1..=20).flat_map(pair).collect();
+        accesses.push(read(999, 5, 184, 185));
+        let violations = check(&accesses, InitialState::Empty).violations;
+        assert_eq!(violations.len(), 1);
+        assert_eq!(
+            (violations[0].read, &violations[0].ops[..]),
+            (999, &[5, 18, 118, 999][..])
+        );
+    }
+
+    #[test]
+    fn a_running_store_may_hold_one_value_per_key_before_the_first_write() {
+        let left = [read(1, 9, 1, 2), write(2, 1, 3, 4), read(3, 1, 5, 6)];
+        assert_eq!(anomalies(&left, InitialState::Empty), [(1, Anomaly::Unwritten)]);
+        let unknown = check(&left, InitialState::Unknown);
+        assert!(unknown.violations.is_empty() && unknown.problem.is_none() && unknown.is_tested);
+        assert_eq!(
+            check(&left, InitialState::PresumedEmpty).problem,
+            Some((1, Problem::NotEmpty))
+        );
+        let returns = [left[0], left[1], read(3, 9, 5, 6)];
+        assert_eq!(
+            anomalies(&returns, InitialState::Unknown),
+            [(3, Anomaly::Stale { newer: 2 })]
+        );
+        let two = [left[0], read(4, 8, 1, 3)];
+        assert_eq!(anomalies(&two, InitialState::Unknown), [(4, Anomaly::Unwritten)]);
+    }
+
+    #[test]
+    fn a_retried_write_may_take_effect_twice() {
+        let history = |kind| {
+            [
+                access(1, kind, 1, 1, 2),
+                write(2, 2, 3, 4),
+                read(3, 1, 5, 6),
+                read(4, 2, 7, 8),
+            ]
+        };
+        let retried = check(&history(Kind::Repeated), InitialState::Empty);
+        // Once the retry has landed, the second value is gone.
+        assert_eq!(
+            retried.violations.iter().map(|one| one.read).collect::<Vec<_>>(),
+            [4]
+        );
+        assert_eq!(retried.problem, None);
+        assert_eq!(anomalies(&history(Kind::Write), InitialState::Empty)[0].0, 3);
+    }
+
+    fn history(drawn: Vec<(bool, u8, i64, i64, bool)>, is_unique: bool) -> Vec<Access> {
+        let one =
+            |(index, (is_write, value, start, length, is_lost)): (usize, (bool, u8, i64, i64, bool))| {
+                // No two times are equal, so that no order depends on a tie.
+                let (id, offset) = (index as u64, index as i64);
+                let (start, end) = (start * 16 + offset, (start + length) * 16 + 8 + offset);
+                match (is_write, is_unique) {
+                    (false, _) => read(id, value, start, end),
+                    (true, true) => write(id, index as u8 + 1, start, if is_lost { UNKNOWN } else { end }),
+                    (true, false) => write(id, value.max(1), start, if is_lost { UNKNOWN } else { end }),
+                }
+            };
+        drawn.into_iter().enumerate().map(one).collect()
+    }
+
+    fn drawn() -> impl Strategy<Value = Vec<(bool, u8, i64, i64, bool)>> {
+        let one = (
+            any::<bool>(),
+            0..4_u8,
+            1..12_i64,
+            0..4_i64,
+            prop::bool::weighted(0.1),
+        );
+        prop::collection::vec(one, 1..8)
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 3_000, ..ProptestConfig::default() })]
+
+        /// The verdict is that of an exhaustive search; each violation's operations prove it alone; without the blamed reads the
+        /// history is linearizable.
+        #[test]
+        fn histories_are_judged_as_by_trying_every_order(drawn in drawn()) {
+            let accesses = history(drawn, true);
+            let violations = check(&accesses, InitialState::Empty).violations;
+            prop_assert_eq!(violations.is_empty(), is_possible(&accesses, None));
+            for violation in &violations {
+                let cited: Vec<_> = accesses.iter().filter(|one| violation.ops.contains(&one.id)).copied().collect();
+                prop_assert!(!is_possible(&cited, None), "{:?}", violation);
+            }
+            let is_innocent = |one: &&Access| violations.iter().all(|violation| violation.read != one.id);
+            let rest: Vec<_> = accesses.iter().filter(is_innocent).copied().collect();
+            prop_assert!(is_possible(&rest, None));
+        }
+
+        /// If values repeat, a violation is still real, and a history that hides one is never called clean.
+        #[test]
+        fn repeated_values_never_blame_a_correct_history(drawn in drawn()) {
+            let accesses = history(drawn, false);
+            let checked = check(&accesses, InitialState::Empty);
+            if is_possible(&accesses, None) {
+                prop_assert_eq!(checked.violations, []);
+            } else {
+                prop_assert!(!checked.violations.is_empty() || checked.problem.is_some());
+            }
+        }
+
+        /// With an unknown initial value that the trial does not write again, the verdict is that of trying every such value.
+        #[test]
+        fn an_unknown_initial_value_may_be_any(drawn in drawn()) {
+            let accesses = history(drawn, true);
+            let is_written = |value: &Option<Mark>| accesses.iter().any(|one| one.kind != Kind::Read && one.value == *value);
+            let mut foreign = (0..4).map(|value| read(0, value, 0, 0).value).filter(|value| !is_written(value));
+            let checked = check(&accesses, InitialState::Unknown);
+            if foreign.any(|value| is_possible(&accesses, value)) {
+                prop_assert_eq!(checked.violations, []);
+            } else {
+                prop_assert!(!checked.violations.is_empty() || checked.problem.is_some());
+            }
+        }
+    }
+}

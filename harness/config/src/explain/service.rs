@@ -1,0 +1,101 @@
+//! Explains the service of an experiment: where it is, what is started, requested and checked.
+
+use std::fmt::Write as _;
+use std::time::Duration;
+
+use crate::units::say_duration;
+use crate::{RequestSpec, RowOrder, Service};
+
+/// How long a HorizontalPodAutoscaler remembers load unless `behavior` says otherwise, plus the reconciles that it needs after
+/// that.
+const REST: Duration = Duration::from_mins(6);
+/// How long a recreated autoscaler takes to reconcile twice.
+const RECREATE: Duration = Duration::from_secs(80);
+
+/// Writes the section about the service. `trials` counts the trials of all arms, and `phases` is their total length.
+pub(super) fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> std::fmt::Result {
+    writeln!(out, "\nService")?;
+    for program in &service.programs {
+        let words: Vec<&str> = program
+            .command
+            .iter()
+            .map(tally_request::Template::text)
+            .collect();
+        writeln!(out, "  {} is started: {}", program.name, words.join(" "))?;
+    }
+    match (&service.url, &service.workload) {
+        (Some(url), _) => writeln!(out, "  asked at {url}")?,
+        (None, Some(workload)) if workload.port_forward => {
+            writeln!(out, "  asked through a port-forward to its pods")?;
+        }
+        (None, Some(_)) => writeln!(out, "  asked at the node port of its Service")?,
+        (None, None) if service.managed.is_some() => {
+            writeln!(out, "  its address is looked up when a trial begins")?;
+        }
+        (None, None) => writeln!(out, "  asked at the port it gets")?,
+    }
+    if let Some(managed) = &service.managed {
+        writeln!(out, "  it is the {} {}", managed.runtime.noun(), managed.name)?;
+    }
+    if let Some(workload) = &service.workload {
+        let contexts = workload.contexts.join(" or ");
+        writeln!(out, "  it is {} on {contexts}", workload.object)?;
+        let recreating = say_duration(RECREATE.saturating_mul(trials).saturating_add(phases));
+        if workload.recreate_autoscaler {
+            writeln!(
+                out,
+                "  before each trial its autoscaler is deleted and created again, so the run takes about {recreating}"
+            )?;
+        } else if trials > 1 {
+            writeln!(
+                out,
+                "  between trials its autoscaler must forget the load, so the run takes about {}: less with a shorter \
+                 scaleDown.stabilizationWindowSeconds, and {recreating} with `recreate_autoscaler = true` in [safety]",
+                say_duration(REST.saturating_mul(trials - 1).saturating_add(phases))
+            )?;
+        }
+        if let Some(patch) = &workload.patch {
+            writeln!(
+                out,
+                "  its autoscaler is patched for each trial: {}",
+                patch.trim()
+            )?;
+        }
+        if let Some(manifest) = &workload.manifest {
+            writeln!(
+                out,
+                "  with what {} says, and as it was after each trial",
+                manifest.display()
+            )?;
+        }
+    }
+    for check in &service.checks {
+        let about = match (&check.after, &check.load) {
+            (Some(after), _) => format!("afterwards by `{}`", after.request.line()),
+            (None, Some(load)) => format!("every answer to {load}"),
+            (None, None) => "every answer".to_owned(),
+        };
+        writeln!(out, "  {}: {} ({about})", check.name, check.that.text())?;
+    }
+    Ok(())
+}
+
+/// Describes the requests of a load.
+pub(super) fn ask(ask: &RequestSpec) -> String {
+    let what = match (&ask.requests[..], &ask.targets) {
+        (_, Some(file)) => format!("the requests of {}", file.display()),
+        ([one], None) => one.line(),
+        (several, None) => format!("{} requests in turns", several.len()),
+    };
+    match &ask.data {
+        None => what,
+        Some(data) => {
+            let order = match data.order {
+                RowOrder::Circular => "round and round",
+                RowOrder::Queue => "each once",
+                RowOrder::Random => "at random",
+            };
+            format!("{what}, with the rows of {} {order}", data.file.display())
+        }
+    }
+}

@@ -1,0 +1,372 @@
+//! Checks values against each other: the schedule, limits, and numbers of requests.
+
+mod metrics;
+mod service;
+
+use std::time::Duration;
+
+use tally_model::{FaultType, Protocol};
+use tally_workloads::Pattern;
+
+use crate::diagnose::{Diagnostics, Place};
+use crate::fault::schedule;
+use crate::plan::MAX_SHOTS;
+use crate::units::say_duration;
+use crate::{Experiment, Fault, Function, role_name};
+
+/// The fewest trials that give a 95 % confidence interval by order statistics (`1 - 2/2^n >= 0.95`).
+const FEWEST_TRIALS: u32 = 6;
+/// The most occurrences of one fault in a trial.
+const MOST_TIMES: usize = 100;
+
+/// The places in the file of values that are checked against each other.
+pub(crate) struct Places {
+    pub(crate) drain: Place,
+    pub(crate) trials: Place,
+    pub(crate) loads: Vec<LoadPlaces>,
+    pub(crate) faults: Vec<FaultPlaces>,
+    pub(crate) expectations: Vec<Place>,
+}
+
+/// The places of a load's values.
+pub(crate) struct LoadPlaces {
+    pub(crate) name: Place,
+    pub(crate) at: Place,
+    pub(crate) length: Place,
+}
+
+/// The places of a fault's values.
+pub(crate) struct FaultPlaces {
+    pub(crate) name: Place,
+    pub(crate) role: Place,
+    pub(crate) at: Place,
+    pub(crate) length: Place,
+    pub(crate) every: Place,
+}
+
+/// Checks the parts of an experiment that could be read.
+pub(crate) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
+    unique(
+        "load",
+        experiment.loads.iter().map(|load| &load.name),
+        places.loads.iter().map(|p| &p.name),
+        diagnostics,
+    );
+    unique(
+        "fault",
+        experiment.faults.iter().map(|fault| &fault.name),
+        places.faults.iter().map(|p| &p.name),
+        diagnostics,
+    );
+    bursts(experiment, places, diagnostics);
+    for (fault, place) in experiment.faults.iter().zip(&places.faults) {
+        one_fault(experiment, fault, place, &places.drain, diagnostics);
+        again(fault, experiment.phases.measure, place, diagnostics);
+        schedule::check(experiment, fault, &place.every, diagnostics);
+    }
+    overlaps(experiment, places, diagnostics);
+    amount(experiment, places, diagnostics);
+    if let Some(service) = &experiment.service {
+        service::check(experiment, service, places, diagnostics);
+    }
+    metrics::check(experiment, places, diagnostics);
+    statistics(experiment, places, diagnostics);
+}
+
+fn unique<'a>(
+    what: &str,
+    names: impl Iterator<Item = &'a String>,
+    places: impl Iterator<Item = &'a Place>,
+    diagnostics: &mut Diagnostics,
+) {
+    let mut seen: Vec<&String> = Vec::new();
+    for (name, place) in names.zip(places) {
+        if seen.contains(&name) {
+            diagnostics
+                .at(place, "F0302", format!("there are two of the name `{name}`"))
+                .label("second one")
+                .help(format!("every {what} has a name of its own"));
+        }
+        seen.push(name);
+    }
+}
+
+fn bursts(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
+    let measure = experiment.phases.measure;
+    for (load, place) in experiment.loads.iter().zip(&places.loads) {
+        let Pattern::Burst { at, length, .. } = load.pattern else {
+            continue;
+        };
+        if at >= measure {
+            diagnostics
+                .at(
+                    &place.at,
+                    "F0604",
+                    format!(
+                        "the burst begins {} into a measure phase of {}",
+                        say_duration(at),
+                        say_duration(measure)
+                    ),
+                )
+                .label("never happens")
+                .help("`at` counts from the start of the measure phase");
+        } else if at.saturating_add(length) > measure {
+            diagnostics
+                .at(
+                    &place.length,
+                    "F0604",
+                    format!(
+                        "the burst ends after the measure phase of {}",
+                        say_duration(measure)
+                    ),
+                )
+                .label("cut off")
+                .help(format!(
+                    "at most {} are left after `at`",
+                    say_duration(measure.saturating_sub(at))
+                ));
+        }
+    }
+}
+
+fn one_fault(
+    experiment: &Experiment,
+    fault: &Fault,
+    place: &FaultPlaces,
+    drain_place: &Place,
+    diagnostics: &mut Diagnostics,
+) {
+    let (phases, end) = (experiment.phases, fault.at.saturating_add(fault.length));
+    if fault.at >= phases.measure {
+        diagnostics
+            .at(
+                &place.at,
+                "F0601",
+                format!(
+                    "`{}` begins {} into a measure phase of {}",
+                    fault.name,
+                    say_duration(fault.at),
+                    say_duration(phases.measure)
+                ),
+            )
+            .label("outside of the measure phase")
+            .help("`at` counts from the start of the measure phase");
+    } else if end > phases.measure {
+        diagnostics
+            .at(
+                &place.length,
+                "F0601",
+                format!(
+                    "`{}` ends after the measure phase of {}",
+                    fault.name,
+                    say_duration(phases.measure)
+                ),
+            )
+            .label("outside of the measure phase")
+            .help(format!(
+                "at most {} are left after `at`",
+                say_duration(phases.measure.saturating_sub(fault.at))
+            ));
+    } else if experiment.service.is_none() && !fault.kind.only_delays() {
+        let (wait, key) = redelivery(experiment, fault);
+        let left = phases.measure.saturating_sub(end).saturating_add(phases.drain);
+        if left < wait {
+            diagnostics
+                .at(drain_place, "F0603", format!("{} after `{}` the trial is over", say_duration(left), fault.name))
+                .label("too short")
+                .help(format!(
+                    "what was in flight comes back only after `{key}` ({}) and would count as lost: drain longer, end the fault earlier, or lower `{key}`",
+                    say_duration(wait)
+                ));
+        }
+    }
+    if fault.length > experiment.safety.max_fault {
+        diagnostics
+            .at(
+                &place.length,
+                "F0901",
+                format!(
+                    "`{}` lasts longer than {}",
+                    fault.name,
+                    say_duration(experiment.safety.max_fault)
+                ),
+            )
+            .label("not allowed")
+            .help("shorten it, or raise `max_fault` in [safety]");
+    }
+    if experiment.service.is_none()
+        && experiment.platform.protocol == Protocol::None
+        && matches!(fault.role, FaultType::Leader | FaultType::Follower)
+    {
+        diagnostics
+            .at(
+                &place.role,
+                "F0701",
+                format!("there is no {} with `protocol = \"none\"`", role_name(fault.role)),
+            )
+            .label("nobody has this role")
+            .help("choose `protocol = \"collect\"` in [platform], or `role = \"worker\"`");
+    }
+}
+
+/// How long work that a fault interrupted can stay hidden before it is delivered again.
+fn redelivery(experiment: &Experiment, fault: &Fault) -> (Duration, &'static str) {
+    match fault.role {
+        FaultType::ControlPlane => (experiment.platform.timing.visibility, "visibility"),
+        FaultType::Worker | FaultType::Leader | FaultType::Follower => {
+            (experiment.platform.timing.task_timeout, "task-timeout")
+        }
+    }
+}
+
+fn overlaps(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
+    let measure = experiment.phases.measure;
+    for (index, (fault, place)) in experiment.faults.iter().zip(&places.faults).enumerate() {
+        let same = |other: &&Fault| {
+            let operations =
+                fault.operation.is_none() || other.operation.is_none() || fault.operation == other.operation;
+            let programs = other.program == fault.program
+                || other.among.iter().any(|program| fault.among.contains(program));
+            let members = fault
+                .member
+                .zip(other.member)
+                .is_none_or(|(own, theirs)| own == theirs);
+            other.role == fault.role && programs && operations && members && !fault.shares_schedule(other)
+        };
+        let end = |other: &Fault, at: Duration| at.saturating_add(other.length);
+        // The end of the first occurrence of `other` that overlaps an occurrence of this fault.
+        let meets = |other: &Fault| {
+            let mut times = other.times(measure).take(MOST_TIMES);
+            times.find_map(|theirs| {
+                let mut own = fault.times(measure).take(MOST_TIMES);
+                own.any(|at| theirs < end(fault, at) && at < end(other, theirs))
+                    .then(|| end(other, theirs))
+            })
+        };
+        let mut earlier = experiment.faults[..index].iter().filter(same);
+        if let Some((other, over)) = earlier.find_map(|other| Some((other, meets(other)?))) {
+            diagnostics
+                .at(
+                    &place.at,
+                    "F0602",
+                    format!(
+                        "`{}` overlaps `{}`, which also hits {}",
+                        fault.name,
+                        other.name,
+                        match &fault.program {
+                            Some(program) => format!("`{program}`"),
+                            None => format!("a {}", role_name(fault.role)),
+                        }
+                    ),
+                )
+                .label("their effects could not be told apart")
+                .help(format!(
+                    "begin at {} or later, or give each {} of its own",
+                    say_duration(over),
+                    if fault.program.is_some() {
+                        "a `program`"
+                    } else {
+                        "an `operation`"
+                    }
+                ));
+        }
+    }
+}
+
+/// Refuses a fault that is repeated before it ends, or too often.
+fn again(fault: &Fault, measure: Duration, place: &FaultPlaces, diagnostics: &mut Diagnostics) {
+    let Some(every) = fault.every else { return };
+    if every <= fault.length {
+        diagnostics
+            .at(
+                &place.every,
+                "F0602",
+                format!(
+                    "`{}` lasts {} and comes again after {}",
+                    fault.name,
+                    say_duration(fault.length),
+                    say_duration(every)
+                ),
+            )
+            .label("it would never be over")
+            .help("write more than `for`, and leave time to recover");
+    } else if fault.times(measure).nth(MOST_TIMES).is_some() {
+        diagnostics
+            .at(
+                &place.every,
+                "F0605",
+                format!("`{}` would come more than {MOST_TIMES} times", fault.name),
+            )
+            .label("too often")
+            .help("write a longer time, or shorten `measure`");
+    }
+}
+
+fn amount(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
+    let phases = experiment.phases;
+    let of = |pattern: &Pattern| pattern.expected_requests(phases.warmup, phases.measure);
+    let total = experiment
+        .loads
+        .iter()
+        .fold(0_u64, |sum, load| sum.saturating_add(of(&load.pattern)));
+    if total > MAX_SHOTS {
+        let largest = experiment
+            .loads
+            .iter()
+            .zip(&places.loads)
+            .max_by_key(|(load, _)| of(&load.pattern));
+        let place = largest.map_or_else(Place::top, |(_, place)| place.name.clone());
+        diagnostics
+            .at(&place, "F0605", format!("a trial would have {total} requests"))
+            .label("most of them are from here")
+            .help(format!(
+                "at most {MAX_SHOTS}: lower the rate or shorten `measure`"
+            ));
+    }
+}
+
+fn statistics(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
+    // A number of trials from `--set` is meant for this run only.
+    let is_of_file = places.trials.set.is_none();
+    if experiment.compare.is_some() && experiment.trials < FEWEST_TRIALS && is_of_file {
+        diagnostics
+            .at(
+                &places.trials,
+                "F0801",
+                format!("{} trial(s) cannot tell arms apart", experiment.trials),
+            )
+            .label("too few")
+            .help(format!(
+                "a 95 % interval needs at least {FEWEST_TRIALS}: write `trials = 10`"
+            ));
+    }
+    if experiment
+        .loads
+        .iter()
+        .any(|load| matches!(load.pattern, Pattern::Closed { .. }))
+    {
+        return;
+    }
+    let requests: u64 = experiment
+        .loads
+        .iter()
+        .map(|load| {
+            load.pattern
+                .expected_requests(Duration::ZERO, experiment.phases.measure)
+        })
+        .fold(0, u64::saturating_add);
+    for (expectation, place) in experiment.expectations.iter().zip(&places.expectations) {
+        for metric in expectation.metrics() {
+            let Function::Percentile(hundredths) = metric.function else {
+                continue;
+            };
+            let needed = 10_000_u64.div_ceil(10_000 - u64::from(hundredths).min(9_999));
+            if metric.is_per_request() && requests < needed {
+                diagnostics
+                    .at(place, "F0802", format!("{metric} of {requests} requests is only their maximum"))
+                    .label("too few requests")
+                    .help(format!("it needs {needed} requests in the measure phase; measure longer, raise the rate or ask for a lower percentile"));
+            }
+        }
+    }
+}

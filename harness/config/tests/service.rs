@@ -1,0 +1,164 @@
+//! Experiments with a service of the user's own.
+
+use tally_config::{Plan, parse};
+
+const ORDERS: &str = r#"
+version = 1
+name = "orders"
+phases = { warmup = "1s", measure = "10s", drain = "10s" }
+[target]
+command = ["./orders", "--port", "{{ port }}"]
+ready = "GET /healthz"
+headers = { authorization = "Bearer {{ env.TOKEN }}" }
+[[load]]
+name = "create"
+pattern = "constant"
+rate = "20/s"
+data = "users.csv"
+request = "POST /orders"
+body = '{"key": "{{ id }}", "user": "{{ row.user }}"}'
+[[check]]
+name = "created"
+that = "status == 201 && json('$.key') == id"
+[[check]]
+name = "kept"
+request = "GET /orders/{{ id }}"
+that = "status == 200 && json('$.user') == row.user"
+when = "after"
+[[fault]]
+name = "crash"
+kind = "kill"
+at = "2s"
+for = "2s"
+[[expect]]
+that = "lost == 0 && success_rate >= 60% && answer_gap < 5s"
+"#;
+
+/// Everything that a service needs is read, and goes through JSON unchanged, as a stored run has it.
+#[test]
+fn a_service_is_read_whole() {
+    let experiment = parse(ORDERS).unwrap();
+    let service = experiment.service.as_ref().unwrap();
+    assert_eq!(service.programs[0].name, "service");
+    assert_eq!(service.asks[0].requests[0].line(), "POST /orders");
+    assert_eq!(service.checks_of("create", false).count(), 1);
+    assert_eq!(service.checks_of("create", true).count(), 1);
+    assert_eq!(experiment.faults[0].program.as_deref(), Some("service"));
+    let plan = Plan::expand(&experiment);
+    assert_eq!(plan.shots.len(), 220);
+    let text = serde_json::to_string(&experiment).unwrap();
+    let again: tally_config::Experiment = serde_json::from_str(&text).unwrap();
+    assert_eq!(again, experiment);
+    let other = parse(&ORDERS.replace("POST /orders", "PUT /orders")).unwrap();
+    assert_ne!(Plan::expand(&other).fingerprint, plan.fingerprint);
+    let words = tally_config::explain(&experiment);
+    assert!(
+        words.contains("POST /orders, with the rows of users.csv round and round"),
+        "{words}"
+    );
+}
+
+/// Each conflict between values is reported once, at its place, with a remedy.
+#[test]
+fn what_does_not_fit_is_told_at_its_place() {
+    for (old, new, place, help) in [
+        ("json('$.key') == id", "json('$.key') = id", "=", "write `==`"),
+        (
+            "{{ row.user }}",
+            "{{ rwo.user }}",
+            "rwo.user",
+            "did you mean `row`?",
+        ),
+        (
+            "request = \"POST /orders\"\n",
+            "",
+            "[[load]]",
+            "add `request = \"GET /\"`: what is asked",
+        ),
+        (
+            "kind = \"kill\"",
+            "kind = \"kill\"\nrole = \"worker\"",
+            "role",
+            "name one of the programs",
+        ),
+        (
+            "kind = \"kill\"",
+            "kind = \"kill\"\nprogram = \"servce\"",
+            "\"servce\"",
+            "did you mean `service`?",
+        ),
+        (
+            "command = [\"./orders\", \"--port\", \"{{ port }}\"]",
+            "",
+            "[target]",
+            "add `url = ",
+        ),
+        (
+            "when = \"after\"",
+            "",
+            "request",
+            "add `when = \"after\"`, or leave it out",
+        ),
+        (
+            "rate = \"20/s\"",
+            "rate = \"30000/s\"",
+            "\"create\"",
+            "at most 20000/s are allowed",
+        ),
+        (
+            "[target]",
+            "[platform]\nscaler = \"threshold\"\n[target]",
+            "platform",
+            "a file tests a service",
+        ),
+        (
+            "success_rate >= 60%",
+            "view_changes == 0",
+            "\"lost",
+            "a service has latency",
+        ),
+    ] {
+        let text = ORDERS.replacen(old, new, 1);
+        assert_ne!(text, ORDERS, "{old}");
+        let diagnostics = parse(&text).unwrap_err();
+        let found = diagnostics.iter().find(|problem| {
+            let span = problem
+                .span
+                .map(|span| &text[span.start..span.end])
+                .unwrap_or_default();
+            span.starts_with(place) && problem.help.as_deref().unwrap_or_default().starts_with(help)
+        });
+        assert!(found.is_some(), "{new}: {diagnostics:#?}");
+    }
+}
+
+/// Keys of a service in a file without one are refused by name.
+#[test]
+fn keys_of_a_service_need_a_target() {
+    let text = r#"
+version = 1
+name = "x"
+phases = { measure = "1s" }
+[[load]]
+name = "a"
+pattern = "constant"
+rate = "5/s"
+expr = ["1+1"]
+request = "GET /"
+[[check]]
+name = "c"
+that = "status == 200"
+[safety]
+hosts = ["a"]
+"#;
+    let diagnostics = parse(text).unwrap_err();
+    let named = |key: &str| {
+        diagnostics
+            .iter()
+            .any(|problem| problem.message == format!("`{key}` means nothing here"))
+    };
+    assert!(
+        named("request") && named("check") && named("hosts"),
+        "{diagnostics:#?}"
+    );
+}

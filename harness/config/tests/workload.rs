@@ -1,0 +1,158 @@
+//! Experiments with a workload on Kubernetes.
+
+use tally_config::{FaultKind, Plan, parse};
+
+const CHECKOUT: &str = r#"
+version = 1
+name = "checkout"
+phases = { warmup = "1s", measure = "20s", drain = "5s" }
+safety = { contexts = ["kind-shop"], min_ready = 2 }
+[target]
+workload = "shop/deploy/checkout"
+[[load]]
+name = "flash"
+pattern = "burst"
+base = "5/s"
+peak = "40/s"
+at = "5s"
+for = "5s"
+request = "GET /products/42"
+[[fault]]
+name = "lose-one"
+kind = "pod-delete"
+selector = "app=checkout"
+at = "8s"
+for = "10s"
+"#;
+
+/// A first question may go to a pod that has just left, and take its whole timeout. There must be time for another.
+#[test]
+fn a_workload_is_asked_again_after_a_timeout() {
+    let service = parse(CHECKOUT).unwrap().service.unwrap();
+    assert!(service.patience > 2 * service.connection.timeout, "{service:#?}");
+}
+
+/// A workload's settings are all read, survive a JSON round trip as in a stored run, and appear in the explanation.
+#[test]
+fn a_workload_is_read_whole() {
+    let experiment = parse(CHECKOUT).unwrap_or_else(|diagnostics| panic!("{diagnostics:#?}"));
+    let service = experiment.service.as_ref();
+    let workload = service.and_then(|service| service.workload.as_ref());
+    let Some(workload) = workload else {
+        panic!("no workload was read: {service:#?}")
+    };
+    assert_eq!(workload.object.to_string(), "shop/deployment/checkout");
+    assert_eq!(
+        (workload.min_ready, &workload.contexts[..]),
+        (2, &["kind-shop".to_owned()][..])
+    );
+    let fault = &Plan::expand(&experiment).faults[0];
+    assert_eq!(
+        (&fault.kind, fault.program.as_deref()),
+        (&FaultKind::PodDelete, Some("app=checkout"))
+    );
+    let stored = serde_json::to_value(&experiment).ok();
+    assert_eq!(
+        stored.and_then(|stored| serde_json::from_value(stored).ok()),
+        Some(experiment.clone())
+    );
+    let words = tally_config::explain(&experiment);
+    assert!(
+        words.contains("it is shop/deployment/checkout on kind-shop"),
+        "{words}"
+    );
+    assert!(words.contains("app=checkout"), "{words}");
+}
+
+/// Every kind of fault that applies to a workload is read, and the error for any other kind lists them all.
+#[test]
+fn a_workload_suffers_what_a_cluster_can_do() {
+    let read = |kind: &str| parse(&CHECKOUT.replacen("pod-delete", kind, 1));
+    for (name, kind) in [
+        ("pod-delete", FaultKind::PodDelete),
+        ("evict", FaultKind::Evict),
+        ("node-kill", FaultKind::NodeKill),
+    ] {
+        let faults = read(name).map(|experiment| experiment.faults);
+        assert!(
+            matches!(&faults, Ok(faults) if faults[0].kind == kind),
+            "{faults:#?}"
+        );
+        let refused = read("kill").err().unwrap_or_default();
+        let help = refused
+            .first()
+            .and_then(|one| one.help.clone())
+            .unwrap_or_default();
+        assert!(help.contains(name), "{help}");
+    }
+}
+
+/// Each mistake gives one problem with its remedy, before any cluster is contacted.
+#[test]
+fn what_a_workload_cannot_have_is_refused() {
+    for (from, to, told) in [
+        (
+            "safety = { contexts = [\"kind-shop\"], min_ready = 2 }\n",
+            "",
+            "on which cluster",
+        ),
+        ("contexts = [\"kind-shop\"], ", "", "on which cluster"),
+        ("shop/deploy/checkout", "checkout", "names no workload"),
+        ("shop/deploy/checkout", "shop/pod/checkout", "no kind of workload"),
+        (
+            "\"shop/deploy/checkout\"",
+            "\"shop/deploy/checkout\"\ncommand = [\"./x\"]",
+            "`command`",
+        ),
+        (
+            "\"shop/deploy/checkout\"",
+            "\"shop/deploy/checkout\"\nurl = \"http://a\"\nport = \"http\"",
+            "`port`",
+        ),
+        (
+            "workload = \"shop/deploy/checkout\"",
+            "url = \"http://127.0.0.1:1\"\nmanifest = \"a\"",
+            "`manifest`",
+        ),
+        ("pod-delete", "kill", "`kill`"),
+        ("pod-delete", "silence", "`silence`"),
+        ("selector = \"app=checkout\"", "role = \"worker\"", "`role`"),
+    ] {
+        let text = CHECKOUT.replacen(from, to, 1);
+        assert_ne!(text, CHECKOUT, "{from}");
+        let diagnostics = parse(&text).err().unwrap_or_default();
+        assert!(
+            diagnostics
+                .iter()
+                .any(|one| one.message.contains(told) && one.help.is_some()),
+            "{told}: {diagnostics:#?}"
+        );
+    }
+}
+
+/// An arm names its manifest without `target.`, and the reported duration covers all arms and the pauses between their trials.
+#[test]
+fn arms_are_read_and_counted() {
+    let experiment = parse(include_str!("../../../tests/workload/arms.toml")).unwrap();
+    assert_eq!(
+        experiment.compare.as_ref().unwrap().changes[1][0].0,
+        "target.manifest"
+    );
+    let told = tally_config::explain(&experiment);
+    assert!(
+        told.contains("8 trials of each of 2 arms, 24 min in all"),
+        "{told}"
+    );
+    assert!(told.contains("about 114 min"), "{told}");
+}
+
+/// Without a `[target]`, the `scaler` of an arm is the platform's.
+#[test]
+fn an_arm_of_the_platform_names_its_scaler() {
+    let smoke = include_str!("../../../workloads/catalog/smoke.toml");
+    let file = format!("trials = 6\n{smoke}\n[compare.arms]\nother = {{ scaler = \"kalman\" }}");
+    assert_eq!(
+        parse(&file).unwrap().compare.unwrap().changes[0][0].0,
+        "platform.scaler"
+    );
+}

@@ -1,0 +1,89 @@
+//! The data directories of a trial's programs, `data-NNNN/PROGRAM` in the run folder: opened to the programs, then kept or removed.
+
+use std::ffi::OsStr;
+use std::fs::Permissions;
+use std::io;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+
+use crate::durable::PRIVATE_DIRECTORY;
+use crate::error::{HistoryError, Result};
+
+/// Lets other users pass through a directory without listing it.
+const PASSABLE: u32 = 0o711;
+
+/// Whether `name`, in a run folder, holds the data of programs rather than records.
+pub(crate) fn is_data(name: &OsStr) -> bool {
+    let number = name.to_str().and_then(|name| name.strip_prefix("data-"));
+    number.is_some_and(|number| number.parse::<u32>().is_ok())
+}
+
+/// While this exists, programs that switch to another user, as nginx and PostgreSQL do, can reach their data directories. The
+/// records on the way stay private by their own modes.
+#[derive(Debug)]
+pub struct DataAccess(Vec<PathBuf>);
+
+impl DataAccess {
+    /// Opens the way to `data` through its run folder and, in a comparison, the folder of that.
+    ///
+    /// # Errors
+    /// If the mode of a folder cannot be changed.
+    pub fn open(data: &Path) -> Result<Self> {
+        let run = data.parent().into_iter();
+        // COMPARISON/ARM/NAME/STAMP/data-NNNN
+        let comparison = data.ancestors().nth(4);
+        let comparison = comparison.filter(|folder| folder.join(crate::comparison::RECORD).is_file());
+        let mut access = Self(Vec::new());
+        for folder in run.chain(comparison) {
+            set_mode(folder, PASSABLE).map_err(HistoryError::io("change the mode of", folder))?;
+            access.0.push(folder.to_owned());
+        }
+        Ok(access)
+    }
+}
+
+impl Drop for DataAccess {
+    fn drop(&mut self) {
+        for folder in &self.0 {
+            // If this fails, the records are still private.
+            let _stays_passable = set_mode(folder, PRIVATE_DIRECTORY);
+        }
+    }
+}
+
+fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
+    std::fs::set_permissions(path, Permissions::from_mode(mode))
+}
+
+/// Keeps the directories in `data` that hold anything, and returns them.
+pub fn keep_data(data: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(data).into_iter().flatten().flatten();
+    // Only an empty directory can be removed this way.
+    let mut kept: Vec<PathBuf> = entries
+        .map(|entry| entry.path())
+        .filter(|path| std::fs::remove_dir(path).is_err())
+        .collect();
+    let _not_empty = std::fs::remove_dir(data);
+    kept.sort();
+    kept
+}
+
+/// Removes `data` with everything in it, also directories that a program made read-only.
+///
+/// # Errors
+/// If something cannot be removed, such as the files of another user.
+pub fn remove_data(data: &Path) -> Result<()> {
+    if !data.exists() || std::fs::remove_dir_all(data).is_ok() {
+        return Ok(());
+    }
+    let mut open = vec![data.to_owned()];
+    while let Some(directory) = open.pop() {
+        // Reported below if it matters.
+        let _not_ours = set_mode(&directory, PRIVATE_DIRECTORY);
+        let entries = std::fs::read_dir(&directory).into_iter().flatten().flatten();
+        // Symbolic links are not followed.
+        let below = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+        open.extend(below.map(|entry| entry.path()));
+    }
+    std::fs::remove_dir_all(data).map_err(HistoryError::io("remove", data))
+}

@@ -1,0 +1,158 @@
+//! Writes documents atomically: temporary file, fsync, rename, fsync of the directory.
+
+use std::fs::{DirBuilder, File, OpenOptions};
+use std::io::{BufWriter, Write};
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+use tally_secrets::{mask_bytes, mask_json, mask_markup};
+
+use crate::error::{HistoryError, Result};
+
+/// Records hold requests, responses and logs, so only their owner may read them.
+pub(crate) const PRIVATE_DIRECTORY: u32 = 0o700;
+const PRIVATE_FILE: u32 = 0o600;
+
+/// Creates directories that only their owner may enter.
+pub(crate) fn private() -> DirBuilder {
+    let mut builder = DirBuilder::new();
+    builder.mode(PRIVATE_DIRECTORY);
+    builder
+}
+
+/// Writes `name` in `dir` without secrets, durably and atomically; a crash leaves the old document or the new one.
+pub(crate) fn write_bytes(dir: &Path, name: &str, bytes: &[u8]) -> Result<()> {
+    let masked = match name.rsplit('.').next() {
+        Some("html") => mask_markup(bytes),
+        Some("json") => mask_json(bytes),
+        _ => mask_bytes(bytes),
+    };
+    write_verbatim(dir, name, &masked)
+}
+
+/// Like [`write_bytes`], for what holds no text of others and must not change, such as checksums.
+pub(crate) fn write_verbatim(dir: &Path, name: &str, bytes: &[u8]) -> Result<()> {
+    write_with(dir, name, |file, path| {
+        file.write_all(bytes).map_err(HistoryError::io("write", path))
+    })
+}
+
+/// Writes `value` as indented JSON with a final newline, streamed, so that a large plan is never in memory twice.
+pub(crate) fn write_json<T: Serialize + ?Sized>(dir: &Path, name: &str, value: &T) -> Result<()> {
+    write_with(dir, name, |file, path| {
+        let mut lines = MaskedLines {
+            file,
+            line: Vec::new(),
+        };
+        serde_json::to_writer_pretty(&mut lines, value).map_err(HistoryError::json(path))?;
+        lines.write_all(b"\n").map_err(HistoryError::io("write", path))
+    })
+}
+
+/// Passes indented JSON on line by line, without secrets. The last line must end with a newline.
+struct MaskedLines<'a> {
+    file: &'a mut BufWriter<File>,
+    line: Vec<u8>,
+}
+
+impl Write for MaskedLines<'_> {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        self.line.extend_from_slice(bytes);
+        if bytes.ends_with(b"\n") {
+            self.file.write_all(&mask_json(&self.line))?;
+            self.line.clear();
+        }
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        self.file.flush()
+    }
+}
+
+fn write_with(
+    dir: &Path,
+    name: &str,
+    fill: impl FnOnce(&mut BufWriter<File>, &Path) -> Result<()>,
+) -> Result<()> {
+    let target = dir.join(name);
+    let temporary = dir.join(format!(".{name}.tmp"));
+    let file = fresh(&temporary)?;
+    let mut writer = BufWriter::new(file);
+    fill(&mut writer, &target)?;
+    let file = writer
+        .into_inner()
+        .map_err(|error| HistoryError::io("write", &target)(error.into_error()))?;
+    file.sync_all().map_err(HistoryError::io("sync", &target))?;
+    std::fs::rename(&temporary, &target).map_err(HistoryError::io("rename to", &target))?;
+    sync_directory(dir)
+}
+
+/// A new temporary file. One that an earlier crash left is removed first, and a link there is not followed.
+fn fresh(path: &Path) -> Result<File> {
+    match std::fs::remove_file(path) {
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+            return Err(HistoryError::io("remove", path)(error));
+        }
+        _ => {}
+    }
+    create_new(path)
+}
+
+/// A file that did not exist before; never opens something that is already there.
+pub(crate) fn create_new(path: &Path) -> Result<File> {
+    OpenOptions::new()
+        .write(true)
+        .create_new(true)
+        .mode(PRIVATE_FILE)
+        .open(path)
+        .map_err(HistoryError::io("create", path))
+}
+
+/// Opens a file for reading. Anything else under its name (a pipe, a device, a folder) is refused, because reading it might never end.
+pub(crate) fn open(path: &Path) -> Result<File> {
+    let failed = HistoryError::io("open", path);
+    // Checked before it is opened, because opening a pipe waits for a writer.
+    match std::fs::metadata(path) {
+        Ok(metadata) if metadata.is_file() => File::open(path).map_err(failed),
+        Ok(_) => Err(HistoryError::NotAFile {
+            path: path.to_owned(),
+        }),
+        Err(error) => Err(failed(error)),
+    }
+}
+
+/// Makes the names in `dir` durable.
+pub(crate) fn sync_directory(dir: &Path) -> Result<()> {
+    File::open(dir)
+        .and_then(|file| file.sync_all())
+        .map_err(HistoryError::io("sync", dir))
+}
+
+/// Points the symbolic link `dir/latest` at `target` (relative), replacing an older one in one step.
+pub(crate) fn point_latest(dir: &Path, target: &Path) -> Result<()> {
+    let link = dir.join("latest");
+    let temporary: PathBuf = dir.join(format!(".latest.{}.tmp", std::process::id()));
+    match std::fs::remove_file(&temporary) {
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+            return Err(HistoryError::io("remove", &temporary)(error));
+        }
+        _ => {}
+    }
+    std::os::unix::fs::symlink(target, &temporary).map_err(HistoryError::io("create", &temporary))?;
+    std::fs::rename(&temporary, &link).map_err(HistoryError::io("rename to", &link))?;
+    sync_directory(dir)
+}
+
+/// Fails if `path` exists and is a symbolic link.
+pub(crate) fn refuse_link(path: &Path) -> Result<()> {
+    match std::fs::symlink_metadata(path) {
+        Ok(metadata) if metadata.file_type().is_symlink() => Err(HistoryError::Link {
+            path: path.to_owned(),
+        }),
+        Ok(_) => Ok(()),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(HistoryError::io("examine", path)(error)),
+    }
+}

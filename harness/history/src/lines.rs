@@ -1,0 +1,96 @@
+//! Plain JSON lines for the small files: faults, events, samples.
+
+use std::io::{BufRead as _, BufReader};
+use std::marker::PhantomData;
+use std::path::{Path, PathBuf};
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::append::Appender;
+use crate::durable::open;
+use crate::error::{HistoryError, Result};
+use crate::frame::Tail;
+
+/// The longest line that is read, in bytes.
+const LINE_LIMIT: u64 = 16 << 20;
+
+/// Appends lines, each handed to the kernel at once, so that a crash of the harness loses none.
+#[derive(Debug)]
+pub struct LineWriter<T> {
+    path: PathBuf,
+    file: Appender,
+    line: Vec<u8>,
+    lines: PhantomData<fn(T)>,
+}
+
+impl<T: Serialize> LineWriter<T> {
+    /// Creates `path`.
+    ///
+    /// # Errors
+    /// If it exists or cannot be created.
+    pub fn create(path: &Path) -> Result<Self> {
+        let file = Appender::create(path)?;
+        Ok(Self {
+            path: path.to_owned(),
+            file,
+            line: Vec::new(),
+            lines: PhantomData,
+        })
+    }
+
+    /// Appends one line.
+    ///
+    /// # Errors
+    /// If it cannot be turned into JSON or written.
+    pub fn line(&mut self, value: &T) -> Result<()> {
+        self.line.clear();
+        serde_json::to_writer(&mut self.line, value).map_err(HistoryError::json(&self.path))?;
+        self.line.push(b'\n');
+        self.file
+            .append(&tally_secrets::mask_json(&self.line))
+            .map_err(HistoryError::io("write to", &self.path))
+    }
+
+    /// Makes the file durable.
+    ///
+    /// # Errors
+    /// If it cannot be synced.
+    pub fn finish(self) -> Result<()> {
+        self.file
+            .finish()
+            .map_err(HistoryError::io("write to", &self.path))
+    }
+}
+
+/// Reads every line of `path`; a last line without a newline is a torn tail and is left out.
+///
+/// # Errors
+/// If the file cannot be read or a whole line is not a `T`.
+pub fn read_lines<T: DeserializeOwned>(path: &Path) -> Result<(Vec<T>, Tail)> {
+    let file = open(path)?;
+    let mut reader = BufReader::new(file);
+    let mut values = Vec::new();
+    let mut offset = 0;
+    let mut line = Vec::new();
+    loop {
+        line.clear();
+        let read = std::io::Read::take(&mut reader, LINE_LIMIT)
+            .read_until(b'\n', &mut line)
+            .map_err(HistoryError::io("read", path))? as u64;
+        if read == 0 {
+            return Ok((values, Tail::Clean));
+        }
+        if line.last() != Some(&b'\n') {
+            return Ok((values, Tail::Torn { offset }));
+        }
+        values.push(
+            serde_json::from_slice(&line).map_err(|error| HistoryError::Damaged {
+                path: path.to_owned(),
+                offset,
+                what: error.to_string(),
+            })?,
+        );
+        offset += read;
+    }
+}

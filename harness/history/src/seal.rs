@@ -1,0 +1,138 @@
+//! `BLAKE3SUMS`: one line per file, as `b3sum` writes and checks them.
+
+use std::io::Read as _;
+use std::path::{Path, PathBuf};
+
+use crate::data::is_data;
+use crate::durable::{open, write_verbatim};
+use crate::error::{HistoryError, Result};
+
+/// The name of the list.
+const SUMS: &str = "BLAKE3SUMS";
+
+/// Writes the checksums of everything in a run directory, in the order of the paths.
+///
+/// # Errors
+/// If a file cannot be read or the list cannot be written.
+pub fn seal(directory: &Path) -> Result<()> {
+    let mut files = Vec::new();
+    collect(directory, Path::new(""), &mut files)?;
+    files.sort();
+    let mut text = String::new();
+    for file in files {
+        let sum = checksum(&directory.join(&file))?;
+        text.push_str(&format!("{sum}  {}\n", file.display()));
+    }
+    write_verbatim(directory, SUMS, text.as_bytes())
+}
+
+/// Compares a run directory with its checksums and returns the files that are missing, changed or not listed.
+///
+/// # Errors
+/// If there are no checksums or a file cannot be read.
+pub fn verify_seal(directory: &Path) -> Result<Vec<PathBuf>> {
+    let text = sums(directory)?;
+    let mut present = Vec::new();
+    collect(directory, Path::new(""), &mut present)?;
+    let mut wrong = Vec::new();
+    for line in text.lines() {
+        let Some((sum, name)) = line.split_once("  ") else {
+            continue;
+        };
+        match present.iter().position(|file| file == Path::new(name)) {
+            None => wrong.push(PathBuf::from(name)),
+            Some(at) => {
+                let file = present.swap_remove(at);
+                if checksum(&directory.join(&file))? != sum {
+                    wrong.push(file);
+                }
+            }
+        }
+    }
+    wrong.extend(present);
+    wrong.sort();
+    Ok(wrong)
+}
+
+/// Like `verify_seal`, but returns no files for an unfinished run, which has no checksums.
+pub(crate) fn changed(directory: &Path) -> Result<Vec<PathBuf>> {
+    if directory.join(SUMS).exists() {
+        verify_seal(directory)
+    } else {
+        Ok(Vec::new())
+    }
+}
+
+/// A text that names the files that changed since the run ended; none if there are none.
+pub fn told_changed(files: &[PathBuf]) -> Option<String> {
+    const NAMED: usize = 5;
+    let names: Vec<String> = files
+        .iter()
+        .take(NAMED)
+        .map(|file| file.display().to_string())
+        .collect();
+    let more = match files.len().saturating_sub(NAMED) {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    (!files.is_empty()).then(|| {
+        format!(
+            "{} file(s) of this run were changed, added or removed after it ended: {}{more}",
+            files.len(),
+            names.join(", ")
+        )
+    })
+}
+
+/// Updates the checksum of one file that was written after the end of the run. The others stay as they are, so that changes
+/// by others are not hidden. A run without checksums gets them all.
+pub(crate) fn renew(directory: &Path, name: &str) -> Result<()> {
+    if !directory.join(SUMS).exists() {
+        return seal(directory);
+    }
+    let line = format!("{}  {name}", checksum(&directory.join(name))?);
+    let text = sums(directory)?;
+    let is_other = |known: &&str| known.split_once("  ").is_none_or(|(_, file)| file != name);
+    let mut lines: Vec<&str> = text.lines().filter(is_other).chain([line.as_str()]).collect();
+    lines.sort_by_key(|line| line.split_once("  ").map(|(_, file)| Path::new(file)));
+    write_verbatim(directory, SUMS, (lines.join("\n") + "\n").as_bytes())
+}
+
+fn sums(directory: &Path) -> Result<String> {
+    let path = directory.join(SUMS);
+    let mut text = String::new();
+    open(&path)?
+        .read_to_string(&mut text)
+        .map_err(HistoryError::io("read", &path))?;
+    Ok(text)
+}
+
+/// Regular files below `directory/below`, without temporary files, the data of programs and the list itself; links are not followed.
+fn collect(directory: &Path, below: &Path, files: &mut Vec<PathBuf>) -> Result<()> {
+    let place = directory.join(below);
+    for entry in std::fs::read_dir(&place).map_err(HistoryError::io("list", &place))? {
+        let entry = entry.map_err(HistoryError::io("list", &place))?;
+        let name = entry.file_name();
+        let kind = entry
+            .file_type()
+            .map_err(HistoryError::io("examine", &entry.path()))?;
+        let hidden = name.as_encoded_bytes().starts_with(b".");
+        if below.as_os_str().is_empty() && is_data(&name) {
+            continue;
+        }
+        if kind.is_dir() {
+            collect(directory, &below.join(&name), files)?;
+        } else if kind.is_file() && !hidden && name != SUMS {
+            files.push(below.join(&name));
+        }
+    }
+    Ok(())
+}
+
+fn checksum(path: &Path) -> Result<String> {
+    let mut hasher = blake3::Hasher::new();
+    hasher
+        .update_reader(open(path)?)
+        .map_err(HistoryError::io("read", path))?;
+    Ok(hasher.finalize().to_hex().to_string())
+}

@@ -1,0 +1,134 @@
+//! Which results may be reported: which trials' times count, how many requests a percentile needs, and which trials enter a
+//! confidence interval.
+//!
+//! There is one rule: **a trial with a flaw says nothing about time.** What it proves beyond doubt, such as a lost or wrong
+//! answer, still counts. Verdicts, `abort`, tables, pages, comparisons and policies all follow this module.
+
+use serde::{Deserialize, Serialize};
+
+/// Why the times of a trial are not those of the planned load.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum InvalidReason {
+    /// Requests were sent later than they were due, or never.
+    GeneratorLate,
+    /// A closed-loop load ran out of planned requests before its time was over.
+    NoMoreRequests,
+    /// Some requests or answers are missing in the record.
+    RecordIncomplete,
+    /// The autoscaler of a workload was changed while it was tested.
+    SettingsChanged,
+}
+
+impl InvalidReason {
+    /// The flaw in words, to follow "cannot tell:".
+    pub const fn reason(self) -> &'static str {
+        match self {
+            Self::GeneratorLate => "the generator was late",
+            Self::NoMoreRequests => "a closed load had no more requests",
+            Self::RecordIncomplete => "the record is not complete",
+            Self::SettingsChanged => "somebody changed the autoscaler meanwhile",
+        }
+    }
+}
+
+/// Whether a trial counts.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct TrialValidity(Vec<InvalidReason>);
+
+impl TrialValidity {
+    /// The standing of a trial with these flaws, without duplicates.
+    pub fn with(flaws: impl IntoIterator<Item = InvalidReason>) -> Self {
+        let mut flaws: Vec<InvalidReason> = flaws.into_iter().collect();
+        flaws.sort_unstable();
+        flaws.dedup();
+        Self(flaws)
+    }
+
+    /// True if its times may be judged, compared and put in a headline.
+    pub const fn counts(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The trial's flaws.
+    pub fn flaws(&self) -> &[InvalidReason] {
+        &self.0
+    }
+
+    /// Why it does not count, in words; none if it does.
+    pub fn reason(&self) -> Option<String> {
+        let words: Vec<&str> = self.0.iter().map(|flaw| flaw.reason()).collect();
+        (!words.is_empty()).then(|| words.join(", "))
+    }
+}
+
+/// True if at least one of `count` values lies beyond `share` of them (0.99 for p99). With fewer values the percentile is
+/// just the largest one.
+pub fn is_decided(count: u64, share: f64) -> bool {
+    count as f64 * (1.0 - share) >= 1.0 - 1e-9
+}
+
+/// The source of a trial's random numbers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Draw {
+    /// Its seed.
+    pub seed: u64,
+    /// Fingerprint of its plan.
+    pub plan: String,
+}
+
+/// The independent trials: those whose random numbers differ from earlier ones. `draw` is none for a trial on a real
+/// machine, whose times always differ; in virtual time they follow from the random numbers.
+pub fn independent<T, D: PartialEq>(trials: Vec<T>, draw: impl Fn(&T) -> Option<D>) -> Vec<T> {
+    let mut seen: Vec<D> = Vec::new();
+    let is_new = |trial: &T| match draw(trial) {
+        Some(draw) if seen.contains(&draw) => false,
+        Some(draw) => {
+            seen.push(draw);
+            true
+        }
+        None => true,
+    };
+    trials.into_iter().filter(is_new).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// One flaw is enough, and each is reported once.
+    #[test]
+    fn a_trial_with_a_flaw_does_not_count() {
+        assert!(TrialValidity::default().counts());
+        assert_eq!(TrialValidity::default().reason(), None);
+        let late = TrialValidity::with([
+            InvalidReason::NoMoreRequests,
+            InvalidReason::GeneratorLate,
+            InvalidReason::GeneratorLate,
+        ]);
+        assert!(!late.counts());
+        assert_eq!(
+            late.reason().unwrap(),
+            "the generator was late, a closed load had no more requests"
+        );
+    }
+
+    /// p99 needs a hundred values, the median two, the maximum one.
+    #[test]
+    fn a_percentile_needs_a_value_beyond_it() {
+        for (share, fewest) in [(0.0, 1), (0.5, 2), (0.9, 10), (0.99, 100), (0.999, 1_000)] {
+            assert!(is_decided(fewest, share), "{share}");
+            assert!(!is_decided(fewest - 1, share), "{share}");
+        }
+    }
+
+    /// Simulated trials with equal random numbers count once, measured ones every time.
+    #[test]
+    fn equal_draws_are_one_trial() {
+        let drawn = independent(vec![1, 1, 2, 1, 2], |seed| Some(*seed));
+        assert_eq!(drawn, [1, 2]);
+        let measured = independent(vec![1, 1, 2], |_| None::<u32>);
+        assert_eq!(measured, [1, 1, 2]);
+    }
+}

@@ -1,0 +1,171 @@
+//! Writes a comparison as text, page and JSON.
+
+use std::path::{Component, Path, PathBuf};
+
+use tally_history::write_documents;
+use tally_reports::{Comparison, Contestant, comparison_html, comparison_markdown, comparison_text};
+
+use super::gather::{Gathered, Missing, gather};
+use tally_output::{Exit, Output};
+
+/// The files of a comparison.
+pub(crate) const PAGE: &str = "comparison.html";
+
+/// How a comparison is printed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Form {
+    /// For a terminal.
+    Text,
+    /// For a pull request.
+    Markdown,
+}
+
+/// Compares the runs, prints the result, and writes page, text and JSON into `directory`.
+pub fn present(
+    mut gathered: Gathered,
+    directory: &Path,
+    form: Form,
+    output: &Output,
+) -> (Exit, Option<Comparison>) {
+    for missing in &gathered.left_out {
+        output.note(&format!("left out: {}: {}", missing.wanted, missing.problem));
+    }
+    if gathered.arms.len() < 2 {
+        let help = "name two runs or more; runs with the same settings are trials of one arm unless they have labels: a=RUN b=RUN";
+        output.error("there is only one arm to compare", Some(help));
+        return (Exit::BadInput, None);
+    }
+    link_runs(&mut gathered.arms, directory);
+    let comparison = match Comparison::of(&gathered.arms, gathered.interleaved) {
+        Ok(comparison) => comparison,
+        Err(unfair) => {
+            for problem in &unfair.problems {
+                output.error(&format!("not comparable: {problem}"), None);
+            }
+            output.note("Nothing was compared: arms must share workload, phases, faults, bounds, replicas, service times and limits.");
+            return (Exit::Inconclusive, None);
+        }
+    };
+    output.line(&match form {
+        Form::Text => comparison_text(&comparison, 110, output.is_colored()),
+        Form::Markdown => comparison_markdown(&comparison),
+    });
+    let exit = match write(&comparison, &gathered.arms, directory) {
+        Ok(page) => {
+            let place = format!("comparison: {}", page.display());
+            match form {
+                Form::Text => output.line(&place),
+                Form::Markdown => output.note(&place),
+            }
+            Exit::Pass
+        }
+        Err(problem) => {
+            output.error(&problem, Some("is the disk full, or the place not writable?"));
+            Exit::Environment
+        }
+    };
+    (exit, Some(comparison))
+}
+
+fn link_runs(arms: &mut [Contestant], directory: &Path) {
+    for run in arms.iter_mut().flat_map(|arm| &mut arm.runs) {
+        run.page = link(directory, &run.directory.join("report.html"));
+    }
+}
+
+/// Like [`conclude`], but prints nothing, and fails unless every trial can be read.
+pub(crate) fn write_comparison(
+    root: &Path,
+    directory: &Path,
+) -> Result<(Comparison, Vec<Contestant>), String> {
+    let describe = |missing: &[Missing]| {
+        let all = missing
+            .iter()
+            .map(|one| format!("{}: {}", one.wanted, one.problem));
+        all.collect::<Vec<_>>().join("; ")
+    };
+    let mut gathered =
+        gather(root, &[directory.display().to_string()]).map_err(|missing| describe(&missing))?;
+    if !gathered.left_out.is_empty() {
+        return Err(describe(&gathered.left_out));
+    }
+    link_runs(&mut gathered.arms, directory);
+    let comparison =
+        Comparison::of(&gathered.arms, gathered.interleaved).map_err(|unfair| unfair.to_string())?;
+    write(&comparison, &gathered.arms, directory)?;
+    Ok((comparison, gathered.arms))
+}
+
+fn write(comparison: &Comparison, arms: &[Contestant], directory: &Path) -> Result<PathBuf, String> {
+    let page = comparison_html(comparison, arms).map_err(|error| error.to_string())?;
+    let json = serde_json::to_string_pretty(comparison).map_err(|error| error.to_string())?;
+    let text = comparison_text(comparison, 110, false);
+    let documents = [(PAGE, page), ("results.json", json + "\n"), ("summary.txt", text)];
+    write_documents(directory, &documents).map_err(|error| error.to_string())?;
+    Ok(directory.join(PAGE))
+}
+
+/// The relative link from a folder to a file; none if the file does not exist.
+pub(crate) fn link(from: &Path, file: &Path) -> Option<String> {
+    let (from, file) = (from.canonicalize().ok()?, file.canonicalize().ok()?);
+    let shared = from.components().zip(file.components());
+    let shared = shared.take_while(|(one, other)| one == other).count();
+    let up = from.components().skip(shared).map(|_| "..".to_owned());
+    let down = file.components().skip(shared).map(|part| match part {
+        Component::Normal(name) => escaped(name.as_encoded_bytes()),
+        other => other.as_os_str().to_string_lossy().into_owned(),
+    });
+    Some(up.chain(down).collect::<Vec<_>>().join("/"))
+}
+
+/// A name as a part of a URL's path (RFC 3986, section 2.1).
+fn escaped(name: &[u8]) -> String {
+    let one = |byte: &u8| {
+        if byte.is_ascii_alphanumeric() || b"-._~".contains(byte) {
+            char::from(*byte).to_string()
+        } else {
+            format!("%{byte:02X}")
+        }
+    };
+    name.iter().map(one).collect()
+}
+
+/// Compares the trials of one comparison and writes the result into its directory.
+pub fn conclude(root: &Path, directory: &Path, output: &Output) -> (Exit, Option<Comparison>) {
+    let name = directory.display().to_string();
+    match gather(root, &[name]) {
+        Ok(gathered) if gathered.arms.is_empty() => {
+            output.note("no trial has results, so there is nothing to compare");
+            (Exit::Inconclusive, None)
+        }
+        Ok(gathered) => present(gathered, directory, Form::Text, output),
+        Err(problems) => {
+            for missing in problems {
+                output.error(&format!("{}: {}", missing.wanted, missing.problem), None);
+            }
+            (Exit::Environment, None)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A page links to files in other folders, whatever these are called, and to none that are not there.
+    #[test]
+    fn a_link_leads_from_a_folder_to_a_file() {
+        let root = tempfile::tempdir().unwrap();
+        let place = |name: &str| {
+            let folder = root.path().join(name);
+            std::fs::create_dir_all(&folder).unwrap();
+            std::fs::write(folder.join("report.html"), "").unwrap();
+            folder
+        };
+        let (one, inside, beside) = (place("one"), place("one/hpa/a"), place("of mine #1/b"));
+        let to = |folder: &Path| link(&one, &folder.join("report.html"));
+        assert_eq!(to(&inside).as_deref(), Some("hpa/a/report.html"));
+        assert_eq!(to(&beside).as_deref(), Some("../of%20mine%20%231/b/report.html"));
+        assert_eq!(to(&root.path().join("nowhere")), None);
+    }
+}

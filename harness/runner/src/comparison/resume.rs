@@ -1,0 +1,67 @@
+//! Continues the newest stored comparison of an experiment, so that no finished trial is played twice.
+
+use std::path::Path;
+
+use tally_history::{ComparisonReader, ComparisonWriter, Document, PlayedTrial, RunReader, RunStatus};
+use tally_output::{Exit, Output};
+use tally_reports::RunReport;
+
+use super::play::{Contest, Contested, arm_records, create, exit_of, play_rest};
+use crate::run::{Interrupt, Settings};
+
+/// The newest comparison below `root`, if it has the same file and arms as `contest`.
+fn stored(contest: &Contest, root: &Path) -> Option<ComparisonReader> {
+    let found = ComparisonReader::open(root, &format!("{}/latest", contest.first()?.name)).ok()??;
+    let source = std::fs::read(found.directory().join("experiment.toml")).ok()?;
+    (source == contest.source.as_bytes() && found.record().arms == arm_records(contest)).then_some(found)
+}
+
+/// The trials that ran to their end. One that failed or was inconclusive stays: repeating it would select for good results.
+fn finished(stored: &ComparisonReader) -> Vec<PlayedTrial> {
+    let has_results = |trial: &PlayedTrial| {
+        let directory = stored.run(trial)?;
+        let run = RunReader::open(&directory, &directory.display().to_string()).ok()?;
+        let report: RunReport = run.document(Document::Results).ok()?;
+        Some(!report.trials.is_empty())
+    };
+    let is_finished = |trial: &&PlayedTrial| {
+        !matches!(exit_of(trial), Exit::Interrupted | Exit::Terminated) && has_results(trial) == Some(true)
+    };
+    stored
+        .record()
+        .trials
+        .iter()
+        .filter(is_finished)
+        .cloned()
+        .collect()
+}
+
+/// How many trials of `contest` are finished below `root`.
+pub(crate) fn finished_trials(contest: &Contest, root: &Path) -> usize {
+    let all = stored(contest, root)
+        .map(|stored| finished(&stored))
+        .unwrap_or_default();
+    all.iter().filter(|trial| trial.pair <= contest.pairs()).count()
+}
+
+/// Plays the trials that are not finished yet.
+pub(crate) fn resume_all(
+    contest: &Contest,
+    settings: &Settings,
+    interrupt: Interrupt,
+    output: &Output,
+) -> Contested {
+    let writer = match stored(contest, &settings.runs_dir) {
+        None => create(contest, settings),
+        Some(stored) if stored.record().status == RunStatus::Running => Err(format!(
+            "process {} is still writing {}",
+            stored.record().writer.0,
+            stored.directory().display()
+        )),
+        Some(stored) => {
+            let kept = finished(&stored);
+            ComparisonWriter::resume(stored, kept, contest.pairs()).map_err(|error| error.to_string())
+        }
+    };
+    play_rest(writer, contest, settings, false, interrupt, output)
+}

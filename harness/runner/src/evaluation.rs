@@ -1,0 +1,178 @@
+//! The evaluation: the platform beside its Kubernetes baselines under bursts, dependent expressions, scaling and faults.
+//!
+//! Each topic is an ordinary comparison. All of them are recorded below one directory, where a later call finds the trials that
+//! are done.
+
+mod topics;
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use tally_history::write_documents;
+use tally_output::{Exit, Output};
+use tally_platform_target::Target;
+use tally_reports::{Evaluation, EvaluationSection, evaluation_html, evaluation_markdown};
+
+use crate::comparison::{Contest, PAGE, finished_trials, link, resume_all, write_comparison};
+use crate::run::{Interrupt, Settings};
+pub use topics::{TOPICS, Topic};
+
+/// A rough allowance for starting and stopping the pods of one trial.
+const POD_START: Duration = Duration::from_secs(45);
+/// A cautious guess of how much faster than real time a simulated trial is run, recorded and checked.
+const SIMULATION_SPEED: u32 = 10;
+
+/// The comparisons of an evaluation, ready to run.
+#[derive(Debug)]
+pub struct Schedule {
+    target: Target,
+    /// Where the trials are recorded.
+    root: PathBuf,
+    contests: Vec<(&'static Topic, Contest)>,
+}
+
+/// What is left of one topic.
+#[derive(Debug)]
+pub struct Remaining {
+    /// The topic's name.
+    pub topic: &'static str,
+    /// The labels of its arms, the baseline first.
+    pub arms: Vec<String>,
+    /// Trials of all arms together.
+    pub trials: usize,
+    /// Those of them that an earlier call finished.
+    pub done: usize,
+    /// A rough estimate for the others.
+    pub time: Duration,
+}
+
+impl Schedule {
+    /// `trials` of each arm of each topic, recorded below `runs_dir`.
+    ///
+    /// # Errors
+    /// If the number of trials is not valid in an experiment.
+    pub fn new(
+        topics: &[&'static Topic],
+        target: Target,
+        trials: u32,
+        runs_dir: &Path,
+    ) -> Result<Self, String> {
+        let contest = |topic: &&'static Topic| Ok((*topic, topic.contest(target == Target::Sim, trials)?));
+        Ok(Self {
+            target,
+            root: runs_dir.join(format!("evaluation-{}", target.name())),
+            contests: topics.iter().map(contest).collect::<Result<_, String>>()?,
+        })
+    }
+
+    /// Where the trials are recorded.
+    pub fn root(&self) -> &Path {
+        &self.root
+    }
+
+    /// What is left to run.
+    pub fn remaining(&self) -> Vec<Remaining> {
+        let one = |(topic, contest): &(&'static Topic, Contest)| {
+            let trials = contest.turns().len();
+            let done = finished_trials(contest, &self.root);
+            let load = contest
+                .first()
+                .map_or(Duration::ZERO, |first| first.phases.warmup + first.phases.measure);
+            let each = if self.target == Target::Sim {
+                load / SIMULATION_SPEED
+            } else {
+                load + POD_START
+            };
+            Remaining {
+                topic: topic.name,
+                arms: contest.arms.iter().map(|arm| arm.label.clone()).collect(),
+                trials,
+                done,
+                time: each * (trials - done) as u32,
+            }
+        };
+        self.contests.iter().map(one).collect()
+    }
+
+    /// Runs the missing trials and compares the arms. There is no evaluation unless every topic has all its trials.
+    pub fn run(
+        &self,
+        settings: &Settings,
+        into: &Path,
+        interrupt: Interrupt,
+        output: &Output,
+    ) -> (Exit, Option<Vec<EvaluationSection>>) {
+        let settings = Settings {
+            runs_dir: self.root.clone(),
+            ..settings.clone()
+        };
+        let estimates: Vec<Duration> = self.remaining().iter().map(|left| left.time).collect();
+        let started = Instant::now();
+        let (mut exit, mut sections) = (Exit::Pass, Vec::new());
+        for (index, (topic, contest)) in self.contests.iter().enumerate() {
+            let (past, future) = estimates.split_at(index);
+            let (past, future) = (past.iter().sum::<Duration>(), future.iter().sum::<Duration>());
+            // The topics so far show how far off the estimate is on this machine.
+            let pace = if past.is_zero() {
+                1.0
+            } else {
+                started.elapsed().div_duration_f64(past)
+            };
+            if !estimates[index].is_zero() {
+                output.note(&format!(
+                    "{}: {} left in all",
+                    topic.title,
+                    roughly(future.mul_f64(pace))
+                ));
+            }
+            let contested = resume_all(contest, &settings, interrupt, output);
+            exit = exit.worse(contested.exit);
+            let is_whole = finished_trials(contest, &self.root) == contest.turns().len();
+            let Some(directory) = contested.directory.filter(|_| is_whole && !interrupt.is_set()) else {
+                return (exit.worse(Exit::Inconclusive), None);
+            };
+            match write_comparison(&self.root, &directory) {
+                Ok((comparison, arms)) => sections.push(EvaluationSection {
+                    name: topic.name,
+                    title: topic.title,
+                    method: topic.method(self.target == Target::Sim),
+                    numbers: topic.numbers,
+                    summarized: topic.summarized,
+                    comparison,
+                    arms,
+                    page: link(into, &directory.join(PAGE)).filter(|_| into == self.root),
+                }),
+                Err(problem) => {
+                    output.error(&format!("{}: {problem}", topic.name), None);
+                    return (exit.worse(Exit::Inconclusive), None);
+                }
+            }
+        }
+        (exit, Some(sections))
+    }
+}
+
+/// `about 25 min`.
+pub fn roughly(time: Duration) -> String {
+    match time.as_secs().div_ceil(60) {
+        minutes @ 0..60 => format!("about {} min", minutes.max(1)),
+        minutes => format!("about {} h {} min", minutes / 60, minutes % 60),
+    }
+}
+
+/// Writes the page, the Markdown and its charts; returns the path of the page.
+///
+/// # Errors
+/// If a file cannot be written.
+pub fn write(evaluation: &Evaluation, into: &Path) -> Result<PathBuf, String> {
+    const REPORT: &str = "evaluation.html";
+    let mut files = evaluation_markdown(evaluation).map_err(|error| error.to_string())?;
+    files.push((
+        REPORT.to_owned(),
+        evaluation_html(evaluation).map_err(|error| error.to_string())?,
+    ));
+    for (name, text) in files {
+        write_documents(into, &[(&name, text)]).map_err(|error| error.to_string())?;
+    }
+    Ok(into.join(REPORT))
+}

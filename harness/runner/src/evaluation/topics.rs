@@ -1,0 +1,237 @@
+//! What the evaluation compares: experiments of the catalog, each with its baseline on a cluster and in virtual time.
+
+use tally_workloads::catalog_entry;
+
+use crate::comparison::{Arm, Contest};
+use crate::run::seed;
+
+type Changes = &'static [(&'static str, &'static str)];
+
+/// One comparison of the evaluation.
+#[derive(Debug)]
+pub struct Topic {
+    /// Its name on the command line.
+    pub name: &'static str,
+    pub(super) title: &'static str,
+    experiment: &'static str,
+    /// What is run.
+    about: &'static str,
+    on_cluster: Baseline,
+    simulated: Baseline,
+    /// The platform's arms: a label and its changes.
+    arms: &'static [(&'static str, Changes)],
+    /// Keys of the comparison's numbers that the report shows.
+    pub(super) numbers: &'static [&'static str],
+    /// How many of them the summary shows.
+    pub(super) summarized: usize,
+}
+
+#[derive(Debug)]
+struct Baseline {
+    /// On a cluster, `hpa-queue` and `kubelet` select the Kubernetes objects of the arm.
+    label: &'static str,
+    changes: Changes,
+    about: &'static str,
+}
+
+const PLAIN: (&str, &str) = ("platform.protocol", "none");
+const PBFT: (&str, &str) = ("platform.protocol", "pbft");
+const KILL: (&str, &str) = ("fault.0.name", "kill");
+/// Forty pods take longer to settle than the experiment's own warm-up, and their start must not count as the fault's cost.
+const SETTLE: (&str, &str) = ("phases.warmup", "8s");
+/// The simulated machine whose costs were fitted to a kind cluster.
+const TWO_CORES: (&str, &str) = ("platform.processors", "2");
+
+const LIVE_HPA: Baseline = Baseline {
+    label: "hpa-queue",
+    changes: &[PLAIN, ("platform.scaler", "fixed-1")],
+    about: "The baseline is a live HorizontalPodAutoscaler on queue depth.",
+};
+const HPA_MODEL: Baseline = Baseline {
+    label: "hpa",
+    changes: &[PLAIN, ("platform.scaler", "hpa")],
+    about: "The baseline is Tally's model of a HorizontalPodAutoscaler on queue depth, which syncs every 15 s.",
+};
+const WHOLE: Baseline = Baseline {
+    label: "whole",
+    changes: &[("platform.dispatch", "whole")],
+    about: "In the baseline one pod computes a whole expression, as a plain service behind a Kubernetes Service would.",
+};
+
+/// All topics, in reading order.
+pub const TOPICS: &[Topic] = &[
+    Topic {
+        name: "burst",
+        title: "Bursts",
+        experiment: "burst",
+        about: "The load rises from 20 to 200 requests/s for a minute, over four operations of 20 ms each. The platform scales its \
+                workers with the kalman policy. Neither arm has replicas.",
+        on_cluster: LIVE_HPA,
+        simulated: HPA_MODEL,
+        arms: &[("kalman", &[PLAIN, ("platform.scaler", "kalman")])],
+        numbers: &[
+            "latency_p99",
+            "set_seconds",
+            "latency_p50",
+            "reaction",
+            "success_rate",
+        ],
+        summarized: 2,
+    },
+    Topic {
+        name: "dependent",
+        title: "Dependent expressions",
+        experiment: "kubernetes-concurrency",
+        about: "Trees and chains of operations that take 30 ms each, on four workers for each operation. The platform splits an \
+                expression into tasks and runs the independent ones in parallel.",
+        on_cluster: WHOLE,
+        simulated: WHOLE,
+        arms: &[("split", &[])],
+        numbers: &["latency_p99", "latency_p50", "success_rate"],
+        summarized: 1,
+    },
+    Topic {
+        name: "scaling",
+        title: "Scaling reaction",
+        experiment: "kubernetes-scaling",
+        about: "The load on one operation of 40 ms rises from 5 to 60 requests/s for a minute. The platform adds workers when more \
+                than four tasks wait. The reaction lasts from the onset of the surge to the first answer of a new worker.",
+        on_cluster: LIVE_HPA,
+        simulated: HPA_MODEL,
+        arms: &[("threshold", &[])],
+        numbers: &[
+            "reaction",
+            "backlog",
+            "deepest_queue",
+            "latency_p99",
+            "set_seconds",
+            "success_rate",
+        ],
+        summarized: 1,
+    },
+    Topic {
+        name: "recovery",
+        title: "Recovery",
+        experiment: "kubernetes-faults",
+        about: "One pod is killed under 35 requests/s. The platform has two sets for each operation, each a worker and four PBFT \
+                replicas, and loses a worker, a follower or a leader. A Deployment has no quorum, so all three have the same baseline: \
+                two plain pods for each operation, which certify nothing and need a fifth of the pods.",
+        on_cluster: Baseline {
+            label: "kubelet",
+            changes: &[KILL, SETTLE],
+            about: "The kubelet restarts the baseline's killed pod.",
+        },
+        simulated: Baseline {
+            label: "plain pods",
+            changes: &[KILL, SETTLE],
+            about: "There is no model of the kubelet: the platform detects and replaces the baseline's killed pod too, so this shows \
+                    only what replication changes.",
+        },
+        arms: &[
+            ("worker killed", &[PBFT, KILL, SETTLE]),
+            (
+                "follower killed",
+                &[PBFT, KILL, SETTLE, ("fault.0.role", "follower")],
+            ),
+            ("leader killed", &[PBFT, KILL, SETTLE, ("fault.0.role", "leader")]),
+        ],
+        numbers: &["time_to_recover", "answer_gap", "latency_p99", "success_rate"],
+        summarized: 2,
+    },
+];
+
+impl Topic {
+    const fn baseline(&self, is_simulated: bool) -> &Baseline {
+        if is_simulated {
+            &self.simulated
+        } else {
+            &self.on_cluster
+        }
+    }
+
+    pub(super) fn method(&self, is_simulated: bool) -> String {
+        format!("{} {}", self.about, self.baseline(is_simulated).about)
+    }
+
+    /// The experiment of every arm and pair, with the longer phases of its `[live]` table.
+    pub(super) fn contest(&self, is_simulated: bool, trials: u32) -> Result<Contest, String> {
+        let entry =
+            catalog_entry(self.experiment).ok_or(format!("no `{}` in the catalog", self.experiment))?;
+        let parse = |changes: &[(String, String)]| {
+            tally_config::parse_live(entry.source, changes).map_err(|problems| {
+                let messages: Vec<&str> = problems.iter().map(|problem| problem.message.as_str()).collect();
+                format!("{}: {}", self.experiment, messages.join("; "))
+            })
+        };
+        let first_seed = parse(&[])?.seed;
+        let baseline = self.baseline(is_simulated);
+        let arm = |(label, changes): (&str, Changes)| {
+            let changes = changes.iter().copied().chain(is_simulated.then_some(TWO_CORES));
+            Arm {
+                label: label.to_owned(),
+                changes: changes
+                    .map(|(key, value)| (key.to_owned(), value.to_owned()))
+                    .collect(),
+                is_simulated: false,
+            }
+        };
+        let all = std::iter::once((baseline.label, baseline.changes)).chain(self.arms.iter().copied());
+        let arms: Vec<Arm> = all.map(arm).collect();
+        let pairs = |arm: &Arm| {
+            let one = |pair| {
+                let mut changes = arm.changes.clone();
+                changes.push(("seed".to_owned(), seed(first_seed, pair).to_string()));
+                changes.push(("trials".to_owned(), "1".to_owned()));
+                parse(&changes)
+            };
+            (0..trials).map(one).collect()
+        };
+        Ok(Contest {
+            source: entry.source.to_owned(),
+            experiments: arms.iter().map(pairs).collect::<Result<_, String>>()?,
+            arms,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tally_config::Plan;
+    use tally_platform_target::deploy::Arm as Objects;
+
+    use super::*;
+
+    /// A cluster run takes hours, so what would make its arms incomparable must show here.
+    #[test]
+    fn the_arms_of_every_topic_are_comparable_on_both_targets() {
+        for (topic, is_simulated) in TOPICS.iter().flat_map(|topic| [(topic, false), (topic, true)]) {
+            let contest = topic.contest(is_simulated, 1).unwrap();
+            let first = || contest.experiments.iter().map(|pairs| &pairs[0]);
+            let settings: Vec<_> = first().map(|one| serde_json::to_value(one).unwrap()).collect();
+            let labelled = contest.arms.iter().zip(&settings);
+            let arms: Vec<_> = labelled
+                .map(|(arm, one)| (arm.label.as_str(), vec![one]))
+                .collect();
+            tally_reports::fair(&arms).unwrap();
+            let plans: Vec<String> = first().map(|one| Plan::expand(one).fingerprint).collect();
+            assert!(plans.iter().all(|plan| *plan == plans[0]), "{}", topic.name);
+        }
+    }
+
+    #[test]
+    fn baselines_on_a_cluster_are_kubernetes_objects() {
+        let objects: Vec<Objects> = TOPICS
+            .iter()
+            .map(|topic| Objects::of_label(topic.on_cluster.label))
+            .collect();
+        assert_eq!(
+            objects,
+            [
+                Objects::HpaQueue,
+                Objects::Own,
+                Objects::HpaQueue,
+                Objects::Kubelet
+            ]
+        );
+    }
+}

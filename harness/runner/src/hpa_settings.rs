@@ -1,0 +1,200 @@
+//! Replays a workload's recorded load against other autoscaler settings.
+//!
+//! First the model of the HorizontalPodAutoscaler recomputes the recorded decisions, to show how far it can be trusted. Then the
+//! model scales simulated pods: its metric is the total use of all pods at each live reconcile, divided by its own number of
+//! pods. This assumes that the load does not depend on how it is served. That is false while pods were overloaded: they then used
+//! less than the load demanded.
+
+mod course;
+mod policies;
+mod record;
+#[cfg(test)]
+mod tests;
+
+use serde::Serialize;
+use serde_json::Value;
+use tally_autoscale::hpa::replay::{Live, Look as Decision, replay};
+use tally_autoscale::hpa::{
+    AverageObject, Compat, Metric, PodReading, PodSample, PodState, PodTarget, Scale, Selector,
+};
+use tally_history::WorkloadLine;
+use tally_model::{Instant, Scaler};
+
+use course::PodCounts;
+use record::{Look, Record, Size};
+
+/// The assumed resource request of each pod, in thousandths, for metrics that are a share of the request.
+const REQUEST: i64 = 1000;
+
+/// Settings to try.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Settings {
+    /// The name shown in the results.
+    pub name: String,
+    /// The `spec` of a HorizontalPodAutoscaler.
+    pub spec: Value,
+}
+
+/// Everything that is to be tried.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Alternatives {
+    /// Other autoscalers.
+    pub settings: Vec<Settings>,
+    /// An alternative reconcile period of the controller, in seconds; at least 1.
+    pub sync_period: Option<u64>,
+    /// Scaling policies other than the HorizontalPodAutoscaler.
+    pub policies: Vec<Scaler>,
+}
+
+/// A recorded autoscaler and what others would have done.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct WhatIf {
+    /// The object's name.
+    pub autoscaler: String,
+    /// The version of its cluster: `v1.20.2`.
+    pub version: String,
+    /// How many recorded decisions the model recomputed.
+    pub looks: usize,
+    /// How many of these matched the record.
+    pub alike: usize,
+    /// How long a new pod took until it was ready, in seconds.
+    pub start: f64,
+    /// The recorded result, then the same settings in the model, then the other settings.
+    pub rows: Vec<Row>,
+}
+
+/// The result of one set of settings.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Row {
+    /// The name of the settings.
+    pub settings: String,
+    /// When more pods were first asked for, in seconds since the trial began.
+    pub grew: Option<f64>,
+    /// Most pods that were asked for.
+    pub most: u32,
+    /// The number of pods, integrated over time.
+    pub pod_seconds: f64,
+    /// Seconds in which ready pods had more to do than the recorded autoscaler's target.
+    pub above_target: f64,
+    /// How often it changed direction.
+    pub flaps: usize,
+}
+
+/// Tries `others` on the record of a trial.
+///
+/// # Errors
+/// If the record is incomplete, or some settings cannot be modelled.
+pub fn try_settings(lines: &[WorkloadLine], others: &Alternatives) -> Result<WhatIf, String> {
+    let record = Record::of(lines)?;
+    let compat = Compat::parse(&record.version).ok_or_else(|| {
+        let known = Compat::NAMES;
+        format!(
+            "Kubernetes {:?} is not modelled: known are {known}",
+            record.version
+        )
+    })?;
+    let found = AverageObject::read(&record.spec, compat)?;
+    let alike = agreement(&found, &record);
+    let mut rows = vec![record.course.row("what happened", &record, &found)];
+    let same = Settings {
+        name: "the same, by the model".to_owned(),
+        spec: record.spec.clone(),
+    };
+    for Settings { name, spec } in [&same].into_iter().chain(&others.settings) {
+        let fails = |problem: String| format!("{name}: {problem}");
+        let object = AverageObject::read(spec, compat).map_err(fails)?;
+        let play = |period| PodCounts::play(&object, &record, period).map_err(fails);
+        rows.push(play(None)?.row(name, &record, &found));
+        if let Some(seconds) = others.sync_period {
+            rows.push(play(Some(seconds * 1_000_000_000))?.row(
+                &format!("{name}, every {seconds} s"),
+                &record,
+                &found,
+            ));
+        }
+    }
+    for scaler in &others.policies {
+        rows.push(policies::play(*scaler, &found, &record)?.row(&scaler.to_string(), &record, &found));
+    }
+    Ok(WhatIf {
+        autoscaler: record.name.clone(),
+        version: record.version.clone(),
+        looks: record.looks.len(),
+        alike,
+        start: record.start as f64 / 1e9,
+        rows,
+    })
+}
+
+/// How many recorded decisions the model reproduces from the inputs that the live autoscaler saw.
+fn agreement(found: &AverageObject, record: &Record) -> usize {
+    let decision = |look: &Look| Decision {
+        at: Instant::from_nanos(look.at),
+        scale: scale(look.pods.wanted, look.pods.serving),
+        metrics: metrics(found, look, look.pods),
+        live: Some(Live {
+            desired: look.desired as i32,
+            ..Live::default()
+        }),
+    };
+    let looks: Vec<Decision> = record.looks.iter().map(decision).collect();
+    let decided = replay(&found.spec, &looks);
+    let pairs = decided.iter().zip(&record.looks);
+    pairs
+        .filter(|(model, live)| model.desired == Some(live.desired as i32))
+        .count()
+}
+
+fn scale(asked: u32, ready: u32) -> Scale {
+    Scale {
+        spec: asked as i32,
+        status: asked as i32,
+        ready: ready as i32,
+        selector: Selector::Valid,
+    }
+}
+
+/// The metrics that an autoscaler with these `pods` would read. The same share of pods as in the record is too busy to answer
+/// probes, and is not counted.
+fn metrics(object: &AverageObject, look: &Look, pods: Size) -> Vec<Metric> {
+    let Size {
+        serving, starting, ..
+    } = pods;
+    let busy = serving * look.pods.unready / look.pods.serving.max(1);
+    let ready = (serving - busy).max(1);
+    let new = pods.unmeasured.min(ready - 1);
+    let each = object.metrics.iter().map(|(name, target)| {
+        let pod = |state, usage| PodSample {
+            state,
+            usage,
+            request: Some(REQUEST),
+        };
+        let reading = look.used(name, *target).map(|all| {
+            let usage = all / i64::from(ready);
+            let counted = std::iter::repeat_n(pod(PodState::Counted, Some(usage)), (ready - new) as usize);
+            let others = std::iter::repeat_n(pod(PodState::Unready, None), (busy + starting + new) as usize);
+            PodReading {
+                pods: counted.chain(others).collect(),
+                superfluous: Vec::new(),
+            }
+        });
+        Metric::Resource {
+            target: *target,
+            reading: reading.ok_or_else(|| "it was not recorded".to_owned()),
+        }
+    });
+    each.collect()
+}
+
+/// The load per pod as a multiple of the target, with `ready` pods; the maximum over all metrics.
+fn pressure(object: &AverageObject, look: &Look, ready: u32) -> f64 {
+    let each = object.metrics.iter().filter_map(|(name, target)| {
+        let wanted = match target {
+            PodTarget::Utilization(percent) => i64::from(*percent) * REQUEST / 100,
+            PodTarget::AverageValue(value) => *value,
+        };
+        let all = look.used(name, *target)? as f64;
+        Some(all / f64::from(ready.max(1)) / wanted.max(1) as f64)
+    });
+    each.fold(0.0, f64::max)
+}

@@ -1,0 +1,208 @@
+//! The parts of an autoscaler's record that are needed to try other settings.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+use tally_autoscale::hpa::{PodTarget, averages};
+use tally_history::{PodState, WorkloadFact, WorkloadLine};
+
+use super::REQUEST;
+use super::course::PodCounts;
+
+/// Lines of one decision are dated this far apart at most, in nanoseconds: the size changes before the autoscaler says why.
+const TOGETHER: u64 = 1_000_000_000;
+/// How long a pod takes to start if none did in the trial.
+const START: u64 = 5_000_000_000;
+
+/// For about so long after a pod is ready, the autoscaler has no sample of it that counts: one must cover a whole window of 10 to 15 s
+/// since then, and is some seconds old when it is read.
+pub(super) const UNMEASURED: u64 = 20_000_000_000;
+
+/// One reconcile of the live autoscaler.
+#[derive(Clone, Debug)]
+pub(super) struct Look {
+    /// Nanoseconds since the trial began; 0 for the state before the trial.
+    pub(super) at: u64,
+    /// The pods before this reconcile.
+    pub(super) pods: Size,
+    /// Pods it wanted then.
+    pub(super) desired: u32,
+    /// By metric: percent of the request, and thousandths, of each pod.
+    read: BTreeMap<String, (Option<i32>, Option<i64>)>,
+}
+
+impl Look {
+    /// What all pods together used, in thousandths of a request or of a unit; none if that metric was not read.
+    pub(super) fn used(&self, metric: &str, target: PodTarget) -> Option<i64> {
+        let (percent, value) = self.read.get(metric)?;
+        let each = match target {
+            PodTarget::Utilization(_) => i64::from((*percent)?) * REQUEST / 100,
+            PodTarget::AverageValue(_) => (*value)?,
+        };
+        each.checked_mul(i64::from(self.pods.ready().max(1)))
+    }
+}
+
+/// The pods that there are, by uid.
+#[derive(Debug, Default)]
+struct Pods<'l>(BTreeMap<&'l str, Pod>);
+
+#[derive(Clone, Copy, Debug)]
+struct Pod {
+    /// None for a pod that existed before the trial.
+    made: Option<u64>,
+    was_ready: bool,
+    ready: bool,
+}
+
+impl<'l> Pods<'l> {
+    /// Takes the state of a pod, and returns how long it took to start if it is ready for the first time.
+    fn see(&mut self, state: &'l PodState, at: i64) -> Option<u64> {
+        if state.leaving {
+            self.0.remove(state.uid.as_str());
+            return None;
+        }
+        let now = u64::try_from(at).ok();
+        let pod = self.0.entry(&state.uid).or_insert(Pod {
+            made: now,
+            was_ready: false,
+            ready: false,
+        });
+        let is_first = state.ready && !pod.was_ready;
+        pod.ready = state.ready;
+        pod.was_ready |= state.ready;
+        now.zip(pod.made)
+            .filter(|_| is_first)
+            .map(|(now, made)| now - made)
+    }
+
+    fn size(&self, wanted: u32) -> Size {
+        let count = |of: fn(&Pod) -> bool| self.0.values().filter(|pod| of(pod)).count() as u32;
+        Size {
+            wanted,
+            serving: count(|pod| pod.was_ready),
+            unready: count(|pod| pod.was_ready && !pod.ready),
+            unmeasured: 0,
+            starting: count(|pod| !pod.was_ready),
+        }
+    }
+}
+
+/// Numbers of pods.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Size {
+    /// Asked for.
+    pub(super) wanted: u32,
+    /// Those that have been ready.
+    pub(super) serving: u32,
+    /// Of these, those that are too busy to answer their probe.
+    pub(super) unready: u32,
+    /// Of these, those that are too new to have a sample.
+    pub(super) unmeasured: u32,
+    /// Those that have not been ready yet.
+    pub(super) starting: u32,
+}
+
+impl Size {
+    /// Pods whose use counts for an autoscaler.
+    pub(super) const fn ready(self) -> u32 {
+        self.serving - self.unready
+    }
+}
+
+/// The recorded reconciles and pods of one autoscaler.
+#[derive(Debug)]
+pub(super) struct Record {
+    pub(super) name: String,
+    pub(super) version: String,
+    pub(super) spec: Value,
+    /// In the order of time; at least one.
+    pub(super) looks: Vec<Look>,
+    /// The median time from a new pod to a ready one, in nanoseconds.
+    pub(super) start: u64,
+    /// When the record ends.
+    pub(super) end: u64,
+    /// What the pods did.
+    pub(super) course: PodCounts,
+}
+
+impl Record {
+    /// Reads the lines of a trial.
+    pub(super) fn of(lines: &[WorkloadLine]) -> Result<Self, String> {
+        let (mut version, mut rule, mut looks) = (String::new(), None, Vec::new());
+        let (mut steps, mut pods, mut starts) = (vec![(0, Size::default())], Pods::default(), Vec::new());
+        for line in lines {
+            let at = line.at.max(0).unsigned_abs();
+            let mut wanted = steps[steps.len() - 1].1.wanted;
+            match &line.fact {
+                WorkloadFact::Tested { server, .. } => version.clone_from(server),
+                WorkloadFact::Rule { name, spec } => {
+                    if rule
+                        .replace((name.clone(), spec.clone()))
+                        .is_some_and(|(_, before)| before != *spec)
+                    {
+                        return Err("the settings of its autoscaler were changed during the trial".into());
+                    }
+                }
+                WorkloadFact::Size { wanted: size, .. } => wanted = *size,
+                WorkloadFact::Look { desired, metrics, .. } => looks.push((at, *desired, metrics)),
+                WorkloadFact::Pod(pod) => starts.extend(pods.see(pod, line.at)),
+                WorkloadFact::Pulled { .. } => {}
+                WorkloadFact::Gone { uid } => drop(pods.0.remove(uid.as_str())),
+            }
+            let now = (at, pods.size(wanted));
+            match steps.last_mut().filter(|last| last.0 == at) {
+                Some(last) => *last = now,
+                None => steps.push(now),
+            }
+        }
+        let (name, spec) = rule.ok_or("the workload had no HorizontalPodAutoscaler")?;
+        let look = |(at, desired, metrics): (u64, u32, &Value)| {
+            let before = |gap: u64| {
+                steps[steps
+                    .partition_point(|(step, _)| *step + gap <= at)
+                    .saturating_sub(1)]
+                .1
+            };
+            let mut pods = before(TOGETHER);
+            pods.unmeasured = pods.serving.saturating_sub(before(UNMEASURED).serving);
+            let read = averages(metrics).into_iter();
+            Look {
+                at,
+                pods,
+                desired,
+                read: read
+                    .map(|(name, percent, value)| (name, (percent, value)))
+                    .collect(),
+            }
+        };
+        let looks: Vec<Look> = looks
+            .into_iter()
+            .map(look)
+            .filter(|look| !look.read.is_empty())
+            .collect();
+        if looks.is_empty() {
+            return Err("its autoscaler read no metric during the trial".into());
+        }
+        starts.sort_unstable();
+        Ok(Self {
+            name,
+            version,
+            spec,
+            looks,
+            start: starts.get(starts.len() / 2).copied().unwrap_or(START),
+            end: lines
+                .iter()
+                .map(|line| line.at.max(0).unsigned_abs())
+                .max()
+                .unwrap_or(0),
+            course: PodCounts::recorded(steps),
+        })
+    }
+
+    /// The latest reconcile at `moment`, or the first if there was none yet.
+    pub(super) fn look_at(&self, moment: u64) -> &Look {
+        let known = self.looks.partition_point(|look| look.at <= moment);
+        &self.looks[known.saturating_sub(1)]
+    }
+}

@@ -1,0 +1,21 @@
+//! What this build of Tally is made of.
+
+use std::sync::OnceLock;
+
+/// What plug-ins add to the harness.
+#[derive(Debug, Default)]
+pub struct Registry {}
+
+static REGISTRY: OnceLock<Registry> = OnceLock::new();
+
+impl Registry {
+    /// Makes this the registry of the process. Only the first call has an effect.
+    pub fn install(self) {
+        let _ = REGISTRY.set(self);
+    }
+}
+
+/// The registry of this process; one without plug-ins if none was installed.
+pub fn registry() -> &'static Registry {
+    REGISTRY.get_or_init(Registry::default)
+}

@@ -1,0 +1,151 @@
+//! A trial that could not be finished: the cause, and the exit code that follows.
+
+use std::path::Path;
+
+use tally_checkers::check_trial;
+use tally_clients::LoadError;
+use tally_config::Plan;
+use tally_history::TrialReader;
+use tally_trial::TrialError;
+
+use super::checking::{check_options, is_unsafe_in_part};
+use super::outcome::check_line;
+use tally_output::Exit;
+
+/// An exit code and its error message.
+pub(super) type Failure = (Exit, String);
+
+/// The exit code for a problem, regardless of what was recorded.
+pub(super) const fn exit_of(problem: &TrialError) -> Exit {
+    match problem {
+        TrialError::Input { .. } | TrialError::Refused(_) => Exit::BadInput,
+        TrialError::Setup(_) => Exit::Setup,
+        // The system did not give it enough threads or open files.
+        TrialError::Environment(_) | TrialError::Load(LoadError::Setup(_)) | TrialError::Record(_) => {
+            Exit::Environment
+        }
+        TrialError::Load(LoadError::Option { .. } | LoadError::Panicked) | TrialError::Panicked(_) => {
+            Exit::Bug
+        }
+    }
+}
+
+/// The exit code, together with what was recorded in `trial` until then: a wrong answer still counts.
+pub(super) fn with_record(problem: &TrialError, trial: &Path, plan: &Plan) -> Failure {
+    let (exit, text) = (exit_of(problem), problem.to_string());
+    match check_trial(&TrialReader::at(trial), &check_options(plan)) {
+        Ok(check) if is_unsafe_in_part(&check) => {
+            let found = check_line(&check);
+            (
+                exit.worse(Exit::Unsafe),
+                format!("{text}; what it had recorded until then is unsafe: {found}"),
+            )
+        }
+        Ok(_) => (exit, text),
+        Err(error) => (
+            exit,
+            format!("{text}; what it had recorded cannot be checked: {error}"),
+        ),
+    }
+}
+
+/// Adds the problems of removing the platform to that of the trial; both are reported.
+pub(super) fn with_cleanup((exit, problem): Failure, stopped: Result<(), String>) -> Failure {
+    match stopped {
+        Ok(()) => (exit, problem),
+        Err(left) => (
+            exit.worse(Exit::Cleanup),
+            format!("{problem}; and not all was removed ({left}): `tally status --leaks` shows what is left"),
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tally_history::{Environment, Fate, HistoryError, Operation, RunStart, RunWriter};
+    use tally_model::Outcome;
+
+    use super::*;
+
+    fn plan() -> (Plan, tally_config::Experiment) {
+        let text = "version = 1\nname = \"one\"\nseed = 1\n\
+                    phases = { warmup = \"0s\", measure = \"1s\", drain = \"1s\" }\n\
+                    [[load]]\nname = \"l\"\npattern = \"constant\"\nrate = \"2/s\"\nexpr = [\"1+1\"]\n\
+                    [[expect]]\nthat = \"lost == 0\"\n";
+        let experiment = tally_config::parse(text).unwrap();
+        (Plan::expand(&experiment), experiment)
+    }
+
+    /// The problem of a trial that recorded one answer and was `broken` before the second.
+    fn after(outcome: Outcome, broken: &TrialError) -> Failure {
+        let (plan, experiment) = plan();
+        let root = tempfile::tempdir().unwrap();
+        let start = RunStart {
+            seed: 1,
+            plan: &plan.fingerprint,
+            target: "local",
+            command: &[],
+            experiment: b"",
+        };
+        let environment = Environment::observe("test");
+        let run = RunWriter::create(root.path(), "one", start, &experiment, &plan, environment).unwrap();
+        let mut trial = run.trial(1).unwrap();
+        let directory = trial.directory().to_owned();
+        let mut operation = Operation::planned(0, 0, "1+1", 0);
+        (operation.fate, operation.accepted) = (Fate::Ok, true);
+        operation.id = Some(tally_model::RequestId(7));
+        (operation.sent, operation.done) = (Some(1), Some(2));
+        operation.outcome = Some(outcome);
+        trial.operation(operation).unwrap();
+        trial.finish().unwrap();
+        with_record(broken, &directory, &plan)
+    }
+
+    fn full() -> TrialError {
+        TrialError::Record(HistoryError::Io {
+            action: "write",
+            path: "history".into(),
+            source: std::io::ErrorKind::StorageFull.into(),
+        })
+    }
+
+    /// A full disk is a problem of the environment, a panic one of Tally, and only a failed start is a failed set-up.
+    #[test]
+    fn whose_fault_it_is_decides_the_exit_code() {
+        let threads = || std::io::ErrorKind::WouldBlock.into();
+        for (broken, exit) in [
+            (TrialError::Setup("no stream".to_owned()), Exit::Setup),
+            (full(), Exit::Environment),
+            (TrialError::from(LoadError::Setup(threads())), Exit::Environment),
+            (TrialError::from(LoadError::Panicked), Exit::Bug),
+            (TrialError::Panicked("the chaos thread"), Exit::Bug),
+        ] {
+            assert_eq!(exit_of(&broken), exit, "{broken}");
+            assert_eq!(after(Outcome::Value("2".into()), &broken).0, exit, "{broken}");
+        }
+    }
+
+    /// A wrong answer is reported although the trial did not finish; the answer that is missing does not count.
+    #[test]
+    fn a_wrong_answer_in_what_was_recorded_is_unsafe() {
+        let (exit, text) = after(Outcome::Value("3".into()), &full());
+        assert_eq!(exit, Exit::Unsafe);
+        assert!(
+            text.contains("is the disk full?") && text.contains("wrong 1"),
+            "{text}"
+        );
+    }
+
+    /// A platform that was not removed is reported together with the problem that ended the trial.
+    #[test]
+    fn what_was_not_removed_is_told_beside_the_problem() {
+        let (exit, text) = with_cleanup((Exit::Environment, "full".into()), Err("a pod is left".into()));
+        assert_eq!(exit, Exit::Environment);
+        assert!(
+            text.contains("full") && text.contains("a pod is left") && text.contains("--leaks"),
+            "{text}"
+        );
+        let (exit, text) = with_cleanup((Exit::Setup, "no stream".into()), Ok(()));
+        assert_eq!((exit, text.as_str()), (Exit::Setup, "no stream"));
+    }
+}

@@ -1,0 +1,198 @@
+//! Ends an experiment: computes the verdict of all trials, writes the report and seals the run directory.
+
+use std::path::PathBuf;
+
+use tally_checkers::CheckReport;
+use tally_config::{Experiment, Plan};
+use tally_history::{Document, RunReader, RunStatus, RunWriter, SCHEMA_VERSION};
+use tally_reports::{RunReport, TrialReport, Warning};
+
+use super::judge::Judged;
+use super::nagle::held_back;
+use super::outcome::{environment_lines, expectation_line, merge, not_played};
+use super::repro;
+use super::sentence::sentence;
+use super::settings::Settings;
+use tally_output::{Exit, Output};
+
+/// One judged trial.
+pub(super) struct Judgement {
+    pub(super) exit: Exit,
+    pub(super) expectations: Vec<Judged>,
+    pub(super) report: TrialReport,
+    pub(super) check: CheckReport,
+    pub(super) warnings: Vec<(String, String)>,
+}
+
+/// All trials.
+pub(super) struct Played {
+    /// The trials that finished.
+    pub(super) judgements: Vec<Judgement>,
+    /// The numbers of the others, and why they did not.
+    pub(super) problems: Vec<(u32, String)>,
+    /// The data directories that were kept.
+    pub(super) data: Vec<String>,
+    /// The combined exit code.
+    pub(super) exit: Exit,
+}
+
+/// Writes the results of the trials and closes the run.
+pub(super) fn conclude(
+    experiment: &Experiment,
+    plan: &Plan,
+    run: RunWriter,
+    played: Played,
+    settings: &Settings,
+    output: &Output,
+) -> Finished {
+    let exit = played.exit;
+    let directory = run.directory().to_owned();
+    let checks: Vec<&CheckReport> = played
+        .judgements
+        .iter()
+        .map(|judgement| &judgement.check)
+        .collect();
+    let written = run.write_json(Document::Check, &checks);
+    let report = masked(assemble(experiment, plan, &run, played, settings));
+    let text = tally_reports::text(&report, 110, false);
+    let page = tally_reports::html(&report);
+    let written = written
+        .and_then(|()| run.write_json(Document::Results, &report))
+        .and_then(|()| run.write_text(Document::Summary, &text));
+    let written = match page {
+        Ok(page) => written.and_then(|()| run.write_text(Document::Report, &page)),
+        Err(error) => {
+            output.error(&format!("the page was not made: {error}"), None);
+            written
+        }
+    };
+    let status = if matches!(exit, Exit::Interrupted | Exit::Terminated) {
+        RunStatus::Interrupted
+    } else {
+        RunStatus::Complete
+    };
+    let finished = written.and_then(|()| run.finish(status, &exit.word().to_lowercase(), exit.code()));
+    if let Err(error) = finished {
+        output.error(
+            &format!("the run was not fully recorded: {error}"),
+            Some("is the disk full?"),
+        );
+        return Finished {
+            exit: exit.worse(Exit::Environment),
+            directory: Some(directory),
+            report: Some(report),
+        };
+    }
+    Finished {
+        exit,
+        directory: Some(directory),
+        report: Some(report),
+    }
+}
+
+/// The report without secrets. Masking its text and page afterwards would miss those that were wrapped, cut or escaped.
+fn masked(report: RunReport) -> RunReport {
+    let json = tally_secrets::any_registered().then(|| serde_json::to_vec(&report).ok());
+    let masked = json
+        .flatten()
+        .and_then(|json| serde_json::from_slice(&tally_secrets::mask_json(&json)).ok());
+    let Some(mut masked): Option<RunReport> = masked else {
+        return report;
+    };
+    // These are not serialised, and were read from masked files.
+    for (trial, original) in masked.trials.iter_mut().zip(report.trials) {
+        (trial.samples, trial.events) = (original.samples, original.events);
+    }
+    masked
+}
+
+fn assemble(
+    experiment: &Experiment,
+    plan: &Plan,
+    run: &RunWriter,
+    played: Played,
+    settings: &Settings,
+) -> RunReport {
+    let exit = played.exit;
+    let problem = |(number, problem): &(u32, String)| Warning {
+        code: "not-played".into(),
+        text: format!("trial {number} has no result: {problem}"),
+        remedy: String::new(),
+    };
+    let mut warnings: Vec<Warning> = played.problems.iter().map(problem).collect();
+    let mut trials = Vec::new();
+    let mut expectations: Vec<tally_reports::ExpectationLine> = Vec::new();
+    for judgement in played.judgements {
+        for (text, remedy) in judgement.warnings {
+            let text = format!("trial {}: {text}", judgement.report.number);
+            warnings.push(Warning {
+                code: "trial".into(),
+                text,
+                remedy,
+            });
+        }
+        for (index, judged) in judgement.expectations.into_iter().enumerate() {
+            match expectations.get_mut(index) {
+                Some(line) => merge(line, &judged),
+                None => expectations.push(expectation_line(judged)),
+            }
+        }
+        trials.push(judgement.report);
+    }
+    if trials.is_empty() {
+        expectations = experiment.expectations.iter().map(not_played).collect();
+    }
+    if experiment.service.is_some() {
+        // Added last, because this warning never explains the verdict.
+        let found = |trial: &TrialReport| held_back(trial.summary.window("steady")?);
+        warnings.extend(trials.iter().find_map(found));
+    }
+    let directory = run.directory().display().to_string();
+    let environment = RunReader::open(run.directory(), &directory)
+        .ok()
+        .and_then(|reader| reader.environment().ok())
+        .map_or_else(Vec::new, |environment| environment_lines(&environment));
+    let mut next = vec![format!("open {directory}/report.html")];
+    // A run without trials has nothing to check.
+    next.extend((!trials.is_empty()).then(|| format!("tally check {}", run.id())));
+    RunReport {
+        schema_version: SCHEMA_VERSION,
+        name: experiment.name.clone(),
+        title: experiment.title.clone(),
+        run_id: run.id(),
+        seed: experiment.seed,
+        target: settings.target_of(experiment).into(),
+        plan: plan.fingerprint.clone(),
+        verdict: exit.word().to_owned(),
+        exit_code: exit.code(),
+        sentence: sentence(exit, &expectations, &trials, &warnings),
+        expectations,
+        trials,
+        warnings,
+        environment,
+        data: played.data,
+        next,
+        repro: repro::command(run.directory()),
+    }
+}
+
+/// A finished experiment.
+#[derive(Debug)]
+pub struct Finished {
+    /// The verdict.
+    pub exit: Exit,
+    /// The folder of the run; none if it could not be made.
+    pub directory: Option<PathBuf>,
+    /// What was measured; none if nothing was.
+    pub report: Option<RunReport>,
+}
+
+impl Finished {
+    pub(super) const fn nothing(exit: Exit) -> Self {
+        Self {
+            exit,
+            directory: None,
+            report: None,
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! Plays one experiment from its file to its verdict: run directory, trials, checks, expectations, report.
+
+use std::sync::Arc;
+
+use tally_config::{COPIES, Experiment, Plan};
+use tally_history::{Document, Environment, RunStart, RunWriter, keep_data};
+use tally_platform_target::attached;
+use tally_trial::TrialError;
+
+use super::conclusion::{Finished, Played, conclude};
+use super::interrupt::Interrupt;
+use super::repeat::of_trial;
+use super::repro;
+use super::settings::Settings;
+use super::stage::Turn;
+use tally_output::{Exit, Output};
+
+/// Plays every trial and writes a run directory with the verdict.
+pub fn play(
+    source: &str,
+    experiment: &Experiment,
+    settings: &Settings,
+    interrupt: Interrupt,
+    output: &Output,
+) -> Finished {
+    // Checked before the run folder is created, or a refused run would become the latest one.
+    if settings.attach
+        && let Err(TrialError::Refused(problem)) = attached(&experiment.platform)
+    {
+        output.error(&problem, None);
+        return Finished::nothing(Exit::BadInput);
+    }
+    let typed = tally_service::register_secrets(experiment, &settings.runs_dir);
+    if !typed.is_empty() {
+        output.note_once(&format!(
+            "credentials are not stored with the run: to repeat it with repro.sh, set {}",
+            typed.join(" and ")
+        ));
+    }
+    let plan = Arc::new(Plan::expand(experiment));
+    let mut progress = output.progress();
+    progress.step(&format!(
+        "{}: seed {}, plan {}, {} request(s), {} fault(s)",
+        experiment.name,
+        experiment.seed,
+        plan.fingerprint,
+        plan.shots.len(),
+        plan.faults.len()
+    ));
+    let run = match create(source, experiment, &plan, settings) {
+        Ok(run) => run,
+        Err(problem) => {
+            output.error(&problem, Some("choose another place with --runs-dir"));
+            return Finished::nothing(Exit::Environment);
+        }
+    };
+    let (mut judgements, mut problems, mut data) = (Vec::new(), Vec::new(), Vec::new());
+    let mut exit = Exit::Pass;
+    for number in 1..=experiment.trials.max(1) {
+        let own = of_trial(experiment, number);
+        let plan = if number == 1 {
+            Arc::clone(&plan)
+        } else {
+            Arc::new(Plan::expand(&own))
+        };
+        let turn = Turn {
+            experiment: &own,
+            plan: &plan,
+            run: &run,
+            settings,
+            interrupt,
+            number,
+        };
+        match turn.trial(&mut progress) {
+            Ok(judgement) => {
+                exit = exit.worse(judgement.exit);
+                judgements.push(judgement);
+            }
+            Err((worse, problem)) => {
+                output.error(&problem, None);
+                exit = exit.worse(worse);
+                problems.push((number, problem));
+            }
+        }
+        for kept in keep_data(&run.data_directory(number)) {
+            progress.event(&format!("data kept in {}", kept.display()));
+            data.push(kept.display().to_string());
+        }
+        if let Some(interrupted) = interrupt.exit() {
+            exit = exit.worse(interrupted);
+            break;
+        }
+    }
+    drop(progress);
+    let played = Played {
+        judgements,
+        problems,
+        data,
+        exit,
+    };
+    conclude(experiment, &plan, run, played, settings, output)
+}
+
+fn create(
+    source: &str,
+    experiment: &Experiment,
+    plan: &Plan,
+    settings: &Settings,
+) -> Result<RunWriter, String> {
+    let start = RunStart {
+        seed: experiment.seed,
+        plan: &plan.fingerprint,
+        target: settings.target_of(experiment),
+        command: &settings.command,
+        experiment: source.as_bytes(),
+    };
+    let profile = if cfg!(debug_assertions) {
+        "debug"
+    } else {
+        "release"
+    };
+    let environment = Environment::observe(profile);
+    let run = RunWriter::create(
+        &settings.runs_dir,
+        &experiment.name,
+        start,
+        experiment,
+        plan,
+        environment,
+    );
+    let written = run.and_then(|run| {
+        let script = repro::script(&run.id(), &plan.fingerprint, experiment, settings);
+        run.write_text(Document::Repro, &script)?;
+        if let Some(service) = &experiment.service {
+            let manifest = service
+                .workload
+                .as_ref()
+                .and_then(|workload| workload.manifest.as_deref());
+            // The triggers of a ScaledObject may hold passwords.
+            let secret = manifest.filter(|file| tally_kubernetes_target::is_of_keda(&service.file(file)));
+            let files = service.files().filter(|file| Some(*file) != secret);
+            run.keep(COPIES, files.map(|file| service.file(file)))?;
+        }
+        Ok(run)
+    });
+    let run = written.map_err(|error| error.to_string())?;
+    if let Some(service) = &experiment.service {
+        let copies = run.directory().join(COPIES);
+        tally_service::keep_imports(service, &copies)
+            .map_err(|error| format!("{}: {error}", copies.display()))?;
+    }
+    Ok(run)
+}

@@ -1,0 +1,200 @@
+//! The measured values for expectations, from the record of a finished or running trial.
+
+use tally_checkers::CheckReport;
+use tally_config::{Expectation, Experiment, Function, Metric, MetricRef, Plan, Sample, Unit, When};
+use tally_history::{Analysis, InvalidReason, Summary, TrialValidity, Window, WindowSummary};
+
+use super::judge::{CANNOT_TELL, Judged};
+
+/// Everything known about a trial.
+pub(super) struct Facts<'a> {
+    pub(super) analysis: &'a Analysis,
+    pub(super) summary: &'a Summary,
+    /// What the checker found; none if nobody asks for it.
+    pub(super) check: Option<&'a CheckReport>,
+    /// True while the trial is running: metrics that are known only at its end have no data.
+    pub(super) so_far: bool,
+    /// Whether the trial is valid. An invalid one only has data about the correctness of answers.
+    pub(super) standing: &'a TrialValidity,
+}
+
+/// The measure phase of a plan.
+pub(super) fn measure(plan: &Plan) -> Window {
+    Window {
+        from: plan.measure_start(),
+        to: plan.measure_end(),
+    }
+}
+
+impl Facts<'_> {
+    /// Every expectation of the experiment.
+    pub(super) fn judge(&self, experiment: &Experiment, plan: &Plan) -> Vec<Judged> {
+        let expectations = experiment.expectations.iter();
+        expectations.map(|one| self.judge_one(one, plan)).collect()
+    }
+
+    /// Withdraws the failures among `judged` that rest on latency alone, for a trial in which Tally may have caused that latency.
+    pub(super) fn excuse_latency(&self, experiment: &Experiment, plan: &Plan, judged: &mut [Judged]) {
+        let failed = experiment.expectations.iter().zip(judged);
+        for (expectation, judged) in failed.filter(|(_, judged)| judged.held == Some(false)) {
+            let window = self.window(&expectation.when, plan);
+            let without_latency = |metric: &MetricRef| match metric.sample {
+                Sample::One(Metric::Latency | Metric::FirstByte) => None,
+                _ => self.lookup(metric, &expectation.when, &window),
+            };
+            if expectation.evaluate(&without_latency).held != Some(false) {
+                judged.held = None;
+                judged.shown = format!(
+                    "{CANNOT_TELL}: {}, but Tally competed with the service for CPUs",
+                    judged.shown
+                );
+            }
+        }
+    }
+
+    /// Judges one expectation.
+    pub(super) fn judge_one(&self, expectation: &Expectation, plan: &Plan) -> Judged {
+        let window = self.window(&expectation.when, plan);
+        let evaluate =
+            |window| expectation.evaluate(&|metric| self.lookup(metric, &expectation.when, window));
+        let mut verdict = evaluate(&window);
+        // A response that Tally could not evaluate may have been a success or a failure; the result must not depend on which.
+        let undecided = window.counts.undecided;
+        let (mut best, mut worst) = (window.clone(), window.clone());
+        best.counts.answered += undecided;
+        best.counts.accepted += undecided;
+        worst.counts.failed += undecided;
+        let is_open = undecided > 0
+            && [&best, &worst]
+                .into_iter()
+                .any(|case| evaluate(case).held != verdict.held);
+        if is_open {
+            verdict.held = None;
+        }
+        let mut counted = expectation.metrics().into_iter().flat_map(MetricRef::metrics);
+        let is_untested =
+            counted.any(|metric| self.check.and_then(|check| check.doubt_about(metric)).is_some());
+        let unknown = match (verdict.held, self.standing.reason()) {
+            (Some(_), _) => None,
+            (None, _) if !self.so_far && self.due(&window) == 0 && self.standing.counts() => {
+                Some("no request was due".to_owned())
+            }
+            (None, _) if is_untested => Some(format!("{CANNOT_TELL}: not tested, see the warnings")),
+            (None, Some(reason)) => Some(format!("{CANNOT_TELL}: {reason}")),
+            (None, None) => {
+                is_open.then(|| format!("{CANNOT_TELL}: {undecided} response(s) could not be evaluated"))
+            }
+        };
+        let mut metrics = expectation.metrics().into_iter().map(|metric| metric.sample);
+        let unanswered = window.counts.timeout;
+        let shown = if verdict.held == Some(true)
+            && unanswered > 0
+            && metrics.any(|sample| sample == Sample::One(Metric::Latency))
+        {
+            format!("{} (without {unanswered} unanswered)", verdict.shown)
+        } else {
+            verdict.shown
+        };
+        Judged {
+            that: expectation.that.clone(),
+            when: expectation.when.to_string(),
+            held: verdict.held,
+            shown: unknown.unwrap_or(shown),
+        }
+    }
+
+    /// The number of requests for an expectation over `window`; correctness counters use the whole measure phase.
+    fn due(&self, window: &WindowSummary) -> u64 {
+        let measured = self.summary.window("always");
+        measured
+            .map_or(0, |measured| measured.counts.offered)
+            .max(window.counts.offered)
+    }
+
+    fn window(&self, when: &When, plan: &Plan) -> WindowSummary {
+        if *when == When::Always {
+            return self.analysis.window("whole".into(), vec![Window::ALWAYS]);
+        }
+        let name = match when {
+            When::Measure | When::Always => "always".to_owned(),
+            other => other.to_string(),
+        };
+        // If the first fault comes at the start of the measure phase, only the warm-up is before it.
+        let first = plan.faults.iter().map(|fault| fault.start).min();
+        let warm = *when == When::Before && first.is_some_and(|first| first <= plan.measure_start());
+        match self.summary.window(&name).filter(|_| !warm) {
+            Some(window) => window.clone(),
+            None => {
+                let spans = plan.windows(when);
+                let spans = spans
+                    .into_iter()
+                    .map(|w| Window {
+                        from: w.start,
+                        to: w.end,
+                    })
+                    .collect();
+                self.analysis.window(name, spans)
+            }
+        }
+    }
+
+    /// A metric in the units of expectations: seconds, bytes, shares, counts.
+    fn lookup(&self, metric: &MetricRef, when: &When, window: &WindowSummary) -> Option<f64> {
+        let function = metric.function;
+        let what = match metric.sample {
+            Sample::One(what) => what,
+            Sample::Ratio(over, under) => {
+                let ratio = || self.analysis.ratio(function, over, under, &window.spans);
+                return self.standing.counts().then(ratio).flatten();
+            }
+        };
+        // Losses are already known for a service that was read back after a fault.
+        let is_told = what == Metric::Lost
+            && self
+                .check
+                .is_some_and(|check| check.lost.count > 0 && check.has_proven_violation());
+        if self.so_far && what.needs_finished_trial() && !is_told {
+            return None;
+        }
+        if what.is_safety() {
+            let count = self.check?.count(what)?;
+            // A count of zero proves nothing if no requests were due, or its checker could not test them.
+            let vacuous = count == 0 && (self.due(window) == 0 || self.check?.doubt_about(what).is_some());
+            // An incomplete record lacks some requests, so their answers would look unexpected.
+            let missed = what == Metric::Unexpected
+                && self.standing.flaws().contains(&InvalidReason::RecordIncomplete);
+            let vacuous = vacuous || missed;
+            return share_or_count(function, count, window.counts.offered).filter(|_| !vacuous);
+        }
+        // A late generator affects every number except how many requests were due.
+        let known = what == Metric::Offered || self.standing.counts();
+        let vacuous = window.counts.offered == 0 && what.is_of_requests() && what != Metric::Offered;
+        if vacuous || !known {
+            return None;
+        }
+        let value = self.analysis.number(function, what, window, faults_in(when))?;
+        Some(match metric.unit() {
+            Unit::Time => value / 1e9,
+            _ => value,
+        })
+    }
+}
+
+/// The faults whose times count: one by name, all (empty), or none.
+fn faults_in(when: &When) -> Option<&str> {
+    match when {
+        When::During(name) | When::After(name) => Some(name.as_deref().unwrap_or_default()),
+        When::Measure | When::Always => Some(""),
+        When::Before | When::Steady => None,
+    }
+}
+
+fn share_or_count(function: Function, count: u64, offered: u64) -> Option<f64> {
+    match function {
+        Function::Rate => (offered > 0).then(|| count as f64 / offered as f64),
+        _ => Some(count as f64),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,355 @@
+//! Tests that every metric of expectations has the value that its name promises, or no data.
+
+use tally_history::{
+    Effect, Environment, Fate, FaultRecord, Operation, PodState, RunStart, RunWriter, Sample, TrialReader,
+    WorkloadFact, WorkloadLine,
+};
+use tally_model::{Outcome, RequestId};
+
+use super::*;
+
+const MILLI: u64 = 1_000_000;
+
+/// Two kills, and whatever is expected.
+const FILE: &str = r#"
+version = 1
+name = "known"
+phases = { warmup = "1s", measure = "20s", drain = "40s" }
+
+[platform]
+protocol = "none"
+
+[[load]]
+name = "a"
+pattern = "constant"
+rate = "50/s"
+expr = { kind = "flat" }
+
+[[fault]]
+name = "first"
+kind = "kill"
+role = "worker"
+at = "2s"
+for = "1s"
+
+[[fault]]
+name = "second"
+kind = "kill"
+role = "worker"
+at = "10s"
+for = "1s"
+"#;
+
+fn experiment(that: &str, when: &str) -> Experiment {
+    let text = format!("{FILE}\n[[expect]]\nthat = \"{that}\"\nwhen = \"{when}\"\n");
+    tally_config::parse(&text).unwrap()
+}
+
+fn kill(name: &str, at: u64, detected: u64) -> FaultRecord {
+    let effect = |at: u64| {
+        Some(Effect {
+            at: at * MILLI,
+            evidence: "seen".into(),
+        })
+    };
+    FaultRecord {
+        name: name.into(),
+        kind: "kill".into(),
+        role: "worker".into(),
+        target: "add-0/worker".into(),
+        planned: at * MILLI,
+        duration: 1_000 * MILLI,
+        requested: Some(at * MILLI),
+        effective: effect(at),
+        symptom: None,
+        detected: effect(at + detected),
+        recovered: effect(at + 2 * detected),
+        healed: effect(at + 1_000),
+        problem: None,
+    }
+}
+
+fn begun(root: &std::path::Path) -> RunWriter {
+    let start = RunStart {
+        seed: 1,
+        plan: "1",
+        target: "local",
+        command: &[],
+        experiment: b"",
+    };
+    RunWriter::create(root, "known", start, &1, &1, Environment::observe("debug")).unwrap()
+}
+
+/// A trial in which nothing was due.
+fn empty(root: &std::path::Path) -> TrialReader {
+    let trial = begun(root).trial(1).unwrap();
+    let reader = TrialReader::at(trial.directory());
+    trial.finish().unwrap();
+    reader
+}
+
+/// 1,000 requests in the measure phase with latencies of 1 to 1,000 ms, and one set from its second second on. Memory grows from 10
+/// to 30 bytes during the second fault, unless it cannot be measured, and so does the number of tasks that wait.
+fn trial(root: &std::path::Path, looks: bool) -> TrialReader {
+    let mut trial = begun(root).trial(1).unwrap();
+    for n in 0..1_000 {
+        let due = 1_000 * MILLI + n * 20 * MILLI;
+        let operation = Operation {
+            sent: Some(due),
+            first_byte: Some(due),
+            done: Some(due + (n + 1) * MILLI),
+            fate: Fate::Ok,
+            status: 202,
+            accepted: true,
+            id: Some(RequestId(u128::from(n) + 1)),
+            outcome: Some(Outcome::Value("2".into())),
+            attempts: 1,
+            ..Operation::planned(n, 0, "1+1", due)
+        };
+        trial.operation(operation).unwrap();
+    }
+    for (at, bytes) in [(2_000, 10), (11_200, 20), (11_400, 30), (15_000, 10)] {
+        let sample = Sample {
+            at: at * MILLI,
+            rss: if looks { [bytes, 1, 99] } else { [0, 0, 99] },
+            visible: [0, bytes, 0, 0],
+            ready: [1, 0, 0, 0],
+            ..Sample::default()
+        };
+        trial.sample(&sample).unwrap();
+    }
+    for fault in [kill("first", 3_000, 500), kill("second", 11_000, 200)] {
+        trial.fault(&fault).unwrap();
+    }
+    let reader = TrialReader::at(trial.directory());
+    trial.finish().unwrap();
+    reader
+}
+
+fn judged(reader: &TrialReader, that: &str, when: &str, so_far: bool) -> Judged {
+    judged_with(reader, that, when, so_far, &TrialValidity::default())
+}
+
+fn judged_with(
+    reader: &TrialReader,
+    that: &str,
+    when: &str,
+    so_far: bool,
+    standing: &TrialValidity,
+) -> Judged {
+    let experiment = experiment(that, when);
+    let plan = Plan::expand(&experiment);
+    let analysis = Analysis::read(reader, 1).unwrap();
+    let summary = analysis.summary(measure(&plan));
+    let check = tally_checkers::check_trial(reader, &tally_checkers::Options::default()).unwrap();
+    let facts = Facts {
+        analysis: &analysis,
+        summary: &summary,
+        check: Some(&check),
+        so_far,
+        standing,
+    };
+    facts.judge(&experiment, &plan).remove(0)
+}
+
+#[test]
+fn latency_that_tally_may_have_caused_fails_no_service() {
+    let root = tempfile::tempdir().unwrap();
+    let reader = trial(root.path(), true);
+    let analysis = Analysis::read(&reader, 1).unwrap();
+    for (that, held) in [
+        ("p90(latency) < 1ms", None),
+        ("p90(latency) < 10s", Some(true)),
+        ("p90(latency) < 1ms && success_rate < 50%", Some(false)),
+    ] {
+        let experiment = experiment(that, "measure");
+        let plan = Plan::expand(&experiment);
+        let facts = Facts {
+            analysis: &analysis,
+            summary: &analysis.summary(measure(&plan)),
+            check: None,
+            so_far: false,
+            standing: &TrialValidity::default(),
+        };
+        let mut judged = facts.judge(&experiment, &plan);
+        facts.excuse_latency(&experiment, &plan, &mut judged);
+        assert_eq!(judged[0].held, held, "{that}");
+    }
+}
+
+/// An invalid trial has no data that depends on sending times, but all data about its answers.
+#[test]
+fn a_void_trial_shows_what_became_of_answers_alone() {
+    let root = tempfile::tempdir().unwrap();
+    let reader = trial(root.path(), true);
+    let late = TrialValidity::with([InvalidReason::GeneratorLate]);
+    for (that, counting, void) in [
+        ("p90(latency) < 1ms", Some(false), None),
+        ("p90(latency) < 10s", Some(true), None),
+        ("success_rate == 1", Some(true), None),
+        ("time_to_recover < 1ms", Some(false), None),
+        ("p95(dag_wait / critical_path) < 9", None, None),
+        ("wrong == 0", Some(true), Some(true)),
+        ("wrong > 0", Some(false), Some(false)),
+        ("wrong > 0 && p90(latency) < 10s", Some(false), Some(false)),
+        ("offered == 1000", Some(true), Some(true)),
+    ] {
+        assert_eq!(judged(&reader, that, "measure", false).held, counting, "{that}");
+        let judged = judged_with(&reader, that, "measure", false, &late);
+        assert_eq!(judged.held, void, "{that}: {}", judged.shown);
+        if void.is_none() {
+            assert_eq!(judged.shown, "cannot tell: the generator was late");
+        }
+    }
+}
+
+/// Without requests there is no data: `lost == 0` does not hold.
+#[test]
+fn an_expectation_over_nothing_does_not_hold() {
+    let root = tempfile::tempdir().unwrap();
+    let reader = empty(root.path());
+    for that in [
+        "lost == 0 && wrong == 0",
+        "refused == 0",
+        "success_rate == 1",
+        "p99(latency) < 1s",
+    ] {
+        let judged = judged(&reader, that, "measure", false);
+        assert_eq!(
+            (judged.held, judged.shown.as_str()),
+            (None, "no request was due"),
+            "{that}"
+        );
+    }
+    assert_eq!(judged(&reader, "offered == 0", "measure", false).held, Some(true));
+}
+
+/// Percentiles between the stored ones, functions of faults and memory, and windows have the right values.
+#[test]
+fn an_expectation_is_judged_on_what_it_names() {
+    let root = tempfile::tempdir().unwrap();
+    let reader = trial(root.path(), true);
+    for (that, when, held) in [
+        (
+            "p98(latency) >= 979ms && p98(latency) <= 981ms",
+            "measure",
+            Some(true),
+        ),
+        (
+            "p99.5(latency) >= 994ms && p99.5(latency) <= 996ms",
+            "measure",
+            Some(true),
+        ),
+        ("p80(latency) < 799ms", "measure", Some(false)),
+        ("p98(send_lag) <= 1us", "measure", Some(true)),
+        ("time_to_detect < 300ms", "during:second", Some(true)),
+        ("time_to_detect < 300ms", "during:first", Some(false)),
+        ("time_to_recover < 600ms", "after:second", Some(true)),
+        ("time_to_detect < 300ms", "measure", Some(false)),
+        ("min(time_to_detect) < 300ms", "measure", Some(true)),
+        ("max(rss) == 30B", "measure", Some(true)),
+        ("max(rss) == 30B", "during:second", Some(true)),
+        ("max(rss) == 10B", "during:first", None),
+        ("min(rss) == 10B && median(rss) == 10B", "measure", Some(true)),
+        ("avg(rss) == 25B", "during:second", Some(true)),
+        ("max(queue_depth) == 30", "measure", Some(true)),
+        ("min(queue_depth) == 20", "during:second", Some(true)),
+        ("max(queue_depth) < 9", "during:first", None),
+        (
+            "set_seconds == 19 && rate(set_seconds) < 2%",
+            "measure",
+            Some(true),
+        ),
+        ("pod_seconds > 1", "measure", None),
+        ("scale_flaps == 0", "measure", None),
+        ("scale_up_delay < 1s", "measure", None),
+    ] {
+        let judged = judged(&reader, that, when, false);
+        assert_eq!(judged.held, held, "{that} ({when}): {}", judged.shown);
+    }
+}
+
+/// If memory cannot be measured there is no data: 0 bytes would satisfy every limit.
+#[test]
+fn memory_that_nobody_saw_is_no_data() {
+    let root = tempfile::tempdir().unwrap();
+    let reader = trial(root.path(), false);
+    let judged = judged(&reader, "max(rss) < 256MiB", "measure", false);
+    assert_eq!((judged.held, judged.shown.as_str()), (None, "max(rss) = no data"));
+}
+
+/// While a trial runs, lost requests and the platform's observations have no data; the rest is as at its end.
+#[test]
+fn what_only_the_end_tells_has_no_data_before() {
+    let root = tempfile::tempdir().unwrap();
+    let reader = trial(root.path(), true);
+    for that in [
+        "lost == 0",
+        "timeout == 0",
+        "unexpected == 0",
+        "view_changes == 0",
+    ] {
+        assert_eq!(judged(&reader, that, "measure", true).held, None, "{that}");
+    }
+    assert_eq!(
+        judged(&reader, "view_changes == 0", "measure", false).held,
+        Some(true)
+    );
+    assert_eq!(
+        judged(&reader, "success_rate == 1", "measure", true).held,
+        Some(true)
+    );
+}
+
+/// For a workload on Kubernetes, the scaling metrics come from its pods: one becomes three, then two. The scale-up comes 4 s
+/// after the load rose, and a new pod is ready 2 s later.
+#[test]
+fn the_pods_of_a_workload_are_judged() {
+    let root = tempfile::tempdir().unwrap();
+    let mut trial = begun(root.path()).trial(1).unwrap();
+    for second in 0..20_u64 {
+        for n in 0..if second < 4 { 10 } else { 40 } {
+            let due = second * 1_000 * MILLI + n * MILLI;
+            let operation = Operation {
+                sent: Some(due),
+                done: Some(due + MILLI),
+                fate: Fate::Ok,
+                accepted: true,
+                outcome: Some(Outcome::Value("2".into())),
+                attempts: 1,
+                ..Operation::planned(second * 100 + n, 0, "1+1", due)
+            };
+            trial.operation(operation).unwrap();
+        }
+    }
+    let mut lines = tally_history::write_workload(trial.directory()).unwrap();
+    let size = |wanted, there, ready| WorkloadFact::Size { wanted, there, ready };
+    let new = WorkloadFact::Pod(PodState {
+        uid: "new".into(),
+        ready: true,
+        ..PodState::default()
+    });
+    for (second, fact) in [
+        (0, size(1, 1, 1)),
+        (8, size(3, 3, 1)),
+        (10, new),
+        (16, size(2, 2, 2)),
+    ] {
+        let at = second * 1_000 * MILLI.cast_signed();
+        lines.line(&WorkloadLine { at, fact }).unwrap();
+    }
+    lines.finish().unwrap();
+    let reader = TrialReader::at(trial.directory());
+    trial.finish().unwrap();
+    // The measure phase is from 1 s to 21 s.
+    for (that, held) in [
+        ("scale_decision_delay == 4s", Some(true)),
+        ("scale_up_delay == 6s && scale_up_delay < 30s", Some(true)),
+        ("scale_flaps == 1", Some(true)),
+        ("pod_seconds == 41", Some(true)),
+        ("pod_seconds < 40", Some(false)),
+    ] {
+        let judged = judged(&reader, that, "measure", false);
+        assert_eq!(judged.held, held, "{that}: {}", judged.shown);
+    }
+}

@@ -1,0 +1,389 @@
+//! Computes the verdict of a trial from its expectations, the checker's findings, its faults and the load generator.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use hdrhistogram::Histogram;
+use tally_checkers::{CheckReport, Safety};
+use tally_clients::{is_valid, lag_bound, sent_beyond};
+use tally_config::{MAX_CLOSED, MAX_CLOSED_SERVICE};
+use tally_history::{FaultRecord, InvalidReason, TrialValidity};
+use tally_reports::AgentFacts;
+use tally_trial::LaneReport;
+
+use tally_output::Exit;
+
+/// Begins the measured value of an expectation whose data cannot be trusted.
+pub(super) const CANNOT_TELL: &str = "cannot tell";
+
+/// One expectation, judged.
+pub(super) struct Judged {
+    pub(super) that: String,
+    pub(super) when: String,
+    pub(super) held: Option<bool>,
+    pub(super) shown: String,
+}
+
+/// True if nothing is wrong but answers that the platform still owes. In a run that ended early, these are not lost.
+pub fn is_only_owed(check: &CheckReport) -> bool {
+    [&check.wrong, &check.duplicated, &check.conflicting]
+        .iter()
+        .all(|finding| finding.count == 0)
+        && !check.has_proven_violation()
+        && check.audit.flaws.is_empty()
+}
+
+/// What the verdict depends on besides the expectations.
+pub(super) struct Evidence<'a> {
+    pub(super) check: &'a CheckReport,
+    pub(super) faults: &'a [FaultRecord],
+    pub(super) planned_faults: usize,
+    pub(super) generator: &'a Generator,
+    /// Whether its times count.
+    pub(super) standing: &'a TrialValidity,
+    /// Agents whose record is not complete: who, and why.
+    pub(super) lost: &'a [String],
+    /// It was ended early, by the user or by an expectation.
+    pub(super) ended: bool,
+}
+
+/// The verdict of a trial, with warnings that give reasons and remedies. An invalid trial is never a failure of the
+/// platform, unless its answers prove one.
+pub(super) fn verdict(
+    judged: &[Judged],
+    evidence: &Evidence<'_>,
+    warnings: &mut Vec<(String, String)>,
+) -> Exit {
+    let mut exit = safety(evidence, warnings);
+    if judged.iter().any(|one| one.held == Some(false)) {
+        exit = exit.worse(Exit::Fail);
+    }
+    for one in judged.iter().filter(|one| one.held.is_none()) {
+        // The reason of a void trial, or of a checker that cannot tell, is reported once.
+        if evidence.standing.counts() && !one.shown.starts_with(CANNOT_TELL) {
+            let is_of_recovery = ["time_to_recover", "answer_gap"]
+                .iter()
+                .any(|name| one.shown.contains(&format!("{name}) = no data")));
+            let remedy = if is_of_recovery {
+                "no recovery from a fault was seen: look whether the service is still down, or let the load last longer"
+            } else {
+                "lengthen the phase, raise the rate, or drop the expectation"
+            };
+            warnings.push((
+                format!("`{}` ({}) has no data: {}", one.that, one.when, one.shown),
+                remedy.into(),
+            ));
+        }
+        exit = exit.worse(Exit::Inconclusive);
+    }
+    let doubts = warnings.len();
+    broken_badly(evidence, warnings);
+    void(evidence, warnings);
+    if warnings.len() > doubts || !evidence.standing.counts() {
+        exit = exit.worse(Exit::Inconclusive);
+    }
+    exit
+}
+
+/// The exit code that follows from checking the answers.
+fn safety(evidence: &Evidence<'_>, warnings: &mut Vec<(String, String)>) -> Exit {
+    let check = evidence.check;
+    warnings.extend(
+        check
+            .doubts()
+            .map(|doubt| (doubt.cause.clone(), doubt.remedy.clone())),
+    );
+    match check.safety {
+        Safety::Clean => Exit::Pass,
+        Safety::Incomplete if check.doubts().next().is_some() => Exit::Inconclusive,
+        Safety::Incomplete => {
+            warnings.push((
+                "the record has gaps, so the answers cannot all be vouched for".into(),
+                "look at check.json, and at the disk".into(),
+            ));
+            Exit::Inconclusive
+        }
+        Safety::Broken => {
+            if check.overdue.count > 0 {
+                warnings.push((
+                    format!("{} accepted request(s) were still worked on when the wait ended", check.overdue.count),
+                    "late beyond all waiting, not known to be lost: lower the rate or the bounds of scaling, or take a larger machine".into(),
+                ));
+            }
+            // A late generator can explain late answers, but not unexpected or vanished ones.
+            let beyond_doubt = check.unexpected.count + check.non_monotonic.count > 0;
+            let is_whole = !evidence
+                .standing
+                .flaws()
+                .contains(&InvalidReason::RecordIncomplete);
+            if evidence.standing.counts() || (beyond_doubt && is_whole) || check.has_proven_violation() {
+                Exit::Fail
+            } else {
+                Exit::Inconclusive
+            }
+        }
+        Safety::Unsafe if evidence.ended && is_only_owed(check) => {
+            warnings.push((
+                format!("{} accepted request(s) were not waited for", check.lost.count),
+                "let the run come to its end".into(),
+            ));
+            Exit::Inconclusive
+        }
+        Safety::Unsafe => Exit::Unsafe,
+    }
+}
+
+/// Adds warnings for faults that prove nothing.
+fn broken_badly(evidence: &Evidence<'_>, warnings: &mut Vec<(String, String)>) {
+    let missing = evidence.planned_faults.saturating_sub(evidence.faults.len());
+    if missing > 0 {
+        warnings.push((
+            format!("{missing} fault(s) were not begun"),
+            "let the run come to its end".into(),
+        ));
+    }
+    for fault in evidence.faults.iter().filter(|fault| !is_confirmed(fault)) {
+        let problem = fault.problem.as_deref().unwrap_or("a step was not confirmed");
+        warnings.push((
+            format!("fault `{}` is not confirmed: {problem}", fault.name),
+            "a run whose faults had no proven effect proves nothing; look at faults.jsonl".into(),
+        ));
+    }
+}
+
+/// Adds warnings that say why a trial does not count.
+fn void(evidence: &Evidence<'_>, warnings: &mut Vec<(String, String)>) {
+    for agent in evidence.lost {
+        warnings.push((
+            format!("{agent}; its record is not complete"),
+            "look at what ended it (its machine, `kubectl get events -A`), or take fewer agents".into(),
+        ));
+    }
+    let generator = evidence.generator;
+    for flaw in evidence.standing.flaws() {
+        let (text, remedy) = match flaw {
+            InvalidReason::GeneratorLate => (
+                format!(
+                    "the generator was late: {} request(s) sent more than {:.2} ms after they were due, or never; times of this trial say nothing",
+                    generator.beyond,
+                    generator.bound as f64 / 1e6
+                ),
+                "close other programs, lower the rate, or allow real-time scheduling; a slow service may need more `connections`",
+            ),
+            InvalidReason::NoMoreRequests => (
+                format!(
+                    "a closed load had no more requests before the measure phase ended: it has at most {MAX_CLOSED_SERVICE} on a service, {MAX_CLOSED} on the platform"
+                ),
+                "shorten the measure phase, give the users time to think, or write an open load of that rate",
+            ),
+            InvalidReason::SettingsChanged => (
+                "somebody changed the workload's autoscaler during the trial, so its times are of two settings".to_owned(),
+                "find out who did (`kubectl get hpa -o yaml --show-managed-fields`), and play it again",
+            ),
+            // Lost agents or gaps, both reported above.
+            InvalidReason::RecordIncomplete => continue,
+        };
+        warnings.push((text, remedy.into()));
+    }
+}
+
+/// Adds warnings for answers that were received late or could not be parsed.
+pub(super) fn warn_of_late_answers(dropped: u64, sent: &[LaneReport], warnings: &mut Vec<(String, String)>) {
+    let unanswered: u64 = sent.iter().map(|lane| lane.report.unanswered).sum();
+    if dropped > 0 {
+        warnings.push((
+            format!("{dropped} answer(s) did not fit in the gateway's stream and were asked for later, so their latencies are too long"),
+            "close other programs, or lower the rate: the harness did not keep up".into(),
+        ));
+    }
+    for lane in sent.iter().filter(|lane| lane.report.malformed > 0) {
+        let reason = lane
+            .report
+            .malformed_reason
+            .as_deref()
+            .unwrap_or("no reason was noted");
+        warnings.push((
+            format!(
+                "{} answer(s) or connection(s) were of no use: {reason}",
+                lane.report.malformed
+            ),
+            "their requests count as unanswered; look at [target], or at what the server sends".into(),
+        ));
+    }
+    warnings.extend(LaneReport::warnings(sent));
+    if unanswered > 0 {
+        warnings.push((
+            format!("{unanswered} time(s) a user of a closed load gave up waiting for an answer and went on"),
+            "look for slow answers, or lengthen the drain phase, which is how long a user waits".into(),
+        ));
+    }
+}
+
+/// Whether a closed load used up its planned requests before its time was over.
+pub(super) fn ran_dry(reports: &[LaneReport]) -> bool {
+    reports
+        .iter()
+        .any(|sent| !sent.open && sent.report.dropped == 0 && sent.report.sent > 0)
+}
+
+/// Whether a fault took effect, was detected or recovered from, and has ended.
+fn is_confirmed(fault: &FaultRecord) -> bool {
+    fault.problem.is_none() && fault.effective.is_some() && fault.healed.is_some()
+}
+
+/// How well the generator kept its schedule.
+#[derive(Clone, Debug)]
+pub(super) struct Generator {
+    /// p50, p99, p99.9 and maximum in nanoseconds.
+    pub(super) lag: [u64; 4],
+    pub(super) bound: u64,
+    /// Requests that were sent later than that, or never.
+    pub(super) beyond: u64,
+    pub(super) valid: bool,
+    pub(super) realtime: bool,
+    /// Requests that a second thread sent because the first was late.
+    pub(super) relieved: u64,
+    pub(super) cpu_seconds: f64,
+    /// One entry for each agent that reported its lag.
+    pub(super) agents: Vec<AgentFacts>,
+}
+
+impl Generator {
+    /// From the reports of all lanes; lags are compared with `latency_p99`. If the trial `ended` early, unsent requests do
+    /// not count against the generator.
+    pub(super) fn of(reports: &[LaneReport], latency_p99: u64, ended: bool) -> Self {
+        let lag = added(reports);
+        let at = |quantile: f64| lag.value_at_quantile(quantile);
+        // Latency that may be Tally's own doing must not excuse its lag.
+        let crowded = reports.iter().any(|lane| lane.open && lane.report.is_crowded());
+        let latency_p99 = Duration::from_nanos(if crowded { 0 } else { latency_p99 });
+        let bound = lag_bound(latency_p99);
+        // A closed load has more planned requests than it can send; the unsent ones were not due.
+        let dropped: u64 = reports
+            .iter()
+            .filter(|sent| sent.open && !ended)
+            .map(|sent| sent.report.dropped)
+            .sum();
+        Self {
+            lag: [at(0.5), at(0.99), at(0.999), at(1.0)],
+            bound: bound.as_nanos() as u64,
+            beyond: sent_beyond(&lag, bound) + dropped,
+            valid: dropped == 0 && is_valid(&lag, latency_p99),
+            realtime: !reports.is_empty() && reports.iter().all(|sent| sent.report.realtime),
+            relieved: reports.iter().map(|sent| sent.report.relieved).sum(),
+            cpu_seconds: reports.iter().map(|sent| sent.report.cpu_seconds).sum(),
+            agents: agents(reports),
+        }
+    }
+}
+
+/// The lags of every agent, in their order.
+fn agents(reports: &[LaneReport]) -> Vec<AgentFacts> {
+    let numbers: BTreeSet<u32> = reports.iter().filter_map(|sent| sent.agent).collect();
+    let facts = |agent: u32| {
+        let own = || reports.iter().filter(move |sent| sent.agent == Some(agent));
+        let lag = added(own());
+        AgentFacts {
+            agent,
+            sent: own().map(|sent| sent.report.sent).sum(),
+            lag_p50: lag.value_at_quantile(0.5),
+            lag_p99: lag.value_at_quantile(0.99),
+            lag_p999: lag.value_at_quantile(0.999),
+            lag_max: lag.value_at_quantile(1.0),
+        }
+    };
+    numbers.into_iter().map(facts).collect()
+}
+
+/// The lags of all lanes.
+fn added<'a>(reports: impl IntoIterator<Item = &'a LaneReport>) -> Histogram<u64> {
+    let mut all = tally_clients::nanos_histogram();
+    for LaneReport { report, .. } in reports {
+        // The histograms have equal bounds, so adding cannot fail.
+        let _ = all.add(&report.lag);
+    }
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lane(open: bool, sent: u64, dropped: u64) -> LaneReport {
+        let mut report = tally_clients::Report::default();
+        (report.sent, report.dropped) = (sent, dropped);
+        LaneReport {
+            agent: None,
+            open,
+            report,
+        }
+    }
+
+    /// A closed load that was ended by its time limit still has requests left.
+    #[test]
+    fn a_closed_load_without_requests_is_told_from_one_whose_time_is_over() {
+        assert!(!ran_dry(&[lane(true, 9, 0), lane(false, 7, 2)]));
+        assert!(ran_dry(&[lane(true, 9, 0), lane(false, 7, 2), lane(false, 9, 0)]));
+    }
+
+    fn found(safety: Safety, of: impl FnOnce(&mut CheckReport)) -> CheckReport {
+        let none = tally_checkers::Finding::default();
+        let mut check: CheckReport = serde_json::from_value(serde_json::json!({
+            "schema_version": 1, "safety": "clean", "requests": 9, "accepted": 9, "answered": 9, "refused": 0, "unknown": 0,
+            "reads": 0, "lost": none, "duplicated": none, "wrong": none, "conflicting": none, "unexpected": none,
+            "non_monotonic": none, "failed": none, "recovered": none,
+            "audit": tally_checkers::Audit::default(), "gaps": tally_checkers::Gaps::default(),
+        }))
+        .unwrap();
+        check.safety = safety;
+        of(&mut check);
+        check
+    }
+
+    /// An invalid trial decides nothing about time, but proven errors in its answers count.
+    #[test]
+    fn a_void_trial_decides_nothing_about_time() {
+        let clean = found(Safety::Clean, |_| {});
+        let unsafe_ = found(Safety::Unsafe, |check| check.wrong.count = 1);
+        let overdue = found(Safety::Broken, |check| check.overdue.count = 1);
+        let vanished = found(Safety::Broken, |check| check.non_monotonic.count = 1);
+        let generator = Generator::of(&[lane(true, 9, 1)], 0, false);
+        assert!(!generator.valid);
+        let late = [InvalidReason::GeneratorLate].as_slice();
+        for (check, flaws, exit) in [
+            (&clean, [].as_slice(), Exit::Pass),
+            (&clean, late, Exit::Inconclusive),
+            (&clean, &[InvalidReason::NoMoreRequests], Exit::Inconclusive),
+            (&unsafe_, late, Exit::Unsafe),
+            (&overdue, &[], Exit::Fail),
+            (&overdue, late, Exit::Inconclusive),
+            (&vanished, late, Exit::Fail),
+            (&vanished, &[InvalidReason::RecordIncomplete], Exit::Inconclusive),
+        ] {
+            let standing = TrialValidity::with(flaws.iter().copied());
+            let evidence = Evidence {
+                check,
+                faults: &[],
+                planned_faults: 0,
+                generator: &generator,
+                standing: &standing,
+                lost: &[],
+                ended: false,
+            };
+            assert_eq!(
+                verdict(&[], &evidence, &mut Vec::new()),
+                exit,
+                "{:?} {flaws:?}",
+                check.safety
+            );
+        }
+    }
+
+    /// Requests that were not sent because the trial was stopped do not count against the generator.
+    #[test]
+    fn a_generator_that_was_stopped_is_not_late() {
+        let lanes = [lane(true, 9, 5)];
+        assert!(!Generator::of(&lanes, 0, false).valid);
+        assert!(Generator::of(&lanes, 0, true).valid);
+    }
+}

@@ -1,0 +1,99 @@
+//! Writes `repro.sh`, which plays the stored experiment again with the same flags, from any folder.
+
+use std::path::Path;
+
+use tally_agents::Agents;
+use tally_config::{Experiment, Service};
+use tally_platform_target::Target;
+use tally_simulated::Costs;
+
+use super::outcome::shell_line;
+use super::settings::Settings;
+
+/// Changed values of a file as `--set` flags; seed and trials have flags of their own.
+pub fn sets<'a>(pairs: impl IntoIterator<Item = &'a (String, String)>) -> Vec<String> {
+    let pairs = pairs.into_iter();
+    pairs
+        .filter(|(key, _)| key != "seed" && key != "trials")
+        .flat_map(|(key, value)| ["--set".to_owned(), format!("{key}={value}")])
+        .collect()
+}
+
+/// The script of run `id`.
+pub(super) fn script(id: &str, plan: &str, experiment: &Experiment, settings: &Settings) -> String {
+    let target = settings.target.name();
+    let mut flags = settings.changes.clone();
+    // In virtual time, a flag of `sim` may have set the start delay, which `run` does not have.
+    let start = settings.costs.pod_start;
+    if experiment.platform.scaling.start_delay.is_none() && start != Costs::default().pod_start {
+        let delay = format!("platform.start-delay={}ms", start.as_millis());
+        flags.extend(["--set".to_owned(), delay]);
+    }
+    flags.extend(["--target".to_owned(), target.to_owned()]);
+    flags.extend(["--seed".to_owned(), experiment.seed.to_string()]);
+    flags.extend(["--trials".to_owned(), experiment.trials.max(1).to_string()]);
+    flags.extend(experiment.compare.is_some().then(|| "--no-compare".to_owned()));
+    flags.extend(
+        experiment
+            .service
+            .iter()
+            .flat_map(|service| sets(&places(service))),
+    );
+    if settings.target != Target::Sim {
+        flags.extend(settings.agents.into_iter().flat_map(Agents::flags));
+    }
+    // Masked before they are quoted, because a placeholder has spaces.
+    let flags: Vec<String> = flags
+        .iter()
+        .map(|flag| tally_secrets::mask(flag).into_owned())
+        .collect();
+    format!(
+        "#!/bin/sh\n\
+         # Plays {id} again: seed {}, plan {plan}, target {target}.\n\
+         # It takes the experiment that is stored beside it, records beside this run, and adds the flags it is given.\n\
+         run=$(CDPATH='' cd -- \"$(dirname -- \"$0\")\" && pwd -P) || exit\n\
+         tally={}\n\
+         [ -x \"$tally\" ] || tally=tally\n\
+         TALLY_RUNS_DIR=${{TALLY_RUNS_DIR:-${{run%/*/*}}}} exec \"$tally\" run \"$run/experiment.toml\" {} \"$@\"\n",
+        experiment.seed,
+        shell_line(&[program()]),
+        shell_line(&flags)
+    )
+}
+
+/// The programs' working directories and the certificate paths, which the file gives relative to its own folder.
+fn places(service: &Service) -> Vec<(String, String)> {
+    let here = std::env::current_dir().unwrap_or_default().join(&service.folder);
+    let programs = service.programs.iter().map(|program| {
+        let key = match program.name.as_str() {
+            "service" => "target.folder".to_owned(),
+            name => format!("program.{name}.folder"),
+        };
+        let folder = program.folder.as_ref();
+        (key, folder.map_or_else(|| here.clone(), |own| here.join(own)))
+    });
+    let identity = service.connection.identity.as_ref();
+    let files = [
+        ("ca", service.connection.authorities.as_ref()),
+        ("cert", identity.map(|(certificate, _)| certificate)),
+        ("key", identity.map(|(_, key)| key)),
+    ];
+    let files = files.into_iter().filter_map(|(key, file)| Some((key, file?)));
+    let files = files.map(|(key, file)| (format!("target.{key}"), here.join(file)));
+    let all = programs.chain(files);
+    all.map(|(key, place)| (key, place.display().to_string()))
+        .collect()
+}
+
+/// The command that runs the script of a run.
+pub(super) fn command(directory: &Path) -> String {
+    let script = directory.join("repro.sh").display().to_string();
+    shell_line(&["sh".to_owned(), script])
+}
+
+/// The path of this program, if it is `tally`; benchmarks play experiments too.
+fn program() -> String {
+    let own = std::env::current_exe().ok();
+    let own = own.filter(|path| path.file_name().is_some_and(|name| name == "tally"));
+    own.map_or_else(|| "tally".to_owned(), |path| path.display().to_string())
+}

@@ -1,0 +1,60 @@
+//! The platform in virtual time as a system under test.
+
+use tally_platform_target::order;
+use tally_simulated::Costs;
+use tally_trial::{Ended, Stage, System, Trial, TrialError, TrialResult};
+
+use super::interrupt::Interrupt;
+use super::watch::Watch;
+use crate::simulate;
+
+/// Tally's own platform in virtual time.
+pub(super) struct Simulated<'a> {
+    pub(super) costs: Costs,
+    pub(super) interrupt: Interrupt,
+    pub(super) watch: &'a Watch<'a>,
+}
+
+impl System for Simulated<'_> {
+    fn play(&self, trial: &Trial<'_>, stage: &dyn Stage) -> Ended {
+        Ended {
+            played: self.played(trial, stage),
+            left: Ok(()),
+        }
+    }
+}
+
+impl Simulated<'_> {
+    fn played(&self, trial: &Trial<'_>, stage: &dyn Stage) -> Result<TrialResult, TrialError> {
+        let writer = trial.record()?;
+        let platform = &trial.experiment.platform;
+        let faults = trial.plan.faults.iter();
+        let setup = simulate::Setup {
+            number: trial.number,
+            plan: trial.plan,
+            platform,
+            faults: faults.map(|fault| order(platform, fault)).collect(),
+            shadows: &[],
+            tag: trial.tag(),
+            interrupted: &|| self.interrupt.is_set(),
+            watch: self.watch,
+            costs: self.costs,
+            trace: None,
+        };
+        let mut played = Err(TrialError::Panicked("the simulation"));
+        let mut writer = Some(writer);
+        let mut setup = Some(setup);
+        stage.progress(&mut |progress| {
+            if let (Some(setup), Some(writer)) = (setup.take(), writer.take()) {
+                played = simulate::play(setup, writer, progress);
+            }
+        });
+        let (faults, facts) = played?;
+        stage.step(&facts.line());
+        Ok(TrialResult {
+            faults,
+            ran_dry: facts.ran_dry,
+            ..TrialResult::default()
+        })
+    }
+}

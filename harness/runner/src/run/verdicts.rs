@@ -1,0 +1,329 @@
+//! A property test of the verdict, from the bytes of responses to the exit code, without sockets or clocks.
+//!
+//! Each case is a small experiment and a simulated store whose true behaviour is known. A correct store is never unsafe, and fails
+//! only an expectation that it really missed. A store with an observable violation never passes.
+
+mod store;
+
+use proptest::prelude::*;
+use proptest::sample::select;
+use tally_config::{Plan, Url};
+use tally_history::{Contract, Effect, Environment, FaultRecord, InitialState, RunStart, RunWriter};
+use tally_output::Exit;
+use tally_service::{BoundLoads, Reader, Recorder, RequestPosition, complete, contracts};
+use tally_trial::TrialResult;
+
+use self::store::{Behaviour, Defect, Encoding, Obstacle, Store, Truth};
+use super::assess::assess;
+use super::conclusion::Judgement;
+
+/// An experiment that writes unique items and reads them back, or one that reads and writes a key.
+#[derive(Clone, Debug)]
+struct Design {
+    is_register: bool,
+    check: Option<&'static str>,
+    read_back: &'static str,
+    counts: bool,
+    read_your_writes: bool,
+    attempts: u16,
+    has_fault: bool,
+    /// The expected success rate in percent, if there is one.
+    success: Option<u32>,
+}
+
+impl Design {
+    fn text(&self) -> String {
+        let mut text = format!(
+            "version = 1\nname = 'case'\nphases = {{ warmup = '0s', measure = '2s', drain = '3s' }}\n\
+             [target]\ncommand = ['store', '{{{{ port }}}}']\nattempts = {}\n\
+             [[load]]\nname = 'write'\npattern = 'constant'\nrate = '15/s'\nbody = '{{{{ n }}}}'\n",
+            self.attempts
+        );
+        if self.is_register {
+            text += "request = 'PUT /key'\nwrites = { key = 'key', value = '{{ n }}' }\n\
+                     [[load]]\nname = 'read'\npattern = 'constant'\nrate = '23/s'\nrequest = 'GET /key'\n\
+                     reads = { key = 'key', value = \"json('$.value')\" }\n\
+                     [[expect]]\nthat = 'wrong == 0 && conflicting == 0'\n";
+        } else {
+            text += &format!(
+                "request = 'PUT /items/{{{{ n }}}}'\n[[check]]\nname = 'kept'\nwhen = 'after'\n\
+                 request = 'GET /items/{{{{ n }}}}'\nthat = \"{}\"\nread_your_writes = {}\n",
+                self.read_back, self.read_your_writes
+            );
+            if self.counts {
+                text += "count = \"json('$.copies')\"\n";
+            }
+            text += "[[expect]]\nthat = 'lost == 0 && wrong == 0'\n";
+        }
+        if let Some(check) = self.check {
+            text += &format!("[[check]]\nname = 'fine'\nload = 'write'\nthat = \"{check}\"\n");
+        }
+        if self.has_fault {
+            text += "[[fault]]\nname = 'crash'\nkind = 'kill'\nat = '1s'\nfor = '300ms'\n";
+        }
+        if let Some(percent) = self.success {
+            text += &format!("[[expect]]\nthat = 'success_rate >= {percent}%'\n");
+        }
+        text
+    }
+}
+
+fn designs() -> impl Strategy<Value = Design> {
+    let checks = vec![
+        "duration < 1s",
+        "status == 201",
+        "status == 201 || status == 429",
+        "status != 500",
+        "!json('$.error')",
+    ];
+    let read_backs = vec![
+        "status == 200 && json('$.value') == n",
+        "json('$.value') == n",
+        "status == 200",
+        "duration < 1s",
+    ];
+    let flags = (any::<[bool; 3]>(), prop::bool::weighted(0.2));
+    let success = prop::option::of(select(vec![50, 80, 100]));
+    (
+        flags,
+        prop::option::of(select(checks)),
+        select(read_backs),
+        select(vec![1, 3]),
+        success,
+    )
+        .prop_map(
+            |(([is_register, counts, has_fault], read_your_writes), check, read_back, attempts, success)| {
+                Design {
+                    is_register,
+                    check,
+                    read_back,
+                    counts,
+                    read_your_writes,
+                    attempts,
+                    has_fault,
+                    success,
+                }
+            },
+        )
+}
+
+fn behaviours() -> impl Strategy<Value = Behaviour> {
+    use Defect::{Corrupts, Duplicates, Loses, StaleReads};
+    let defect = prop::option::of(select(vec![Loses, Duplicates, Corrupts, StaleReads]));
+    let statuses = vec![301, 302, 307, 400, 401, 408, 409, 429, 500, 502, 503];
+    let encoding = select(vec![
+        Encoding::Plain,
+        Encoding::Plain,
+        Encoding::Gzip,
+        Encoding::Unknown,
+    ]);
+    let obstacles = vec![
+        Obstacle::Busy,
+        Obstacle::Redirect,
+        Obstacle::Page,
+        Obstacle::Silence,
+    ];
+    let obstacle = prop::option::weighted(0.3, select(obstacles));
+    let shares = (select(vec![0.0, 0.0, 0.2, 1.0]), select(vec![0.0, 0.2]));
+    (
+        any::<u64>(),
+        defect,
+        any::<[bool; 2]>(),
+        shares,
+        select(statuses),
+        encoding,
+        obstacle,
+    )
+        .prop_map(
+            |(seed, defect, [is_eventual, has_old_data], (errors, drops), status, encoding, obstacle)| {
+                Behaviour {
+                    seed,
+                    defect,
+                    is_eventual,
+                    has_old_data,
+                    errors,
+                    status,
+                    drops,
+                    encoding,
+                    obstacle,
+                }
+            },
+        )
+}
+
+fn crash(plan: &Plan) -> Vec<FaultRecord> {
+    let seen = |at| {
+        let evidence = "simulated".to_owned();
+        Some(Effect { at, evidence })
+    };
+    let faults = plan.faults.iter().map(|fault| FaultRecord {
+        effective: seen(fault.start),
+        healed: seen(fault.end),
+        ..FaultRecord::planned(
+            &fault.name,
+            "kill",
+            "service",
+            fault.start,
+            fault.end - fault.start,
+        )
+    });
+    faults.collect()
+}
+
+/// Runs the experiment against the store, through the same code as a real trial.
+fn run(design: &Design, behaviour: &Behaviour) -> (Judgement, Truth) {
+    let experiment = tally_config::parse(&design.text()).unwrap();
+    let (service, plan) = (experiment.service.as_ref().unwrap(), Plan::expand(&experiment));
+    let loads = BoundLoads::at(
+        &experiment,
+        service,
+        &plan,
+        &Url::parse("localhost").unwrap(),
+        "case",
+    )
+    .unwrap();
+    // A trial syncs its files several times.
+    let root = tempfile::tempdir_in("/dev/shm")
+        .or_else(|_| tempfile::tempdir())
+        .unwrap();
+    let start = RunStart {
+        seed: 1,
+        plan: "1",
+        target: "local",
+        command: &[],
+        experiment: b"",
+    };
+    static ENVIRONMENT: std::sync::LazyLock<Environment> =
+        std::sync::LazyLock::new(|| Environment::observe("debug"));
+    let run = RunWriter::create(root.path(), "case", start, &1, &1, ENVIRONMENT.clone()).unwrap();
+    let writer = run.trial(1).unwrap();
+    let directory = writer.directory().to_owned();
+    let contract = Contract {
+        loads: contracts(&experiment, service),
+        initial: if behaviour.has_old_data {
+            InitialState::Unknown
+        } else {
+            InitialState::Empty
+        },
+        clock_uncertainty: None,
+    };
+    writer.contract(&contract).unwrap();
+    let (recorder, faults) = (Recorder::new(writer), crash(&plan));
+    let down = faults
+        .first()
+        .map(|fault| fault.planned..fault.planned + fault.duration);
+    let store = Store::new(behaviour, design.attempts, down);
+    let position = |n: u64| RequestPosition {
+        load: plan.shots.get(n).unwrap().load as u16,
+        ordinal: 0,
+        n: n as u32,
+    };
+    let requests = (0..).zip(plan.shots.iter()).map(|(n, shot)| {
+        let mut bytes = Vec::new();
+        loads.write(position(n), &mut bytes);
+        (shot.due, bytes)
+    });
+    for exchange in store.serve(requests.collect()) {
+        let which = position(exchange.sent.n);
+        let (record, captured) = complete(&loads, which, &exchange);
+        recorder.request(which, record, captured);
+    }
+    let reader = Reader {
+        loads: &loads,
+        recorder: &recorder,
+        faults: &faults,
+        transport: &store,
+        is_ended: &|| false,
+    };
+    reader.read_all(plan.phases.drain, &|_, _| {}).unwrap();
+    for fault in &faults {
+        recorder.write(|writer| writer.fault(fault));
+    }
+    recorder.finish().unwrap();
+    let played = TrialResult {
+        faults,
+        ..TrialResult::default()
+    };
+    let judgement = assess(&experiment, &plan, 1, &directory, played, None, false).unwrap();
+    (judgement, store.truth())
+}
+
+/// Whether the experiment's checks can show what the store did wrong.
+fn is_observable(design: &Design, truth: &Truth) -> bool {
+    truth.lost > 0
+        || truth.stale_reads > 0
+        || (truth.duplicated > 0 && design.counts)
+        || (truth.corrupted > 0 && design.read_back.contains("$.value"))
+}
+
+fn holds(design: &Design, behaviour: &Behaviour) -> Result<Exit, TestCaseError> {
+    let (judgement, truth) = run(design, behaviour);
+    let (exit, check) = (judgement.exit, &judgement.check);
+    let context = format!("{exit:?} for {truth:?}: {:?}\n{check:?}", judgement.warnings);
+    let is_readable = behaviour.encoding != Encoding::Unknown
+        && (design.is_register || matches!(behaviour.obstacle, None | Some(Obstacle::Busy)));
+    if is_observable(design, &truth) {
+        prop_assert_ne!(exit, Exit::Pass, "{}", context);
+        prop_assert!(exit == Exit::Unsafe || !is_readable, "{}", context);
+    } else {
+        prop_assert_ne!(exit, Exit::Unsafe, "{}", context);
+    }
+    // An error status counts as a success only where the check names it.
+    let tolerated = design.check.is_some_and(|check| check.contains("429")) && behaviour.status == 429;
+    let is_redirect = behaviour.status < 400;
+    let successes = truth.successes + if tolerated || is_redirect { truth.errors } else { 0 };
+    let missed_rate = design
+        .success
+        .is_some_and(|percent| successes * 100 < percent * truth.requests);
+    // A redirect is no error status, so the checks apply to it.
+    let failed_check = is_redirect && truth.errors > 0 && design.check.is_some();
+    let was_late = design.read_your_writes && behaviour.is_eventual && !design.is_register;
+    if exit == Exit::Fail {
+        prop_assert!(missed_rate || failed_check || was_late, "{}", context);
+    }
+    if missed_rate || truth.acknowledged == 0 {
+        prop_assert_ne!(exit, Exit::Pass, "{}", context);
+    }
+    let is_flawless = behaviour.defect.is_none() && behaviour.errors < 1.0 && is_readable;
+    if is_flawless && !missed_rate && !failed_check && !was_late {
+        prop_assert_eq!(exit, Exit::Pass, "{}", context);
+    }
+    if is_readable {
+        prop_assert_eq!(check.lost.count, u64::from(truth.lost), "{}", context);
+    }
+    let violations = [&check.lost, &check.wrong, &check.duplicated, &check.conflicting];
+    for example in violations.into_iter().flat_map(|finding| &finding.examples) {
+        let is_shown =
+            |step: &tally_history::Step| step.sent.is_some() && !step.transcript.request.contains("{{");
+        prop_assert!(
+            example.evidence.len() >= 2 && example.evidence.iter().all(is_shown),
+            "{:?}",
+            example
+        );
+    }
+    Ok(exit)
+}
+
+#[test]
+fn the_verdict_follows_from_what_the_store_really_did() {
+    let config = ProptestConfig {
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    };
+    let config = ProptestConfig {
+        cases: config.cases.max(500),
+        ..config
+    };
+    let seen = std::cell::RefCell::new(Vec::new());
+    let mut runner = proptest::test_runner::TestRunner::new(config);
+    let result = runner.run(&(designs(), behaviours()), |(design, behaviour)| {
+        holds(&design, &behaviour).map(|exit| seen.borrow_mut().push(exit))
+    });
+    if let Err(error) = result {
+        panic!("{error}");
+    }
+    for exit in [Exit::Pass, Exit::Fail, Exit::Inconclusive, Exit::Unsafe] {
+        let count = seen.borrow().iter().filter(|seen| **seen == exit).count();
+        assert!(count >= 20, "only {count} cases ended as {exit:?}");
+    }
+}

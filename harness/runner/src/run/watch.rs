@@ -1,0 +1,289 @@
+//! Judges a trial while it runs: whether the platform is healthy enough for faults, and whether the trial has to be
+//! stopped.
+//!
+//! It judges the record so far as at the end. Requests count once they are finished. Faults are recorded when they end;
+//! until then, one that has begun counts as having an effect.
+
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::sync::{Mutex, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
+
+use tally_checkers::AuditLimit;
+use tally_clients::is_valid;
+use tally_config::{Expectation, Experiment, Plan, PlannedFault, When};
+use tally_history::{Analysis, FaultRecord, InvalidReason, Result, TrialReader, TrialValidity};
+
+use super::facts::{Facts, measure};
+use super::judge::Judged;
+
+/// Interval between two checks of whether the trial must be stopped.
+const PERIOD: Duration = Duration::from_secs(1);
+/// After each check there is a pause this many times as long, so that checks use at most a twentieth of one processor.
+const REST: u32 = 20;
+/// The state before the first fault is judged this long before the fault is due, so that the fault is not late.
+const AHEAD: Duration = Duration::from_millis(200);
+/// Interval for polling whether a wait was cancelled.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Why a trial was stopped.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Stop {
+    /// When, in nanoseconds since the trial began.
+    pub at: u64,
+    /// Which expectation of the experiment.
+    pub(super) index: usize,
+    that: String,
+    when: String,
+    /// The expectation's measured values at that moment.
+    pub(super) shown: String,
+    /// How long it had failed; none if it was about the platform's health before the first fault.
+    failed_for: Option<Duration>,
+}
+
+impl Stop {
+    /// True if no fault was injected because the platform was unhealthy.
+    pub(super) const fn is_before_faults(&self) -> bool {
+        self.failed_for.is_none()
+    }
+
+    /// Says when the trial was stopped, by which expectation, and by how much that was missed.
+    pub(super) fn sentence(&self) -> String {
+        let (that, when, shown) = (&self.that, &self.when, &self.shown);
+        let at = self.at as f64 / 1e9;
+        match self.failed_for {
+            None => format!(
+                "stopped at {at:.1} s, nothing was injected: `{that}` ({when}) does not hold before the first fault: {shown}"
+            ),
+            Some(long) => format!(
+                "stopped at {at:.1} s: `{that}` ({when}) did not hold for {:.1} s: {shown}",
+                long.as_secs_f64()
+            ),
+        }
+    }
+
+    /// What to do about it.
+    pub(super) const fn remedy(&self) -> &'static str {
+        if self.is_before_faults() {
+            "the platform was not well before it was broken: look at its logs, lower the rate, or lengthen the warm-up"
+        } else {
+            "to see the rest of the trial all the same, leave out `abort` or give it a longer `grace`"
+        }
+    }
+}
+
+/// Tracks since when an expectation has been failing.
+#[derive(Clone, Copy, Debug, Default)]
+struct Failing {
+    since: Option<u64>,
+}
+
+impl Failing {
+    /// Adds the result of a check at `now`. Returns how long the expectation has failed, if that is `grace` or more.
+    /// Missing data is no failure, and one success resets the time.
+    fn see(&mut self, held: Option<bool>, now: u64, grace: Duration) -> Option<Duration> {
+        if held != Some(false) {
+            self.since = None;
+            return None;
+        }
+        let since = *self.since.get_or_insert(now);
+        let long = Duration::from_nanos(now.saturating_sub(since));
+        (long >= grace).then_some(long)
+    }
+}
+
+/// Watches one trial.
+#[derive(Debug)]
+pub struct Watch<'a> {
+    experiment: &'a Experiment,
+    plan: &'a Plan,
+    directory: PathBuf,
+    failing: Mutex<Vec<Failing>>,
+    /// The records of faults that have ended.
+    ledgers: Mutex<Vec<FaultRecord>>,
+    stop: OnceLock<Stop>,
+}
+
+impl<'a> Watch<'a> {
+    /// Creates a watch for the trial that is recorded in `directory`.
+    pub fn new(experiment: &'a Experiment, plan: &'a Plan, directory: &Path) -> Self {
+        Self {
+            experiment,
+            plan,
+            directory: directory.to_owned(),
+            failing: Mutex::new(vec![Failing::default(); experiment.expectations.len()]),
+            ledgers: Mutex::default(),
+            stop: OnceLock::new(),
+        }
+    }
+
+    /// Why the trial was stopped, if it was.
+    pub fn stop(&self) -> Option<&Stop> {
+        self.stop.get()
+    }
+
+    /// Records that a fault has ended; repeated calls change nothing.
+    pub fn over(&self, ledger: &FaultRecord) {
+        let mut ledgers = self.ledgers.lock().unwrap_or_else(PoisonError::into_inner);
+        if ledgers.iter().all(|known| known.name != ledger.name) {
+            ledgers.push(ledger.clone());
+        }
+    }
+
+    /// Whether any expectation can stop the trial.
+    pub fn may_abort(&self) -> bool {
+        self.experiment.expectations.iter().any(|one| one.abort)
+    }
+
+    /// When the first fault is due, if the platform's health is checked before it; nanoseconds since the start of the
+    /// trial.
+    pub fn first_fault(&self) -> Option<u64> {
+        let expectations = &self.experiment.expectations;
+        let wanted = expectations.iter().any(is_before);
+        let first = self.plan.faults.iter().map(|fault| fault.start).min();
+        first.filter(|_| wanted)
+    }
+
+    /// Checks the expectations for the time before the first fault, and stops the trial if one fails.
+    ///
+    /// # Errors
+    /// If the record cannot be read.
+    pub fn before_faults(&self, now: u64) -> Result<()> {
+        let judged = self.judge(now, is_before)?;
+        if let Some((index, one)) = judged.into_iter().find(|(_, one)| one.held == Some(false)) {
+            self.stop_by(index, one, now, None);
+        }
+        Ok(())
+    }
+
+    /// Checks the expectations that can stop the trial.
+    ///
+    /// # Errors
+    /// If the record cannot be read.
+    pub fn look(&self, now: u64) -> Result<()> {
+        for (index, one) in self.judge(now, |one| one.abort)? {
+            let grace = self.experiment.expectations[index].grace;
+            let mut failing = self.failing.lock().unwrap_or_else(PoisonError::into_inner);
+            if let Some(long) = failing[index].see(one.held, now, grace) {
+                self.stop_by(index, one, now, Some(long));
+            }
+        }
+        Ok(())
+    }
+
+    /// The first reason counts.
+    fn stop_by(&self, index: usize, judged: Judged, at: u64, failed_for: Option<Duration>) {
+        let Judged {
+            that, when, shown, ..
+        } = judged;
+        self.stop.get_or_init(|| Stop {
+            at,
+            index,
+            that,
+            when,
+            shown,
+            failed_for,
+        });
+    }
+
+    /// Judges the chosen expectations on the record so far; returns them with their indices.
+    fn judge(&self, now: u64, chosen: fn(&Expectation) -> bool) -> Result<Vec<(usize, Judged)>> {
+        let expectations = self.experiment.expectations.iter().enumerate();
+        let chosen: Vec<_> = expectations.filter(|(_, one)| chosen(one)).collect();
+        let reader = TrialReader::at(&self.directory);
+        let analysis = Analysis::with_faults(&reader, 1, self.ledgers_at(now))?;
+        let mut metrics = chosen.iter().flat_map(|(_, one)| one.metrics());
+        let check = if metrics.any(|metric| metric.is_safety()) {
+            let options = tally_checkers::Options {
+                threads: 1,
+                audit: AuditLimit::Sample(0),
+                expected: self.plan.expected(),
+                ..tally_checkers::Options::default()
+            };
+            Some(tally_checkers::check_trial(&reader, &options)?)
+        } else {
+            None
+        };
+        let summary = analysis.summary(measure(self.plan));
+        // While the generator is late, latencies do not stop the trial.
+        let latency = summary.window("always").map_or(0, |window| window.latency.p99);
+        let late = !is_valid(&analysis.lags(), Duration::from_nanos(latency));
+        let facts = Facts {
+            analysis: &analysis,
+            summary: &summary,
+            check: check.as_ref(),
+            so_far: true,
+            standing: &TrialValidity::with(late.then_some(InvalidReason::GeneratorLate)),
+        };
+        let judge = |(index, one)| (index, facts.judge_one(one, self.plan));
+        Ok(chosen.into_iter().map(judge).collect())
+    }
+
+    /// The records of all faults that have begun; one without a record counts as having an effect since it was due.
+    fn ledgers_at(&self, now: u64) -> Vec<FaultRecord> {
+        let mut ledgers = self
+            .ledgers
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone();
+        let begun = self.plan.faults.iter().filter(|fault| fault.start <= now);
+        let going_on: Vec<_> = begun
+            .filter(|fault| ledgers.iter().all(|ledger| ledger.name != fault.name))
+            .map(felt_since_due)
+            .collect();
+        ledgers.extend(going_on);
+        ledgers
+    }
+
+    /// Waits until shortly before the first fault and checks the platform's health; `flush` writes the record to disk.
+    /// Returns at once if there is nothing to check, or when the trial has `ended`.
+    pub(super) fn wait_for_faults(&self, flush: &dyn Fn(), now: &dyn Fn() -> u64, ended: &dyn Fn() -> bool) {
+        let Some(first) = self.first_fault() else { return };
+        let due = first.saturating_sub(AHEAD.as_nanos() as u64);
+        while now() < due {
+            if ended() {
+                return;
+            }
+            std::thread::sleep(POLL_INTERVAL.min(Duration::from_nanos(due.saturating_sub(now()))));
+        }
+        flush();
+        report(self.before_faults(now()));
+    }
+
+    /// Repeats the checks until the other end of `load` is closed or the trial is stopped.
+    pub(super) fn run(&self, flush: &dyn Fn(), now: &dyn Fn() -> u64, load: &Receiver<()>) {
+        if !self.may_abort() {
+            return;
+        }
+        let mut pause = PERIOD;
+        while self.stop().is_none() && load.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
+            let began = Instant::now();
+            flush();
+            report(self.look(now()));
+            pause = PERIOD.max(began.elapsed() * REST);
+        }
+    }
+}
+
+fn is_before(expectation: &Expectation) -> bool {
+    expectation.when == When::Before
+}
+
+/// An unreadable record fails the trial at its end, when everything is read again.
+fn report(looked: Result<()>) {
+    if let Err(error) = looked {
+        tracing::warn!(%error, "the record so far could not be judged");
+    }
+}
+
+/// The record of a fault that has not ended.
+fn felt_since_due(fault: &PlannedFault) -> FaultRecord {
+    let (kind, role) = (fault.kind.name(), tally_config::role_name(fault.role));
+    FaultRecord {
+        requested: Some(fault.start),
+        ..FaultRecord::planned(&fault.name, kind, role, fault.start, u64::MAX - fault.start)
+    }
+}
+
+#[cfg(test)]
+mod tests;

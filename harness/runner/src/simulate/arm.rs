@@ -1,0 +1,301 @@
+//! Plays one policy on one plan in virtual time and keeps the results in memory, for comparisons of policies.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tally_base::nanos;
+use tally_checkers::reference::evaluate;
+use tally_config::Plan;
+use tally_history::elasticity::{Course, Criteria, Scores, ServedTask, StepCurve};
+use tally_history::{InvalidReason, TrialValidity};
+use tally_model::{
+    CertifiedTask, Instant as Moment, Observation, Operation, Outcome, PlatformConfig, SetId, Step, Suite,
+};
+use tally_roles::worker::service_time;
+use tally_simulated::{Costs, Request, World};
+
+use super::record::TrialStart;
+use super::start::{SETTLE, come_up, options};
+use super::timeline::timeline;
+
+/// Windows in which the objective is judged.
+const WINDOW: Duration = Duration::from_secs(5);
+/// Virtual time between two collections of finished requests.
+const STRIDE: Duration = Duration::from_secs(1);
+/// The time of a task besides waiting and computing: a few messages and commits.
+const PATH: Duration = Duration::from_millis(10);
+
+/// A plan with its expected outcomes.
+#[derive(Debug)]
+pub struct Task {
+    plan: Arc<Plan>,
+    /// One for each request of the plan itself.
+    expected: Vec<Outcome>,
+}
+
+/// The result of playing one policy.
+#[derive(Debug)]
+pub struct Played {
+    /// Of all layers that had tasks.
+    pub scores: Scores,
+    /// The number of ready sets in all layers over time, since the start of the plan.
+    pub supply: StepCurve,
+    /// The fewest sets that would have been enough.
+    pub demand: StepCurve,
+    /// Requests that were accepted and have no answer.
+    pub unanswered: u64,
+    /// Answers that are not those of the reference evaluation.
+    pub wrong: u64,
+    /// Requests that were not accepted.
+    pub refused: u64,
+    /// Requests that ended with an error that is not about arithmetic, such as their deadline.
+    pub failed: u64,
+    /// Why the scores are invalid, if they are.
+    pub void: Option<String>,
+    /// Number of simulation events.
+    pub events: u64,
+    /// Wall-clock seconds.
+    pub real: f64,
+    /// Seconds of virtual time.
+    pub simulated: f64,
+}
+
+impl Task {
+    /// Evaluates every request of the plan with the checker's own evaluator.
+    pub fn new(plan: Plan) -> Self {
+        let expected = plan.shots.iter().map(|shot| evaluate(shot.expression));
+        Self {
+            expected: expected.collect(),
+            plan: Arc::new(plan),
+        }
+    }
+
+    /// Whether anything is due in the measure phase.
+    fn is_measured(&self) -> bool {
+        let measure = self.plan.measure_start()..self.plan.measure_end();
+        !self.plan.closed.is_empty() || self.plan.shots.iter().any(|shot| measure.contains(&shot.due))
+    }
+
+    /// Plays the plan on a platform.
+    ///
+    /// # Errors
+    /// The platform did not start, or its configuration cannot be simulated.
+    pub fn play(&self, platform: &PlatformConfig, costs: Costs) -> Result<Played, String> {
+        let started = Instant::now();
+        let plan = &self.plan;
+        // Certificates are not used here, so real signatures are not computed; their cost in virtual time stays.
+        let platform = &PlatformConfig {
+            suite: Suite::Simulation,
+            ..platform.clone()
+        };
+        let mut world = World::new(options(plan, platform, &[], costs)).map_err(|error| error.to_string())?;
+        come_up(&mut world, platform, plan.seed)?;
+        let zero = TrialStart(world.now());
+        world.play(timeline(plan, "arm"));
+        let mut seen = ArmSamples::new(self, platform, zero);
+        // Waits longer than the plan's drain, to distinguish late answers from lost ones.
+        let end = plan.end().saturating_add(nanos(SETTLE));
+        while zero.at(world.now()) < end {
+            world.advance(STRIDE);
+            seen.take(&mut world);
+            let sent = zero.at(world.now()) >= plan.measure_end();
+            if sent && world.open_requests() == 0 && !world.has_more_requests() {
+                break;
+            }
+        }
+        world.give_up();
+        seen.take(&mut world);
+        let standing = TrialValidity::with(world.ran_dry().then_some(InvalidReason::NoMoreRequests));
+        let judged = seen.judge();
+        Ok(Played {
+            void: standing.reason().or_else(|| judged.void.clone()),
+            events: world.work().events,
+            real: started.elapsed().as_secs_f64(),
+            simulated: world.now().as_nanos() as f64 / 1e9,
+            ..judged
+        })
+    }
+}
+
+struct ArmSamples<'a> {
+    task: &'a Task,
+    platform: &'a PlatformConfig,
+    zero: TrialStart,
+    tasks: [Vec<ServedTask>; 4],
+    observations: Vec<Observation>,
+    unanswered: u64,
+    wrong: u64,
+    refused: u64,
+    failed: u64,
+}
+
+impl<'a> ArmSamples<'a> {
+    fn new(task: &'a Task, platform: &'a PlatformConfig, zero: TrialStart) -> Self {
+        Self {
+            task,
+            platform,
+            zero,
+            tasks: Default::default(),
+            observations: Vec::new(),
+            unanswered: 0,
+            wrong: 0,
+            refused: 0,
+            failed: 0,
+        }
+    }
+
+    fn take(&mut self, world: &mut World) {
+        for request in world.take_finished() {
+            self.request(&request);
+        }
+        // Other observations are not used, and there are many.
+        let told = world.take_observations().into_iter();
+        self.observations.extend(
+            told.filter(|observation| {
+                LIVES.contains(&observation.step) || observation.step == Step::Decision
+            }),
+        );
+    }
+
+    fn request(&mut self, request: &Request) {
+        self.refused += u64::from(!request.accepted);
+        let Some(answer) = &request.answer else {
+            self.unanswered += u64::from(request.accepted);
+            return;
+        };
+        let known = usize::try_from(request.n)
+            .ok()
+            .and_then(|n| self.task.expected.get(n));
+        let right = match known {
+            Some(expected) => *expected == answer.outcome,
+            None => evaluate(&request.expression) == answer.outcome,
+        };
+        // Requests that ended with other errors (too late, too busy) have no answer, but are not wrong.
+        match &answer.outcome {
+            Outcome::Error(failure) if !failure.is_deterministic() => self.failed += 1,
+            Outcome::Value(_) | Outcome::Error(_) => self.wrong += u64::from(!right),
+        }
+        let work_key = self
+            .task
+            .plan
+            .shots
+            .get(request.n)
+            .map_or(0, |shot| shot.work_key);
+        for task in &answer.tasks {
+            self.served(task, work_key);
+        }
+    }
+
+    fn served(&mut self, task: &CertifiedTask, work_key: u64) {
+        let worked = service_time(self.platform, &task.job, work_key);
+        self.tasks[task.job.operation.index()].push(ServedTask {
+            ready: self.zero.at(task.ready),
+            worked: worked.map_or(0, nanos),
+            response: nanos(task.done.since(task.ready)),
+        });
+    }
+
+    fn judge(mut self) -> Played {
+        let criteria = Criteria {
+            objective: nanos(self.platform.scaling.objective),
+            window: nanos(WINDOW),
+            path: nanos(PATH),
+            most: self.platform.bounds.max,
+        };
+        let layers = self.layers();
+        let demands: Vec<StepCurve> = layers.iter().map(|course| course.demand(&criteria)).collect();
+        let judged = layers.iter().zip(&demands);
+        let scores: Vec<Scores> = judged
+            .map(|(course, demand)| Scores::against(course, demand, &criteria))
+            .collect();
+        Played {
+            void: (!self.task.is_measured()).then(|| "no request was due".to_owned()),
+            scores: Scores::together(&scores),
+            supply: StepCurve::sum(layers.iter().map(|course| &course.supply)),
+            demand: StepCurve::sum(demands.iter()),
+            unanswered: self.unanswered,
+            wrong: self.wrong,
+            refused: self.refused,
+            failed: self.failed,
+            events: 0,
+            real: 0.0,
+            simulated: 0.0,
+        }
+    }
+
+    /// The layers that had tasks, judged over the measure phase.
+    fn layers(&mut self) -> Vec<Course> {
+        let plan = &self.task.plan;
+        let mut layers = Vec::new();
+        for operation in Operation::ALL {
+            let mut tasks = std::mem::take(&mut self.tasks[operation.index()]);
+            if tasks.is_empty() {
+                continue;
+            }
+            tasks.sort_unstable_by_key(|task| task.ready);
+            layers.push(Course {
+                tasks,
+                supply: self.sets(operation, Step::SetReady, &[Step::DrainStarted, Step::SetDeleted]),
+                existing: self.sets(operation, Step::CallAccepted, &[Step::SetDeleted]),
+                wanted: self.wanted(operation),
+                time: (plan.measure_start(), plan.measure_end()),
+            });
+        }
+        layers
+    }
+
+    /// Events of a layer with their times; those before the start of the plan are moved to it.
+    fn of(&self, operation: Operation) -> impl Iterator<Item = (u64, &Observation)> {
+        let mine = self
+            .observations
+            .iter()
+            .filter(move |observation| observation.operation == Some(operation));
+        mine.map(|observation| (self.at(observation.at), observation))
+    }
+
+    const fn at(&self, moment: Moment) -> u64 {
+        self.zero.at(moment)
+    }
+
+    /// The number of sets between their first `begin` and their first event in `ends`, over time.
+    fn sets(&self, operation: Operation, begin: Step, ends: &[Step]) -> StepCurve {
+        let mut lives: BTreeMap<SetId, (Option<u64>, Option<u64>)> = BTreeMap::new();
+        for (time, observation) in self.of(operation) {
+            let Some(set) = observation.set else { continue };
+            let life = lives.entry(set).or_default();
+            if observation.step == begin {
+                life.0.get_or_insert(time);
+            } else if ends.contains(&observation.step) {
+                life.1.get_or_insert(time);
+            }
+        }
+        let begun = lives.values().filter_map(|(begin, end)| Some(((*begin)?, *end)));
+        let mut changes: Vec<(u64, f64)> = begun
+            .flat_map(|(begin, end)| [Some((begin, 1.0)), end.map(|end| (end, -1.0))])
+            .flatten()
+            .collect();
+        changes.sort_by_key(|(time, _)| *time);
+        let mut count = 0.0;
+        let sum = |(time, change): (u64, f64)| {
+            count += change;
+            (time, count)
+        };
+        changes.into_iter().map(sum).collect()
+    }
+
+    fn wanted(&self, operation: Operation) -> StepCurve {
+        self.of(operation)
+            .filter(|(_, observation)| observation.step == Step::Decision)
+            .filter_map(|(time, observation)| observation.value.map(|sets| (time, sets)))
+            .collect()
+    }
+}
+
+/// The steps in a set's lifecycle that are evaluated.
+const LIVES: [Step; 4] = [
+    Step::CallAccepted,
+    Step::SetReady,
+    Step::DrainStarted,
+    Step::SetDeleted,
+];

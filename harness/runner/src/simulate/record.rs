@@ -1,0 +1,59 @@
+//! Converts the results of simulated clients into lines of the run directory.
+
+use tally_history::{Fate, Operation, Read, Sight as How};
+use tally_model::{Instant, Outcome};
+use tally_simulated::{Missing, Request, Sight};
+
+/// The simulated instant at which the trial began.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct TrialStart(pub(super) Instant);
+
+impl TrialStart {
+    pub(super) const fn at(self, instant: Instant) -> u64 {
+        instant.as_nanos().saturating_sub(self.0.as_nanos())
+    }
+}
+
+/// Converts a request that finished, or that was still open when the trial ended.
+pub(super) fn operation(zero: TrialStart, load: u16, request: Request) -> Operation {
+    let mut operation = Operation::planned(request.n, load, request.expression, zero.at(request.intended));
+    operation.sent = Some(zero.at(request.sent));
+    operation.first_byte = request.first_byte.map(|at| zero.at(at));
+    operation.done = request.done.map(|at| zero.at(at));
+    operation.status = request.status;
+    operation.accepted = request.accepted;
+    operation.id = request.id;
+    operation.other_ids = request.other_ids;
+    operation.attempts = request.attempts;
+    let (fate, reason) = match (request.missing, request.status) {
+        _ if request.answer.is_some() => (Fate::Ok, None),
+        (Some(Missing::Refused), _) => (Fate::Fail, Some("no attempt reached the platform")),
+        (Some(Missing::Unknown), _) | (None, 0) => (Fate::Unknown, Some("sent, and no response came")),
+        (None, 200 | 202) => (Fate::Unknown, None),
+        (None, 503) => (Fate::Unknown, Some("unavailable")),
+        (None, 429) => (Fate::Fail, Some("busy")),
+        (None, _) => (Fate::Fail, Some("refused")),
+    };
+    operation.fate = fate;
+    operation.reason = reason.map(str::to_owned);
+    if let Some(answer) = request.answer {
+        operation.folded = Some(answer.folded.as_nanos());
+        if matches!(answer.outcome, Outcome::Error(_)) {
+            operation.reason.clone_from(&answer.detail);
+        }
+        operation.outcome = Some(answer.outcome.clone());
+        operation.tasks.clone_from(&answer.tasks);
+    }
+    operation
+}
+
+/// Converts a repeated observation of an outcome.
+pub(super) fn read(zero: TrialStart, sight: Sight) -> Read {
+    Read {
+        n: sight.n,
+        at: zero.at(sight.at),
+        sight: if sight.delivered { How::Delivery } else { How::Read },
+        outcome: sight.outcome,
+        folded: sight.folded.map(Instant::as_nanos),
+    }
+}

@@ -1,0 +1,80 @@
+//! Starts the simulated platform of a plan.
+
+use std::time::Duration;
+
+use tally_config::Plan;
+use tally_model::{PlatformConfig, Scaler};
+use tally_platform_target::own_policy;
+use tally_roles::autoscaler::Advisers;
+use tally_simulated::{Costs, Machine, Options, World};
+
+/// The longest that a simulated platform may take to start, in virtual time.
+pub(super) const SETTLE: Duration = Duration::from_mins(5);
+/// How long the user's scaling program may take for an answer. Virtual time stands still meanwhile.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// The options of the simulation: the start delay and recorded policies of the experiment, and the plan for policies that
+/// know the future.
+pub(super) fn options(plan: &Plan, platform: &PlatformConfig, shadows: &[Scaler], costs: Costs) -> Options {
+    let mut platform = platform.clone();
+    if platform.scaling.needs_the_plan(platform.scaler) {
+        platform.scaling.forecast = Some(plan.forecast(&platform));
+    }
+    let scaling = &platform.scaling;
+    let shadows = shadows.iter().chain(&scaling.shadows).copied().collect();
+    let pod_start = scaling.start_delay.unwrap_or(costs.pod_start);
+    // Validation of the experiment has already rejected a missing program.
+    let program = own_policy::program(&platform).ok().flatten();
+    Options {
+        costs: Costs {
+            pod_start,
+            machine: scaling.processors.map(Machine::new).or(costs.machine),
+            ..costs
+        },
+        shadows,
+        advisers: program.map_or_else(Advisers::default, |program| program.advisers(PATIENCE)),
+        ..Options::new(platform, plan.seed)
+    }
+}
+
+/// Waits until the platform is ready, and then as long as a real harness takes to notice that and to begin. By then the
+/// scheduler knows all sets. On a simulated machine the load then begins anywhere in an autoscaler's period, as on a cluster.
+///
+/// # Errors
+/// The platform does not start.
+pub(super) fn come_up(world: &mut World, platform: &PlatformConfig, seed: u64) -> Result<(), String> {
+    world.settle(SETTLE).map_err(|error| error.to_string())?;
+    world.advance(Duration::from_millis(10) + phase(platform, seed));
+    Ok(())
+}
+
+/// A part of the period of the HorizontalPodAutoscaler's model. Steps of the golden ratio spread consecutive seeds evenly over it.
+fn phase(platform: &PlatformConfig, seed: u64) -> Duration {
+    let is_periodic = matches!(
+        platform.scaler,
+        Scaler::Hpa | Scaler::HpaCpu80 | Scaler::HpaCpu50 | Scaler::Keda
+    );
+    if !is_periodic || platform.scaling.processors.is_none() {
+        return Duration::ZERO;
+    }
+    let part = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) as f64 / u64::MAX as f64;
+    platform.scaling.hpa.period.mul_f64(part)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn eight_trials_on_a_machine_meet_every_fifth_of_the_period() {
+        let mut platform = PlatformConfig {
+            scaler: Scaler::Hpa,
+            ..PlatformConfig::default()
+        };
+        assert_eq!(phase(&platform, 42), Duration::ZERO);
+        platform.scaling.processors = Some(2);
+        let fifths = (42..50).map(|seed| phase(&platform, seed).as_secs() / 3);
+        let met: std::collections::BTreeSet<u64> = fifths.collect();
+        assert_eq!(Vec::from_iter(met), [0, 1, 2, 3, 4]);
+    }
+}

@@ -1,0 +1,332 @@
+//! Plays one trial in virtual time and writes its files.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use rustix::time::{ClockId, clock_gettime};
+use tally_config::Plan;
+use tally_consensus::hexadecimal;
+use tally_history::{Operation, SCHEMA_VERSION, Sample, TrialKeys, TrialWriter};
+use tally_model::{Observation, PlatformConfig, RequestId, Scaler};
+use tally_platform_target::{Answered, Planned};
+use tally_simulated::{Costs, Options, World};
+use tally_trial::TrialError;
+
+use super::facts::Facts;
+use super::fault::Fault;
+use super::record::{TrialStart, operation, read};
+use super::start::{come_up, options};
+use super::timeline::{load_of, timeline};
+use crate::run::Watch;
+use tally_output::Progress;
+
+/// The time between two samples; longer in a long trial, which would have too many.
+const SAMPLE: Duration = Duration::from_millis(200);
+const SAMPLES_MAX: u64 = 20_000;
+/// Answers that are read again at the end.
+const REREAD: usize = 256;
+/// What a read at the end may take.
+const REREAD_TIME: Duration = Duration::from_secs(2);
+/// How long to wait for answers after a trial was stopped.
+const STOPPED: u64 = 2_000_000_000;
+/// The time between two checks of the expectations that can stop a trial: a second, or a `LOOKS`-th of the trial so far if that
+/// is longer.
+const POLL_INTERVAL: u64 = 1_000_000_000;
+const LOOKS: u64 = 50;
+
+/// What a trial is made of.
+pub struct Setup<'a> {
+    /// The trial's number, from 1.
+    pub number: u32,
+    /// What is sent, and when.
+    pub plan: &'a Arc<Plan>,
+    /// The platform under test.
+    pub platform: &'a PlatformConfig,
+    /// The faults to inject.
+    pub faults: Vec<Planned>,
+    /// Policies whose decisions are recorded but not carried out.
+    pub shadows: &'a [Scaler],
+    /// Names the run on the platform.
+    pub tag: String,
+    /// Returns true once the user has interrupted the run.
+    pub interrupted: &'a dyn Fn() -> bool,
+    /// Tells whether the trial has to be stopped.
+    pub watch: &'a Watch<'a>,
+    /// How long things take there.
+    pub costs: Costs,
+    /// Gets one line per event, if somebody wants to see them.
+    pub trace: Option<&'a dyn Fn(&str)>,
+}
+
+impl std::fmt::Debug for Setup<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Setup")
+            .field("number", &self.number)
+            .field("tag", &self.tag)
+            .finish_non_exhaustive()
+    }
+}
+
+/// Plays the trial and writes its files.
+///
+/// # Errors
+/// If they cannot be written, or the platform did not start.
+pub fn play(
+    setup: Setup<'_>,
+    writer: TrialWriter,
+    progress: &mut Progress,
+) -> Result<(Vec<tally_history::FaultRecord>, Facts), TrialError> {
+    let options = Options {
+        lines: setup.trace.is_some(),
+        ..options(setup.plan, setup.platform, setup.shadows, setup.costs)
+    };
+    let mut world = World::new(options).map_err(|error| TrialError::Setup(error.to_string()))?;
+    let (started, cpu) = (Instant::now(), thread_cpu());
+    come_up(&mut world, setup.platform, setup.plan.seed).map_err(TrialError::Setup)?;
+    let zero = TrialStart(world.now());
+    let tag = format!("{}-{}", setup.tag, setup.number);
+    world.play(timeline(setup.plan, &tag));
+    let faults = setup.faults.iter().cloned().map(Fault::new).collect();
+    let mut stage = SimulatedRunner {
+        setup: &setup,
+        world,
+        zero,
+        writer,
+        faults,
+        answered: Vec::new(),
+        observations: Vec::new(),
+        reread: Vec::new(),
+        keys: 0,
+        counts: [0; 2],
+        next_look: POLL_INTERVAL,
+    };
+    stage.run(progress)?;
+    let facts = stage.facts(started, cpu);
+    let faults = stage.finish(&facts)?;
+    Ok((faults, facts))
+}
+
+struct SimulatedRunner<'a> {
+    setup: &'a Setup<'a>,
+    world: World,
+    zero: TrialStart,
+    writer: TrialWriter,
+    faults: Vec<Fault>,
+    /// For the ledgers; empty without faults.
+    answered: Vec<Answered>,
+    observations: Vec<Observation>,
+    /// The first answers, read again at the end.
+    reread: Vec<(u64, RequestId)>,
+    /// Set records written so far.
+    keys: usize,
+    /// Accepted and answered.
+    counts: [u64; 2],
+    /// When the expectations that can stop the trial are checked next.
+    next_look: u64,
+}
+
+impl SimulatedRunner<'_> {
+    fn now(&self) -> u64 {
+        self.zero.at(self.world.now())
+    }
+
+    fn run(&mut self, progress: &mut Progress) -> tally_history::Result<()> {
+        let plan = self.setup.plan;
+        let period = (plan.end() / SAMPLES_MAX).max(SAMPLE.as_nanos() as u64);
+        let mut sample = 0;
+        loop {
+            let now = self.now();
+            if now >= sample {
+                self.sample()?;
+                self.collect()?;
+                sample = now + period;
+                let [accepted, answered] = self.counts;
+                progress.tick(&format!(
+                    "{:.0} s of virtual time  accepted {accepted}  answered {answered}",
+                    now as f64 / 1e9
+                ));
+            }
+            self.watch(now)?;
+            Fault::look_at_all(&mut self.faults, &mut self.world, self.zero);
+            let owed = self.world.open_requests() > 0 || self.world.has_more_requests();
+            let healing = self.faults.iter().any(|fault| fault.due(now).is_some());
+            let stopped = self.setup.watch.stop().map(|stop| stop.at);
+            let sent = stopped.is_some() || now >= plan.measure_end();
+            let given_up = stopped.is_some_and(|at| now >= at + STOPPED);
+            let drained = sent && !healing && (!owed || given_up);
+            if drained || now >= plan.end() || (self.setup.interrupted)() {
+                break;
+            }
+            let due = self.faults.iter().filter_map(|fault| fault.due(now)).min();
+            let next = due.unwrap_or(u64::MAX).min(sample).min(plan.end());
+            self.world
+                .advance(Duration::from_nanos(next.saturating_sub(now).max(1)));
+        }
+        self.collect()?;
+        self.world.read_again(std::mem::take(&mut self.reread));
+        self.world.advance(REREAD_TIME);
+        self.world.give_up();
+        self.collect()?;
+        for stray in self.world.take_strays() {
+            self.writer.stray(tally_history::Stray {
+                id: stray.id,
+                at: self.zero.at(stray.at),
+                outcome: stray.outcome,
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Stops the trial if an expectation demands it: no further requests or faults, and current faults end.
+    fn watch(&mut self, now: u64) -> tally_history::Result<()> {
+        let watch = self.setup.watch;
+        if watch.stop().is_some() {
+            return Ok(());
+        }
+        let untouched = self.faults.iter().all(Fault::is_waiting);
+        let first = watch.first_fault().is_some_and(|first| now >= first && untouched);
+        let due = watch.may_abort() && now >= self.next_look && now < self.setup.plan.measure_end();
+        if first || due {
+            self.collect()?;
+            self.writer.flush()?;
+        }
+        if first {
+            watch.before_faults(now)?;
+        }
+        if due {
+            let over = self.faults.iter().filter_map(Fault::ledger);
+            over.for_each(|ledger| watch.over(ledger));
+            watch.look(now)?;
+            self.next_look = now + POLL_INTERVAL.max(now / LOOKS);
+        }
+        if watch.stop().is_some() {
+            self.world.stop_requests();
+            self.faults.retain(|fault| !fault.is_waiting());
+        }
+        Ok(())
+    }
+
+    fn sample(&mut self) -> tally_history::Result<()> {
+        let layers = self.world.layers();
+        let sample = Sample {
+            at: self.now(),
+            visible: layers.map(|layer| layer.visible),
+            in_flight: layers.map(|layer| layer.in_flight),
+            ready: layers.map(|layer| layer.ready),
+            starting: layers.map(|layer| layer.starting),
+            pending: self.world.pending(),
+            rss: [0; 3],
+        };
+        self.writer.sample(&sample)?;
+        let history = self.world.set_history();
+        if history.len() > self.keys {
+            self.keys = history.len();
+            self.writer.keys(&self.trial_keys())?;
+        }
+        Ok(())
+    }
+
+    /// Certificates name an epoch, so every version of every set record is needed to verify them.
+    fn trial_keys(&self) -> TrialKeys {
+        let mut known = BTreeSet::new();
+        let mut sets = Vec::new();
+        for record in self.world.set_history() {
+            let keys: String = record
+                .members()
+                .map(|member| member.public_key.as_str())
+                .collect();
+            if known.insert((record.id, record.epoch, keys)) {
+                sets.push(record.clone());
+            }
+        }
+        TrialKeys {
+            schema_version: SCHEMA_VERSION,
+            cluster: hexadecimal::encode(&self.world.cluster()),
+            config: self.setup.platform.clone(),
+            sets,
+        }
+    }
+
+    /// Records what has finished since the last call.
+    fn collect(&mut self) -> tally_history::Result<()> {
+        for request in self.world.take_finished() {
+            let load = load_of(self.setup.plan, request.n);
+            let operation = operation(self.zero, load, request);
+            self.remember(&operation);
+            self.writer.operation(operation)?;
+        }
+        for sight in self.world.take_sights() {
+            self.writer.read(read(self.zero, sight))?;
+        }
+        for mut observation in self.world.take_observations() {
+            observation.at = tally_model::Instant::from_nanos(self.zero.at(observation.at));
+            self.writer.event(&observation)?;
+            if !self.faults.is_empty() {
+                self.observations.push(observation);
+            }
+        }
+        if let Some(tell) = self.setup.trace {
+            for line in self.world.take_lines() {
+                tell(&line);
+            }
+        }
+        self.writer.tick()
+    }
+
+    fn remember(&mut self, operation: &Operation) {
+        self.counts[0] += u64::from(operation.accepted);
+        self.counts[1] += u64::from(operation.done.is_some());
+        if let (Some(id), true) = (
+            operation.id,
+            operation.done.is_some() && self.reread.len() < REREAD,
+        ) {
+            self.reread.push((operation.n, id));
+        }
+        if !self.faults.is_empty() && operation.accepted {
+            let sets: BTreeSet<_> = operation.tasks.iter().map(|task| task.set).collect();
+            self.answered.push(Answered {
+                intended: operation.intended,
+                done: operation.done,
+                sets: sets.into_iter().collect(),
+            });
+        }
+    }
+
+    fn facts(&self, started: Instant, cpu: Duration) -> Facts {
+        let (work, usage) = (self.world.work(), self.world.usage());
+        Facts {
+            trace: self.world.trace_hash(),
+            simulated: self.world.now().as_nanos() as f64 / 1e9,
+            real: started.elapsed().as_secs_f64(),
+            cpu_seconds: thread_cpu().saturating_sub(cpu).as_secs_f64(),
+            events: work.events,
+            turns: work.turns,
+            pod_seconds: usage.pod_seconds,
+            set_seconds: usage.set_seconds,
+            pod_start: self.setup.costs.pod_start,
+            ran_dry: self.world.ran_dry(),
+        }
+    }
+
+    fn finish(mut self, facts: &Facts) -> tally_history::Result<Vec<tally_history::FaultRecord>> {
+        let mut records: Vec<_> = std::mem::take(&mut self.faults)
+            .into_iter()
+            .filter_map(Fault::finish)
+            .collect();
+        tally_platform_target::explain(&mut records, &self.observations, &self.answered);
+        for record in &records {
+            self.writer.fault(record)?;
+        }
+        self.writer.keys(&self.trial_keys())?;
+        self.writer.simulation(facts)?;
+        self.writer.finish()?;
+        Ok(records)
+    }
+}
+
+/// CPU time of this thread.
+pub(super) fn thread_cpu() -> Duration {
+    let time = clock_gettime(ClockId::ThreadCPUTime);
+    Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
+}

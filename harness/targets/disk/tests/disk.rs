@@ -1,0 +1,176 @@
+//! A mounted disk, through the kernel. Where FUSE is missing, the tests say so and are skipped.
+
+#![allow(clippy::unwrap_used, reason = "a test that fails must stop")]
+
+#[path = "../../../../tests/support/skip.rs"]
+mod skip;
+
+use std::fs::{self, File};
+use std::io::{ErrorKind, Write as _};
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _, symlink};
+use std::path::Path;
+use std::time::Duration;
+
+use rustix::fs::OFlags;
+use tally_disk::{Disk, Harm, Loss, Power};
+
+fn mounted(test: impl FnOnce(&Disk, &Path)) {
+    let folder = tempfile::tempdir().unwrap();
+    match Disk::mount(folder.path()) {
+        Ok(disk) => test(&disk, folder.path()),
+        Err(why) => skip::skip(format_args!("no FUSE: {why}")),
+    }
+}
+
+#[test]
+fn a_sync_that_meets_a_power_loss_never_succeeds() {
+    mounted(|disk, folder| {
+        let mut log = File::create(folder.join("log")).unwrap();
+        log.write_all(b"safe").unwrap();
+        log.sync_data().unwrap();
+        log.write_all(b" lost").unwrap();
+        disk.set_power(Power::Failing);
+        let syncing = std::thread::spawn(move || log.sync_data());
+        disk.set_power(Power::Off);
+        assert!(syncing.join().unwrap().is_err());
+        disk.lose_power().unwrap();
+        assert_eq!(fs::read(folder.join("log")).unwrap(), b"safe");
+        File::open(folder.join("log")).unwrap().sync_data().unwrap();
+    });
+}
+
+#[test]
+fn a_loss_of_power_takes_exactly_what_was_not_synced() {
+    mounted(|disk, folder| {
+        let mut log = File::create(folder.join("log")).unwrap();
+        log.write_all(b"safe").unwrap();
+        log.sync_data().unwrap();
+        log.write_all(b" lost").unwrap();
+        log.write_all_at(b"c", 0).unwrap();
+        let mut options = File::options();
+        options
+            .write(true)
+            .create(true)
+            .custom_flags(OFlags::DSYNC.bits() as i32);
+        options
+            .open(folder.join("direct"))
+            .unwrap()
+            .write_all(b"kept")
+            .unwrap();
+        fs::write(folder.join("new"), "never").unwrap();
+        fs::rename(folder.join("new"), folder.join("renamed")).unwrap();
+        drop(log);
+        let all = || ["log", "direct", "renamed"].map(|name| fs::read_to_string(folder.join(name)).unwrap());
+        assert_eq!(all(), ["cafe lost", "kept", "never"]);
+        assert_eq!(
+            disk.lose_power().unwrap(),
+            Loss {
+                written: 19,
+                bytes: 11,
+                files: 2
+            }
+        );
+        assert_eq!(all(), ["safe", "kept", ""]);
+    });
+}
+
+#[test]
+fn a_full_disk_refuses_writes_and_names_but_can_be_read() {
+    mounted(|disk, folder| {
+        let mut file = File::create(folder.join("a")).unwrap();
+        file.write_all(b"1").unwrap();
+        disk.hurt(Harm::Full);
+        assert_eq!(file.write_all(b"2").unwrap_err().kind(), ErrorKind::StorageFull);
+        assert_eq!(
+            fs::create_dir(folder.join("b")).unwrap_err().kind(),
+            ErrorKind::StorageFull
+        );
+        assert_eq!(rustix::fs::statvfs(folder).unwrap().f_bavail, 0);
+        assert_eq!(fs::read(folder.join("a")).unwrap(), b"1");
+        assert_eq!(disk.heal(), 2);
+        file.write_all(b"3").unwrap();
+        assert_eq!(fs::read(folder.join("a")).unwrap(), b"13");
+    });
+}
+
+#[test]
+fn a_sync_that_failed_makes_nothing_safe_and_a_slow_one_does() {
+    for (harm, kept) in [(Harm::Fail, ""), (Harm::Slow(Duration::from_millis(1)), "1")] {
+        mounted(|disk, folder| {
+            disk.hurt(harm);
+            fs::write(folder.join("a"), "1").unwrap();
+            let synced = File::open(folder.join("a")).unwrap().sync_all();
+            assert_eq!((synced.is_err(), disk.heal()), (harm == Harm::Fail, 1));
+            disk.lose_power().unwrap();
+            assert_eq!(fs::read_to_string(folder.join("a")).unwrap(), kept);
+        });
+    }
+}
+
+#[test]
+fn names_and_locks_behave_as_on_any_disk() {
+    mounted(|_, folder| {
+        let at = |name: &str| folder.join(name);
+        fs::create_dir_all(at("a/b")).unwrap();
+        // More entries than fit into one reply to the kernel.
+        for number in 0..1_500 {
+            fs::write(at(&format!("a/b/{number}")), number.to_string()).unwrap();
+        }
+        fs::rename(at("a"), at("c")).unwrap();
+        fs::rename(at("c/b/7"), at("c/b/8")).unwrap();
+        fs::hard_link(at("c/b/8"), at("hard")).unwrap();
+        symlink("hard", at("soft")).unwrap();
+        assert_eq!(fs::read_dir(at("c/b")).unwrap().count(), 1_499);
+        assert_eq!(
+            fs::remove_dir(at("c")).unwrap_err().kind(),
+            ErrorKind::DirectoryNotEmpty
+        );
+        let open = File::open(at("c/b/9")).unwrap();
+        open.lock().unwrap();
+        assert!(File::open(at("c/b/9")).unwrap().try_lock().is_err());
+        fs::remove_dir_all(at("c")).unwrap();
+        assert_eq!(fs::read_to_string(at("soft")).unwrap(), "7");
+        assert_eq!(std::io::read_to_string(open).unwrap(), "9");
+    });
+}
+
+#[test]
+fn a_later_sync_does_not_save_what_a_failed_one_dropped() {
+    mounted(|disk, folder| {
+        let file = File::create(folder.join("records")).unwrap();
+        file.write_all_at(&[1; 4096], 0).unwrap();
+        disk.hurt(Harm::Fail);
+        assert!(file.sync_data().is_err());
+        disk.heal();
+        file.write_all_at(&[2; 4096], 4096).unwrap();
+        file.sync_data().unwrap();
+        drop(file);
+        let read = || fs::read(folder.join("records")).unwrap();
+        assert!(read() == [[1; 4096], [2; 4096]].concat());
+        assert_eq!(disk.lose_power().unwrap().bytes, 4096);
+        assert!(read() == [[0; 4096], [2; 4096]].concat());
+    });
+}
+
+#[test]
+fn unmounting_leaves_ordinary_files() {
+    let around = tempfile::tempdir().unwrap();
+    let folder = around.path().join("store");
+    fs::create_dir(&folder).unwrap();
+    let disk = match Disk::mount(&folder) {
+        Ok(disk) => disk,
+        Err(why) => return skip::skip(format_args!("no FUSE: {why}")),
+    };
+    fs::create_dir(folder.join("wal")).unwrap();
+    // Backing files have names like this one.
+    fs::write(folder.join("3"), "three").unwrap();
+    fs::write(folder.join("wal/log"), "unsynced").unwrap();
+    File::create(folder.join("empty")).unwrap();
+    symlink("wal/log", folder.join("current")).unwrap();
+    disk.unmount().unwrap();
+    for (name, content) in [("3", "three"), ("current", "unsynced"), ("empty", "")] {
+        assert_eq!(fs::read_to_string(folder.join(name)).unwrap(), content);
+    }
+    assert_eq!(fs::read_dir(&folder).unwrap().count(), 4);
+    assert_eq!(fs::read_dir(around.path()).unwrap().count(), 1);
+}

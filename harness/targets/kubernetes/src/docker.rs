@@ -1,0 +1,201 @@
+//! Machines of a kind cluster are containers of Docker: kills one, and has it started again whatever becomes of this process.
+
+use std::io::{BufRead as _, BufReader};
+use std::process::{Child, ChildStdout, Command, Stdio};
+use std::time::Duration;
+
+use tally_core::FaultError;
+
+/// Kills the container `$1` and reports when it has stopped. Restarts it when standard input closes, which happens at once if
+/// Tally is killed, or after `$2` seconds at the latest. SIGPIPE is ignored, so that a closed output cannot end the script.
+const KEEP: &str = r#"
+trap '' PIPE
+timeout 60 docker kill "$1" >/dev/null && timeout 60 docker wait "$1" >/dev/null && echo gone && timeout "$2" cat >/dev/null
+tries=0
+until timeout 60 docker start "$1" >/dev/null; do
+  tries=$((tries + 1))
+  [ "$tries" -lt 10 ] || exit 1
+  sleep 1
+done
+"#;
+/// How much longer than planned a machine may be down if this process stands still.
+const MARGIN: Duration = Duration::from_mins(1);
+
+/// A machine that is down until this is ended or dropped.
+#[derive(Debug)]
+pub(crate) struct Outage {
+    keeper: Child,
+    told: Option<BufReader<ChildStdout>>,
+}
+
+/// The script in a session of its own, out of reach of Ctrl-C.
+fn keeper(machine: &str, length: Duration) -> Command {
+    let most = (length + MARGIN).as_secs().to_string();
+    let mut keeper = Command::new("setsid");
+    keeper
+        .args(["sh", "-c", KEEP, "sh", machine, &most])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped());
+    keeper
+}
+
+impl Outage {
+    /// Begins to kill a machine that is to be down for `length`.
+    pub(crate) fn begin(machine: &str, length: Duration) -> Result<Self, FaultError> {
+        Self::keep(keeper(machine, length))
+    }
+
+    fn keep(mut keeper: Command) -> Result<Self, FaultError> {
+        let started = keeper.spawn();
+        let mut keeper = started.map_err(|error| FaultError(format!("setsid: {error}")))?;
+        Ok(Self {
+            told: keeper.stdout.take().map(BufReader::new),
+            keeper,
+        })
+    }
+
+    /// Waits until Docker says that the machine does not run.
+    ///
+    /// # Errors
+    /// Docker's error message.
+    pub(crate) fn gone(&mut self) -> Result<(), FaultError> {
+        let mut line = String::new();
+        let read = self.told.as_mut().map(|told| told.read_line(&mut line));
+        if matches!(read, Some(Ok(1..))) {
+            return Ok(());
+        }
+        Err(FaultError(format!(
+            "the machine was not killed: {}",
+            self.complaint()
+        )))
+    }
+
+    /// Has the machine started again, and waits for that.
+    ///
+    /// # Errors
+    /// If Docker does not start it.
+    pub(crate) fn end(mut self) -> Result<(), FaultError> {
+        drop(self.keeper.stdin.take());
+        match self.keeper.wait() {
+            Ok(status) if status.success() => Ok(()),
+            _ => Err(FaultError(format!(
+                "the machine was not started again: {}",
+                self.complaint()
+            ))),
+        }
+    }
+
+    /// The first line of the script's error output.
+    fn complaint(&mut self) -> String {
+        let mut line = String::new();
+        let told = self.keeper.stderr.take().map(BufReader::new);
+        let read = told.map(|mut told| told.read_line(&mut line));
+        match read {
+            Some(Ok(1..)) => line.trim().to_owned(),
+            _ => "Docker does not say why".to_owned(),
+        }
+    }
+}
+
+/// Runs `docker` and returns its output, or why it failed.
+fn ask(arguments: &[&str]) -> Result<String, String> {
+    let answer = Command::new("docker").args(arguments).output();
+    let answer = answer.map_err(|error| format!("docker: {error}"))?;
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
+    if answer.status.success() {
+        Ok(text(&answer.stdout))
+    } else {
+        Err(text(&answer.stderr))
+    }
+}
+
+/// The id that a running machine has; each has its own (`man 5 machine-id`).
+///
+/// # Errors
+/// If it is no container here, or does not run.
+pub(crate) fn machine_id(machine: &str) -> Result<String, String> {
+    ask(&["exec", machine, "cat", "/etc/machine-id"])
+}
+
+/// Starts a machine; one that runs stays as it is.
+///
+/// # Errors
+/// If it is no container here, or cannot be started.
+pub(crate) fn start(machine: &str) -> Result<(), String> {
+    ask(&["start", "--", machine]).map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+    use std::path::{Path, PathBuf};
+
+    use super::*;
+
+    /// A folder in which `docker VERB NAME` is `touch VERB NAME`, so that each call leaves a file.
+    fn folder(name: &str) -> PathBuf {
+        let folder = std::env::temp_dir().join(format!("tally-docker-{name}-{}", std::process::id()));
+        std::fs::create_dir_all(&folder).unwrap();
+        let path = std::env::var_os("PATH").unwrap();
+        let touch = std::env::split_paths(&path).map(|place| place.join("touch"));
+        symlink(
+            touch.into_iter().find(|file| file.is_file()).unwrap(),
+            folder.join("docker"),
+        )
+        .unwrap();
+        folder
+    }
+
+    fn outage(folder: &Path) -> Outage {
+        let path = std::env::var_os("PATH").unwrap();
+        let places = std::iter::once(folder.to_owned()).chain(std::env::split_paths(&path));
+        let mut keeper = keeper("worker", Duration::from_secs(1));
+        keeper.env("PATH", std::env::join_paths(places).unwrap());
+        keeper.current_dir(folder);
+        Outage::keep(keeper).unwrap()
+    }
+
+    /// A machine that is killed is started when its time is over, not before.
+    #[test]
+    fn a_machine_is_down_until_its_outage_ends() {
+        let folder = folder("ends");
+        let mut outage = outage(&folder);
+        outage.gone().unwrap();
+        let did = |what: &str| folder.join(what).exists();
+        assert_eq!((did("kill"), did("wait"), did("start")), (true, true, false));
+        outage.end().unwrap();
+        assert!(did("start"));
+        std::fs::remove_dir_all(&folder).unwrap();
+    }
+
+    /// The script is connected to Tally only by its pipes, which close when Tally is killed.
+    #[test]
+    fn a_machine_is_started_again_if_nobody_is_left_to_say_so() {
+        let folder = folder("left");
+        let mut outage = outage(&folder);
+        outage.gone().unwrap();
+        drop((
+            outage.told.take(),
+            outage.keeper.stderr.take(),
+            outage.keeper.stdin.take(),
+        ));
+        assert!(outage.keeper.wait().unwrap().success());
+        assert!(folder.join("start").exists());
+        std::fs::remove_dir_all(&folder).unwrap();
+    }
+
+    /// Docker's error is reported verbatim, and the machine is still started: it may have been killed before the error.
+    #[test]
+    fn a_refusal_is_told() {
+        let folder = folder("refused");
+        // A dangling link, so that `touch` fails.
+        symlink("nowhere/kill", folder.join("kill")).unwrap();
+        let mut outage = outage(&folder);
+        let FaultError(why) = outage.gone().unwrap_err();
+        assert!(why.contains("kill") && why.contains("No such file"), "{why}");
+        outage.end().unwrap();
+        assert!(folder.join("start").exists());
+        std::fs::remove_dir_all(&folder).unwrap();
+    }
+}

@@ -1,0 +1,291 @@
+//! `node-kill`: the machine of a pod is gone for a while, and everything on it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use k8s_openapi::api::core::v1::Node;
+use kube::Api;
+use tally_core::{Fault, FaultError, Order};
+use tally_history::{Effect, PodState};
+use tally_kubernetes::watch_named;
+
+use super::Undo;
+use super::pod_loss::{among, chosen};
+use crate::deployed::Deployed;
+use crate::docker::Outage;
+use crate::view::WorkloadState;
+
+/// How long a machine may take to serve again: its kubelet starts first, then that starts the pods.
+const HEALED: Duration = Duration::from_mins(5);
+
+/// The outage of one machine.
+pub(crate) struct NodeKill<'a> {
+    deployed: &'a Deployed,
+    order: Order,
+    now: &'a (dyn Fn() -> u64 + Sync),
+    called_off: &'a (dyn Fn() -> bool + Sync),
+    loss: Loss,
+    outage: Option<Outage>,
+    asked: u64,
+    over: Instant,
+}
+
+/// What the workload loses with the machine.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Loss {
+    machine: String,
+    /// The workload's pods on it that were ready, by uid, with how often their containers had been started again.
+    pods: BTreeMap<String, u32>,
+    /// Pods that were ready in all.
+    ready: usize,
+}
+
+impl<'a> NodeKill<'a> {
+    pub(crate) fn new(
+        deployed: &'a Deployed,
+        order: Order,
+        now: &'a (dyn Fn() -> u64 + Sync),
+        called_off: &'a (dyn Fn() -> bool + Sync),
+    ) -> Self {
+        Self {
+            deployed,
+            order,
+            now,
+            called_off,
+            loss: Loss::default(),
+            outage: None,
+            asked: 0,
+            over: Instant::now(),
+        }
+    }
+
+    /// Restarts the machine if it is down. The outage note stays if that fails.
+    fn end(&mut self) -> Result<(), FaultError> {
+        let Some(outage) = self.outage.take() else {
+            return Ok(());
+        };
+        outage.end()?;
+        self.forget();
+        Ok(())
+    }
+
+    fn undo(&self) -> Undo {
+        Undo::StartMachine(self.loss.machine.clone())
+    }
+
+    /// Removes the outage note. A stale note is harmless: it only causes a running machine to be started.
+    fn forget(&self) {
+        if let Err(problem) = self.deployed.forget(&self.undo()) {
+            tracing::warn!(%problem, "the note of an outage is left");
+        }
+    }
+
+    /// Waits until the kubelet of the machine says that it takes pods.
+    async fn machine_ready(&self) {
+        let api: Api<Node> = Api::all(self.deployed.server.client.clone());
+        let machine = watch_named(api, &self.loss.machine);
+        machine
+            .until(|nodes| nodes.iter().any(|node| is_ready(node)))
+            .await;
+    }
+}
+
+fn is_ready(node: &Node) -> bool {
+    let conditions = node.status.as_ref().and_then(|status| status.conditions.as_ref());
+    let mut conditions = conditions.into_iter().flatten();
+    conditions.any(|one| one.type_ == "Ready" && one.status == "True")
+}
+
+/// Picks a random pod and its machine, one of `machines`, if enough pods are ready on other machines. The machine's pods count as
+/// lost from then on.
+fn take(
+    now: &mut WorkloadState,
+    chosen: Option<&BTreeSet<String>>,
+    machines: &[String],
+    least: u32,
+    seed: u64,
+) -> Result<Loss, FaultError> {
+    let on = |pod: &PodState| pod.node.clone().unwrap_or_default();
+    let elsewhere = |machine: &str| now.ready().filter(|pod| on(pod) != machine).count();
+    let hosts: Vec<String> = among(now, chosen)?.into_iter().map(on).collect();
+    let can_go: Vec<&String> = hosts.iter().filter(|host| machines.contains(host)).collect();
+    let spare = can_go.iter().filter(|host| elsewhere(host) >= least as usize);
+    let spare: Vec<&&String> = spare.collect();
+    let Some(last) = can_go.last() else {
+        let kept = hosts.into_iter().collect::<BTreeSet<_>>();
+        let kept = kept.into_iter().collect::<Vec<_>>().join(", ");
+        return Err(FaultError(format!(
+            "the pods are on {kept}, and the API server or the load needs that"
+        )));
+    };
+    if spare.is_empty() {
+        return Err(FaultError(format!(
+            "without machine {last} only {} pod(s) would be ready, and `min_ready = {least}` must stay",
+            elsewhere(last)
+        )));
+    }
+    let machine = String::clone(spare[(seed % spare.len() as u64) as usize]);
+    let there = now.ready().filter(|pod| on(pod) == machine);
+    let loss = Loss {
+        pods: there.map(|pod| (pod.uid.clone(), pod.restarts)).collect(),
+        ready: now.ready().count(),
+        machine,
+    };
+    now.hit.extend(loss.pods.keys().cloned());
+    Ok(loss)
+}
+
+/// Evidence of recovery: each lost pod was restarted or is gone, and as many are ready as before, or as are desired. Readiness
+/// alone is not enough: until the kubelet is back, the API reports dead pods as ready.
+fn replaced(now: &WorkloadState, loss: &Loss) -> Option<String> {
+    let is_back = |(uid, restarts): (&String, &u32)| {
+        let pod = now.pods.get(uid);
+        pod.is_none_or(|pod| pod.ready && pod.restarts > *restarts)
+    };
+    let ready = now.pods.values().filter(|pod| pod.ready).count();
+    let wanted = now.size.map_or(usize::MAX, |[wanted, ..]| wanted as usize);
+    let all = loss.pods.iter().all(is_back) && ready >= loss.ready.min(wanted);
+    all.then(|| format!("{ready} pods are ready"))
+}
+
+impl Fault for NodeKill<'_> {
+    fn set_up(&mut self) -> Result<String, FaultError> {
+        let chosen = chosen(self.deployed, &self.order)?;
+        let least = self.deployed.workload.min_ready;
+        let (machines, seed) = (&self.deployed.machines, self.order.seed);
+        self.loss = self
+            .deployed
+            .view
+            .with(|now| take(now, chosen.as_ref(), machines, least, seed))?;
+        Ok(self.loss.machine.clone())
+    }
+
+    fn inject(&mut self) -> Result<(), FaultError> {
+        let machine = &self.loss.machine;
+        self.deployed.remember(self.undo())?;
+        self.asked = (self.now)();
+        self.over = Instant::now() + self.order.duration;
+        match Outage::begin(machine, self.order.duration) {
+            Ok(outage) => self.outage = Some(outage),
+            Err(problem) => {
+                self.forget();
+                return Err(problem);
+            }
+        }
+        Ok(())
+    }
+
+    fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
+        let outage = self.outage.as_mut().ok_or("it was not begun")?;
+        outage.gone()?;
+        let Loss { machine, pods, .. } = &self.loss;
+        // The effect came between injection and now. Taking the earlier time makes recovery times upper bounds.
+        Ok(Effect {
+            at: self.asked,
+            evidence: format!(
+                "machine {machine} does not run, and had {} ready pod(s)",
+                pods.len()
+            ),
+        })
+    }
+
+    fn recover(&mut self) -> Result<(), FaultError> {
+        tally_core::sleep_until(self.over, self.called_off);
+        self.end()
+    }
+
+    fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
+        let Loss { machine, .. } = &self.loss;
+        let seen = self.deployed.view.wait(HEALED, |now| replaced(now, &self.loss));
+        let evidence =
+            seen.ok_or_else(|| FaultError(format!("its pods were not ready within {HEALED:?}")))?;
+        let runtime = &self.deployed.server.runtime;
+        let ready = runtime.block_on(async { tokio::time::timeout(HEALED, self.machine_ready()).await });
+        ready.map_err(|_| FaultError(format!("machine {machine} was not ready within {HEALED:?}")))?;
+        Ok(Effect {
+            at: (self.now)(),
+            evidence: format!("machine {machine} is ready, and {evidence}"),
+        })
+    }
+
+    fn clean_up(&mut self) -> Result<(), FaultError> {
+        self.end()?;
+        let pods = &self.loss.pods;
+        let view = &self.deployed.view;
+        view.with(|now| now.hit.retain(|uid| !pods.contains_key(uid)));
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Pods by name, each with its machine and how often it was started again; all are ready.
+    fn now(pods: &[(&str, &str, u32)]) -> WorkloadState {
+        let mut now = WorkloadState::default();
+        now.size = Some([pods.len() as u32, 0, 0]);
+        for (name, machine, restarts) in pods {
+            let pod = PodState {
+                name: (*name).into(),
+                uid: (*name).into(),
+                node: Some((*machine).into()),
+                ready: true,
+                restarts: *restarts,
+                ..PodState::default()
+            };
+            now.pods.insert(pod.uid.clone(), pod);
+        }
+        now
+    }
+
+    const THREE: &[(&str, &str, u32)] = &[("a", "one", 0), ("b", "two", 0), ("c", "two", 3)];
+
+    /// All pods on a machine count as lost, not only the victim, and protected machines are never chosen.
+    #[test]
+    fn a_machine_goes_only_with_the_pods_that_can_be_spared() {
+        let machine = |machines: &[&str], least, seed| {
+            let machines: Vec<String> = machines.iter().map(|name| (*name).to_owned()).collect();
+            take(&mut now(THREE), None, &machines, least, seed).map(|loss| loss.machine)
+        };
+        assert_eq!(machine(&["one", "two"], 1, 0), Ok("one".to_owned()));
+        assert_eq!(machine(&["one", "two"], 1, 2), Ok("two".to_owned()));
+        // One pod would be left without machine two.
+        for seed in 0..9 {
+            assert_eq!(machine(&["one", "two"], 2, seed), Ok("one".to_owned()));
+        }
+        assert!(machine(&["two"], 2, 0).is_err_and(|FaultError(why)| why.contains("only 1 pod(s)")));
+        assert!(machine(&["other"], 0, 0).is_err_and(|FaultError(why)| why.contains("one, two")));
+    }
+
+    /// A second fault at the same time finds the pods of the first machine gone, although the API calls them ready.
+    #[test]
+    fn two_machines_are_not_taken_for_one() {
+        let machines = ["one".to_owned(), "two".to_owned()];
+        let mut now = now(THREE);
+        assert!(take(&mut now, None, &machines, 1, 0).is_ok());
+        assert!(take(&mut now, None, &machines, 1, 0).is_err());
+    }
+
+    /// Stale readiness from a dead machine is no recovery; restarted pods are, on that machine or another.
+    #[test]
+    fn a_machine_is_back_with_its_pods() {
+        let loss = take(&mut now(THREE), None, &["two".to_owned()], 1, 0).unwrap();
+        assert_eq!(
+            loss.pods,
+            BTreeMap::from([("b".to_owned(), 0), ("c".to_owned(), 3)])
+        );
+        for (pods, is_back) in [
+            (THREE, false),
+            (&[("a", "one", 0), ("b", "two", 1), ("c", "two", 3)], false),
+            (&[("a", "one", 0), ("b", "two", 1), ("c", "two", 4)], true),
+            (&[("a", "one", 0), ("d", "one", 0), ("e", "two", 0)], true),
+        ] {
+            assert_eq!(replaced(&now(pods), &loss).is_some(), is_back, "{pods:?}");
+        }
+        let mut fewer = now(&[("a", "one", 0)]);
+        assert!(replaced(&fewer, &loss).is_some(), "no more are asked for");
+        fewer.size = Some([3, 0, 0]);
+        assert_eq!(replaced(&fewer, &loss), None);
+    }
+}

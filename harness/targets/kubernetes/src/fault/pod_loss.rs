@@ -1,0 +1,270 @@
+//! `pod-delete` and `evict`: removes a pod as `kubectl delete pod` or `kubectl drain` does; the watch confirms the effect.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::Api;
+use kube::api::{DeleteParams, ListParams, PostParams, Preconditions};
+use serde_json::{Value, json};
+use tally_config::FaultKind;
+use tally_core::{Aim as _, Fault, FaultError, Order};
+use tally_history::{Effect, PodState};
+
+use crate::deployed::Deployed;
+use crate::view::WorkloadState;
+
+/// How long a deletion may take to be seen.
+const EFFECT: Duration = Duration::from_mins(1);
+/// How long after the end of the fault a replacement may take to be ready.
+pub(crate) const HEALED: Duration = Duration::from_mins(2);
+
+/// The loss of one pod.
+pub(crate) struct PodLoss<'a> {
+    deployed: &'a Deployed,
+    order: Order,
+    now: &'a (dyn Fn() -> u64 + Sync),
+    victim: PodState,
+    /// Uids of the pods before the fault; none of them can be a replacement.
+    there: BTreeSet<String>,
+    asked: u64,
+}
+
+impl<'a> PodLoss<'a> {
+    pub(crate) fn new(deployed: &'a Deployed, order: Order, now: &'a (dyn Fn() -> u64 + Sync)) -> Self {
+        Self {
+            deployed,
+            order,
+            now,
+            victim: PodState::default(),
+            there: BTreeSet::new(),
+            asked: 0,
+        }
+    }
+}
+
+pub(crate) fn api(deployed: &Deployed) -> Api<Pod> {
+    let client = deployed.server.client.clone();
+    Api::namespaced(client, &deployed.workload.object.namespace)
+}
+
+/// Uids of the pods that the labels of an order choose; none if it is about any pod of the workload.
+pub(crate) fn chosen(deployed: &Deployed, order: &Order) -> Result<Option<BTreeSet<String>>, FaultError> {
+    let labels = order.aim.name();
+    if labels == deployed.workload.object.to_string() {
+        return Ok(None);
+    }
+    let (api, list) = (api(deployed), ListParams::default().labels(&labels));
+    let listed = deployed
+        .server
+        .call(format!("list pods with {labels}"), api.list(&list));
+    let listed = listed.map_err(|error| FaultError(error.to_string()))?;
+    let uids = listed.items.into_iter().filter_map(|pod| pod.metadata.uid);
+    Ok(Some(uids.collect()))
+}
+
+/// The ready pods that can be hit, by name.
+pub(crate) fn among<'a>(
+    now: &'a WorkloadState,
+    chosen: Option<&BTreeSet<String>>,
+) -> Result<Vec<&'a PodState>, FaultError> {
+    let is_chosen = |pod: &&PodState| chosen.is_none_or(|chosen| chosen.contains(&pod.uid));
+    let mut among: Vec<&PodState> = now.ready().filter(is_chosen).collect();
+    among.sort_by(|one, other| one.name.cmp(&other.name));
+    if among.is_empty() {
+        return Err(FaultError(format!(
+            "none of the {} ready pods of the workload has those labels",
+            now.ready().count()
+        )));
+    }
+    Ok(among)
+}
+
+/// The pod that is hit: one of those that are ready, if enough of them stay. It counts as lost from then on.
+pub(crate) fn victim(
+    now: &mut WorkloadState,
+    chosen: Option<&BTreeSet<String>>,
+    least: u32,
+    seed: u64,
+) -> Result<PodState, FaultError> {
+    let among = among(now, chosen)?;
+    let ready = now.ready().count();
+    if ready <= least as usize {
+        return Err(FaultError(format!(
+            "{ready} pods are ready, and `min_ready = {least}` of them must stay"
+        )));
+    }
+    let victim = among[(seed % among.len() as u64) as usize].clone();
+    now.hit.insert(victim.uid.clone());
+    Ok(victim)
+}
+
+/// Evidence that a pod is lost; none while it is unchanged.
+fn lost(now: &WorkloadState, victim: &PodState) -> Option<String> {
+    match now.pods.get(&victim.uid) {
+        None => Some(format!("pod {} is gone", victim.name)),
+        Some(pod) if pod.leaving => Some(format!("pod {} is being deleted", victim.name)),
+        Some(_) => None,
+    }
+}
+
+/// Evidence of recovery: a new pod is ready, or the remaining ready pods already meet the desired count.
+fn replaced(now: &WorkloadState, victim: &PodState, there: &BTreeSet<String>) -> Option<String> {
+    if now.pods.get(&victim.uid).is_some_and(|pod| !pod.leaving) {
+        return None;
+    }
+    let ready = now.ready().count();
+    if let Some(next) = now.ready().find(|pod| !there.contains(&pod.uid)) {
+        return Some(format!("pod {} is ready, {ready} in all", next.name));
+    }
+    let wanted = now.size.map_or(u32::MAX, |[wanted, ..]| wanted);
+    (ready >= wanted as usize).then(|| format!("{ready} pods are ready, and no more are asked for"))
+}
+
+impl Fault for PodLoss<'_> {
+    fn set_up(&mut self) -> Result<String, FaultError> {
+        let chosen = chosen(self.deployed, &self.order)?;
+        let least = self.deployed.workload.min_ready;
+        let seed = self.order.seed;
+        self.victim = self
+            .deployed
+            .view
+            .with(|now| victim(now, chosen.as_ref(), least, seed))?;
+        Ok(self.victim.name.clone())
+    }
+
+    fn inject(&mut self) -> Result<(), FaultError> {
+        self.there = self.deployed.view.with(|now| now.pods.keys().cloned().collect());
+        self.asked = (self.now)();
+        // By uid, so that a pod that was replaced meanwhile under the same name is left alone.
+        let parameters = DeleteParams {
+            preconditions: Some(Preconditions {
+                uid: Some(self.victim.uid.clone()),
+                resource_version: None,
+            }),
+            ..DeleteParams::default()
+        };
+        let api = api(self.deployed);
+        let name = &self.victim.name;
+        let server = &self.deployed.server;
+        if self.order.kind == FaultKind::Evict.name() {
+            // Not kube's `evict`: it sends the options as `delete_options`, which the server ignores.
+            let eviction = json!({ "metadata": { "name": name }, "deleteOptions": parameters });
+            // A PodDisruptionBudget refuses with 429. A retry could evict the pod long after the fault was due.
+            let namespace = &self.deployed.workload.object.namespace;
+            let api: Api<Pod> = Api::namespaced(server.client_without_retries.clone(), namespace);
+            let post = PostParams::default();
+            let evict = api.create_subresource::<_, Value>("eviction", name, &post, &eviction);
+            let evicted = server.call(format!("evict pod {name}"), evict);
+            return evicted.map(|_| ()).map_err(|error| FaultError(error.to_string()));
+        }
+        let deleted = server.call(format!("delete pod {name}"), api.delete(name, &parameters));
+        deleted.map(|_| ()).map_err(|error| FaultError(error.to_string()))
+    }
+
+    fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
+        let seen = self.deployed.view.wait(EFFECT, |now| lost(now, &self.victim));
+        let evidence = seen.ok_or_else(|| FaultError(format!("not seen within {EFFECT:?}")))?;
+        // The effect came between injection and now. Taking the earlier time makes recovery times upper bounds.
+        Ok(Effect {
+            at: self.asked,
+            evidence,
+        })
+    }
+
+    fn recover(&mut self) -> Result<(), FaultError> {
+        // The workload's controller replaces the pod.
+        Ok(())
+    }
+
+    fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
+        let limit = self.order.duration + HEALED;
+        let seen = self
+            .deployed
+            .view
+            .wait(limit, |now| replaced(now, &self.victim, &self.there));
+        let evidence = seen.ok_or_else(|| FaultError(format!("no other pod was ready within {limit:?}")))?;
+        Ok(Effect {
+            at: (self.now)(),
+            evidence,
+        })
+    }
+
+    fn clean_up(&mut self) -> Result<(), FaultError> {
+        // The pod is gone, or its removal was refused and it still takes requests.
+        self.deployed.view.with(|now| now.hit.remove(&self.victim.uid));
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn now(pods: &[(&str, bool)], wanted: u32) -> WorkloadState {
+        let mut now = WorkloadState::default();
+        now.size = Some([wanted, 0, 0]);
+        for (name, ready) in pods {
+            let pod = PodState {
+                name: (*name).into(),
+                uid: (*name).into(),
+                ready: *ready,
+                ..PodState::default()
+            };
+            now.pods.insert(pod.uid.clone(), pod);
+        }
+        now
+    }
+
+    /// A pod is not hit if it is not ready, does not match the labels, or must stay.
+    #[test]
+    fn only_a_pod_that_can_be_spared_is_hit() {
+        let name = |chosen: Option<&[&str]>, least, seed| {
+            let chosen = chosen.map(|uids| uids.iter().map(|uid| (*uid).to_owned()).collect());
+            let mut two = now(&[("a", true), ("b", true), ("c", false)], 3);
+            victim(&mut two, chosen.as_ref(), least, seed).map(|pod| pod.name)
+        };
+        assert_eq!(name(None, 1, 0), Ok("a".to_owned()));
+        assert_eq!(name(None, 1, 5), Ok("b".to_owned()));
+        assert_eq!(name(Some(&["b", "stranger"]), 1, 4), Ok("b".to_owned()));
+        assert!(name(Some(&["c"]), 1, 0).is_err());
+        assert!(name(None, 2, 0).is_err_and(|FaultError(why)| why.contains("min_ready = 2")));
+    }
+
+    /// Two faults at once leave as many pods as one: the API still calls the first victim ready when the second one is chosen.
+    #[test]
+    fn a_pod_that_is_about_to_go_is_not_counted() {
+        let mut two = now(&[("a", true), ("b", true)], 2);
+        assert_eq!(
+            victim(&mut two, None, 1, 0).map(|pod| pod.name),
+            Ok("a".to_owned())
+        );
+        let second = victim(&mut two, None, 1, 0);
+        assert!(
+            second.is_err_and(|FaultError(why)| why.starts_with("1 pods are ready")),
+            "{two:?}"
+        );
+    }
+
+    /// The effect is the victim's end, the recovery a new pod; a pod that existed before does not count.
+    #[test]
+    fn a_deletion_is_proved_by_the_pods_themselves() {
+        let before = now(&[("a", true), ("b", true)], 2);
+        let hit = before.pods["a"].clone();
+        let there = before.pods.keys().cloned().collect();
+        assert_eq!(
+            (lost(&before, &hit), replaced(&before, &hit, &there)),
+            (None, None)
+        );
+        let fewer = now(&[("b", true)], 2);
+        assert!(lost(&fewer, &hit).is_some());
+        assert_eq!(replaced(&fewer, &hit, &there), None);
+        assert_eq!(
+            replaced(&now(&[("b", true), ("c", false)], 2), &hit, &there),
+            None
+        );
+        for healed in [now(&[("b", true), ("c", true)], 2), now(&[("b", true)], 1)] {
+            assert!(replaced(&healed, &hit, &there).is_some(), "{healed:?}");
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! `rollout`: every pod is replaced in turn, as `kubectl rollout restart` does.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use kube::api::{Patch, PatchParams};
+use serde_json::{Value, json};
+use tally_core::{Fault, FaultError, Order};
+use tally_history::Effect;
+
+use crate::deployed::Deployed;
+use crate::view::WorkloadState;
+
+/// How long the first new pod may take to be seen.
+const EFFECT: Duration = Duration::from_mins(1);
+/// How long after the fault's own time all pods may take to be new.
+const DONE: Duration = Duration::from_mins(10);
+
+/// A new generation of all pods.
+pub(crate) struct Rollout<'a> {
+    deployed: &'a Deployed,
+    order: Order,
+    now: &'a (dyn Fn() -> u64 + Sync),
+    /// Uids of the pods before the rollout.
+    old_uids: BTreeSet<String>,
+    asked: u64,
+}
+
+impl<'a> Rollout<'a> {
+    pub(crate) fn new(deployed: &'a Deployed, order: Order, now: &'a (dyn Fn() -> u64 + Sync)) -> Self {
+        Self {
+            deployed,
+            order,
+            now,
+            old_uids: BTreeSet::new(),
+            asked: 0,
+        }
+    }
+}
+
+/// Refuses a workload with this `spec` if a change of its template would not replace all its pods.
+pub(crate) fn check(spec: &Value) -> Result<(), tally_service::TrialError> {
+    let strategy = &spec["updateStrategy"];
+    let partition = strategy["rollingUpdate"]["partition"].as_u64().unwrap_or(0);
+    let (why, help) = if strategy["type"] == "OnDelete" {
+        (
+            "replace no pod: the StatefulSet's update strategy is OnDelete",
+            "use `pod-delete`, which is how its pods are updated",
+        )
+    } else if partition > 0 {
+        (
+            "not replace all pods: the StatefulSet's rolling update has a `partition`",
+            "set the partition to 0, or use `pod-delete`",
+        )
+    } else if spec["paused"] == true {
+        (
+            "replace no pod: the Deployment is paused",
+            "resume it: kubectl rollout resume",
+        )
+    } else {
+        return Ok(());
+    };
+    Err(tally_service::TrialError::input(
+        format!("`rollout` would {why}"),
+        help,
+    ))
+}
+
+/// Evidence that pods are being replaced.
+fn begun(state: &WorkloadState, old_uids: &BTreeSet<String>) -> Option<String> {
+    let next = state.pods.values().find(|pod| !old_uids.contains(&pod.uid));
+    next.map(|pod| format!("pod {} is new", pod.name))
+}
+
+/// Evidence that the rollout is complete: no old pod is left, and the desired number is ready.
+fn done(state: &WorkloadState, old_uids: &BTreeSet<String>) -> Option<String> {
+    let is_new = state.pods.keys().all(|uid| !old_uids.contains(uid));
+    (is_new && state.is_settled()).then(|| format!("all {} pods are new and ready", state.pods.len()))
+}
+
+impl Fault for Rollout<'_> {
+    fn set_up(&mut self) -> Result<String, FaultError> {
+        self.old_uids = self
+            .deployed
+            .view
+            .with(|state| state.pods.keys().cloned().collect());
+        Ok(self.deployed.workload.object.to_string())
+    }
+
+    fn inject(&mut self) -> Result<(), FaultError> {
+        self.asked = (self.now)();
+        let name = &self.deployed.workload.object;
+        let server = &self.deployed.server;
+        // Any new value makes the controller replace the pods; the key is kubectl's.
+        let annotations = json!({ "kubectl.kubernetes.io/restartedAt": jiff::Timestamp::now().to_string() });
+        let change = json!({ "spec": { "template": { "metadata": { "annotations": annotations } } } });
+        let api = server.workloads(name);
+        let patched = server.call(
+            format!("restart {name}"),
+            api.patch(&name.name, &PatchParams::default(), &Patch::Merge(&change)),
+        );
+        patched.map(|_| ()).map_err(|error| FaultError(error.to_string()))
+    }
+
+    fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
+        let seen = self
+            .deployed
+            .view
+            .wait(EFFECT, |state| begun(state, &self.old_uids));
+        let evidence = seen.ok_or_else(|| FaultError(format!("no new pod was seen within {EFFECT:?}")))?;
+        Ok(Effect {
+            at: self.asked,
+            evidence,
+        })
+    }
+
+    fn recover(&mut self) -> Result<(), FaultError> {
+        // The workload's controller completes the rollout.
+        Ok(())
+    }
+
+    fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
+        let limit = self.order.duration + DONE;
+        let seen = self
+            .deployed
+            .view
+            .wait(limit, |state| done(state, &self.old_uids));
+        let evidence = seen.ok_or_else(|| FaultError(format!("old pods were left after {limit:?}")))?;
+        Ok(Effect {
+            at: (self.now)(),
+            evidence,
+        })
+    }
+
+    fn clean_up(&mut self) -> Result<(), FaultError> {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tally_history::PodState;
+
+    use super::*;
+
+    #[test]
+    fn a_rollout_that_would_leave_old_pods_is_refused() {
+        let rolling = |partition: u32| json!({ "updateStrategy": { "type": "RollingUpdate", "rollingUpdate": { "partition": partition } } });
+        assert!(check(&rolling(0)).is_ok() && check(&json!({ "paused": false })).is_ok());
+        for (spec, cause) in [
+            (json!({ "updateStrategy": { "type": "OnDelete" } }), "OnDelete"),
+            (rolling(1), "`partition`"),
+            (json!({ "paused": true }), "paused"),
+        ] {
+            assert!(check(&spec).unwrap_err().to_string().contains(cause), "{spec}");
+        }
+    }
+
+    /// A rollout is over when no old pod is left and the new ones are ready, not before.
+    #[test]
+    fn a_rollout_ends_with_the_last_old_pod() {
+        let now = |pods: &[(&str, bool)]| {
+            let mut now = WorkloadState::default();
+            (now.size, now.listed) = (Some([2, 0, 0]), true);
+            for (name, ready) in pods {
+                let pod = PodState {
+                    name: (*name).into(),
+                    uid: (*name).into(),
+                    ready: *ready,
+                    ..PodState::default()
+                };
+                now.pods.insert(pod.uid.clone(), pod);
+            }
+            now
+        };
+        let old_uids = BTreeSet::from(["a".to_owned(), "b".to_owned()]);
+        for (pods, has_begun, is_done) in [
+            (&[("a", true), ("b", true)][..], false, false),
+            (&[("a", true), ("b", true), ("c", false)], true, false),
+            (&[("b", true), ("c", true)], true, false),
+            (&[("c", true), ("d", false)], true, false),
+            (&[("c", true), ("d", true)], true, true),
+        ] {
+            let now = now(pods);
+            let seen = (begun(&now, &old_uids).is_some(), done(&now, &old_uids).is_some());
+            assert_eq!(seen, (has_begun, is_done), "{pods:?}");
+        }
+    }
+}

@@ -1,0 +1,308 @@
+//! What belongs to a workload, and whether it can be tested.
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::ListParams;
+use kube::core::DynamicObject;
+use kube::{Api, ResourceExt};
+use tally_config::{Fault, FaultKind, Service, Workload};
+use tally_service::TrialError;
+
+use crate::autoscaler::{Autoscalers, Kind, least, most};
+use crate::change::Change;
+use crate::keda::OriginalHpa;
+use crate::route::Route;
+use crate::server::Server;
+use crate::{lock, machine, rights, route, watch};
+
+/// What belongs to a workload.
+pub(crate) struct Found {
+    /// The workload itself.
+    pub(crate) object: DynamicObject,
+    pub(crate) route: Route,
+    pub(crate) autoscaler: Option<DynamicObject>,
+    /// The trial's change to the autoscaler.
+    pub(crate) change: Option<Change>,
+    /// Machines that a fault may kill; empty if no fault kills one.
+    pub(crate) machines: Vec<String>,
+}
+
+impl Found {
+    /// Finds it; nothing is changed.
+    pub(crate) fn of(
+        server: &Server,
+        service: &Service,
+        workload: &Workload,
+        faults: &[Fault],
+        in_cluster: bool,
+    ) -> Result<Self, TrialError> {
+        let object = &object(server, workload)?;
+        let autoscaler = autoscaler(server, workload)?;
+        for fault in faults {
+            selects_pods(server, workload, object, fault)?;
+        }
+        let faults = kinds(faults);
+        let pods_change = !faults.is_empty() || autoscaler.is_some() || workload.changes_autoscaler();
+        let route = route::find(server, service, workload, object, in_cluster, pods_change)?;
+        let machines = if faults.contains(&FaultKind::NodeKill) {
+            machine::find(server, workload, object, &route.url.host)?
+        } else {
+            Vec::new()
+        };
+        for kind in &faults {
+            crate::fault::check(kind, server, object)?;
+        }
+        let maker = match &autoscaler {
+            // A scaling program cannot replace KEDA; that case is rejected like any other owner.
+            Some(made) if workload.changes_autoscaler() && workload.scaler.is_none() => {
+                scaled_object(server, workload, made)?
+            }
+            _ => None,
+        };
+        let mut change = Change::plan(server, service, workload, maker.as_ref().or(autoscaler.as_ref()))?;
+        // Without an autoscaler nothing else puts the size back. Nor does an HPA, if KEDA scaled to zero in its place.
+        if let Some(change) = &mut change
+            && (autoscaler.is_none() || change.note.displaced.is_some())
+        {
+            change.note.replicas = object.data["spec"]["replicas"].as_u64();
+        }
+        if let (Some(change), Some(hpa), Some(_)) = (&mut change, &autoscaler, &maker)
+            && change.note.displaced.is_none()
+        {
+            change.note.hpa = Some(OriginalHpa {
+                name: hpa.name_any(),
+                spec: hpa.data["spec"].clone(),
+            });
+        }
+        // A rollout keeps pods ready as the workload's own strategy says.
+        if faults.iter().any(|fault| fault.chooses_pods()) {
+            let in_trial = change.as_ref().map(|change| &change.wanted);
+            can_be_hurt(workload, object, in_trial.or(autoscaler.as_ref()))?;
+        }
+        Ok(Self {
+            object: object.clone(),
+            route,
+            autoscaler,
+            change,
+            machines,
+        })
+    }
+}
+
+/// The result of [`check`].
+#[derive(Debug, Default)]
+pub struct Checked {
+    /// What a killed run had left changed, and is put back now.
+    pub put_back: Option<String>,
+    /// The fewest pods with which a trial can begin; none if the service is no workload.
+    pub fewest_pods: Option<u64>,
+}
+
+/// Checks that a trial of `service` could begin, so that no arm of a comparison is refused after others were played. Changes
+/// nothing, except that it undoes and reports changes left by a killed run.
+///
+/// # Errors
+/// What is not there, not allowed or not taken, with its remedy.
+pub fn check(service: &Service, faults: &[Fault], in_cluster: bool) -> Result<Checked, TrialError> {
+    let Some(workload) = &service.workload else {
+        return Ok(Checked::default());
+    };
+    let server = Server::connect(workload)?;
+    let rights = rights::ask(&server, service, workload, &kinds(faults), in_cluster)?;
+    rights::must_be_there(&rights, &server)?;
+    let put_back = lock::clear(&server, &workload.object)?;
+    let found = Found::of(&server, service, workload, faults, in_cluster)?;
+    let autoscaler = found.change.map(|change| change.wanted).or(found.autoscaler);
+    let fixed = found.object.data["spec"]["replicas"].as_u64();
+    Ok(Checked {
+        put_back,
+        fewest_pods: autoscaler.as_ref().map(least).or(fixed),
+    })
+}
+
+pub(crate) fn kinds(faults: &[Fault]) -> Vec<FaultKind> {
+    faults.iter().map(|fault| fault.kind.clone()).collect()
+}
+
+/// Refuses a `selector` that the API server cannot read, or that matches none of the workload's pods.
+fn selects_pods(
+    server: &Server,
+    workload: &Workload,
+    object: &DynamicObject,
+    fault: &Fault,
+) -> Result<(), TrialError> {
+    let whole = workload.object.to_string();
+    let Some(labels) = fault.program.as_ref().filter(|labels| **labels != whole) else {
+        return Ok(());
+    };
+    let api: Api<Pod> = Api::namespaced(server.client.clone(), &workload.object.namespace);
+    let has_pods = |labels: &str| {
+        let list = ListParams::default().labels(labels);
+        let listed = server.call("list pods", api.list_metadata(&list));
+        listed.map(|listed| !listed.items.is_empty())
+    };
+    let own = crate::pods::selector(&object.data["spec"]["selector"]);
+    let why = match has_pods(&format!("{own},{labels}")) {
+        Ok(false) if matches!(has_pods(&own), Ok(true)) => format!("matches no pod of {whole}"),
+        Ok(_) => return Ok(()),
+        Err(error) if error.code() == Some(400) => format!("is refused: {error}"),
+        Err(error) => return Err(TrialError::Setup(error.to_string())),
+    };
+    Err(TrialError::input(
+        format!("the selector of fault `{}` {why}", fault.name),
+        "write labels such as `app=checkout`: kubectl get pods --show-labels",
+    ))
+}
+
+/// The ScaledObject that made an autoscaler, if one did.
+fn scaled_object(
+    server: &Server,
+    workload: &Workload,
+    made: &DynamicObject,
+) -> Result<Option<DynamicObject>, TrialError> {
+    let Some(owner) = made
+        .owner_references()
+        .iter()
+        .find(|owner| owner.kind == "ScaledObject")
+    else {
+        return Ok(None);
+    };
+    let api = Autoscalers::new(server, &workload.object.namespace, Kind::ScaledObject);
+    api.get(&owner.name)
+        .map_err(|error| TrialError::Setup(error.to_string()))
+}
+
+/// Whether KEDA scales the workload, or will in the trial. Read errors are reported elsewhere.
+pub(crate) fn involves_keda(server: &Server, service: &Service, workload: &Workload) -> bool {
+    let there = autoscaler(server, workload).ok().flatten();
+    there
+        .iter()
+        .flat_map(ResourceExt::owner_references)
+        .any(|owner| owner.kind == "ScaledObject")
+        || workload
+            .manifest
+            .iter()
+            .any(|file| crate::is_of_keda(&service.file(file)))
+}
+
+/// Refuses faults that would take the last pods that must stay.
+fn can_be_hurt(
+    workload: &Workload,
+    object: &DynamicObject,
+    autoscaler: Option<&DynamicObject>,
+) -> Result<(), TrialError> {
+    let fixed = object.data["spec"]["replicas"].as_u64().unwrap_or(1);
+    let (most, least) = (autoscaler.map_or(fixed, most), u64::from(workload.min_ready));
+    if most > least {
+        return Ok(());
+    }
+    Err(TrialError::Input {
+        what: format!(
+            "{} never has more than {most} pod(s), and `min_ready = {least}` must stay: none can be hit",
+            workload.object
+        ),
+        help: "give it more pods, or lower `min_ready` in [safety]".to_owned(),
+    })
+}
+
+/// The workload itself.
+fn object(server: &Server, workload: &Workload) -> Result<DynamicObject, TrialError> {
+    let name = &workload.object;
+    let api = server.workloads(name);
+    let told =
+        |error: tally_kubernetes::Error| TrialError::Setup(format!("cluster `{}`: {error}", server.context));
+    let found = server
+        .call(format!("get {name}"), api.get_opt(&name.name))
+        .map_err(told)?;
+    if let Some(found) = found {
+        return Ok(found);
+    }
+    let others = server.call("list workloads", api.list(&ListParams::default()));
+    let others: Vec<String> = others.map_or_else(
+        |_| Vec::new(),
+        |list| list.items.iter().map(ResourceExt::name_any).collect(),
+    );
+    let kind = name.kind.name();
+    Err(TrialError::Input {
+        what: format!("there is no {name} on {}", server.context),
+        help: match &others[..] {
+            [] => format!(
+                "namespace `{}` has no {kind} at all: is it the right one?",
+                name.namespace
+            ),
+            others => format!("there is {kind} {}", others.join(", ")),
+        },
+    })
+}
+
+/// The autoscaler that scales the workload, if it has one.
+pub(crate) fn autoscaler(server: &Server, workload: &Workload) -> Result<Option<DynamicObject>, TrialError> {
+    let name = &workload.object;
+    let api = server.autoscalers(&name.namespace);
+    let listed = server.call("list autoscalers", api.list(&ListParams::default()));
+    let listed = listed.map_err(|error| TrialError::Setup(error.to_string()))?;
+    let is_it = |one: &DynamicObject| watch::scales(one, name.kind.name(), &name.name);
+    let mut found: Vec<DynamicObject> = listed.items.into_iter().filter(is_it).collect();
+    if found.len() > 1 {
+        let names: Vec<String> = found.iter().map(ResourceExt::name_any).collect();
+        return Err(TrialError::Input {
+            what: format!(
+                "{} autoscalers work against each other on {name}: {}",
+                found.len(),
+                names.join(", ")
+            ),
+            help: "delete all but one of them".to_owned(),
+        });
+    }
+    Ok(found.pop())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// The most pods are those of the trial's autoscaler, of either kind, or of the workload itself.
+    #[test]
+    fn a_fault_needs_a_pod_to_spare() {
+        let workload = Workload {
+            min_ready: 2,
+            ..Workload::new(tally_config::WorkloadName::parse("shop/deployment/a").unwrap())
+        };
+        let object = |kind: &str, spec: Value| -> DynamicObject {
+            let object = json!({ "apiVersion": "a/v1", "kind": kind, "metadata": {}, "spec": spec });
+            serde_json::from_value(object).unwrap()
+        };
+        let two = object("Deployment", json!({ "replicas": 2 }));
+        let with = |kind, spec| can_be_hurt(&workload, &two, Some(&object(kind, spec))).is_ok();
+        assert!(can_be_hurt(&workload, &two, None).is_err());
+        assert!(with("HorizontalPodAutoscaler", json!({ "maxReplicas": 3 })));
+        assert!(!with("HorizontalPodAutoscaler", json!({ "maxReplicas": 2 })));
+        assert!(!with("ScaledObject", json!({ "maxReplicaCount": 2 })));
+        assert!(with("ScaledObject", json!({})));
+    }
+
+    /// An autoscaler belongs to the workload if its target's kind, name and group match; the version may be older.
+    #[test]
+    fn an_autoscaler_is_known_by_its_target() {
+        let scales = |target: Value| {
+            let object = json!({ "metadata": { "name": "h" }, "spec": { "scaleTargetRef": target } });
+            watch::scales(&serde_json::from_value(object).unwrap(), "Deployment", "a")
+        };
+        assert!(scales(
+            json!({ "apiVersion": "apps/v1", "kind": "Deployment", "name": "a" })
+        ));
+        assert!(scales(
+            json!({ "apiVersion": "apps/v1beta2", "kind": "Deployment", "name": "a" })
+        ));
+        assert!(!scales(
+            json!({ "apiVersion": "apps/v1", "kind": "StatefulSet", "name": "a" })
+        ));
+        assert!(!scales(
+            json!({ "apiVersion": "apps/v1", "kind": "Deployment", "name": "b" })
+        ));
+        assert!(!scales(
+            json!({ "apiVersion": "argoproj.io/v1alpha1", "kind": "Deployment", "name": "a" })
+        ));
+    }
+}

@@ -1,0 +1,320 @@
+//! A Lease for each workload that is tested. It is a lock against other runs, and stores what has to be put back.
+//!
+//! That is stored before anything is changed, so that the next run can undo the changes of one that was killed.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
+use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
+use kube::{Api, ResourceExt as _};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+use tally_config::WorkloadName;
+use tally_kubernetes::watch_named;
+use tally_service::TrialError;
+use tokio::task::JoinHandle;
+
+use crate::fault::Undo;
+use crate::restore::{RestoreRecord, put_back};
+use crate::server::Server;
+
+/// A holder that has not renewed its Lease for this long is considered dead.
+const LENGTH: Duration = Duration::from_secs(30);
+/// Interval between two renewals.
+const RENEW: Duration = Duration::from_secs(10);
+/// The annotation with what has to be put back; the API server takes 256 KiB of annotations.
+const NOTE: &str = "tally.dev/put-back";
+/// The annotation that lists how to end the faults under way.
+const UNDO: &str = "tally.dev/undo";
+/// The longest note.
+const LONGEST: usize = 200 << 10;
+
+/// The Lease while it is ours.
+#[derive(Debug)]
+pub(crate) struct LeaseLock {
+    name: String,
+    namespace: String,
+    /// Every write names it, so that none reaches the Lease of a later run.
+    uid: Option<String>,
+    renewal: JoinHandle<()>,
+}
+
+fn api(server: &Server, namespace: &str) -> Api<Lease> {
+    Api::namespaced(server.client.clone(), namespace)
+}
+
+fn name_of(workload: &WorkloadName) -> String {
+    format!(
+        "tally-{}-{}",
+        workload.kind.name().to_ascii_lowercase(),
+        workload.name
+    )
+}
+
+/// This process: `HOST/PID`.
+fn own() -> String {
+    format!("{}/{}", host(), std::process::id())
+}
+
+fn host() -> String {
+    let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    name.trim().to_owned()
+}
+
+/// Whether a holder on this machine still runs; none for other machines, where only the Lease's expiry shows it.
+fn runs(holder: &str, host: &str, is_there: impl Fn(&str) -> bool) -> Option<bool> {
+    let (other, process) = holder.rsplit_once('/')?;
+    (other == host).then(|| is_there(process))
+}
+
+/// Whether a process runs. A killed one stays listed until its parent reaps it (state Z, man 5 proc).
+fn is_there(process: &str) -> bool {
+    let stat = std::fs::read_to_string(Path::new("/proc").join(process).join("stat"));
+    let state = stat.ok().and_then(|stat| {
+        stat.rsplit_once(") ")
+            .map(|(_, rest)| rest.starts_with(['Z', 'X']))
+    });
+    state.is_some_and(|is_dead| !is_dead)
+}
+
+impl LeaseLock {
+    /// Locks the workload and undoes changes left by a dead run; the second value describes what was undone.
+    ///
+    /// # Errors
+    /// If another run has it, or what was left cannot be put back.
+    pub(crate) fn take(
+        server: &Server,
+        workload: &WorkloadName,
+    ) -> Result<(Self, Option<String>), TrialError> {
+        let (name, namespace) = (name_of(workload), workload.namespace.clone());
+        let api = api(server, &namespace);
+        let told =
+            |error: tally_kubernetes::Error| TrialError::Setup(format!("{workload} cannot be held: {error}"));
+        let lease = fresh(&name);
+        let call = || format!("create lease {name}");
+        let mut put = None;
+        let lease = match server.call(call(), api.create(&PostParams::default(), &lease)) {
+            Ok(lease) => lease,
+            Err(tally_kubernetes::Error::Exists { .. }) => {
+                put = clear(server, workload)?;
+                server
+                    .call(call(), api.create(&PostParams::default(), &lease))
+                    .map_err(told)?
+            }
+            Err(error) => return Err(told(error)),
+        };
+        let uid = lease.metadata.uid;
+        let renewal = server.runtime.spawn(renew(api, name.clone(), uid.clone()));
+        Ok((
+            Self {
+                name,
+                namespace,
+                uid,
+                renewal,
+            },
+            put,
+        ))
+    }
+
+    /// Writes down what has to be put back.
+    ///
+    /// # Errors
+    /// If it is not written: then nothing may be changed.
+    pub(crate) fn note(&self, server: &Server, note: &RestoreRecord) -> Result<(), TrialError> {
+        self.annotate(server, NOTE, note)
+            .map_err(|why| TrialError::Setup(format!("what was found could not be noted: {why}")))
+    }
+
+    /// Writes down how to end the faults under way, so that others can if this process cannot.
+    ///
+    /// # Errors
+    /// If it is not written: then no such fault may begin.
+    pub(crate) fn note_faults(&self, server: &Server, undo: &BTreeSet<Undo>) -> Result<(), String> {
+        self.annotate(server, UNDO, undo)
+            .map_err(|why| format!("how to end the fault could not be noted: {why}"))
+    }
+
+    fn annotate(&self, server: &Server, key: &str, note: &impl Serialize) -> Result<(), String> {
+        let text = serde_json::to_string(note).map_err(|error| error.to_string())?;
+        if text.len() > LONGEST {
+            return Err(format!("it has {} bytes, and {LONGEST} are the most", text.len()));
+        }
+        let patch = Patch::Merge(json!({ "metadata": { "uid": self.uid, "annotations": { key: text } } }));
+        let (api, parameters) = (api(server, &self.namespace), PatchParams::default());
+        let written = server.call("write the note", api.patch(&self.name, &parameters, &patch));
+        written.map(drop).map_err(|error| error.to_string())
+    }
+
+    /// Releases the lock; everything must be restored first.
+    ///
+    /// # Errors
+    /// If the Lease cannot be deleted.
+    pub(crate) fn release(self, server: &Server) -> Result<(), String> {
+        self.renewal.abort();
+        delete(server, &self.namespace, &self.name, self.uid)
+    }
+
+    /// Stops renewing the Lease and leaves it, with its note, for the next run.
+    pub(crate) fn leave(self) {
+        self.renewal.abort();
+    }
+}
+
+fn delete(server: &Server, namespace: &str, name: &str, uid: Option<String>) -> Result<(), String> {
+    let only = Preconditions {
+        uid,
+        resource_version: None,
+    };
+    let (api, parameters) = (
+        api(server, namespace),
+        DeleteParams::default().preconditions(only),
+    );
+    match server.call(format!("delete lease {name}"), api.delete(name, &parameters)) {
+        Ok(_) => Ok(()),
+        Err(error) if error.code() == Some(404) => Ok(()),
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+/// Undoes the changes of a dead run and removes its Lease; returns a description of what was undone, if anything.
+///
+/// # Errors
+/// If the run is not gone, or something cannot be put back.
+pub(crate) fn clear(server: &Server, workload: &WorkloadName) -> Result<Option<String>, TrialError> {
+    let (name, namespace) = (name_of(workload), &workload.namespace);
+    let api = api(server, namespace);
+    let read = || {
+        let lease = server.call(format!("get lease {name}"), api.get_opt(&name));
+        lease.map_err(|error| TrialError::Setup(error.to_string()))
+    };
+    let Some(lease) = read()? else { return Ok(None) };
+    let holder = lease
+        .spec
+        .as_ref()
+        .and_then(|spec| spec.holder_identity.clone())
+        .unwrap_or_default();
+    let lives = match runs(&holder, &host(), is_there) {
+        Some(lives) => lives,
+        // Clocks of two machines differ, so what counts is whether the Lease is renewed while we watch.
+        None => server.runtime.block_on(renewed(&api, &name, &lease)),
+    };
+    if lives {
+        return Err(TrialError::Setup(format!(
+            "{workload} is tested by another run ({holder}): wait until that has ended"
+        )));
+    }
+    // Of two runs that find the same dead holder, only one may restore: the version lets only the first write through.
+    let claim = Patch::Merge(json!({
+        "metadata": { "resourceVersion": lease.metadata.resource_version },
+        "spec": { "holderIdentity": own(), "renewTime": MicroTime(Timestamp::now()) },
+    }));
+    server
+        .call(
+            format!("take over lease {name}"),
+            api.patch(&name, &PatchParams::default(), &claim),
+        )
+        .map_err(|error| TrialError::Setup(format!("{workload} cannot be held: {error}")))?;
+    let mut told = Vec::new();
+    for undo in read_note::<Vec<Undo>>(&lease, UNDO)?.unwrap_or_default() {
+        told.push(undo.run(server, workload).map_err(TrialError::Setup)?);
+    }
+    if let Some(note) = read_note::<RestoreRecord>(&lease, NOTE)? {
+        told.push(put_back(server, workload, &note).map_err(TrialError::Setup)?.text);
+    }
+    delete(server, namespace, &name, lease.metadata.uid).map_err(TrialError::Setup)?;
+    Ok((!told.is_empty()).then(|| told.join("; ")))
+}
+
+/// What the annotation `key` says; none if the Lease does not have it.
+fn read_note<T: DeserializeOwned>(lease: &Lease, key: &str) -> Result<Option<T>, TrialError> {
+    let note = lease
+        .annotations()
+        .get(key)
+        .map(|text| serde_json::from_str(text));
+    note.transpose().map_err(|error| {
+        let (namespace, name) = (lease.namespace().unwrap_or_default(), lease.name_any());
+        TrialError::Setup(format!(
+            "lease {namespace}/{name} says what to put back in a way that cannot be read ({error}): look at it, then delete it"
+        ))
+    })
+}
+
+/// Whether somebody renews a lease within its length.
+async fn renewed(api: &Api<Lease>, name: &str, seen: &Lease) -> bool {
+    let time = |lease: &Lease| lease.spec.as_ref().and_then(|spec| spec.renew_time.clone());
+    let next =
+        watch_named(api.clone(), name).until(|leases| leases.iter().any(|lease| time(lease) != time(seen)));
+    tokio::time::timeout(LENGTH, next).await.is_ok()
+}
+
+fn fresh(name: &str) -> Lease {
+    let now = Some(MicroTime(Timestamp::now()));
+    Lease {
+        metadata: ObjectMeta {
+            name: Some(name.to_owned()),
+            ..ObjectMeta::default()
+        },
+        spec: Some(LeaseSpec {
+            holder_identity: Some(own()),
+            lease_duration_seconds: Some(LENGTH.as_secs() as i32),
+            acquire_time: now.clone(),
+            renew_time: now,
+            ..LeaseSpec::default()
+        }),
+    }
+}
+
+async fn renew(api: Api<Lease>, name: String, uid: Option<String>) {
+    loop {
+        tokio::time::sleep(RENEW).await;
+        let patch = Patch::Merge(
+            json!({ "metadata": { "uid": uid }, "spec": { "renewTime": MicroTime(Timestamp::now()) } }),
+        );
+        if let Err(error) = api.patch(&name, &PatchParams::default(), &patch).await {
+            tracing::warn!(name, %error, "a lease was not renewed");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A note that cannot be read is never taken for none, which would delete the Lease and leave the fault.
+    #[test]
+    fn notes_are_read_or_refused() {
+        let read = |text: &str| {
+            let mut lease = fresh("tally-deployment-a");
+            lease.annotations_mut().insert(UNDO.to_owned(), text.to_owned());
+            read_note::<Vec<Undo>>(&lease, UNDO).map_err(|problem| problem.to_string())
+        };
+        let stored = read(r#"[{"start_machine":"a"}]"#);
+        assert_eq!(stored, Ok(Some(vec![Undo::StartMachine("a".to_owned())])));
+        assert!(read(r#"[{"unknown":1}]"#).is_err_and(|problem| problem.contains("tally-deployment-a")));
+        assert!(matches!(read_note::<Vec<Undo>>(&fresh("a"), UNDO), Ok(None)));
+    }
+
+    /// A process of this machine that has ended holds nothing; one elsewhere may live.
+    #[test]
+    fn a_dead_process_holds_nothing() {
+        let told = |holder, alive| runs(holder, "here", |_| alive);
+        assert_eq!(told("here/17", false), Some(false));
+        assert_eq!(told("here/17", true), Some(true));
+        assert_eq!(told("there/17", false), None);
+        assert_eq!(told("", false), None);
+        assert!(is_there(&std::process::id().to_string()));
+        // A zombie: it has exited but was not reaped, so the kernel still lists it.
+        let mut child = std::process::Command::new("true").spawn().unwrap();
+        let ended = (0..1_000).any(|_| {
+            std::thread::sleep(Duration::from_millis(10));
+            !is_there(&child.id().to_string())
+        });
+        assert!(ended);
+        child.wait().unwrap();
+    }
+}

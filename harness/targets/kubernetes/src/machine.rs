@@ -1,0 +1,315 @@
+//! The machines of a cluster, and which of them the faults `node-kill` and `partition` can reach.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::core::v1::{Node, Taint};
+use kube::Api;
+use kube::api::ListParams;
+use kube::core::DynamicObject;
+use serde_json::Value;
+use tally_config::Workload;
+use tally_service::TrialError;
+
+use crate::docker;
+use crate::server::Server;
+
+/// How kind marks machines that are containers of Docker, in their `providerID` (kind, `pkg/cluster/internal/kubeadm/config.go`).
+const KIND: &str = "kind://docker/";
+/// Labels of machines with an API server; the second is that of Kubernetes before 1.24.
+const CONTROL: [&str; 2] = [
+    "node-role.kubernetes.io/control-plane",
+    "node-role.kubernetes.io/master",
+];
+
+/// A machine, as its cluster knows it.
+#[derive(Clone, Debug, Default)]
+struct Machine {
+    name: String,
+    provider: String,
+    /// `/etc/machine-id`.
+    id: String,
+    addresses: Vec<String>,
+    has_api: bool,
+    /// Whether pods of the workload may be placed there.
+    takes_pods: bool,
+}
+
+impl Machine {
+    /// Reads it; `pod` is the `spec` of the workload's pods.
+    fn read(node: &Node, pod: &Value) -> Self {
+        let labels = node.metadata.labels.clone().unwrap_or_default();
+        let spec = node.spec.as_ref();
+        let taints = spec.and_then(|spec| spec.taints.as_deref()).unwrap_or_default();
+        let status = node.status.as_ref();
+        let addresses = status.and_then(|status| status.addresses.as_deref());
+        Self {
+            name: node.metadata.name.clone().unwrap_or_default(),
+            provider: spec.and_then(|spec| spec.provider_id.clone()).unwrap_or_default(),
+            id: status
+                .and_then(|status| status.node_info.as_ref())
+                .map(|info| info.machine_id.clone())
+                .unwrap_or_default(),
+            addresses: addresses
+                .unwrap_or_default()
+                .iter()
+                .map(|one| one.address.clone())
+                .collect(),
+            has_api: CONTROL.iter().any(|label| labels.contains_key(*label)),
+            takes_pods: taints.iter().all(|taint| tolerates(pod, taint)) && is_selected(pod, &labels),
+        }
+    }
+}
+
+/// Whether a taint keeps pods with this `spec` away (Kubernetes, "Taints and Tolerations").
+fn tolerates(pod: &Value, taint: &Taint) -> bool {
+    let matches = |one: &Value| {
+        let text = |key: &str| one[key].as_str().unwrap_or_default();
+        let is_any = text("operator") == "Exists";
+        (text("effect").is_empty() || text("effect") == taint.effect)
+            && (text("key") == taint.key || (text("key").is_empty() && is_any))
+            && (is_any || text("value") == taint.value.as_deref().unwrap_or_default())
+    };
+    taint.effect == "PreferNoSchedule" || pod["tolerations"].as_array().into_iter().flatten().any(matches)
+}
+
+/// Whether a machine with these labels is one that the pods' `nodeSelector` chooses.
+fn is_selected(pod: &Value, labels: &BTreeMap<String, String>) -> bool {
+    let wanted = pod["nodeSelector"].as_object().into_iter().flatten();
+    wanted
+        .into_iter()
+        .all(|(key, value)| labels.get(key).map(String::as_str) == value.as_str())
+}
+
+/// Why a machine has to stay; none if it can be spared.
+fn needed_for(machine: &Machine, all: &[Machine], route: &str) -> Option<&'static str> {
+    let with_api = all.iter().filter(|one| one.has_api).count();
+    // etcd works as long as more than half of its members do.
+    if machine.has_api && with_api < 3 {
+        return Some("the API server needs it");
+    }
+    let is_door = machine.addresses.iter().any(|address| address == route);
+    is_door.then_some("the load comes by it")
+}
+
+fn must_be_of_kind(fault: &str, all: &[Machine]) -> Result<(), TrialError> {
+    match all.iter().find(|machine| !machine.provider.starts_with(KIND)) {
+        Some(Machine { name, .. }) => Err(TrialError::input(
+            format!("`{fault}` needs machines that kind made with Docker, and `{name}` is none of them"),
+            "use `evict`, which takes a pod from its machine on every cluster",
+        )),
+        None => Ok(()),
+    }
+}
+
+/// The machines that may be killed, among `all` of the cluster; the load goes to the host `route`.
+fn spare<'a>(all: &'a [Machine], workload: &Workload, route: &str) -> Result<Vec<&'a Machine>, TrialError> {
+    must_be_of_kind("node-kill", all)?;
+    let more = "give the cluster one more worker: a line `- role: worker` in `nodes` of kind's configuration";
+    let homes: Vec<&Machine> = all.iter().filter(|machine| machine.takes_pods).collect();
+    let (kept, spare): (Vec<&Machine>, Vec<&Machine>) = homes
+        .iter()
+        .partition(|machine| needed_for(machine, all, route).is_some());
+    let object = &workload.object;
+    if spare.is_empty() {
+        let why = |machine: &&Machine| {
+            let why = needed_for(machine, all, route).unwrap_or_default();
+            format!("`{}` must stay, because {why}", machine.name)
+        };
+        let mut why: Vec<String> = kept.iter().map(why).collect();
+        if why.is_empty() {
+            why.push("none takes its pods at the moment".to_owned());
+        }
+        return Err(TrialError::Input {
+            what: format!("`node-kill` can hit no machine of {object}: {}", why.join("; ")),
+            help: more.to_owned(),
+        });
+    }
+    let least = workload.min_ready;
+    if let ([only], 1..) = (&homes[..], least) {
+        return Err(TrialError::Input {
+            what: format!(
+                "all pods of {object} are on the machine `{}`, and `min_ready = {least}` must stay when it is killed",
+                only.name
+            ),
+            help: format!("{more}; or write `min_ready = 0` in [safety], and every pod is lost"),
+        });
+    }
+    Ok(spare)
+}
+
+/// The names of the machines that `node-kill` may kill. `object` is the workload, and the load goes to the host `route`.
+///
+/// # Errors
+/// If there is none, with the remedy.
+pub(crate) fn find(
+    server: &Server,
+    workload: &Workload,
+    object: &DynamicObject,
+    route: &str,
+) -> Result<Vec<String>, TrialError> {
+    let all = list(server, object)?;
+    let spare = spare(&all, workload, route)?.into_iter();
+    spare
+        .map(|machine| must_be_here("node-kill", machine).map(|()| machine.name.clone()))
+        .collect()
+}
+
+/// Refuses `partition` where a pod of the workload `object` could not be cut off, or not alone.
+pub(crate) fn can_cut_off(server: &Server, object: &DynamicObject) -> Result<(), TrialError> {
+    if object.data["spec"]["template"]["spec"]["hostNetwork"] == true {
+        return Err(TrialError::input(
+            "`partition` would cut off a whole machine, because the pods have `hostNetwork`",
+            "use `node-kill`",
+        ));
+    }
+    let all = list(server, object)?;
+    must_be_of_kind("partition", &all)?;
+    all.iter()
+        .try_for_each(|machine| must_be_here("partition", machine))
+}
+
+/// The names of the nodes on which pods of the workload `object` can be scheduled, going by taints and `nodeSelector`.
+pub(crate) fn eligible(server: &Server, object: &DynamicObject) -> Result<Vec<String>, TrialError> {
+    let nodes = list(server, object)?.into_iter();
+    Ok(nodes
+        .filter(|node| node.takes_pods)
+        .map(|node| node.name)
+        .collect())
+}
+
+fn list(server: &Server, object: &DynamicObject) -> Result<Vec<Machine>, TrialError> {
+    let api: Api<Node> = Api::all(server.client.clone());
+    let listed = server.call("list nodes", api.list(&ListParams::default()));
+    let listed = listed.map_err(|error| TrialError::Setup(error.to_string()))?;
+    let pod = &object.data["spec"]["template"]["spec"];
+    Ok(listed.items.iter().map(|node| Machine::read(node, pod)).collect())
+}
+
+/// Two kind clusters on two machines can have the same names.
+fn must_be_here(fault: &str, machine: &Machine) -> Result<(), TrialError> {
+    let why = match docker::machine_id(&machine.name) {
+        Ok(id) if id == machine.id => return Ok(()),
+        Ok(_) => "the container of that name belongs to another cluster".to_owned(),
+        Err(why) => why,
+    };
+    Err(TrialError::input(
+        format!("`{fault}` cannot reach the machine `{}`: {why}", machine.name),
+        "run Tally where kind runs, as somebody who may use Docker: `docker ps` lists the machines",
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use tally_config::WorkloadName;
+
+    use super::*;
+
+    /// A machine that kind made: its taint is that of a control plane in a cluster with workers.
+    fn node(name: &str, provider: &str) -> Value {
+        let is_control = name.contains("control");
+        let taint = json!([{ "key": CONTROL[0], "effect": "NoSchedule" }]);
+        json!({
+            "metadata": { "name": name, "labels": if is_control { json!({ CONTROL[0]: "" }) } else { json!({ "disk": name }) } },
+            "spec": { "providerID": format!("{provider}{name}"), "taints": if is_control { taint } else { json!([]) } },
+            "status": { "addresses": [{ "type": "InternalIP", "address": format!("ip-of-{name}") }] },
+        })
+    }
+
+    /// The machines that may be killed, separated by spaces, or what is wrong and the remedy.
+    fn judge(names: &[&str], pod: &Value, least: u32) -> Result<String, String> {
+        let read = |name: &&str| {
+            let node = node(name, "kind://docker/shop/");
+            Machine::read(&serde_json::from_value(node).unwrap(), pod)
+        };
+        let all: Vec<Machine> = names.iter().map(read).collect();
+        told(&all, least)
+    }
+
+    fn told(all: &[Machine], least: u32) -> Result<String, String> {
+        let workload = Workload {
+            min_ready: least,
+            ..Workload::new(WorkloadName::parse("shop/deployment/a").unwrap())
+        };
+        match spare(all, &workload, "ip-of-control") {
+            Ok(spare) => Ok(spare
+                .iter()
+                .map(|one| one.name.as_str())
+                .collect::<Vec<_>>()
+                .join(" ")),
+            Err(TrialError::Input { what, help }) => Err(format!("{what}: {help}")),
+            Err(other) => panic!("{other}"),
+        }
+    }
+
+    /// A machine can go if the API server, the load and `min_ready` pods can do without it.
+    #[test]
+    fn a_machine_goes_only_if_the_cluster_can_spare_it() {
+        let (any, everywhere) = (json!({}), json!({ "tolerations": [{ "operator": "Exists" }] }));
+        let two = ["control", "worker"];
+        assert_eq!(
+            judge(&["control", "one", "two"], &any, 1),
+            Ok("one two".to_owned())
+        );
+        assert_eq!(judge(&two, &any, 0), Ok("worker".to_owned()));
+        assert_eq!(judge(&two, &everywhere, 1), Ok("worker".to_owned()));
+        // One of three etcd members may be lost, but not the machine through which the load enters.
+        let three = ["control", "control2", "control3"];
+        assert_eq!(judge(&three, &everywhere, 1), Ok("control2 control3".to_owned()));
+        let fast = json!({ "nodeSelector": { "disk": "two" } });
+        for (names, pod, why) in [
+            (&two[..], &any, "`min_ready = 1`"),
+            (&["control", "one", "two"], &fast, "on the machine `two`"),
+            (
+                &["control"],
+                &everywhere,
+                "`control` must stay, because the API server",
+            ),
+            (&three[..2], &everywhere, "`control2` must stay"),
+            (&["control"], &any, "none takes its pods"),
+        ] {
+            let told = judge(names, pod, 1).unwrap_err();
+            assert!(
+                told.contains(why) && told.contains("- role: worker"),
+                "{why}: {told}"
+            );
+        }
+    }
+
+    /// Machines that are no containers of Docker are refused by name, with what works there.
+    #[test]
+    fn a_machine_that_is_none_of_ours_is_refused() {
+        for provider in ["aws:///eu-central-1a/", "kind://podman/shop/", ""] {
+            let node = node("one", provider);
+            let one = Machine::read(&serde_json::from_value(node).unwrap(), &Value::Null);
+            let told = told(&[one], 0).unwrap_err();
+            assert!(told.contains("`one`") && told.contains("`evict`"), "{told}");
+        }
+    }
+
+    /// A toleration matches by key, value and effect; an omitted field matches anything.
+    #[test]
+    fn taints_keep_pods_away() {
+        let taint = Taint {
+            key: "gpu".into(),
+            value: Some("yes".into()),
+            effect: "NoSchedule".into(),
+            ..Taint::default()
+        };
+        for (toleration, is_tolerated) in [
+            (json!({ "operator": "Exists" }), true),
+            (json!({ "key": "gpu", "operator": "Exists" }), true),
+            (json!({ "key": "gpu", "value": "yes" }), true),
+            (json!({ "key": "gpu", "value": "no" }), false),
+            (
+                json!({ "key": "gpu", "value": "yes", "effect": "NoExecute" }),
+                false,
+            ),
+            (json!({ "key": "disk", "operator": "Exists" }), false),
+        ] {
+            let pod = json!({ "tolerations": [toleration] });
+            assert_eq!(tolerates(&pod, &taint), is_tolerated, "{pod}");
+        }
+        assert!(!tolerates(&json!({}), &taint));
+    }
+}

@@ -1,0 +1,173 @@
+//! Which pods belong to a workload, and which stage of their start each has reached.
+
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use serde_json::Value;
+use tally_history::PodState;
+
+/// Why a container may wait without anything being wrong.
+const USUAL: [&str; 2] = ["ContainerCreating", "PodInitializing"];
+
+/// How long after its grace period a terminating pod counts as gone. One on a lost node, or with a finalizer, can stay for good.
+const OVERDUE: SignedDuration = SignedDuration::from_mins(2);
+
+/// Whether only the object of a pod is left at `now`. An evicted pod stays beside its replacement until it is garbage collected.
+pub(crate) fn has_ended(pod: &Pod, now: Timestamp) -> bool {
+    let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
+    // This timestamp is the end of the grace period.
+    let deadline = pod.metadata.deletion_timestamp.as_ref();
+    matches!(phase, Some("Failed" | "Succeeded"))
+        || deadline.is_some_and(|time| now.duration_since(time.0) > OVERDUE)
+}
+
+/// A pod as the record has it.
+pub(crate) fn state(pod: &Pod) -> PodState {
+    let meta = &pod.metadata;
+    let status = pod.status.as_ref();
+    let containers: &[ContainerStatus] = status
+        .and_then(|status| status.container_statuses.as_deref())
+        .unwrap_or_default();
+    let runs = |one: &ContainerStatus| one.state.as_ref().is_some_and(|state| state.running.is_some());
+    let conditions = || {
+        status
+            .and_then(|status| status.conditions.as_ref())
+            .into_iter()
+            .flatten()
+    };
+    let is_ready = conditions().any(|one| one.type_ == "Ready" && one.status == "True");
+    let waits = containers.iter().find_map(|one| {
+        let waiting = one.state.as_ref()?.waiting.as_ref()?;
+        let reason = waiting
+            .reason
+            .clone()
+            .filter(|reason| !USUAL.contains(&reason.as_str()))?;
+        Some((reason, waiting.message.clone().unwrap_or_default()))
+    });
+    let unplaced = conditions()
+        .find(|one| one.type_ == "PodScheduled" && one.status == "False")
+        .map(|one| {
+            (
+                one.reason.clone().unwrap_or_default(),
+                one.message.clone().unwrap_or_default(),
+            )
+        });
+    let failed = status
+        .filter(|status| status.phase.as_deref() == Some("Failed"))
+        .and_then(|status| Some((status.reason.clone()?, status.message.clone().unwrap_or_default())));
+    let leaving = meta.deletion_timestamp.is_some();
+    PodState {
+        name: meta.name.clone().unwrap_or_default(),
+        uid: meta.uid.clone().unwrap_or_default(),
+        node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
+        started: !containers.is_empty() && containers.iter().all(runs),
+        ready: is_ready && !leaving,
+        leaving,
+        restarts: containers
+            .iter()
+            .map(|one| one.restart_count.unsigned_abs())
+            .sum(),
+        stuck: failed
+            .or(unplaced)
+            .or(waits)
+            .map(|(reason, message)| format!("{reason}: {message}"))
+            .unwrap_or_default(),
+    }
+}
+
+/// Converts a `labelSelector` to the string form that list requests take (Kubernetes, "Labels and Selectors").
+pub(crate) fn selector(selector: &Value) -> String {
+    let mut parts: Vec<String> = Vec::new();
+    for (key, value) in selector["matchLabels"].as_object().into_iter().flatten() {
+        parts.push(format!("{key}={}", value.as_str().unwrap_or_default()));
+    }
+    for one in selector["matchExpressions"].as_array().into_iter().flatten() {
+        let key = one["key"].as_str().unwrap_or_default();
+        let values = one["values"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_str);
+        let values: Vec<&str> = values.collect();
+        let values = values.join(",");
+        parts.push(match one["operator"].as_str() {
+            Some("In") => format!("{key} in ({values})"),
+            Some("NotIn") => format!("{key} notin ({values})"),
+            Some("DoesNotExist") => format!("!{key}"),
+            _ => key.to_owned(),
+        });
+    }
+    parts.join(",")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn read(status: &Value) -> PodState {
+        let pod = json!({
+            "metadata": { "name": "a", "uid": "u" }, "spec": { "nodeName": "n", "containers": [] }, "status": status,
+        });
+        state(&serde_json::from_value(pod).unwrap())
+    }
+
+    fn container(state: &Value) -> Value {
+        json!({ "name": "c", "image": "", "imageID": "", "ready": true, "restartCount": 2, "state": state })
+    }
+
+    /// A pod has started when all of its containers run, and is ready when the kubelet says so, sidecars included.
+    #[test]
+    fn a_pod_is_as_far_as_its_last_container() {
+        let (runs, waits) = (
+            container(&json!({ "running": {} })),
+            container(&json!({ "waiting": { "reason": "ContainerCreating" } })),
+        );
+        let half = read(&json!({ "containerStatuses": [runs, waits] }));
+        assert_eq!(
+            (half.started, half.ready, half.stuck.as_str(), half.restarts),
+            (false, false, "", 4)
+        );
+        let ready =
+            json!({ "containerStatuses": [runs], "conditions": [{ "type": "Ready", "status": "True" }] });
+        assert!(read(&ready).started && read(&ready).ready);
+    }
+
+    /// A stuck pod is reported with the reason that Kubernetes gives.
+    #[test]
+    fn a_stuck_pod_says_why() {
+        let waits =
+            container(&json!({ "waiting": { "reason": "ImagePullBackOff", "message": "no such image" } }));
+        assert_eq!(
+            read(&json!({ "containerStatuses": [waits] })).stuck,
+            "ImagePullBackOff: no such image"
+        );
+        let full = json!({ "conditions": [{ "type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "no cpu" }] });
+        assert_eq!(read(&full).stuck, "Unschedulable: no cpu");
+    }
+
+    #[test]
+    fn a_pod_has_ended_when_it_failed_or_is_long_overdue() {
+        let now = "2026-01-01T12:00:00Z".parse().unwrap();
+        let ended = |phase: &str, deleted: Option<&str>| {
+            let pod = json!({ "metadata": { "deletionTimestamp": deleted }, "status": { "phase": phase } });
+            has_ended(&serde_json::from_value(pod).unwrap(), now)
+        };
+        assert!(ended("Failed", None) && ended("Succeeded", None));
+        assert!(!ended("Running", None) && !ended("Pending", None));
+        assert!(!ended("Running", Some("2026-01-01T11:59:50Z")));
+        assert!(ended("Running", Some("2026-01-01T11:00:00Z")));
+        let evicted = read(&json!({ "phase": "Failed", "reason": "Evicted", "message": "low on memory" }));
+        assert_eq!(evicted.stuck, "Evicted: low on memory");
+    }
+
+    /// The string form of a selector means the same as the object form.
+    #[test]
+    fn selectors_are_written_for_lists() {
+        let all = json!({ "matchLabels": { "app": "a" }, "matchExpressions": [
+            { "key": "tier", "operator": "In", "values": ["x", "y"] },
+            { "key": "old", "operator": "DoesNotExist" },
+        ] });
+        assert_eq!(selector(&all), "app=a,tier in (x,y),!old");
+    }
+}

@@ -1,0 +1,222 @@
+//! Puts an autoscaler back as it was found.
+
+use kube::core::{DynamicObject, ObjectMeta};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tally_config::WorkloadName;
+
+use crate::autoscaler::{Autoscalers, Kind, carry};
+use crate::keda::{self, OriginalHpa};
+use crate::server::Server;
+
+/// What has to be put back.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct RestoreRecord {
+    /// The autoscaler's name.
+    pub(crate) name: String,
+    #[serde(default)]
+    pub(crate) kind: Kind,
+    /// As it was found; none if there was none.
+    pub(crate) found: Option<DynamicObject>,
+    /// The `spec` that the trial gives it, as the server completes it.
+    pub(crate) ours: Value,
+    /// The labels and annotations that the trial gives it.
+    #[serde(default)]
+    pub(crate) metadata: Option<ObjectMeta>,
+    /// The size to put back, where no autoscaler would do that.
+    #[serde(default)]
+    pub(crate) replicas: Option<u64>,
+    /// The autoscaler of the other kind that is deleted to make room for it.
+    #[serde(default)]
+    pub(crate) displaced: Option<Box<Self>>,
+    /// The HPA that KEDA had made of the ScaledObject that was found.
+    #[serde(default)]
+    pub(crate) hpa: Option<OriginalHpa>,
+}
+
+/// What is to be done to put an autoscaler back.
+#[derive(Debug, PartialEq)]
+enum RestoreAction {
+    /// It is as it was.
+    Nothing,
+    Create,
+    Delete,
+    Replace,
+    /// Somebody else changed it meanwhile.
+    Leave,
+}
+
+fn way(note: &RestoreRecord, live: Option<&Value>) -> RestoreAction {
+    let found = note.found.as_ref().map(|found| &found.data["spec"]);
+    match (found, live) {
+        (None, None) => RestoreAction::Nothing,
+        (Some(_), None) => RestoreAction::Create,
+        (found, live) if found == live => RestoreAction::Nothing,
+        (_, Some(live)) if *live != note.ours => RestoreAction::Leave,
+        (None, Some(_)) => RestoreAction::Delete,
+        (Some(_), Some(_)) => RestoreAction::Replace,
+    }
+}
+
+/// What became of an autoscaler.
+#[derive(Debug)]
+pub(crate) struct Restored {
+    /// In words.
+    pub(crate) text: String,
+    /// Whether it is not as it was found: somebody else changed it meanwhile, or KEDA does not follow.
+    pub(crate) is_left: bool,
+}
+
+impl Restored {
+    const fn back(text: String) -> Self {
+        Self { text, is_left: false }
+    }
+}
+
+/// Puts the autoscaler back as it was found, unless somebody else has changed it since; says what was done.
+///
+/// # Errors
+/// If it could not be restored.
+pub(crate) fn put_back(
+    server: &Server,
+    workload: &WorkloadName,
+    note: &RestoreRecord,
+) -> Result<Restored, String> {
+    let put = one(server, workload, note)
+        .map_err(|error| format!("autoscaler `{}` is not as it was found: {error}", note.name))?;
+    match &note.displaced {
+        // The note is the only copy of the displaced one, so it has to stay.
+        Some(displaced) if put.is_left => Err(format!(
+            "{}; delete it to make room for `{}`",
+            put.text, displaced.name
+        )),
+        Some(displaced) => put_back(server, workload, displaced),
+        None if put.is_left && note.kind == Kind::ScaledObject && note.found.is_some() => Err(format!(
+            "{}; how it was found is in the Lease of Tally in `{}`: take what you need, then delete the Lease",
+            put.text, workload.namespace
+        )),
+        None => match note
+            .hpa
+            .as_ref()
+            .map(|hpa| keda::restore_hpa(server, &workload.namespace, hpa))
+        {
+            Some(Ok(Some(text))) => Ok(Restored { text, is_left: true }),
+            Some(Err(error)) => Err(format!(
+                "the HPA of `{}` may not be as it was found: {error}",
+                note.name
+            )),
+            Some(Ok(None)) | None => Ok(put),
+        },
+    }
+}
+
+fn one(
+    server: &Server,
+    workload: &WorkloadName,
+    note: &RestoreRecord,
+) -> Result<Restored, tally_kubernetes::Error> {
+    let (api, name) = (
+        Autoscalers::new(server, &workload.namespace, note.kind),
+        &note.name,
+    );
+    let mut live = api.get(name)?;
+    // A run may have been killed while it waited for the deletion.
+    if let Some(leaving) = live.take_if(|live| live.metadata.deletion_timestamp.is_some()) {
+        api.delete(&leaving)?;
+    }
+    match (
+        way(note, live.as_ref().map(|live| &live.data["spec"])),
+        &note.found,
+        &live,
+    ) {
+        (RestoreAction::Leave, found, _) => {
+            let mut text =
+                format!("autoscaler `{name}` was changed by somebody else during the trial and is left so");
+            // The triggers of a ScaledObject may hold passwords.
+            if let (Some(found), Kind::HorizontalPodAutoscaler) = (found, note.kind) {
+                text.push_str(&format!("; it was found with the spec {}", found.data["spec"]));
+            }
+            return Ok(Restored { text, is_left: true });
+        }
+        (RestoreAction::Create, Some(found), _) => drop(api.create(found)?),
+        (RestoreAction::Delete, _, Some(live)) => api.delete(live)?,
+        (_, Some(found), Some(live)) => {
+            let ours = note.metadata.as_ref().unwrap_or(&live.metadata);
+            api.update(name, |live| carry(live, ours, found))?;
+        }
+        _ => {}
+    }
+    if let Some(pods) = note.replicas {
+        server.scale(workload, pods)?;
+    }
+    if let Some(found) = &note.found {
+        // A second, empty update returns the fields to their previous field managers.
+        api.update(name, |live| {
+            live.metadata.managed_fields = found.metadata.managed_fields.clone();
+        })?;
+    }
+    Ok(Restored::back(format!(
+        "autoscaler `{name}` was put back as it was found"
+    )))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::autoscaler::bare;
+
+    fn object(max: u32) -> DynamicObject {
+        let object = json!({
+            "metadata": { "name": "h", "uid": "u", "resourceVersion": "7", "labels": { "a": "1" } },
+            "spec": { "maxReplicas": max }, "status": { "desiredReplicas": 3 },
+        });
+        serde_json::from_value(object).unwrap()
+    }
+
+    /// What we changed is put back, what is back already is left, and what somebody else wrote is never written over.
+    #[test]
+    fn only_our_own_change_is_undone() {
+        let spec = |max: u32| json!({ "maxReplicas": max });
+        let had = RestoreRecord {
+            name: "h".into(),
+            found: Some(bare(&object(4))),
+            ours: spec(9),
+            ..RestoreRecord::default()
+        };
+        for (live, wanted) in [
+            (Some(9), RestoreAction::Replace),
+            (Some(4), RestoreAction::Nothing),
+            (Some(5), RestoreAction::Leave),
+            (None, RestoreAction::Create),
+        ] {
+            assert_eq!(way(&had, live.map(spec).as_ref()), wanted, "{live:?}");
+        }
+        let had_none = RestoreRecord { found: None, ..had };
+        for (live, wanted) in [
+            (Some(9), RestoreAction::Delete),
+            (Some(5), RestoreAction::Leave),
+            (None, RestoreAction::Nothing),
+        ] {
+            assert_eq!(way(&had_none, live.map(spec).as_ref()), wanted, "{live:?}");
+        }
+    }
+
+    /// The note keeps what can be written again, and goes through JSON unchanged.
+    #[test]
+    fn a_note_has_no_moment_in_it() {
+        let note = RestoreRecord {
+            name: "h".into(),
+            found: Some(bare(&object(4))),
+            ours: json!({}),
+            ..RestoreRecord::default()
+        };
+        let text = serde_json::to_string(&note).unwrap();
+        assert!(
+            !text.contains("status") && !text.contains("resourceVersion") && text.contains("\"a\":\"1\""),
+            "{text}"
+        );
+        assert_eq!(serde_json::from_str::<RestoreRecord>(&text).unwrap(), note);
+    }
+}

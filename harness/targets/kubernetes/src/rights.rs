@@ -1,0 +1,384 @@
+//! Asks the API server whether the user of the kubeconfig may do all that the experiment needs.
+
+use futures::future::join_all;
+use k8s_openapi::api::authorization::v1::{
+    ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,
+};
+use kube::Api;
+use kube::api::PostParams;
+use kube::config::Kubeconfig;
+use tally_config::{FaultKind, Service, Workload, WorkloadName};
+use tally_kubernetes::{RELIST, in_time};
+use tally_service::TrialError;
+
+use crate::server::Server;
+
+/// One permission, and whether it is granted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Right {
+    /// `get`, `list`, `watch`, `create`, `patch`, `update`, `delete`.
+    pub verb: &'static str,
+    /// The group of the API; empty for the core group.
+    pub group: &'static str,
+    /// `pods`.
+    pub resource: &'static str,
+    /// Which objects: those of a namespace, or of the whole cluster if there is none.
+    pub namespace: Option<String>,
+    /// What it is for.
+    pub reason: &'static str,
+    /// Whether the API server allows it.
+    pub allowed: bool,
+    /// Whether a trial can do without.
+    pub optional: bool,
+}
+
+const READ: &[&str] = &["get", "list", "watch"];
+
+/// What a trial uses beside the keys of its workload.
+#[derive(Clone, Copy, Debug, Default)]
+struct Uses {
+    url: bool,
+    in_cluster: bool,
+    keda: bool,
+    /// The workload gets a first autoscaler or one of the other kind, so its size has to be put back.
+    restores_size: bool,
+}
+
+/// All rights that a trial needs, not yet checked. `faults` are the kinds of its faults.
+fn needed(workload: &Workload, faults: &[FaultKind], uses: Uses) -> Vec<Right> {
+    let kind = workload.object.kind.plural();
+    let autoscalers = "horizontalpodautoscalers";
+    let mut needed: Vec<(&[&str], &str, &str, &str)> = vec![
+        (READ, "apps", kind, "to see the workload"),
+        (&["list", "watch"], "", "pods", "to see its pods"),
+        (
+            &["list", "watch"],
+            "autoscaling",
+            autoscalers,
+            "to see its autoscaler",
+        ),
+        (
+            &["get", "list", "watch", "create", "patch", "delete"],
+            "coordination.k8s.io",
+            "leases",
+            "to keep other runs away",
+        ),
+    ];
+    if kind == "deployments" {
+        needed.push((&["get"], "apps", "replicasets", "to tell its pods from others"));
+    }
+    if !uses.url {
+        needed.push((&["list"], "", "services", "to find the way to it"));
+    }
+    needed.extend(crate::fault::rights(faults, kind));
+    needed.extend(of_options(workload, uses));
+    if workload.scaler.is_some() || workload.recreate_autoscaler || uses.restores_size {
+        needed.push((
+            &["patch"],
+            "apps",
+            scale_of(kind),
+            "to set the number of its pods",
+        ));
+    }
+    let namespace = Some(workload.object.namespace.clone());
+    let one = |verb, group, resource, reason| Right {
+        verb,
+        group,
+        resource,
+        namespace: namespace.clone(),
+        reason,
+        allowed: false,
+        // What may not be watched is listed again and again.
+        optional: verb == "watch",
+    };
+    let rows = needed.into_iter();
+    let mut rights: Vec<Right> = rows
+        .flat_map(|(verbs, group, resource, reason)| {
+            verbs.iter().map(move |verb| (*verb, group, resource, reason))
+        })
+        .map(|(verb, group, resource, reason)| one(verb, group, resource, reason))
+        .collect();
+    let about_nodes = nodes(!uses.url && !uses.in_cluster && !workload.port_forward, faults);
+    rights.extend(about_nodes.into_iter().map(|(verb, reason)| Right {
+        namespace: None,
+        ..one(verb, "", "nodes", reason)
+    }));
+    rights.push(Right {
+        optional: true,
+        ..one("list", "metrics.k8s.io", "pods", "to say how old the metric was")
+    });
+    rights.extend(["list", "watch"].map(|verb| Right {
+        optional: true,
+        ..one(verb, "", "events", "to time image pulls")
+    }));
+    rights
+}
+
+/// The subresource that sets the number of pods.
+pub(crate) fn scale_of(resource: &str) -> &'static str {
+    if resource == "deployments" {
+        "deployments/scale"
+    } else {
+        "statefulsets/scale"
+    }
+}
+
+/// Verbs, API group, resource and reason.
+pub(crate) type Need = (&'static [&'static str], &'static str, &'static str, &'static str);
+
+/// The rights needed to change the autoscaler and for other routes of the load.
+fn of_options(workload: &Workload, uses: Uses) -> impl Iterator<Item = Need> {
+    const HPA: &str = "horizontalpodautoscalers";
+    const WRITE: &[&str] = &["get", "create", "update", "delete"];
+    // A WebSocket is opened by `get`, and since Kubernetes 1.35 also needs `create`.
+    const STREAM: &[&str] = &["get", "create"];
+    let (change, agents) = ("to change its autoscaler and put it back", "for --in-cluster");
+    let (group, autoscalers) = if uses.keda {
+        ("keda.sh", "scaledobjects")
+    } else {
+        ("autoscaling", HPA)
+    };
+    let forwards = !uses.url && (uses.in_cluster || workload.port_forward);
+    let all: [(bool, Need); 8] = [
+        (workload.changes_autoscaler(), (WRITE, "autoscaling", HPA, change)),
+        (uses.keda, (WRITE, group, autoscalers, change)),
+        (uses.keda, (&["list", "watch"], group, autoscalers, change)),
+        (workload.patch.is_some(), (&["patch"], group, autoscalers, change)),
+        (
+            forwards,
+            (STREAM, "", "pods/portforward", "to reach it from here"),
+        ),
+        (uses.in_cluster, (&["create", "delete"], "batch", "jobs", agents)),
+        (uses.in_cluster, (&["get"], "", "pods", agents)),
+        (uses.in_cluster, (STREAM, "", "pods/attach", agents)),
+    ];
+    all.into_iter()
+        .filter_map(|(is_used, need)| is_used.then_some(need))
+}
+
+/// The rights needed on nodes, with reasons: to read a node's address, and to kill one.
+fn nodes(finds: bool, faults: &[FaultKind]) -> Vec<(&'static str, &'static str)> {
+    let why = "for the fault node-kill";
+    match (finds, faults.contains(&FaultKind::NodeKill)) {
+        (true, false) => vec![("list", "to find an address of the cluster")],
+        (true, true) => vec![("list", "to find an address of the cluster"), ("watch", why)],
+        (false, true) => vec![("list", why), ("watch", why)],
+        (false, false) if faults.contains(&FaultKind::PARTITION) => vec![("list", "for the fault partition")],
+        (false, false) => Vec::new(),
+    }
+}
+
+/// What a trial of `service` does on the cluster, and whether it is allowed to.
+///
+/// # Errors
+/// If the cluster cannot be asked.
+pub fn rights(service: &Service, faults: &[FaultKind], in_cluster: bool) -> Result<Vec<Right>, TrialError> {
+    let Some(workload) = &service.workload else {
+        return Ok(Vec::new());
+    };
+    ask(&Server::connect(workload)?, service, workload, faults, in_cluster)
+}
+
+pub(crate) fn ask(
+    server: &Server,
+    service: &Service,
+    workload: &Workload,
+    faults: &[FaultKind],
+    in_cluster: bool,
+) -> Result<Vec<Right>, TrialError> {
+    let keda = workload.changes_autoscaler() && crate::found::involves_keda(server, service, workload);
+    let restores_size = workload.manifest.is_some()
+        && (keda || matches!(crate::found::autoscaler(server, workload), Ok(None)));
+    let uses = Uses {
+        url: service.url.is_some(),
+        in_cluster,
+        keda,
+        restores_size,
+    };
+    review(server, needed(workload, faults, uses))
+}
+
+/// The context, and the rights for testing any Deployment of a namespace. Those that only some experiments need are optional. The
+/// defaults of `context` and `namespace` are those of kubectl.
+///
+/// # Errors
+/// If the cluster cannot be asked.
+pub fn rights_in_namespace(
+    context: Option<&str>,
+    namespace: Option<&str>,
+    in_cluster: bool,
+) -> Result<(String, Vec<Right>), TrialError> {
+    let kubeconfig = Kubeconfig::read().unwrap_or_default();
+    let name = context.or(kubeconfig.current_context.as_deref());
+    let Some(context) = kubeconfig
+        .contexts
+        .iter()
+        .find(|known| Some(known.name.as_str()) == name)
+    else {
+        let which = name.map_or("current context".to_owned(), |name| format!("context `{name}`"));
+        return Err(TrialError::input(
+            format!("your kubeconfig has no {which}"),
+            "name one with --context; `kubectl config get-contexts` lists them",
+        ));
+    };
+    let namespace = namespace
+        .or_else(|| context.context.as_ref()?.namespace.as_deref())
+        .unwrap_or("default");
+    let object = WorkloadName::parse(&format!("{namespace}/deployment/any"));
+    let object = object.map_err(|_| {
+        TrialError::input(
+            format!("`{namespace}` is no namespace"),
+            "`kubectl get namespaces` lists them",
+        )
+    })?;
+    let mut workload = Workload {
+        contexts: vec![context.name.clone()],
+        ..Workload::new(object)
+    };
+    let mut rights = needed(
+        &workload,
+        &[],
+        Uses {
+            url: !in_cluster,
+            in_cluster,
+            ..Uses::default()
+        },
+    );
+    workload.patch = Some(String::new());
+    let faults = crate::fault::kinds();
+    let with = |keda| Uses {
+        keda,
+        restores_size: true,
+        ..Uses::default()
+    };
+    for more in [false, true]
+        .into_iter()
+        .flat_map(|keda| needed(&workload, &faults, with(keda)))
+    {
+        let optional = Right {
+            optional: true,
+            ..more.clone()
+        };
+        if !rights.contains(&more) && !rights.contains(&optional) {
+            rights.push(optional);
+        }
+    }
+    Ok((
+        context.name.clone(),
+        review(&Server::connect(&workload)?, rights)?,
+    ))
+}
+
+/// Asks which of the rights are granted.
+fn review(server: &Server, rights: Vec<Right>) -> Result<Vec<Right>, TrialError> {
+    let api: Api<SelfSubjectAccessReview> = Api::all(server.client.clone());
+    let review = |right: &Right| SelfSubjectAccessReview {
+        spec: SelfSubjectAccessReviewSpec {
+            resource_attributes: Some(ResourceAttributes {
+                verb: Some(right.verb.to_owned()),
+                group: Some(right.group.to_owned()),
+                resource: right.resource.split('/').next().map(str::to_owned),
+                subresource: right.resource.split('/').nth(1).map(str::to_owned),
+                namespace: right.namespace.clone(),
+                ..ResourceAttributes::default()
+            }),
+            ..SelfSubjectAccessReviewSpec::default()
+        },
+        ..SelfSubjectAccessReview::default()
+    };
+    let asked = rights.into_iter().map(|right| {
+        let (api, review) = (&api, review(&right));
+        async move {
+            let parameters = PostParams::default();
+            let answer = in_time("ask for rights".into(), api.create(&parameters, &review)).await?;
+            let allowed = answer.status.is_some_and(|status| status.allowed);
+            Ok(Right { allowed, ..right })
+        }
+    });
+    let answers = server.runtime.block_on(join_all(asked)).into_iter();
+    let answers: Result<Vec<Right>, tally_kubernetes::Error> = answers.collect();
+    answers.map_err(|error| TrialError::Setup(format!("cluster `{}`: {error}", server.context)))
+}
+
+/// Refuses a trial that would be stopped halfway for want of a right.
+pub(crate) fn must_be_there(rights: &[Right], server: &Server) -> Result<(), TrialError> {
+    let missing = rights.iter().filter(|right| !right.allowed && !right.optional);
+    let missing: Vec<String> = missing.map(ToString::to_string).collect();
+    if missing.is_empty() {
+        return Ok(());
+    }
+    Err(TrialError::Input {
+        what: format!("on {} you may not {}", server.context, missing.join("; nor ")),
+        help: "have them granted; `tally doctor EXPERIMENT` lists all that it needs".to_owned(),
+    })
+}
+
+/// Says what a trial does without each right that it does not have.
+pub(crate) fn missing(rights: &[Right]) -> impl Iterator<Item = String> {
+    rights.iter().filter(|right| !right.allowed).map(|right| {
+        if right.verb == "watch" && right.resource != "events" {
+            format!(
+                "you may not {right}: Tally asks every {RELIST:?} instead, so times may be that much late"
+            )
+        } else {
+            format!("you may not {right}: the report goes without")
+        }
+    })
+}
+
+impl std::fmt::Display for Right {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self {
+            verb,
+            resource,
+            reason,
+            ..
+        } = self;
+        let dot = if self.group.is_empty() { "" } else { "." };
+        write!(f, "{verb} {resource}{dot}{}", self.group)?;
+        match &self.namespace {
+            Some(namespace) => write!(f, " in {namespace}")?,
+            None => write!(f, " of the cluster")?,
+        }
+        write!(f, " ({reason})")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each fault requires its own rights and nothing else requires them, so a minimal Role is enough without the fault.
+    #[test]
+    fn a_fault_needs_its_own_rights() {
+        let file = r#"
+            version = 1
+            name = "a"
+            phases = { measure = "20s" }
+            target = { workload = "shop/deployment/a" }
+            load = [{ name = "l", pattern = "constant", rate = "5/s", request = "GET /" }]
+            safety = { contexts = ["kind-shop"] }
+        "#;
+        let service = tally_config::parse(file).unwrap().service.unwrap();
+        let workload = service.workload.clone().unwrap();
+        let rights = |faults: &[FaultKind]| {
+            let needed = needed(&workload, faults, Uses::default());
+            needed.iter().map(ToString::to_string).collect::<Vec<_>>()
+        };
+        let without = rights(&[]);
+        for (fault, wanted) in [
+            (FaultKind::PodDelete, "delete pods in shop"),
+            (FaultKind::Evict, "create pods/eviction in shop"),
+            (FaultKind::Rollout, "patch deployments.apps in shop"),
+            (FaultKind::PARTITION, "get pods in shop"),
+            (FaultKind::NodeKill, "watch nodes of the cluster"),
+        ] {
+            let with = rights(std::slice::from_ref(&fault));
+            let more: Vec<_> = with.iter().filter(|right| !without.contains(right)).collect();
+            assert!(
+                matches!(more[..], [one] if one.starts_with(wanted)),
+                "{fault:?}: {more:?}"
+            );
+        }
+    }
+}

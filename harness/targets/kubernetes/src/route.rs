@@ -1,0 +1,352 @@
+//! Finds the address at which this machine reaches a workload, through its Service.
+
+use std::net::{IpAddr, SocketAddr};
+
+use k8s_openapi::api::core::v1::{Service, ServicePort};
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use kube::api::ListParams;
+use kube::core::DynamicObject;
+use kube::{Api, ResourceExt};
+use serde_json::Value;
+use tally_config::{Url, Workload};
+use tally_service::TrialError;
+
+use crate::node_port;
+use crate::server::Server;
+
+/// How a workload is reached.
+#[derive(Clone, Debug)]
+pub(crate) struct Route {
+    /// The URL that requests go to.
+    pub(crate) url: Url,
+    /// The port of its pods, if this machine reaches them only through the API server.
+    pub(crate) forwarded: Option<u16>,
+    /// Where agents on the cluster reach it, if not by the URL.
+    pub(crate) inside: Option<SocketAddr>,
+    /// Why the load does not reach all pods, if so.
+    pub(crate) warning: Option<String>,
+}
+
+impl From<Url> for Route {
+    fn from(url: Url) -> Self {
+        Self {
+            url,
+            forwarded: None,
+            inside: None,
+            warning: None,
+        }
+    }
+}
+
+impl std::fmt::Display for Route {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let way = match (self.inside, self.forwarded) {
+            (Some(_), _) => " from inside the cluster",
+            (None, Some(_)) => " through a port-forward, whose delay is in every latency",
+            (None, None) => "",
+        };
+        write!(f, "{}{way}", self.url)
+    }
+}
+
+/// Finds where the load is sent. `object` is the workload; `pods_change` says whether faults or an autoscaler may replace or add pods.
+///
+/// # Errors
+/// If there is no Service, several, or none that can be reached; each with its remedy.
+pub(crate) fn find(
+    server: &Server,
+    tested: &tally_config::Service,
+    workload: &Workload,
+    object: &DynamicObject,
+    in_cluster: bool,
+    pods_change: bool,
+) -> Result<Route, TrialError> {
+    if in_cluster && workload.port_forward {
+        return Err(TrialError::input(
+            "the load takes one way, `port_forward` or --in-cluster",
+            "leave one out",
+        ));
+    }
+    if let Some(url) = &tested.url {
+        let host = &tested.connection.connect_to.as_ref().unwrap_or(url).host;
+        let is_here = host.eq_ignore_ascii_case("localhost")
+            || host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
+        if in_cluster && is_here {
+            return Err(TrialError::input(
+                format!("agents on the cluster cannot reach {host}"),
+                "leave `url` out, and they ask the Service",
+            ));
+        }
+        return Ok(url.clone().into());
+    }
+    let template = &object.data["spec"]["template"];
+    let labels = &template["metadata"]["labels"];
+    let namespace = &workload.object.namespace;
+    let api: Api<Service> = Api::namespaced(server.client.clone(), namespace);
+    let listed = server.call("list services", api.list(&ListParams::default()));
+    let listed = listed.map_err(|error| refused(&error.to_string()))?;
+    let leading = listed
+        .items
+        .iter()
+        .filter(|service| leads(service, labels))
+        .collect();
+    let service = choose(leading, workload)?;
+    let port = port(service, workload)?;
+    let secure = port.port == 443 || port.name.as_deref() == Some("https");
+    let name = service.name_any();
+    if in_cluster || workload.port_forward {
+        let address = in_cluster.then(|| cluster_ip(service)).transpose()?;
+        let forwarded = pod_port(port, template)
+            .ok_or_else(|| refused("no container has the port that the Service names"))?;
+        return Ok(Route {
+            url: url(secure, format!("{name}.{namespace}.svc"), port.port),
+            forwarded: Some(forwarded),
+            inside: address.map(|address| SocketAddr::new(address, port.port as u16)),
+            warning: None,
+        });
+    }
+    if let Some(host) = balancer(service) {
+        return Ok(url(secure, host, port.port).into());
+    }
+    let Some(open) = port.node_port else {
+        let patch = r#"{"spec":{"type":"NodePort"}}"#;
+        return Err(TrialError::Input {
+            what: format!("Service `{name}` has no node port, so nobody outside of the cluster reaches it"),
+            help: format!(
+                "name what your users come by (`url = \"https://...\"` in [target]), run with --in-cluster, take a first look with \
+                 `port_forward = true`, or open one: \
+                 kubectl --context {} -n {namespace} patch service {name} -p '{patch}'",
+                server.context
+            ),
+        });
+    };
+    let (host, warning) = node_port::address(server, service, object, pods_change)?;
+    Ok(Route {
+        warning,
+        ..url(secure, host, open).into()
+    })
+}
+
+/// The address at which agents on the cluster reach a Service.
+fn cluster_ip(service: &Service) -> Result<IpAddr, TrialError> {
+    let (name, spec) = (service.name_any(), service.spec.as_ref());
+    if spec.is_some_and(|spec| spec.internal_traffic_policy.as_deref() == Some("Local")) {
+        return Err(TrialError::input(
+            format!(
+                "Service `{name}` has `internalTrafficPolicy: Local`, so an agent would reach only the pods on its own node"
+            ),
+            "name another Service with `service` in [target], or leave out --in-cluster",
+        ));
+    }
+    let address = spec.and_then(|spec| spec.cluster_ip.as_ref()?.parse().ok());
+    address.ok_or_else(|| {
+        TrialError::input(
+            format!("Service `{name}` is headless"),
+            "name one with a cluster IP: `service` in [target]",
+        )
+    })
+}
+
+/// The port of the pods to which a port of a Service leads.
+fn pod_port(port: &ServicePort, template: &Value) -> Option<u16> {
+    let number = match &port.target_port {
+        None => port.port.into(),
+        Some(IntOrString::Int(number)) => (*number).into(),
+        Some(IntOrString::String(name)) => {
+            let containers = template["spec"]["containers"].as_array()?.iter();
+            let mut ports = containers.filter_map(|one| one["ports"].as_array()).flatten();
+            ports.find(|one| one["name"] == *name)?["containerPort"].as_i64()?
+        }
+    };
+    u16::try_from(number).ok()
+}
+
+pub(crate) fn refused(why: &str) -> TrialError {
+    TrialError::Input {
+        what: format!("the way to the workload was not found: {why}"),
+        help: "say where it answers: `url = \"http://...\"` in [target]".to_owned(),
+    }
+}
+
+fn url(secure: bool, host: String, port: i32) -> Url {
+    Url {
+        secure,
+        host,
+        port: port as u16,
+        path: "/".to_owned(),
+    }
+}
+
+/// Whether a Service selects pods with these labels.
+fn leads(service: &Service, labels: &Value) -> bool {
+    let selector = service.spec.as_ref().and_then(|spec| spec.selector.as_ref());
+    selector.is_some_and(|selector| {
+        !selector.is_empty()
+            && selector
+                .iter()
+                .all(|(key, value)| labels[key].as_str() == Some(value))
+    })
+}
+
+fn is_open(service: &&Service) -> bool {
+    let kind = service.spec.as_ref().and_then(|spec| spec.type_.as_deref());
+    matches!(kind, Some("NodePort" | "LoadBalancer"))
+}
+
+/// The one that the file names, or the only one, or the only one that is open to the outside.
+fn choose<'a>(leading: Vec<&'a Service>, workload: &Workload) -> Result<&'a Service, TrialError> {
+    let object = &workload.object;
+    let names = |services: &[&Service]| {
+        services
+            .iter()
+            .map(|one| one.name_any())
+            .collect::<Vec<_>>()
+            .join(", ")
+    };
+    if let Some(wanted) = &workload.service {
+        let found = leading.iter().find(|service| service.name_any() == *wanted);
+        return found.copied().ok_or_else(|| TrialError::Input {
+            what: format!("no Service `{wanted}` leads to the pods of {object}"),
+            help: match &leading[..] {
+                [] => "none does: leave `service` out and name a `url`".to_owned(),
+                others => format!("these do: {}", names(others)),
+            },
+        });
+    }
+    let open: Vec<&Service> = leading.iter().copied().filter(is_open).collect();
+    match (&leading[..], &open[..]) {
+        ([only], _) | (_, [only]) => Ok(only),
+        ([], _) => Err(TrialError::Input {
+            what: format!("no Service leads to the pods of {object}"),
+            help: "make one, or say where it answers: `url = \"http://...\"` in [target]".to_owned(),
+        }),
+        (several, _) => Err(TrialError::Input {
+            what: format!(
+                "several Services lead to the pods of {object}: {}",
+                names(several)
+            ),
+            help: format!(
+                "choose one: `service = \"{}\"` in [target]",
+                several[0].name_any()
+            ),
+        }),
+    }
+}
+
+/// The port that the file names, or the only one.
+fn port<'a>(service: &'a Service, workload: &Workload) -> Result<&'a ServicePort, TrialError> {
+    let ports = service
+        .spec
+        .as_ref()
+        .and_then(|spec| spec.ports.as_deref())
+        .unwrap_or_default();
+    let called = |port: &ServicePort| port.name.clone().unwrap_or_else(|| port.port.to_string());
+    let names: Vec<String> = ports.iter().map(called).collect();
+    let found = match &workload.port {
+        Some(wanted) => ports
+            .iter()
+            .find(|port| port.name.as_ref() == Some(wanted) || port.port.to_string() == *wanted),
+        None => ports.first().filter(|_| ports.len() == 1),
+    };
+    found.ok_or_else(|| TrialError::Input {
+        what: match &workload.port {
+            Some(wanted) => format!("Service `{}` has no port `{wanted}`", service.name_any()),
+            None => format!("Service `{}` has {} ports", service.name_any(), ports.len()),
+        },
+        help: format!("choose one with `port` in [target]: {}", names.join(", ")),
+    })
+}
+
+/// Where a load balancer answers, if there is one.
+fn balancer(service: &Service) -> Option<String> {
+    let entries = service
+        .status
+        .as_ref()?
+        .load_balancer
+        .as_ref()?
+        .ingress
+        .as_ref()?;
+    let entry = entries.first()?;
+    entry.ip.clone().or_else(|| entry.hostname.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn service(name: &str, kind: &str, app: &str) -> Service {
+        let object = json!({
+            "metadata": { "name": name },
+            "spec": { "type": kind, "selector": { "app": app }, "ports": [{ "name": "http", "port": 80 }, { "name": "admin", "port": 81 }] },
+        });
+        serde_json::from_value(object).unwrap()
+    }
+
+    fn workload(service: Option<&str>, port: Option<&str>) -> Workload {
+        Workload {
+            service: service.map(str::to_owned),
+            port: port.map(str::to_owned),
+            ..Workload::new(tally_config::WorkloadName::parse("shop/deployment/a").unwrap())
+        }
+    }
+
+    /// A Service is taken if it is named or cannot be mistaken for another; else all are listed.
+    #[test]
+    fn a_service_is_never_guessed() {
+        let (inner, outer, other) = (
+            service("inner", "ClusterIP", "a"),
+            service("outer", "NodePort", "a"),
+            service("more", "NodePort", "a"),
+        );
+        let chosen =
+            |all: &[&Service], named| choose(all.to_vec(), &workload(named, None)).map(|one| one.name_any());
+        assert!(matches!(chosen(&[&inner], None), Ok(name) if name == "inner"));
+        assert!(matches!(chosen(&[&inner, &outer], None), Ok(name) if name == "outer"));
+        assert!(matches!(chosen(&[&inner, &outer], Some("inner")), Ok(name) if name == "inner"));
+        for (all, named, told) in [
+            (&[][..], None, "no Service"),
+            (&[&outer, &other], None, "outer, more"),
+            (&[&outer], Some("x"), "`x`"),
+        ] {
+            let problem = chosen(all, named).unwrap_err().to_string();
+            assert!(problem.contains(told), "{problem}");
+        }
+    }
+
+    /// A Service leads to pods that have all of its labels; one without a selector leads nowhere that we know.
+    #[test]
+    fn a_service_leads_to_pods_with_all_its_labels() {
+        let labels = json!({ "app": "a", "tier": "x" });
+        assert!(leads(&service("s", "NodePort", "a"), &labels));
+        assert!(!leads(&service("s", "NodePort", "b"), &labels));
+        assert!(!leads(&Service::default(), &labels));
+    }
+
+    #[test]
+    fn agents_need_a_cluster_ip_that_reaches_all_pods() {
+        let of = |spec: Value| cluster_ip(&serde_json::from_value(json!({ "spec": spec })).unwrap());
+        assert!(of(json!({ "clusterIP": "192.0.2.1", "internalTrafficPolicy": "Cluster" })).is_ok());
+        for (spec, cause) in [
+            (
+                json!({ "clusterIP": "192.0.2.1", "internalTrafficPolicy": "Local" }),
+                "internalTrafficPolicy",
+            ),
+            (json!({ "clusterIP": "None" }), "headless"),
+        ] {
+            assert!(of(spec).unwrap_err().to_string().contains(cause));
+        }
+    }
+
+    /// Of several ports one must be named, by name or number.
+    #[test]
+    fn a_port_is_never_guessed() {
+        let service = service("s", "NodePort", "a");
+        let number = |named| port(&service, &workload(None, named)).map(|port| port.port).ok();
+        assert_eq!(number(Some("admin")), Some(81));
+        assert_eq!(number(Some("80")), Some(80));
+        assert_eq!(number(Some("x")), None);
+        assert_eq!(number(None), None);
+    }
+}

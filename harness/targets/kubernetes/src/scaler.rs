@@ -1,0 +1,208 @@
+//! A program of the user's own in the place of the workload's autoscaler.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use kube::Api;
+use kube::api::{ListParams, Patch, PatchParams};
+use kube::core::DynamicObject;
+use serde::Serialize;
+use serde_json::{Value, json};
+use tally_config::{Service, Workload};
+use tally_history::{HpaCondition, PROGRAM, WorkloadFact};
+use tally_runtime::{Adviser, Program};
+use tally_service::TrialError;
+
+use crate::pressure::quantity;
+use crate::view::View;
+
+/// Interval between two queries to the program.
+const PERIOD: Duration = Duration::from_secs(5);
+/// How long a query waits for its answer; a later answer is used at the next query.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
+
+/// The program that `scaler` names, if it names one.
+pub(crate) fn program(service: &Service, workload: &Workload) -> Result<Option<Program>, TrialError> {
+    let line = workload.scaler.as_deref();
+    let found = line.map(|line| Program::find(line, &service.folder)).transpose();
+    found.map_err(|what| {
+        TrialError::input(
+            what,
+            "`scaler` is a program beside the experiment, such as ./mine.py",
+        )
+    })
+}
+
+/// The autoscaler with a target that does not exist, so that it scales nothing but keeps its settings.
+pub(crate) fn parked(found: &DynamicObject) -> DynamicObject {
+    let mut parked = found.clone();
+    let target = &mut parked.data["spec"]["scaleTargetRef"]["name"];
+    *target = json!(format!(
+        "{}-has-another-scaler",
+        target.as_str().unwrap_or_default()
+    ));
+    parked
+}
+
+/// The least and the most pods that the autoscaler as found allows.
+pub(crate) fn bounds(autoscaler: &DynamicObject) -> [u32; 2] {
+    let spec = &autoscaler.data["spec"];
+    let number = |key: &str| spec[key].as_u64().map_or(1, |pods| pods as u32);
+    [
+        number("minReplicas"),
+        number("maxReplicas").max(number("minReplicas")),
+    ]
+}
+
+/// One line for the program.
+#[derive(Debug, Serialize)]
+struct Question {
+    /// Seconds since the trial began.
+    time: f64,
+    /// Pods that take requests.
+    ready: u32,
+    /// Pods that are asked for.
+    wanted: u32,
+    min: u32,
+    max: u32,
+    /// Cores used by all pods together; none without permission to read metrics.
+    cpu: Option<f64>,
+}
+
+/// Asks the program and does what it says.
+pub(crate) struct Scaler {
+    /// Objects of the workload's kind.
+    pub(crate) workloads: Api<DynamicObject>,
+    pub(crate) name: String,
+    /// Samples of the pods' use.
+    pub(crate) samples: Api<DynamicObject>,
+    /// The label selector of the pods.
+    pub(crate) labels: String,
+    pub(crate) bounds: [u32; 2],
+    pub(crate) view: Arc<View>,
+}
+
+impl Scaler {
+    /// Scales the workload to `pods`.
+    pub(crate) async fn set(&self, pods: u32) -> Result<(), kube::Error> {
+        let change = json!({ "spec": { "replicas": pods } });
+        let parameters = PatchParams::default();
+        self.workloads
+            .patch_scale(&self.name, &parameters, &Patch::Merge(&change))
+            .await
+            .map(|_| ())
+    }
+
+    /// Runs until it is dropped.
+    pub(crate) async fn run(self, start: Instant, mut adviser: Box<dyn Adviser>) {
+        let mut looks = tokio::time::interval(PERIOD);
+        let mut told = String::new();
+        loop {
+            looks.tick().await;
+            let cpu = self.cpu().await;
+            let (ready, wanted) = self.view.with(|now| {
+                (
+                    now.ready().count() as u32,
+                    now.size.map_or(0, |[wanted, ..]| wanted),
+                )
+            });
+            let [min, max] = self.bounds;
+            let question = Question {
+                time: start.elapsed().as_secs_f64(),
+                ready,
+                wanted,
+                min,
+                max,
+                cpu,
+            };
+            let Ok(question) = serde_json::to_string(&question) else {
+                return;
+            };
+            // The program may take its time; watches of the workload must not wait for it.
+            let asked = tokio::task::spawn_blocking(move || (adviser.ask(&question), adviser)).await;
+            let Ok((answer, same)) = asked else { return };
+            adviser = same;
+            let pods = match answer.map(|answer| answer.map(|answer| number(&answer))) {
+                Ok(None) => continue,
+                Ok(Some(Ok(pods))) => pods.clamp(min, max),
+                Ok(Some(Err(problem))) | Err(problem) => {
+                    if told != problem {
+                        self.view.hear(Instant::now(), [doubt(wanted, &problem)]);
+                        told = problem;
+                    }
+                    continue;
+                }
+            };
+            if pods != wanted
+                && let Err(error) = self.set(pods).await
+            {
+                self.view
+                    .hear(Instant::now(), [doubt(wanted, &error.to_string())]);
+            }
+        }
+    }
+
+    async fn cpu(&self) -> Option<f64> {
+        let list = ListParams::default().labels(&self.labels);
+        let pods = self.samples.list(&list).await.ok()?.items;
+        let containers = pods
+            .iter()
+            .flat_map(|pod| pod.data["containers"].as_array().into_iter().flatten());
+        let used: Vec<f64> = containers
+            .filter_map(|container| quantity(&container["usage"]["cpu"]))
+            .collect();
+        (!used.is_empty()).then(|| used.iter().sum())
+    }
+}
+
+/// Parses the program's answer; fractions are rounded up to whole pods.
+fn number(answer: &str) -> Result<u32, String> {
+    let number: Option<f64> = answer.trim().parse().ok();
+    let number = number.filter(|number| number.is_finite());
+    number.map(|number| number.ceil() as u32).ok_or_else(|| {
+        format!(
+            "it answered `{}`, which is no number",
+            answer.trim().escape_debug()
+        )
+    })
+}
+
+/// What the record says when the program did not decide.
+fn doubt(wanted: u32, problem: &str) -> WorkloadFact {
+    WorkloadFact::Look {
+        desired: wanted,
+        pressure: None,
+        age: None,
+        metrics: Value::Null,
+        conditions: vec![HpaCondition {
+            kind: PROGRAM.to_owned(),
+            status: "False".to_owned(),
+            reason: "NoDecision".to_owned(),
+            message: problem.to_owned(),
+        }],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The parked autoscaler has no other target, keeps its bounds, and answers are whole pods.
+    #[test]
+    fn a_program_takes_the_place_of_an_autoscaler() {
+        let found = json!({
+            "metadata": { "name": "h" },
+            "spec": { "minReplicas": 2, "maxReplicas": 5, "scaleTargetRef": { "kind": "Deployment", "name": "checkout" } },
+        });
+        let found: DynamicObject = serde_json::from_value(found).unwrap();
+        let parked = parked(&found);
+        assert_eq!(
+            parked.data["spec"]["scaleTargetRef"]["name"],
+            "checkout-has-another-scaler"
+        );
+        assert_eq!(bounds(&parked), [2, 5]);
+        assert_eq!(number(" 2.1\n"), Ok(3));
+        assert_eq!(number("-4"), Ok(0));
+        assert!(number("NaN").is_err() && number("two").is_err());
+    }
+}

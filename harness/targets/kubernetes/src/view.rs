@@ -1,0 +1,398 @@
+//! The present state of the workload, and the record of its changes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::{Condvar, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+use tally_history::{
+    HistoryError, HpaCondition, LineWriter, PodState, WorkloadFact, WorkloadLine, write_workload,
+};
+
+/// How long a trial waits for an autoscaler that cannot read its metric, as is usual with new pods. Then it begins, and its report says so.
+const FIRST_METRIC: Duration = Duration::from_mins(2);
+/// How long the routes of a Service get to follow its pods. No API tells when they have: each node rewrites its own, at most once a second.
+const ROUTED: Duration = Duration::from_secs(3);
+
+/// The latest state reported by the watches.
+#[derive(Debug, Default)]
+pub(crate) struct WorkloadState {
+    /// By uid.
+    pub(crate) pods: BTreeMap<String, PodState>,
+    /// Desired, existing and ready pods; none before the workload was seen.
+    pub(crate) size: Option<[u32; 3]>,
+    /// When its size last changed, or Tally last changed its autoscaler.
+    pub(crate) since: Option<Instant>,
+    /// Whether an autoscaler scales it; if so, the autoscaler's status must be seen before the state is known.
+    pub(crate) is_scaled: bool,
+    /// The initial pod count of a newly created autoscaler. It holds that count although it has seen no load.
+    pub(crate) fresh_with: Option<u32>,
+    /// The size that Tally has asked for, until a watch reports it.
+    pub(crate) asked_for: Option<u32>,
+    /// When a pod last came, went or changed.
+    pods_changed: Option<Instant>,
+    /// Whether pods were listed yet.
+    pub(crate) listed: bool,
+    /// Uids of pods that a fault has taken or is about to take. The API may call them ready for a while.
+    pub(crate) hit: BTreeSet<String>,
+    rule: Option<(String, Value)>,
+    look: Option<WorkloadFact>,
+    record: Option<Record>,
+}
+
+#[derive(Debug)]
+struct Record {
+    start: Instant,
+    writer: LineWriter<WorkloadLine>,
+    trouble: Option<HistoryError>,
+}
+
+impl Record {
+    fn line(&mut self, heard: Instant, fact: WorkloadFact) {
+        let after = heard.saturating_duration_since(self.start).as_nanos() as i64;
+        let before = self.start.saturating_duration_since(heard).as_nanos() as i64;
+        let line = WorkloadLine {
+            at: after - before,
+            fact,
+        };
+        if let Err(error) = self.writer.line(&line) {
+            self.trouble.get_or_insert(error);
+        }
+    }
+}
+
+impl WorkloadState {
+    /// Pods that take requests.
+    pub(crate) fn ready(&self) -> impl Iterator<Item = &PodState> {
+        let pods = self.pods.values();
+        pods.filter(|pod| pod.ready && !self.hit.contains(&pod.uid))
+    }
+
+    /// Whether as many pods are there and ready as are asked for.
+    pub(crate) fn is_settled(&self) -> bool {
+        let calm = self.pods.values().all(|pod| pod.ready);
+        let all = self.pods.len();
+        self.listed && calm && self.size.is_some_and(|[wanted, ..]| wanted as usize == all)
+    }
+
+    /// Notes that the workload was just scaled to `pods`; what the watches still say of the size before is no rest.
+    pub(crate) fn expect_size(&mut self, pods: u32) {
+        self.asked_for = Some(pods).filter(|pods| self.size.is_none_or(|[wanted, ..]| wanted != *pods));
+    }
+
+    /// Whether it is to have an autoscaler, and none was seen.
+    pub(crate) const fn lacks_autoscaler(&self) -> bool {
+        self.is_scaled && self.look.is_none()
+    }
+
+    /// Why the workload is not stable at `moment`; none if it has been stable for `calm`.
+    pub(crate) fn unrest(&self, moment: Instant, calm: Duration) -> Option<String> {
+        let since = |then: Option<Instant>| {
+            then.map_or(Duration::ZERO, |then| moment.saturating_duration_since(then))
+        };
+        if let Some(asked_for) = self.asked_for {
+            return Some(format!("it is to have {asked_for} pod(s)"));
+        }
+        if !self.is_settled() {
+            let wanted = self.size.map_or(0, |[wanted, ..]| wanted);
+            let ready = self.ready().count();
+            return Some(if ready == wanted as usize {
+                "pods that are no longer asked for are still leaving".to_owned()
+            } else {
+                format!("{ready} of {wanted} pods are ready")
+            });
+        }
+        if self.pods_changed.is_some() && since(self.pods_changed) < ROUTED {
+            return Some("its Service is to follow its pods".to_owned());
+        }
+        let Some(WorkloadFact::Look { conditions, .. }) = &self.look else {
+            let why = "its autoscaler has no status yet";
+            return self.is_scaled.then(|| why.to_owned());
+        };
+        let is_fresh = self.fresh_with == Some(self.pods.len() as u32);
+        if !is_fresh && conditions.iter().any(|one| one.reason == "ScaleDownStabilized") {
+            return Some("its autoscaler still remembers more load".to_owned());
+        }
+        let waited = since(self.since);
+        if waited < FIRST_METRIC && conditions.iter().any(HpaCondition::lacks_metric) {
+            return Some("its autoscaler cannot read its metric yet".to_owned());
+        }
+        (waited < calm).then(|| "its autoscaler is to look at it once more".to_owned())
+    }
+
+    fn take(&mut self, heard: Instant, fact: &WorkloadFact) {
+        match fact {
+            WorkloadFact::Size { wanted, there, ready } => {
+                if self.size.is_none_or(|[before, ..]| before != *wanted) {
+                    self.since = Some(heard);
+                }
+                self.size = Some([*wanted, *there, *ready]);
+                self.asked_for.take_if(|asked_for| asked_for == wanted);
+            }
+            WorkloadFact::Rule { name, spec } => {
+                self.rule = Some((name.clone(), spec.clone()));
+                (self.look, self.since) = (None, Some(heard));
+            }
+            WorkloadFact::Look { .. } => self.look = Some(fact.clone()),
+            WorkloadFact::Pod(pod) => {
+                self.pods.insert(pod.uid.clone(), pod.clone());
+                self.pods_changed = Some(heard);
+            }
+            WorkloadFact::Gone { uid } => {
+                self.pods.remove(uid);
+                self.pods_changed = Some(heard);
+            }
+            WorkloadFact::Tested { .. } | WorkloadFact::Pulled { .. } => {}
+        }
+    }
+
+    /// Whether a fact says something new.
+    fn is_news(&self, fact: &WorkloadFact) -> bool {
+        match fact {
+            WorkloadFact::Size { wanted, there, ready } => self.size != Some([*wanted, *there, *ready]),
+            WorkloadFact::Rule { name, spec } => self
+                .rule
+                .as_ref()
+                .is_none_or(|known| (&known.0, &known.1) != (name, spec)),
+            WorkloadFact::Look { .. } => self.look.as_ref() != Some(fact),
+            WorkloadFact::Pod(pod) => self.pods.get(&pod.uid) != Some(pod),
+            WorkloadFact::Gone { uid } | WorkloadFact::Pulled { uid } => self.pods.contains_key(uid),
+            WorkloadFact::Tested { .. } => true,
+        }
+    }
+}
+
+/// Shared between the watches and whoever waits for them.
+#[derive(Debug, Default)]
+pub(crate) struct View {
+    now: Mutex<WorkloadState>,
+    changed: Condvar,
+}
+
+impl View {
+    pub(crate) fn with<T>(&self, act: impl FnOnce(&mut WorkloadState) -> T) -> T {
+        act(&mut self.now.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Applies facts that were received at `heard`, and wakes all waiters.
+    pub(crate) fn hear(&self, heard: Instant, facts: impl IntoIterator<Item = WorkloadFact>) {
+        self.with(|now| {
+            for fact in facts {
+                if !now.is_news(&fact) {
+                    continue;
+                }
+                now.take(heard, &fact);
+                if let Some(record) = &mut now.record {
+                    record.line(heard, fact);
+                }
+            }
+        });
+        self.changed.notify_all();
+    }
+
+    /// Marks the initial list of pods as complete.
+    pub(crate) fn list(&self) {
+        self.with(|now| now.listed = true);
+        self.changed.notify_all();
+    }
+
+    /// Waits for news until `seen` finds something, at most for `limit`.
+    pub(crate) fn wait<T>(
+        &self,
+        limit: Duration,
+        mut seen: impl FnMut(&WorkloadState) -> Option<T>,
+    ) -> Option<T> {
+        let until = Instant::now() + limit;
+        let mut now = self.now.lock().unwrap_or_else(PoisonError::into_inner);
+        loop {
+            if let Some(found) = seen(&now) {
+                return Some(found);
+            }
+            let left = until.saturating_duration_since(Instant::now());
+            if left.is_zero() {
+                return None;
+            }
+            let waited = self.changed.wait_timeout(now, left);
+            now = waited.unwrap_or_else(PoisonError::into_inner).0;
+        }
+    }
+
+    /// Starts recording into a trial's folder, beginning with the current state; `start` is when the trial begins.
+    pub(crate) fn record(
+        &self,
+        start: Instant,
+        trial: &Path,
+        tested: WorkloadFact,
+    ) -> Result<(), HistoryError> {
+        let writer = write_workload(trial)?;
+        self.with(|now| {
+            let mut record = Record {
+                start,
+                writer,
+                trouble: None,
+            };
+            let size = now
+                .size
+                .map(|[wanted, there, ready]| WorkloadFact::Size { wanted, there, ready });
+            let rule = now
+                .rule
+                .clone()
+                .map(|(name, spec)| WorkloadFact::Rule { name, spec });
+            let pods = now.pods.values().cloned().map(WorkloadFact::Pod);
+            let known = size.into_iter().chain(rule).chain(now.look.clone()).chain(pods);
+            let heard = Instant::now();
+            for fact in std::iter::once(tested).chain(known) {
+                record.line(heard, fact);
+            }
+            now.record = Some(record);
+        });
+        Ok(())
+    }
+
+    /// Ends the record.
+    pub(crate) fn close(&self) -> Result<(), HistoryError> {
+        match self.with(|now| now.record.take()) {
+            Some(Record {
+                trouble: Some(error), ..
+            }) => Err(error),
+            Some(record) => record.writer.finish(),
+            None => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn pod(uid: &str, ready: bool) -> WorkloadFact {
+        WorkloadFact::Pod(PodState {
+            uid: uid.into(),
+            ready,
+            ..PodState::default()
+        })
+    }
+
+    /// A workload is settled when exactly the pods that are asked for are there, and all are ready.
+    #[test]
+    fn a_workload_that_changes_is_not_settled() {
+        let view = View::default();
+        let settled = || view.with(|now| now.is_settled());
+        let size = |wanted| WorkloadFact::Size {
+            wanted,
+            there: 2,
+            ready: 2,
+        };
+        view.hear(Instant::now(), [size(2), pod("a", true), pod("b", true)]);
+        assert!(!settled(), "nobody has listed the pods");
+        view.list();
+        assert!(settled());
+        view.hear(Instant::now(), [pod("b", false)]);
+        assert!(!settled());
+        view.hear(Instant::now(), [WorkloadFact::Gone { uid: "b".into() }]);
+        assert!(!settled());
+        view.hear(Instant::now(), [size(1)]);
+        assert!(settled());
+    }
+
+    /// Before a trial, an autoscaler must have reconciled and forgotten earlier load.
+    #[test]
+    fn a_workload_rests_when_its_autoscaler_does() {
+        let (view, heard) = (View::default(), Instant::now());
+        let size = WorkloadFact::Size {
+            wanted: 1,
+            there: 1,
+            ready: 1,
+        };
+        view.hear(heard, [size, pod("a", true)]);
+        view.list();
+        let calm = Duration::from_secs(35);
+        let unrest = |after| view.with(|now| now.unrest(heard + Duration::from_secs(after), calm));
+        assert_eq!(unrest(3), None);
+        view.with(|now| now.is_scaled = true);
+        assert!(unrest(99).is_some_and(|why| why.contains("no status")));
+        let look = |reason: &str| WorkloadFact::Look {
+            desired: 1,
+            pressure: None,
+            age: None,
+            metrics: Value::Null,
+            conditions: vec![HpaCondition {
+                kind: if reason.starts_with("Failed") {
+                    "ScalingActive"
+                } else {
+                    "AbleToScale"
+                }
+                .into(),
+                status: if reason.starts_with("Failed") {
+                    "False"
+                } else {
+                    "True"
+                }
+                .into(),
+                reason: reason.into(),
+                message: String::new(),
+            }],
+        };
+        view.hear(heard, [look("ScaleDownStabilized")]);
+        assert!(unrest(99).is_some_and(|why| why.contains("remembers")));
+        view.with(|now| now.fresh_with = Some(1));
+        assert_eq!(unrest(99), None, "a new one remembers only how it began");
+        view.with(|now| now.fresh_with = None);
+        view.hear(heard, [look("ReadyForNewScale")]);
+        assert!(unrest(34).is_some_and(|why| why.contains("once more")));
+        assert_eq!(unrest(35), None);
+        view.hear(heard, [look("FailedGetResourceMetric")]);
+        assert!(unrest(119).is_some_and(|why| why.contains("cannot read its metric")));
+        assert_eq!(unrest(120), None);
+    }
+
+    /// Without an autoscaler to wait for, a trial must still not begin on the size before, or on routes to pods that are gone.
+    #[test]
+    fn a_workload_that_was_just_scaled_does_not_rest() {
+        let (view, heard) = (View::default(), Instant::now());
+        let at = |seconds| heard + Duration::from_secs(seconds);
+        let unrest = |seconds| view.with(|now| now.unrest(at(seconds), Duration::ZERO));
+        let size = |wanted| WorkloadFact::Size {
+            wanted,
+            there: wanted,
+            ready: wanted,
+        };
+        view.hear(heard, [size(2), pod("a", true), pod("b", true)]);
+        view.list();
+        view.with(|now| now.expect_size(2));
+        assert_eq!(unrest(10), None);
+        view.with(|now| now.expect_size(1));
+        assert!(unrest(10).is_some_and(|why| why.contains("to have 1 pod")));
+        view.hear(at(10), [size(1), WorkloadFact::Gone { uid: "b".into() }]);
+        assert!(unrest(12).is_some_and(|why| why.contains("Service")));
+        assert_eq!(unrest(13), None);
+    }
+
+    /// The record begins with the current state, and then has only changes.
+    #[test]
+    fn the_record_has_what_was_so_and_what_is_new() {
+        let folder = std::env::temp_dir().join(format!("tally-workload-{}", std::process::id()));
+        std::fs::create_dir_all(&folder).unwrap();
+        let view = View::default();
+        view.hear(Instant::now(), [pod("a", false)]);
+        let tested = WorkloadFact::Tested {
+            workload: "w".into(),
+            door: "d".into(),
+            server: "s".into(),
+        };
+        let start = Instant::now() + Duration::from_mins(1);
+        view.record(start, &folder, tested.clone()).unwrap();
+        view.hear(Instant::now(), [pod("a", false), pod("a", true)]);
+        view.close().unwrap();
+        let text = std::fs::read_to_string(folder.join("workload.jsonl")).unwrap();
+        std::fs::remove_dir_all(&folder).unwrap();
+        let lines: Vec<WorkloadLine> = text
+            .lines()
+            .map(|line| serde_json::from_str(line).unwrap())
+            .collect();
+        let facts: Vec<&WorkloadFact> = lines.iter().map(|line| &line.fact).collect();
+        assert_eq!(facts, [&tested, &pod("a", false), &pod("a", true)]);
+        assert!(lines.iter().all(|line| line.at < 0), "{lines:?}");
+    }
+}

@@ -1,0 +1,243 @@
+//! Watches the workload, its pods and its autoscaler.
+
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
+
+use futures::StreamExt as _;
+use k8s_openapi::api::core::v1::Pod;
+use kube::Api;
+use kube::api::ListParams;
+use kube::core::DynamicObject;
+use kube::runtime::WatchStreamExt as _;
+use kube::runtime::watcher::{self, watcher};
+use serde_json::{Value, json};
+use tally_config::WorkloadName;
+use tally_history::{HpaCondition, WorkloadFact};
+use tally_kubernetes::{Change, watch_named, watch_objects};
+
+use crate::pods::{has_ended, state};
+use crate::pressure::pressure;
+use crate::view::View;
+
+/// Reports the workload's sizes to `view` until dropped.
+pub(crate) async fn sizes(api: Api<DynamicObject>, name: String, view: Arc<View>) {
+    let mut states = watch_named(api, &name);
+    while let Some(changes) = states.next().await {
+        for change in changes {
+            let Change::Applied(object) = change else {
+                tracing::warn!(name, "an object that is tested is gone");
+                continue;
+            };
+            let (spec, status) = (&object.data["spec"], &object.data["status"]);
+            let number = |value: &Value, missing| value.as_u64().map_or(missing, |number| number as u32);
+            let size = WorkloadFact::Size {
+                wanted: number(&spec["replicas"], 1),
+                there: number(&status["replicas"], 0),
+                ready: number(&status["readyReplicas"], 0),
+            };
+            view.hear(Instant::now(), [size]);
+        }
+    }
+}
+
+/// Reports the spec and status of whichever autoscaler currently scales the workload. `samples` are the pod metrics of
+/// `metrics.k8s.io`, selected by `labels`.
+pub(crate) async fn looks(
+    api: Api<DynamicObject>,
+    workload: WorkloadName,
+    samples: Api<DynamicObject>,
+    labels: String,
+    view: Arc<View>,
+) {
+    let was_high = AtomicBool::new(false);
+    let is_its = |object: &DynamicObject| scales(object, workload.kind.name(), &workload.name);
+    let rule = |object: &DynamicObject, spec| WorkloadFact::Rule {
+        name: object.metadata.name.clone().unwrap_or_default(),
+        spec,
+    };
+    let mut autoscalers = watch_objects(api, "");
+    while let Some(changes) = autoscalers.next().await {
+        let heard = Instant::now();
+        for change in changes {
+            match change {
+                Change::Applied(object) if is_its(&object) => {
+                    let (spec, status) = (&object.data["spec"], &object.data["status"]);
+                    let pressure = pressure(spec, status);
+                    // Fetched once per rise: these are the samples that the autoscaler has just read.
+                    let age = if has_risen(pressure, &was_high) && reads_samples(spec) {
+                        age(&samples, &labels).await
+                    } else {
+                        None
+                    };
+                    let look = WorkloadFact::Look {
+                        desired: status["desiredReplicas"].as_u64().unwrap_or(0) as u32,
+                        pressure,
+                        age,
+                        metrics: status["currentMetrics"].clone(),
+                        conditions: conditions(status),
+                    };
+                    view.hear(heard, [rule(&object, spec.clone()), look]);
+                }
+                Change::Deleted(object) if is_its(&object) => view.hear(heard, [rule(&object, Value::Null)]),
+                Change::Applied(_) | Change::Deleted(_) => {}
+            }
+        }
+    }
+}
+
+/// Reports when the kubelet has a pod's image. The kubelet also reports `Pulled` for a cached image.
+pub(crate) async fn images(events: Api<DynamicObject>, view: Arc<View>) {
+    let config = watcher::Config::default().fields("reason=Pulled");
+    let mut events = pin!(watcher(events, config).default_backoff());
+    while let Some(event) = events.next().await {
+        // Events of the initial list are old, so they are skipped.
+        if let Ok(watcher::Event::Apply(event)) = event
+            && let Some(uid) = event.data["involvedObject"]["uid"].as_str()
+        {
+            view.hear(Instant::now(), [WorkloadFact::Pulled { uid: uid.to_owned() }]);
+        }
+    }
+}
+
+/// Whether all metrics of an autoscaler come from the pods' samples. The age of other metrics is unknown.
+fn reads_samples(spec: &Value) -> bool {
+    let mut metrics = spec["metrics"].as_array().into_iter().flatten();
+    metrics.all(|metric| metric["type"] == "Resource" || metric["type"] == "ContainerResource")
+}
+
+/// Whether a metric is above its target and was not in the previous status.
+fn has_risen(pressure: Option<f64>, was_high: &AtomicBool) -> bool {
+    let is_high = pressure.is_some_and(|pressure| pressure > 1.0);
+    let was_high = was_high.swap(is_high, Ordering::AcqRel);
+    is_high && !was_high
+}
+
+fn conditions(status: &Value) -> Vec<HpaCondition> {
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    let each = status["conditions"].as_array().into_iter().flatten();
+    let read = each.map(|one| HpaCondition {
+        kind: text(&one["type"]),
+        status: text(&one["status"]),
+        reason: text(&one["reason"]),
+        message: text(&one["message"]),
+    });
+    read.collect()
+}
+
+/// The age of the oldest of the pods' latest samples, in nanoseconds; none without permission or data.
+async fn age(samples: &Api<DynamicObject>, labels: &str) -> Option<u64> {
+    let list = samples.list(&ListParams::default().labels(labels)).await.ok()?;
+    let taken = list
+        .items
+        .iter()
+        .filter_map(|pod| pod.data["timestamp"].as_str()?.parse().ok());
+    let oldest: jiff::Timestamp = taken.min()?;
+    u64::try_from(jiff::Timestamp::now().duration_since(oldest).as_nanos()).ok()
+}
+
+/// The owners of a workload's pods: the workload itself, or one of its ReplicaSets.
+#[derive(Debug)]
+pub(crate) struct PodOwners {
+    pub(crate) sets: Api<DynamicObject>,
+    /// The uid of the workload.
+    pub(crate) workload: String,
+    /// By uid, whether a ReplicaSet is one of the workload's.
+    pub(crate) known: BTreeMap<String, bool>,
+}
+
+impl PodOwners {
+    /// Whether a pod belongs to the workload; labels alone could match other pods.
+    pub(crate) async fn made(&mut self, pod: &Pod) -> bool {
+        let owners = pod.metadata.owner_references.iter().flatten();
+        let Some(owner) = owners.into_iter().find(|owner| owner.controller == Some(true)) else {
+            return false;
+        };
+        if owner.uid == self.workload {
+            return true;
+        }
+        if let Some(known) = self.known.get(&owner.uid) {
+            return *known;
+        }
+        let Ok(set) = self.sets.get(&owner.name).await else {
+            return false;
+        };
+        let mut owners = set.metadata.owner_references.iter().flatten();
+        let is_ours = owners.any(|one| one.uid == self.workload);
+        self.known.insert(owner.uid.clone(), is_ours);
+        is_ours
+    }
+}
+
+/// Reports the start-up progress of the workload's pods.
+pub(crate) async fn pods(api: Api<Pod>, labels: String, mut makers: PodOwners, view: Arc<View>) {
+    let mut pods = watch_objects(api, &labels);
+    while let Some(changes) = pods.next().await {
+        let heard = Instant::now();
+        let mut facts = Vec::new();
+        for change in changes {
+            match change {
+                Change::Applied(pod) if has_ended(&pod, jiff::Timestamp::now()) => {
+                    // Its last state says why it ended. A pod that had ended before is no news.
+                    let last = state(&pod);
+                    if view.with(|now| now.pods.contains_key(&last.uid)) {
+                        let uid = last.uid.clone();
+                        facts.extend([WorkloadFact::Pod(last), WorkloadFact::Gone { uid }]);
+                    }
+                }
+                Change::Applied(pod) if makers.made(&pod).await => facts.push(WorkloadFact::Pod(state(&pod))),
+                Change::Applied(_) => {}
+                Change::Deleted(pod) => facts.push(WorkloadFact::Gone {
+                    uid: pod.metadata.uid.unwrap_or_default(),
+                }),
+            }
+        }
+        view.hear(heard, facts);
+        view.list();
+    }
+}
+
+/// Whether an autoscaler scales the object of that kind and name; versions of its group do not matter.
+pub(crate) fn scales(autoscaler: &DynamicObject, kind: &str, name: &str) -> bool {
+    let target = &autoscaler.data["spec"]["scaleTargetRef"];
+    let group = target["apiVersion"].as_str().unwrap_or("apps/v1");
+    // Only a ScaledObject may leave out the kind.
+    target["kind"].as_str().unwrap_or("Deployment") == kind
+        && target["name"] == json!(name)
+        && group.starts_with("apps/")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The files are answers of Kubernetes 1.34.3, for the workload of tests/workload under load.
+    #[test]
+    fn recorded_answers_are_read() {
+        let object: DynamicObject =
+            serde_json::from_str(include_str!("../recorded/autoscaler.json")).unwrap();
+        let (spec, status) = (&object.data["spec"], &object.data["status"]);
+        assert!(scales(&object, "Deployment", "checkout"));
+        assert_eq!(pressure(spec, status), Some(75.0 / 60.0));
+        assert!(reads_samples(spec));
+        assert!(!reads_samples(&json!({ "metrics": [{ "type": "External" }] })));
+        let reasons: Vec<String> = conditions(status).into_iter().map(|one| one.reason).collect();
+        assert_eq!(
+            reasons,
+            ["ReadyForNewScale", "ValidMetricFound", "DesiredWithinRange"]
+        );
+        let pod = state(&serde_json::from_str(include_str!("../recorded/pod.json")).unwrap());
+        assert_eq!(pod.node.as_deref(), Some("tally-worker"));
+        assert!(pod.started && pod.ready && !pod.leaving && pod.stuck.is_empty());
+    }
+
+    /// A metric that is still high from the trial before must not hide the rise in this one.
+    #[test]
+    fn every_rise_is_noticed_once() {
+        let was_high = AtomicBool::new(false);
+        let rises = [2.0, 2.0, 0.5, 3.0].map(|pressure| has_risen(Some(pressure), &was_high));
+        assert_eq!(rises, [true, false, false, true]);
+    }
+}

@@ -1,0 +1,144 @@
+//! Faults made of commands are proven and undone, also when the process that asked for them is gone.
+
+use std::io::Read as _;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use tally_core::{Fault as _, play};
+use tally_history::FaultRecord;
+use tally_programs::{CommandFault, Commands};
+use tempfile::tempdir;
+
+use super::desk::{is_alive, numbers, order};
+use super::ends::let_start;
+
+const SHORT: Duration = Duration::from_millis(50);
+
+/// Shell scripts; an empty one is no command.
+fn commands(folder: &Path, begin: &str, undo: &str, proof: &str) -> Commands {
+    let shell = |script: &str| match script {
+        "" => Vec::new(),
+        script => ["sh", "-c", script].map(str::to_owned).to_vec(),
+    };
+    Commands {
+        begin: shell(begin),
+        undo: shell(undo),
+        proof: shell(proof),
+        proves: None,
+        environment: Vec::new(),
+        folder: Some(folder.to_owned()),
+    }
+}
+
+fn played(commands: &Commands, folder: &Path, duration: Duration, is_called_off: bool) -> FaultRecord {
+    let order = order("command", "store", 1, duration);
+    let called_off = || is_called_off;
+    let mut fault = CommandFault::new(commands, order.clone(), folder, &|| 7, &called_off);
+    play(&mut fault, &order, 0, &|| 7)
+}
+
+/// There is a file while the fault lasts, and none before and after.
+pub(crate) fn a_command_is_proven_and_undone() {
+    let folder = tempdir().unwrap();
+    let here = folder.path();
+    let full = commands(here, "echo x > full", "rm -f full", "test -e full");
+    for called_off in [false, true] {
+        let record = played(
+            &full,
+            here,
+            if called_off {
+                Duration::from_hours(1)
+            } else {
+                SHORT
+            },
+            called_off,
+        );
+        assert_eq!(record.problem, None);
+        assert_eq!(record.target, "store");
+        assert!(record.effective.unwrap().evidence.contains("did not before"));
+        assert!(record.healed.unwrap().evidence.contains("any more"));
+        assert!(!here.join("full").exists());
+    }
+}
+
+/// A command that keeps running is ended with the fault, together with its children.
+pub(crate) fn a_command_may_go_on_as_long_as_its_fault() {
+    let folder = tempdir().unwrap();
+    let here = folder.path();
+    let script = "sleep 1000 & echo $$ $! > ready; wait";
+    let busy = commands(here, script, "", "kill -0 $(cat ready)");
+    let record = played(&busy, here, SHORT, false);
+    assert_eq!(record.problem, None);
+    let family = numbers(here).unwrap();
+    assert!(family.len() == 2 && !family.into_iter().any(is_alive));
+}
+
+/// Each of these faults is still run and undone, but is reported as unproven.
+pub(crate) fn what_is_not_proven_is_told() {
+    for (begin, undo, proof, told) in [
+        ("echo x > full", "rm full", "", "it has no `proof`"),
+        (
+            "echo x > full",
+            "rm -f full",
+            "true",
+            "holds before anything was done",
+        ),
+        (
+            "echo no space >&2; exit 3",
+            "rm -f full",
+            "test -e full",
+            "`do`: exit code 3: no space",
+        ),
+        ("true", "rm -f full", "test -e full", "`proof` did not hold"),
+        (
+            "echo x > full",
+            "echo locked; exit 1",
+            "test -e full",
+            "`undo`, twice: exit code 1: locked",
+        ),
+        ("echo x > full", "", "test -e full", "`proof` still held"),
+    ] {
+        let folder = tempdir().unwrap();
+        let here = folder.path();
+        let record = played(&commands(here, begin, undo, proof), here, SHORT, false);
+        let problem = record.problem.unwrap();
+        assert!(problem.contains(told), "{problem}");
+        assert!(record.effective.is_none() || record.healed.is_none());
+        assert_eq!(here.join("full").exists(), !undo.starts_with("rm"), "{told}");
+    }
+    let lost = commands(Path::new("."), "", "", "");
+    assert!(lost.check().is_err());
+}
+
+/// What the test below starts and then kills.
+pub(crate) fn begin_one(folder: &Path) {
+    let undo = "rm full; echo undone > told";
+    let full = commands(folder, "echo x > full", undo, "test -e full");
+    let order = order("command", "store", 1, Duration::from_hours(1));
+    let mut fault = CommandFault::new(&full, order, folder, &|| 0, &|| false);
+    fault.set_up().unwrap();
+    fault.inject().unwrap();
+    fault.confirm_effect().unwrap();
+    println!("up");
+    std::thread::park();
+}
+
+/// `kill -9` of the process that ordered a fault ends the fault.
+pub(crate) fn a_killed_starter_leaves_no_fault() {
+    let folder = tempdir().unwrap();
+    let pipe = folder.path().join("told");
+    assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+    let mut starter = let_start(folder.path(), "breaks");
+    assert!(folder.path().join("full").exists());
+    starter.kill().unwrap();
+    starter.wait().unwrap();
+    // Opened when `undo` opens the other end.
+    let mut told = String::new();
+    std::fs::File::open(pipe)
+        .unwrap()
+        .read_to_string(&mut told)
+        .unwrap();
+    assert_eq!(told, "undone\n");
+    assert!(!folder.path().join("full").exists());
+}

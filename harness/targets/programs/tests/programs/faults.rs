@@ -1,0 +1,231 @@
+//! Kill and pause have proof of their effect and of their end.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use tally_core::{Fault, Order, play};
+use tally_history::FaultRecord;
+use tally_programs::{Phase, Program, ProgramFault, Programs, State, reserve_port};
+use tempfile::tempdir;
+
+use super::desk::{LONG, fetch, is_alive, numbers, order, serves, shell, start, started};
+
+fn hit(
+    programs: &Programs,
+    order: &Order,
+    ready: &(dyn Fn(&State) -> Result<(), String> + Sync),
+) -> FaultRecord {
+    let begun = Instant::now();
+    let now = || begun.elapsed().as_nanos() as u64;
+    let mut fault = ProgramFault::new(programs, order.clone(), ready, &now).unwrap();
+    play(&mut fault, order, 0, &now)
+}
+
+/// A server of files behind a shell, as `npm start` and many scripts have it.
+fn wrapped(folder: &Path) -> Program {
+    std::fs::write(folder.join("page"), "kept").unwrap();
+    let port = reserve_port().unwrap();
+    let script = format!("python3 -m http.server {port} --bind 127.0.0.1; echo the wrapper goes on");
+    Program {
+        data: None,
+        port: Some(port),
+        ..shell("front", &script, folder)
+    }
+}
+
+const SHORT: Duration = Duration::from_millis(50);
+
+/// `kill -9` reaches the server behind its shell; both come back, to the same port and folder.
+pub(crate) fn a_wrapper_does_not_save_its_server() {
+    let folder = tempdir().unwrap();
+    let program = wrapped(folder.path());
+    let port = program.port.unwrap();
+    let programs = start(&[program], folder.path());
+    programs.until_ready(LONG, &serves, &|| false).unwrap();
+    let before = programs.states().remove(0);
+    for restarts in 1..=3 {
+        let record = hit(&programs, &order("kill", "front", 1, SHORT), &serves);
+        assert_eq!(record.problem, None);
+        assert_eq!((record.role.as_str(), record.target.as_str()), ("front", "front"));
+        let effect = record.effective.unwrap();
+        assert!(
+            effect.evidence.ends_with("of `front` gone"),
+            "{}",
+            effect.evidence
+        );
+        assert!(record.healed.unwrap().at >= effect.at + SHORT.as_nanos() as u64);
+        let after = programs.states().remove(0);
+        assert_eq!(
+            (after.phase, after.restarts, after.port),
+            (Phase::Running, restarts, Some(port))
+        );
+        assert_ne!(after.process, before.process);
+        assert_eq!(fetch(port, "page").unwrap(), "kept");
+    }
+    programs.stop().unwrap();
+    assert!(fetch(port, "page").is_err());
+}
+
+/// A paused server is stopped according to the kernel, does not answer, and works again as soon as it is healed.
+pub(crate) fn a_paused_server_is_silent_until_it_is_resumed() {
+    let folder = tempdir().unwrap();
+    let program = wrapped(folder.path());
+    let port = program.port.unwrap();
+    let programs = start(&[program], folder.path());
+    programs.until_ready(LONG, &serves, &|| false).unwrap();
+    let process = programs.states()[0].process;
+    // Longer than the test may take: it is the clean-up that ends it.
+    let order = order("pause", "front", 1, Duration::from_hours(1));
+    let mut fault = ProgramFault::new(&programs, order, &serves, &|| 0).unwrap();
+    fault.set_up().unwrap();
+    fault.inject().unwrap();
+    assert!(fault.confirm_effect().unwrap().evidence.contains("stopped"));
+    assert_eq!(programs.states()[0].phase, Phase::Paused);
+    std::thread::scope(|scope| {
+        let asked = scope.spawn(|| fetch(port, "page"));
+        fault.clean_up().unwrap();
+        assert_eq!(asked.join().unwrap().unwrap(), "kept");
+    });
+    assert_eq!(programs.states()[0].phase, Phase::Running);
+    assert_eq!(programs.states()[0].process, process);
+    programs.stop().unwrap();
+}
+
+/// A program that only called a server elsewhere is killed without effect, and that is said.
+pub(crate) fn a_server_that_outlives_its_program_is_told() {
+    let folder = tempdir().unwrap();
+    let behind = wrapped(folder.path());
+    let port = behind.port;
+    let real = start(&[behind], folder.path());
+    real.until_ready(LONG, &serves, &|| false).unwrap();
+    let client = Program {
+        port,
+        ..shell("client", "sleep 1000", folder.path())
+    };
+    let programs = start(&[client], folder.path());
+    let record = hit(&programs, &order("kill", "client", 1, SHORT), &serves);
+    let problem = record.problem.unwrap();
+    assert!(problem.contains("somebody still answers"), "{problem}");
+    assert_eq!(record.effective, None);
+    assert_eq!(
+        programs.states()[0].phase,
+        Phase::Running,
+        "it was brought back all the same"
+    );
+}
+
+/// A process cannot escape the kill by starting its own session or by being orphaned.
+pub(crate) fn whoever_leaves_the_session_dies_too() {
+    let folder = tempdir().unwrap();
+    let script = "setsid sh -c 'sleep 1000 & echo $$ $! > half; wait' &
+        until [ -s half ]; do :; done
+        (setsid sleep 1000 & echo $! >> half)
+        cat half | tr '\\n' ' ' > whole; echo >> whole; mv whole ready; rm half; wait";
+    let programs = started(script, folder.path());
+    let family = numbers(folder.path()).unwrap();
+    assert!(family.len() == 3 && family.iter().all(|process| is_alive(*process)));
+    std::fs::remove_file(folder.path().join("ready")).unwrap();
+    let ready = |_: &State| numbers(folder.path()).map(|_| ());
+    let record = hit(&programs, &order("kill", "store", 1, SHORT), &ready);
+    assert_eq!(record.problem, None);
+    assert!(!family.iter().any(|process| is_alive(*process)));
+    let family = numbers(folder.path()).unwrap();
+    assert!(
+        family.iter().all(|process| is_alive(*process)),
+        "all of it came back"
+    );
+    programs.stop().unwrap();
+    assert!(!family.iter().any(|process| is_alive(*process)));
+}
+
+/// An order for one hits one, the same with the same seed; an order for all hits all.
+pub(crate) fn one_or_all_instances_are_hit() {
+    let folder = tempdir().unwrap();
+    let sleeper = shell("store", "exec sleep 1000", folder.path());
+    let programs = start(&vec![sleeper; 3], folder.path());
+    let restarts = || {
+        programs
+            .states()
+            .iter()
+            .map(|state| state.restarts)
+            .collect::<Vec<_>>()
+    };
+    let ready = |_: &State| Ok(());
+    let one = hit(&programs, &order("kill", "store", 1, SHORT), &ready);
+    assert_eq!(one.problem, None);
+    assert_eq!(restarts().iter().sum::<u32>(), 1);
+    let again = hit(&programs, &order("kill", "store", 1, SHORT), &ready);
+    assert_eq!(one.target, again.target);
+    let all = hit(&programs, &order("kill", "store", usize::MAX, SHORT), &ready);
+    assert_eq!(all.target, "store-0, store-1, store-2");
+    assert_eq!(restarts().iter().sum::<u32>(), 5);
+    let none = hit(&programs, &order("kill", "absent", 1, SHORT), &ready);
+    assert_eq!(none.problem.unwrap(), "there is no program `absent`");
+    programs.stop().unwrap();
+}
+
+/// After Ctrl-C an hour-long fault ends at once, and its victim is brought back.
+pub(crate) fn a_fault_that_is_called_off_ends_at_once() {
+    let folder = tempdir().unwrap();
+    let programs = start(&[shell("store", "exec sleep 1000", folder.path())], folder.path());
+    for kind in ["kill", "pause"] {
+        let order = order(kind, "store", 1, Duration::from_hours(1));
+        let fault = ProgramFault::new(&programs, order.clone(), &|_| Ok(()), &|| 0).unwrap();
+        let record = play(&mut fault.called_off_by(&|| true), &order, 0, &|| 0);
+        assert_eq!(record.problem, None);
+        assert!(record.effective.is_some() && record.healed.is_some());
+    }
+    assert_eq!(programs.states()[0].restarts, 1);
+    programs.stop().unwrap();
+}
+
+/// A program that fails to restart after a crash is reported with its output.
+pub(crate) fn who_does_not_come_back_is_told() {
+    let folder = tempdir().unwrap();
+    let script =
+        "if [ -e ready ]; then echo the lock is still there; exit 7; fi; echo $$ > ready; exec sleep 1000";
+    let programs = started(script, folder.path());
+    let ready = |_: &State| Err("no answer".to_owned());
+    let record = hit(&programs, &order("kill", "store", 1, SHORT), &ready);
+    assert!(record.effective.is_some() && record.healed.is_none());
+    let problem = record.problem.unwrap();
+    for expected in ["exit code 7", "the lock is still there"] {
+        assert!(problem.contains(expected), "{problem}");
+    }
+    assert_eq!(programs.crashed()[0].lines, ["the lock is still there"]);
+    programs.stop().unwrap();
+}
+
+/// A program above the memory limit is killed, with its size as evidence, and restarted. One below it is left alone, and no
+/// effect is claimed.
+pub(crate) fn a_greedy_program_is_killed_for_its_memory() {
+    let folder = tempdir().unwrap();
+    let script = "exec python3 -c \"held = b'x' * (64 << 20); open('ready', 'w').write('1\\n'); import time; time.sleep(3600)\"";
+    let programs = started(script, folder.path());
+    let ready = |state: &State| match state.phase {
+        Phase::Running => Ok(()),
+        other => Err(other.name().to_owned()),
+    };
+    let order = order("memory", "store", 1, Duration::from_millis(100));
+    let begun = Instant::now();
+    let now = || begun.elapsed().as_nanos() as u64;
+    let limited = |most: u64| {
+        let fault = ProgramFault::new(&programs, order.clone(), &ready, &now).unwrap();
+        play(&mut fault.with_at_most(most), &order, 0, &now)
+    };
+    let record = limited(32 << 20);
+    assert_eq!(record.problem, None);
+    let evidence = record.effective.unwrap().evidence;
+    assert!(
+        evidence.contains("more than 32.0 MiB, and was killed"),
+        "{evidence}"
+    );
+    assert!(record.healed.is_some() && programs.states()[0].restarts > 0);
+    let problem = limited(1 << 30).problem.unwrap();
+    assert!(
+        problem.contains("`store` holds") && problem.contains("1024.0 MiB"),
+        "{problem}"
+    );
+    assert_eq!(programs.states()[0].phase, Phase::Running);
+    programs.stop().unwrap();
+}

@@ -1,0 +1,161 @@
+//! Where a service is, and whether load may go there.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, ToSocketAddrs as _};
+use std::time::Duration;
+
+use tally_clients::{Endpoint, Protocol, Tls, TlsFiles};
+use tally_config::{Program, Service, Url};
+
+use tally_trial::TrialError;
+
+/// The service's addresses, the likeliest first. Only addresses that may receive load are returned.
+pub(crate) fn addresses(service: &Service, url: &Url) -> Result<Vec<SocketAddr>, TrialError> {
+    let url = service.connection.connect_to.as_ref().unwrap_or(url);
+    let found = match url.host.parse::<IpAddr>() {
+        Ok(address) => vec![SocketAddr::new(address, url.port)],
+        // `localhost` is known without a lookup, even where no name service runs.
+        Err(_) if url.host.eq_ignore_ascii_case("localhost") => own(url.port),
+        Err(_) => {
+            if !is_named(service, &url.host) {
+                return Err(elsewhere(&url.host));
+            }
+            let found = (url.host.as_str(), url.port).to_socket_addrs();
+            found
+                .map_err(|error| TrialError::Setup(format!("nobody knows where `{}` is: {error}", url.host)))?
+                .collect()
+        }
+    };
+    match found
+        .iter()
+        .find(|address| !may_load(service, &url.host, address.ip()))
+    {
+        Some(_) => Err(elsewhere(&url.host)),
+        None => Ok(found),
+    }
+}
+
+/// Refuses to start a program on a port where another one listens, which would get the load. A port that is not in the program's
+/// command is not checked: it may belong to a proxy in front of the program.
+pub(crate) fn must_be_free(service: &Service, addresses: &[SocketAddr]) -> Result<(), TrialError> {
+    for address in addresses.iter().filter(|address| address.ip().is_loopback()) {
+        let port = address.port().to_string();
+        let mut words = service
+            .programs
+            .iter()
+            .filter(|program| program.name == service.asked())
+            .flat_map(Program::words);
+        let is_told = words.any(|word| {
+            word.text()
+                .split(|c: char| !c.is_ascii_digit())
+                .any(|number| number == port)
+        });
+        if is_told && TcpStream::connect_timeout(address, Duration::from_secs(1)).is_ok() {
+            return Err(TrialError::Setup(format!(
+                "another program already listens on {address}: end it, or leave `command` out to test that one"
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// The IPv4 and IPv6 loopback addresses.
+pub(crate) fn own(port: u16) -> Vec<SocketAddr> {
+    vec![
+        SocketAddr::from((Ipv4Addr::LOCALHOST, port)),
+        SocketAddr::from((Ipv6Addr::LOCALHOST, port)),
+    ]
+}
+
+fn may_load(service: &Service, host: &str, address: IpAddr) -> bool {
+    let address = address.to_canonical();
+    address.is_loopback() || is_named(service, host)
+}
+
+fn is_named(service: &Service, host: &str) -> bool {
+    service.hosts.iter().any(|named| named.eq_ignore_ascii_case(host))
+}
+
+fn elsewhere(host: &str) -> TrialError {
+    TrialError::input(
+        format!("`{host}` is not this machine, and load is sent elsewhere only if you say so"),
+        format!(
+            "if it is yours to load, write `hosts = [\"{host}\"]` in [safety], or give --allow-host {host}"
+        ),
+    )
+}
+
+/// How to talk to the service at one of its addresses.
+pub(crate) fn endpoint(service: &Service, url: &Url, address: SocketAddr) -> Result<Endpoint, TrialError> {
+    let connection = &service.connection;
+    let security = if url.secure {
+        let files = TlsFiles {
+            authorities: connection
+                .authorities
+                .iter()
+                .map(|file| service.file(file))
+                .collect(),
+            certificate: connection.identity.as_ref().map(|(file, _)| service.file(file)),
+            key: connection.identity.as_ref().map(|(_, file)| service.file(file)),
+        };
+        let tls = if connection.insecure {
+            Tls::insecure(&url.host, &files)
+        } else {
+            Tls::new(&url.host, &files)
+        };
+        Some(tls.map_err(|error| {
+            TrialError::input(error.to_string(), "look at `ca`, `cert` and `key` in [target]")
+        })?)
+    } else {
+        None
+    };
+    Ok(Endpoint {
+        address,
+        others: Vec::new(),
+        security,
+        protocol: if connection.http2 {
+            Protocol::Http2
+        } else {
+            Protocol::Http1
+        },
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn service(hosts: &str) -> Service {
+        let text = format!(
+            "version = 1\nname = \"x\"\nphases = {{ measure = \"1s\" }}\n[target]\nurl = \"http://localhost:1\"\n\
+             [[load]]\nname = \"a\"\npattern = \"constant\"\nrate = \"1/s\"\nrequest = \"GET /\"\n[safety]\nhosts = [{hosts}]\n"
+        );
+        tally_config::parse(&text).unwrap().service.unwrap()
+    }
+
+    /// Load may go to this machine under any name, and to other hosts only if they are listed. The test makes no lookup or
+    /// connection.
+    #[test]
+    fn load_leaves_this_machine_only_by_name() {
+        let allowed = |hosts: &str, host: &str| {
+            let url = Url::parse(&format!("http://{host}:8080")).unwrap();
+            addresses(&service(hosts), &url).is_ok()
+        };
+        for host in [
+            "127.0.0.1",
+            "127.9.9.9",
+            "[::1]",
+            "localhost",
+            "LOCALHOST",
+            "[::ffff:127.0.0.1]",
+        ] {
+            assert!(allowed("", host), "{host}");
+        }
+        for host in ["192.0.2.1", "[2001:db8::1]", "0.0.0.0", "shop.invalid"] {
+            assert!(!allowed("", host), "{host}");
+        }
+        let told = elsewhere("192.0.2.1").to_string();
+        assert!(told.contains("--allow-host 192.0.2.1"), "{told}");
+        assert!(allowed("\"192.0.2.1\"", "192.0.2.1"));
+        assert!(!allowed("\"192.0.2.1\"", "192.0.2.2"));
+    }
+}

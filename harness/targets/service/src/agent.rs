@@ -1,0 +1,173 @@
+//! An agent that sends its share of the load to a service. It may run on another machine, so it is sent the content of all files.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use serde::{Deserialize, Serialize};
+use tally_agents::{Assignment, Data, Harness};
+use tally_clients::Endpoint;
+use tally_config::{Connection, Plan, Service, Url};
+use tally_request::{Schema, Scope};
+use tally_trial::TrialError;
+
+use crate::address;
+use crate::inputs::{self, Input};
+use crate::lane::Numbers;
+use crate::questions::BoundLoads;
+use crate::running::RunningService;
+use crate::sender::{self, Sender};
+
+/// What an agent needs beside the experiment.
+#[derive(Serialize, Deserialize)]
+struct Details {
+    url: Url,
+    /// The service's addresses beside that of the assignment.
+    #[serde(default)]
+    others: Vec<std::net::SocketAddr>,
+    inputs: Vec<Input>,
+    /// Only the variables that the experiment names.
+    environment: BTreeMap<String, String>,
+    /// What to mask before evidence is truncated.
+    secrets: Vec<tally_secrets::Secret>,
+    ports: Vec<(String, u16)>,
+    schema: Option<Vec<u8>>,
+    /// The content of [`tls_files`].
+    tls: Vec<Vec<u8>>,
+}
+
+fn tls_files(connection: &mut Connection) -> impl Iterator<Item = &mut PathBuf> {
+    let identity = connection
+        .identity
+        .iter_mut()
+        .flat_map(|(certificate, key)| [certificate, key]);
+    connection.authorities.iter_mut().chain(identity)
+}
+
+/// Whether `text` has `env.NAME` as a whole word.
+fn mentions(text: &str, name: &str) -> bool {
+    let word = format!("env.{name}");
+    let mut rests = text.split(&word).skip(1);
+    rests.any(|rest| !rest.starts_with(|c: char| c.is_alphanumeric() || c == '_'))
+}
+
+/// Collects the details of an assignment.
+pub(crate) fn details(
+    running: &RunningService,
+    service: &Service,
+    plan: &Plan,
+) -> Result<serde_json::Value, TrialError> {
+    let unwritten =
+        |error: serde_json::Error| TrialError::Setup(format!("agents cannot be told what to send: {error}"));
+    let inputs = inputs::read(service, plan, &running.url.authority())?;
+    let requests: Vec<_> = inputs.iter().map(|input| &input.requests).collect();
+    let text = serde_json::to_string(&(service, requests)).map_err(unwritten)?;
+    let mut environment = running.scope.environment.clone();
+    environment.retain(|name, _| mentions(&text, name));
+    let mut connection = service.connection.clone();
+    let tls = tls_files(&mut connection).map(|file| {
+        std::fs::read(service.file(file))
+            .map_err(|error| TrialError::Setup(format!("{}: {error}", file.display())))
+    });
+    let details = Details {
+        url: running.url.clone(),
+        others: running.probe().endpoint().others.clone(),
+        inputs,
+        environment,
+        secrets: tally_secrets::registered(),
+        ports: running.scope.ports.clone(),
+        schema: running.scope.schema.as_ref().map(Schema::encode),
+        tls: tls.collect::<Result<_, _>>()?,
+    };
+    serde_json::to_value(details).map_err(unwritten)
+}
+
+/// Certificates can only be loaded from files, so they are written to temporary ones.
+fn endpoint(service: &Service, details: &Details, address: std::net::SocketAddr) -> Result<Endpoint, String> {
+    let (mut service, mut files) = (service.clone(), Vec::new());
+    for (path, content) in tls_files(&mut service.connection).zip(&details.tls) {
+        let file =
+            tempfile::NamedTempFile::new().and_then(|file| std::fs::write(&file, content).map(|()| file));
+        let file = file.map_err(|error| format!("a certificate cannot be stored: {error}"))?;
+        *path = file.path().to_owned();
+        files.push(file);
+    }
+    address::endpoint(&service, &details.url, address).map_err(|problem| problem.to_string())
+}
+
+/// Runs an agent's assignment.
+///
+/// # Errors
+/// The problem that stopped it.
+pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
+    let share = assignment.share()?;
+    let experiment = &assignment.experiment;
+    let service = experiment.service.as_ref().ok_or("no service is tested")?;
+    let details: Details = serde_json::from_value(assignment.details)
+        .map_err(|_| "its assignment is of another version of Tally")?;
+    tally_secrets::register(details.secrets.iter().cloned());
+    let endpoint = Endpoint {
+        others: details.others.clone(),
+        ..endpoint(service, &details, assignment.address)?
+    };
+    let scope = Scope {
+        environment: details.environment,
+        ports: details.ports,
+        schema: details.schema.as_deref().map(Schema::decode).transpose()?,
+        timeout: service.connection.timeout,
+        ..Scope::default()
+    };
+    let plan = Plan::expand(experiment);
+    let authority = details.url.authority();
+    let questions = BoundLoads::bind(
+        experiment,
+        service,
+        &plan,
+        details.inputs,
+        &scope,
+        &authority,
+        &assignment.tag,
+    );
+    let questions = questions.map_err(|problem| problem.to_string())?;
+    let numbers = Numbers::of(&plan);
+    tally_clients::reserve_files(service.connection.most as usize);
+    let Some(zero) = harness.start(&plan)? else {
+        return Ok(());
+    };
+    let sender = Sender {
+        service,
+        plan: &plan,
+        numbers: &numbers,
+        questions: &questions,
+        options: sender::options(experiment, service, endpoint, Some(share)),
+        share,
+        start: zero.start,
+        // If serialising failed, the harness would notice the empty body.
+        tell: &|judged| {
+            harness.tell(Data {
+                kind: 1,
+                body: serde_json::to_vec(&judged).unwrap_or_default(),
+            });
+        },
+    };
+    let stop = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        scope.spawn(|| harness.sent(sender.send(&|_| stop.load(Ordering::Acquire))));
+        harness.obey(&stop);
+    });
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_variables_that_are_named_leave_this_machine() {
+        let text = "Bearer {{ env.TOKEN_2 }} HOME";
+        assert_eq!(
+            ["TOKEN_2", "TOKEN", "HOME"].map(|name| mentions(text, name)),
+            [true, false, false]
+        );
+    }
+}

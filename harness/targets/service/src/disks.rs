@@ -1,0 +1,26 @@
+//! Which programs get a disk that can fail, and whether this machine can mount one. All others write to the real disk.
+
+use tally_config::{Experiment, Fault, FaultKind};
+use tally_trial::TrialError;
+
+fn faults(experiment: &Experiment) -> impl Iterator<Item = &Fault> {
+    let all = experiment.faults.iter();
+    all.filter(|fault| matches!(fault.kind, FaultKind::Disk(_)))
+}
+
+pub(crate) fn may_be_hit(experiment: &Experiment, program: &str) -> bool {
+    faults(experiment).any(|fault| fault.among.iter().any(|name| name == program))
+}
+
+/// Refuses a fault of a disk where there is no FUSE.
+pub(crate) fn must_be_possible(experiment: &Experiment) -> Result<(), TrialError> {
+    let Some(Fault { name, kind, .. }) = faults(experiment).next() else {
+        return Ok(());
+    };
+    tally_disk::probe().map_err(|error| {
+        let (kind, needs) = (kind.name(), tally_disk::NEEDS);
+        TrialError::Environment(format!(
+            "fault `{name}` ({kind}) needs FUSE, which does not work here ({error}): {needs}"
+        ))
+    })
+}

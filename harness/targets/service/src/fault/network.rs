@@ -1,0 +1,280 @@
+//! Faults of the network in front of a program. The proxy there does them, and counts the bytes and connections that it hit.
+
+use std::io::ErrorKind;
+use std::num::NonZeroU64;
+use std::time::{Duration, Instant};
+
+use rand::SeedableRng as _;
+use rand::seq::SliceRandom as _;
+use rand_chacha::ChaCha8Rng;
+use tally_config::{LOAD, Network, NetworkFailure, PlannedFault};
+use tally_core::{Fault, FaultError, Order};
+use tally_history::Effect;
+use tally_proxy::{Direction, Harm, Proxy, Slow};
+
+use crate::routes::Way;
+use crate::running::RunningService;
+
+/// Interval for polling whether the trial was cancelled.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// How long the kernel may take to refuse, and a connection to be made.
+const KNOCK: Duration = Duration::from_secs(5);
+/// How long the service may take to answer again.
+const READY: Duration = Duration::from_mins(1);
+
+/// A network fault. It lasts until it is healed here, or until this process and its proxy end.
+pub(super) struct NetworkFault<'a> {
+    running: &'a RunningService,
+    proxy: &'a Proxy,
+    network: &'a Network,
+    among: &'a [String],
+    order: Order,
+    now: &'a (dyn Fn() -> u64 + Sync),
+    called_off: &'a (dyn Fn() -> bool + Sync),
+    /// Indices of the affected routes.
+    hit: Vec<usize>,
+    asked: u64,
+    until: Instant,
+    is_on: bool,
+}
+
+impl<'a> NetworkFault<'a> {
+    pub(super) fn new(
+        running: &'a RunningService,
+        network: &'a Network,
+        fault: &'a PlannedFault,
+        order: Order,
+        now: &'a (dyn Fn() -> u64 + Sync),
+        called_off: &'a (dyn Fn() -> bool + Sync),
+    ) -> Result<Self, FaultError> {
+        Ok(Self {
+            proxy: running
+                .ways
+                .proxy
+                .as_ref()
+                .ok_or("no way leads through a proxy")?,
+            running,
+            network,
+            among: &fault.among,
+            order,
+            now,
+            called_off,
+            hit: Vec::new(),
+            asked: 0,
+            until: Instant::now(),
+            is_on: false,
+        })
+    }
+
+    fn ways(&self) -> impl Iterator<Item = (usize, &'a Way)> {
+        self.hit
+            .iter()
+            .map(|place| (*place, &self.running.ways.all[*place]))
+    }
+
+    fn harm(&self) -> Harm {
+        let direction = match self.network.way {
+            tally_config::Way::Both => Direction::Both,
+            tally_config::Way::There => Direction::There,
+            tally_config::Way::Back => Direction::Back,
+        };
+        match self.network.does {
+            NetworkFailure::Slow {
+                delay,
+                jitter,
+                bandwidth,
+                loss,
+                // A TCP stream has no duplicated or reordered bytes.
+                duplicate: _,
+                reorder: _,
+            } => {
+                let slow = Slow {
+                    delay,
+                    jitter,
+                    bandwidth: bandwidth.and_then(NonZeroU64::new),
+                    loss: f64::from(loss) / 1e6,
+                };
+                Harm::Slow(slow, direction)
+            }
+            NetworkFailure::Silence => Harm::Silence(direction),
+            NetworkFailure::Partition => Harm::Silence(Direction::Both),
+            NetworkFailure::Refuse => Harm::Refuse,
+            NetworkFailure::Reset => Harm::Reset,
+            NetworkFailure::HalfOpen => Harm::HalfOpen,
+        }
+    }
+
+    /// What the ways counted since the fault began, in words.
+    fn counted(&self) -> Option<String> {
+        let counts = self.hit.iter().map(|place| self.proxy.counts(*place));
+        let (connections, bytes) = counts.fold((0, 0), |(connections, bytes), counts| {
+            (connections + counts.connections, bytes + counts.bytes)
+        });
+        let what = match self.network.does {
+            NetworkFailure::Slow { .. } => {
+                format!("{bytes} bytes on {connections} connection(s) were held up")
+            }
+            NetworkFailure::Silence | NetworkFailure::Partition => {
+                format!("{bytes} bytes on {connections} connection(s) were held back")
+            }
+            NetworkFailure::Refuse | NetworkFailure::Reset => {
+                format!("{connections} connection(s) were reset")
+            }
+            NetworkFailure::HalfOpen => format!("{connections} connection(s) ended for the program alone"),
+        };
+        (connections > 0).then_some(what)
+    }
+
+    /// Verifies by connecting that the kernel refuses connections.
+    fn is_refused(&self) -> Result<String, FaultError> {
+        for (place, way) in self.ways() {
+            let shut = self.proxy.until(place, KNOCK, |counts| counts.is_shut);
+            let knocked = self.proxy.knock(place, KNOCK);
+            let refused = knocked
+                .as_ref()
+                .is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused);
+            if shut.is_none() || !refused {
+                return Err(FaultError(format!("{} is still open", shown(way))));
+            }
+        }
+        let reset = self
+            .counted()
+            .map_or_else(String::new, |reset| format!("; {reset}"));
+        Ok(format!("a new connection was refused{reset}"))
+    }
+
+    fn heal(&mut self) {
+        if std::mem::take(&mut self.is_on) {
+            self.hit.iter().for_each(|place| self.proxy.heal(*place));
+        }
+    }
+
+    /// Makes a connection and sees that it gets to the program.
+    fn passes(&self, place: usize, way: &Way) -> Result<(), String> {
+        let before = self.proxy.counts(place).reached;
+        let knocked = self
+            .proxy
+            .knock(place, KNOCK)
+            .map_err(|error| error.to_string())?;
+        let reached = self.proxy.until(place, KNOCK, |counts| counts.reached > before);
+        drop(knocked);
+        if reached.is_none() {
+            return Err(format!("nothing gets from {}", shown(way)));
+        }
+        if way.from == LOAD {
+            self.running.probe().ask()
+        } else {
+            Ok(())
+        }
+    }
+}
+
+fn caller(way: &Way) -> &str {
+    if way.from == LOAD { "the load" } else { &way.from }
+}
+
+/// Describes a route: `the load to front`.
+fn shown(way: &Way) -> String {
+    format!("{} to {}", caller(way), way.to)
+}
+
+impl Fault for NetworkFault<'_> {
+    fn set_up(&mut self) -> Result<String, FaultError> {
+        let mut victims: Vec<&String> = self.among.iter().collect();
+        victims.shuffle(&mut ChaCha8Rng::seed_from_u64(self.order.seed));
+        victims.truncate(self.order.count);
+        let is_hit = |name: &str| victims.iter().any(|victim| *victim == name);
+        let ways = self.running.ways.all.iter().enumerate();
+        let hit = ways.filter(|(_, way)| self.network.hurts(&way.from, &way.to, is_hit));
+        self.hit = hit.map(|(place, _)| place).collect();
+        if self.hit.is_empty() {
+            let victims: Vec<&str> = victims.iter().map(|victim| victim.as_str()).collect();
+            return Err(FaultError(format!(
+                "no connection to {} passes through Tally",
+                victims.join(", ")
+            )));
+        }
+        let ways = self.ways().map(|(_, way)| match (is_hit(&way.to), self.among) {
+            (false, _) => format!("to {}", way.to),
+            (true, [_]) => format!("from {}", caller(way)),
+            (true, _) => format!("{} from {}", way.to, caller(way)),
+        });
+        Ok(ways.collect::<Vec<_>>().join(", "))
+    }
+
+    fn inject(&mut self) -> Result<(), FaultError> {
+        self.asked = (self.now)();
+        self.until = Instant::now() + self.order.duration;
+        self.is_on = true;
+        let harm = self.harm();
+        for place in &self.hit {
+            self.proxy.hurt(*place, harm, self.order.seed);
+        }
+        Ok(())
+    }
+
+    fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
+        let seen = if self.network.does == NetworkFailure::Refuse {
+            self.is_refused()?
+        } else {
+            loop {
+                if let Some(seen) = self.counted() {
+                    break format!("its first effect: {seen}");
+                }
+                if Instant::now() >= self.until || (self.called_off)() {
+                    return Err(FaultError::from(
+                        "nothing on its way was late or lost while it lasted, so nobody felt it",
+                    ));
+                }
+                for place in &self.hit {
+                    let share = POLL_INTERVAL / self.hit.len() as u32;
+                    self.proxy.until(*place, share, |counts| counts.connections > 0);
+                }
+            }
+        };
+        // The effect came between injection and now. Taking the earlier time makes recovery times upper bounds.
+        Ok(Effect {
+            at: self.asked,
+            evidence: seen,
+        })
+    }
+
+    fn recover(&mut self) -> Result<(), FaultError> {
+        tally_core::sleep_until(self.until, self.called_off);
+        self.heal();
+        Ok(())
+    }
+
+    fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
+        let limit = Instant::now() + READY;
+        for (place, way) in self.ways() {
+            while let Err(why) = self.passes(place, way) {
+                if Instant::now() >= limit || (self.called_off)() {
+                    return Err(FaultError(why));
+                }
+                std::thread::sleep(POLL_INTERVAL);
+            }
+        }
+        let at = (self.now)();
+        let longest = self
+            .hit
+            .iter()
+            .map(|place| self.proxy.counts(*place).longest)
+            .max();
+        let longest = longest
+            .filter(|longest| *longest > 0)
+            .map_or_else(String::new, |nanos| {
+                format!(", for {:.1} ms at most", nanos as f64 / 1e6)
+            });
+        let all = self.counted().unwrap_or_default();
+        Ok(Effect {
+            at,
+            evidence: format!("a new connection gets through; in all {all}{longest}"),
+        })
+    }
+
+    fn clean_up(&mut self) -> Result<(), FaultError> {
+        self.heal();
+        Ok(())
+    }
+}

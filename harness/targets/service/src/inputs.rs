@@ -1,0 +1,214 @@
+//! What an experiment takes from outside its file: tables, files of requests and of bodies, variables of the environment.
+
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use tally_config::{Plan, Program, RequestSpec, Service, Url};
+use tally_request::{MAX_BODY, Name, Request, Target, Template, body_text};
+use tally_trial::TrialError;
+
+use crate::rows::{MAX_TABLE_BYTES, Rows};
+
+/// The most bytes of a targets file, and of all the bodies that it names together.
+const MAX_TARGETS_BYTES: u64 = 256 << 20;
+
+/// The requests and the table of one load.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Input {
+    pub(crate) requests: Vec<Request>,
+    pub(crate) rows: Rows,
+}
+
+/// Reads the files of every load.
+pub(crate) fn read(service: &Service, plan: &Plan, authority: &str) -> Result<Vec<Input>, TrialError> {
+    let loads = service.asks.iter().zip(&plan.loads);
+    let inputs =
+        loads.map(|(ask, planned)| input(service, ask, planned.requests, plan.seed, Some(authority)));
+    inputs.collect()
+}
+
+/// Reads the files of a load of `requests` requests. With `authority`, all targets must be for that server.
+fn input(
+    service: &Service,
+    ask: &RequestSpec,
+    requests: u64,
+    seed: u64,
+    authority: Option<&str>,
+) -> Result<Input, TrialError> {
+    Ok(Input {
+        rows: match &ask.data {
+            Some(data) => Rows::read(data, &service.file(&data.file), requests, seed)?,
+            None => Rows::default(),
+        },
+        requests: match &ask.targets {
+            Some(file) => targets(service, file, authority)?,
+            None => {
+                let all = ask.requests.iter().map(|request| with_body(service, request));
+                all.collect::<Result<_, _>>()?
+            }
+        },
+    })
+}
+
+/// Makes the fingerprint of a service's plan cover what the files of its loads contain. A file that is missing or malformed is left
+/// for the trial, or for [`crate::check_files`], to report.
+///
+/// # Errors
+/// If a file is over its limit, or is a pipe or device: each trial reads it again.
+pub fn fingerprint_files(service: &mut Service) -> Result<(), TrialError> {
+    for index in 0..service.asks.len() {
+        let ask = &service.asks[index];
+        let table = ask.data.iter().map(|data| (data.file.as_path(), MAX_TABLE_BYTES));
+        let targets = ask.targets.iter().map(|file| (file.as_path(), MAX_TARGETS_BYTES));
+        let files: Vec<_> = table
+            .chain(targets)
+            .chain(ask.body_files().map(|file| (file, MAX_BODY)))
+            .collect();
+        for (file, limit) in &files {
+            check_size(&service.file(file), *limit)?;
+        }
+        if let (false, Ok(Input { requests, rows })) = (files.is_empty(), input(service, ask, 0, 0, None)) {
+            // Templates find a column by its name in any case, so neither case nor order matters.
+            let names = rows.columns.iter().map(|name| name.to_lowercase());
+            let mut columns: Vec<_> = names
+                .zip(0_usize..)
+                .filter(|(name, _)| !name.is_empty())
+                .collect();
+            columns.sort();
+            let (names, order): (Vec<_>, Vec<_>) = columns.into_iter().unzip();
+            let head = serde_json::to_string(&(requests, names));
+            let rows = rows.used(u64::MAX).map(|(_, row)| {
+                serde_json::to_string(&order.iter().map(|column| &row[*column]).collect::<Vec<_>>())
+            });
+            service.asks[index].set_contents([head].into_iter().chain(rows).flatten());
+        }
+    }
+    Ok(())
+}
+
+fn check_size(file: &Path, limit: u64) -> Result<(), TrialError> {
+    match std::fs::metadata(file) {
+        Ok(found) if !found.is_file() => Err(TrialError::input(
+            format!("{} is not a regular file", file.display()),
+            "save the content to a file: it is read for every trial, and copied to the run folder",
+        )),
+        Ok(found) if found.len() > limit => Err(TrialError::input(
+            format!("{} {}", file.display(), tally_tables::too_large(limit)),
+            "use a part of it",
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// The request, with the content of its `body_file` as its body.
+fn with_body(service: &Service, request: &Request) -> Result<Request, TrialError> {
+    let mut request = request.clone();
+    let Some(named) = request.body_file.take() else {
+        return Ok(request);
+    };
+    let bytes = tally_tables::read_bytes(&service.file(&named), MAX_BODY).map_err(|problem| {
+        TrialError::input(
+            problem.to_string(),
+            "`body_file` is relative to the experiment file",
+        )
+    })?;
+    match body_text(&bytes) {
+        None => request.binary = Some(bytes.into()),
+        Some(text) => {
+            let body = Template::parse(text).map_err(|flaw| {
+                let line = text[..flaw.start].matches('\n').count() + 1;
+                let help = format!("{}; literal braces are written `{{{{ \"{{{{\" }}}}`", flaw.help);
+                TrialError::input(
+                    format!("{}: line {line}: {}", named.display(), flaw.message),
+                    help,
+                )
+            });
+            request.body = Some(body?);
+        }
+    }
+    Ok(request)
+}
+
+/// The environment of this process. Several missing variables are reported together; a single one is reported where it is used.
+pub(crate) fn environment(service: &Service) -> Result<BTreeMap<String, String>, TrialError> {
+    let environment: BTreeMap<String, String> = std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+        .collect();
+    let after = service.checks.iter().filter_map(|check| check.after.as_ref());
+    let requests = service
+        .asks
+        .iter()
+        .flat_map(|ask| &ask.requests)
+        .chain(&service.ready)
+        .chain(after.map(|after| &after.request));
+    let templates = requests
+        .flat_map(|request| {
+            request
+                .headers
+                .iter()
+                .map(|(_, value)| value)
+                .chain(&request.body)
+                .chain([&request.path])
+        })
+        .chain(service.headers.iter().map(|(_, value)| value))
+        .chain(service.programs.iter().flat_map(Program::words));
+    let missing = templates.flat_map(Template::names).filter_map(|name| match name {
+        Name::Environment(name) if !environment.contains_key(name) => Some(name.escape_debug().to_string()),
+        _ => None,
+    });
+    let missing = Vec::from_iter(missing.collect::<BTreeSet<_>>());
+    if missing.len() > 1 {
+        return Err(TrialError::input(
+            format!("the environment has no `{}`", missing.join("` and no `")),
+            format!("set them: `export {}=...`", missing.join("=... ")),
+        ));
+    }
+    Ok(environment)
+}
+
+/// The requests of a file, all of which go to the service.
+fn targets(service: &Service, named: &Path, authority: Option<&str>) -> Result<Vec<Request>, TrialError> {
+    let file = service.file(named);
+    let shown = named.display();
+    let folder = file.parent().map(Path::to_path_buf).unwrap_or_default();
+    let total = Cell::new(0);
+    let read = |name: &str| {
+        let body =
+            tally_tables::read_bytes(&folder.join(name), MAX_BODY).map_err(|problem| problem.to_string())?;
+        total.set(total.get() + body.len() as u64);
+        if total.get() > MAX_TARGETS_BYTES {
+            return Err(format!(
+                "the bodies together are larger than {} MiB",
+                MAX_TARGETS_BYTES >> 20
+            ));
+        }
+        Ok(body)
+    };
+    let help = "write `GET http://127.0.0.1:8080/a`, then headers and `@body-file`, and a blank line between requests";
+    let text = tally_tables::read_text(&file, MAX_TARGETS_BYTES)
+        .map_err(|problem| TrialError::input(problem.to_string(), help))?;
+    let all = tally_request::targets(&text, &read)
+        .map_err(|why| TrialError::input(format!("{shown}: {why}"), help))?;
+    let is_elsewhere = |target: &&Target, authority: &str| {
+        let is_same = |url: Url| url.authority().eq_ignore_ascii_case(authority);
+        !target.host.is_empty() && !Url::parse(&target.host).is_ok_and(is_same)
+    };
+    match authority.and_then(|authority| {
+        Some((
+            all.iter().find(|target| is_elsewhere(target, authority))?,
+            authority,
+        ))
+    }) {
+        Some((other, authority)) => Err(TrialError::input(
+            format!(
+                "{shown}: line {} asks {}, not {authority}",
+                other.line,
+                other.host.escape_debug()
+            ),
+            "a load asks one service: give each of them a file of its own",
+        )),
+        None => Ok(all.into_iter().map(|target| target.request).collect()),
+    }
+}

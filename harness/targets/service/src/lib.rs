@@ -1,0 +1,42 @@
+//! A trial of a user's service: starts it, sends the load, injects faults, and reads back every write that it acknowledged.
+
+mod address;
+mod agent;
+mod comeback;
+mod disks;
+mod fault;
+mod grpc_answer;
+mod inputs;
+mod lane;
+mod outcome;
+mod probe;
+mod questions;
+mod read_back;
+mod recorder;
+mod recovery;
+mod remote;
+mod routes;
+mod rows;
+mod running;
+mod runtime;
+mod schema;
+mod secrets;
+mod sender;
+mod system;
+mod transcript;
+mod trial;
+
+pub use agent::work;
+pub use comeback::STAYED_DOWN;
+pub use inputs::fingerprint_files;
+pub use outcome::complete;
+pub use questions::{BoundLoads, RequestPosition, contracts};
+pub use read_back::{Pace, Reader, Transport, WriteRequest};
+pub use recorder::Recorder;
+pub use remote::RemoteTarget;
+pub use running::check_files;
+pub use schema::keep_imports;
+pub use secrets::register_secrets;
+pub use system::{Local, play};
+pub use tally_programs::is_keeper;
+pub use tally_trial::TrialError;

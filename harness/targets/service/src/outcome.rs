@@ -1,0 +1,351 @@
+//! The one rule for what a response means, under load and in a read-back.
+//!
+//! The status decides first. Checks come after it and can only make the outcome worse, unless one names the status as expected.
+//! What Tally cannot decode or evaluate is undecided: neither a success nor the service's fault.
+
+use std::time::Duration;
+
+use tally_clients::{Exchange, Failure, Response, SendError, Sent};
+use tally_history::{Cause, Completion, Found, Observed, Op, Outcome, RequestRecord, Timing, Transcript};
+use tally_request::{Answer, BoundCheck, Call, Headers, Meaning, Status, Values, Verdict, canonical};
+
+use crate::questions::{BoundLoad, BoundLoads, ReadBackCheck, RequestPosition};
+use crate::{grpc_answer, transcript};
+
+/// Maximum length of a value that is captured from a response.
+const MAX_CAPTURE: usize = 1_024;
+
+/// Why a response is no success.
+#[derive(Debug)]
+enum Objection {
+    /// An error status that no check expects.
+    Status,
+    /// It failed the check `name`.
+    Check { name: String, why: String },
+    /// Tally cannot tell.
+    Undecided(String),
+}
+
+/// Completes a request of the load. Also returns the value that was captured from its response.
+pub fn complete(loads: &BoundLoads, which: RequestPosition, exchange: &Exchange) -> (RequestRecord, String) {
+    let sent = &exchange.sent;
+    let response = exchange.response.as_ref();
+    let (mut done, captured) = match response {
+        Some(response) => loads.values(which, |values| responded(loads, which, sent, response, values)),
+        None => (unanswered(sent), String::new()),
+    };
+    done.attempts = u32::from(sent.attempts);
+    done.resent = u32::from(sent.resent);
+    done.may_repeat = sent.indeterminate;
+    // A refusal speaks only for its own attempt.
+    if done.outcome == Outcome::Fail && (sent.indeterminate || sent.error == Some(SendError::Unknown)) {
+        done.outcome = Outcome::Unknown;
+    }
+    let register = loads.register_op(which);
+    if sent.sent_ns.is_some() && (register.is_some() || done.outcome != Outcome::Ok) {
+        done.transcript = Some(Transcript {
+            request: loads.as_sent(which),
+            response: describe(exchange, loads.call(which)),
+        });
+    }
+    let op = Op {
+        id: sent.n,
+        load: which.load,
+        function: loads.line(which).to_owned(),
+        intended: sent.intended_ns,
+        register,
+    };
+    (RequestRecord { op, done }, captured)
+}
+
+/// The cause of a request without a response, also in words.
+fn failure(sent: &Sent) -> (Cause, &'static str) {
+    match sent.failure {
+        Some(Failure::Timeout) => (Cause::Timeout, "timeout: no complete response came in time"),
+        Some(Failure::Reset) | None => (
+            Cause::Reset,
+            "the connection was closed before a complete response",
+        ),
+        Some(Failure::Refused) => (Cause::Refused, "the connection was refused"),
+        Some(Failure::Tls) => (Cause::Tls, "the TLS handshake failed"),
+        Some(Failure::Malformed) => (Cause::Undecided, "the response cannot be decoded as HTTP"),
+        Some(Failure::TooLarge) => (Cause::Undecided, "the response is larger than `max_answer`"),
+        Some(Failure::NoConnection) => (Cause::NoConnection, "no connection became free in time"),
+        Some(Failure::Stopped) => (Cause::Stopped, "the load was stopped"),
+    }
+}
+
+fn unanswered(sent: &Sent) -> Completion {
+    let outcome = match sent.error {
+        Some(SendError::NeverSent | SendError::Refused) => Outcome::Fail,
+        Some(SendError::Unknown) | None => Outcome::Unknown,
+    };
+    let timing = Timing {
+        sent: sent.sent_ns,
+        gave_up: sent.sent_ns.map(|_| sent.last_byte_ns),
+        ..Timing::default()
+    };
+    let (cause, reason) = failure(sent);
+    Completion {
+        cause: Some(cause),
+        reason: Some(reason.to_owned()),
+        ..Completion::new(outcome, 0, timing)
+    }
+}
+
+fn responded(
+    loads: &BoundLoads,
+    which: RequestPosition,
+    sent: &Sent,
+    response: &Response,
+    values: &Values<'_>,
+) -> (Completion, String) {
+    let (load, call) = (loads.asking(which.load), loads.call(which));
+    let status = status(response, call);
+    let is_expected = load
+        .checks
+        .iter()
+        .any(|(_, check)| check.expects_for(status, values));
+    let timing = Timing {
+        sent: sent.sent_ns,
+        first_byte: Some(sent.first_byte_ns),
+        done: Some(sent.last_byte_ns),
+        gave_up: None,
+    };
+    let mut done = Completion::new(Outcome::Ok, status.http(), timing);
+    let is_error = status.meaning() != Meaning::Done;
+    if is_error && call.is_some() {
+        done.code = Some(status.to_string());
+    }
+    if load.read_value().is_some() && status.is_gone() {
+        done.observed = Some(Observed::Absent);
+    }
+    // Of the redirects, only 303 says that the request was carried out (RFC 9110, section 15.4); a 302 may lead to a login page.
+    let is_redirect = matches!(status, Status::Http(300..=302 | 305..=399));
+    let confirms = !is_error && (!is_redirect || is_expected);
+    let examine = |took| examine(load, response, call, took, values, confirms);
+    let examined = if is_error && !is_expected {
+        Err(Objection::Status)
+    } else if let Some(objection) = unfollowed(loads, response).filter(|_| !is_expected) {
+        Err(objection)
+    } else {
+        examine(Duration::from_nanos(sent.response_ns()))
+    };
+    let objection = match examined {
+        Ok((captured, observed)) => {
+            done.unconfirmed = !confirms;
+            done.owed = confirms && !load.again.is_empty();
+            done.observed = done.observed.or(observed);
+            return (done, captured);
+        }
+        Err(objection) => objection,
+    };
+    done.outcome = match status.meaning() {
+        Meaning::Refused => Outcome::Fail,
+        Meaning::Done | Meaning::Unknown => Outcome::Unknown,
+    };
+    let (cause, mut reason) = match objection {
+        Objection::Status => (Cause::Status, format!("the status is {status}")),
+        Objection::Check { why, .. } if is_error => {
+            (Cause::Status, format!("the status is {status}, and {why}"))
+        }
+        Objection::Check { name, why } => {
+            let is_own = load.checks.iter().any(|(own, _)| *own == name);
+            done.too_slow = is_own && examine(Duration::ZERO).is_ok();
+            done.failed_check = Some(name);
+            (Cause::Check, why)
+        }
+        Objection::Undecided(why) => (Cause::Undecided, why),
+    };
+    if let Some(message) = call
+        .map(|_| grpc_answer::text(response))
+        .filter(|text| !text.is_empty())
+    {
+        reason = format!("{reason}: {}", transcript::excerpt(&message));
+    }
+    (done.cause, done.reason) = (Some(cause), Some(reason));
+    (done, String::new())
+}
+
+/// Applies the load's checks. If the status `confirms` the request, also returns the captured value and what a read observed.
+fn examine(
+    load: &BoundLoad,
+    response: &Response,
+    call: Option<&Call>,
+    took: Duration,
+    values: &Values<'_>,
+    confirms: bool,
+) -> Result<(String, Option<Observed>), Objection> {
+    if call.is_none() && load.checks.is_empty() && load.capture.is_none() && load.read_value().is_none() {
+        return Ok((String::new(), None));
+    }
+    let examined = with_answer(response, call, took, |answer| {
+        apply(&load.checks, answer, values)?;
+        if !confirms {
+            return Ok((String::new(), None));
+        }
+        let extract = |value: &BoundCheck| value.extract(answer, values).map_err(Objection::Undecided);
+        let observed = load.read_value().map(extract).transpose()?;
+        let observed = observed.map(|value| match value {
+            Some(value) => Observed::Value(canonical(&value).into_owned()),
+            None => Observed::Absent,
+        });
+        match load.capture.as_ref().map(extract).transpose()? {
+            None => Ok((String::new(), observed)),
+            Some(None) => Err(Objection::Check {
+                name: "capture".to_owned(),
+                why: "the response has nothing to capture".to_owned(),
+            }),
+            Some(Some(value)) if value.chars().count() > MAX_CAPTURE => Err(Objection::Undecided(format!(
+                "the value to capture has more than {MAX_CAPTURE} characters"
+            ))),
+            Some(Some(value)) => Ok((value, observed)),
+        }
+    });
+    examined.unwrap_or_else(|why| Err(Objection::Undecided(why)))
+}
+
+/// The first check that fails; otherwise the first that cannot be evaluated.
+fn apply(checks: &[(String, BoundCheck)], answer: &Answer<'_>, values: &Values<'_>) -> Result<(), Objection> {
+    let mut undecided = None;
+    for (name, check) in checks {
+        match check.judge(answer, values) {
+            Verdict::Passed => {}
+            Verdict::Undecided(why) => undecided = undecided.or(Some(format!("`{name}`: {why}"))),
+            Verdict::Gone(why) | Verdict::Failed(why) | Verdict::NotJson(why) => {
+                let name = name.clone();
+                return Err(Objection::Check { name, why });
+            }
+        }
+    }
+    undecided.map_or(Ok(()), |why| Err(Objection::Undecided(why)))
+}
+
+/// The objection to a redirect that is left over although redirects are followed.
+fn unfollowed(loads: &BoundLoads, response: &Response) -> Option<Objection> {
+    let is_redirect = loads.follows && (300..400).contains(&response.status());
+    let location = is_redirect.then(|| response.header("location"))??;
+    let place = transcript::excerpt(location);
+    Some(if loads.is_elsewhere(location) {
+        Objection::Undecided(format!(
+            "it leads to `{place}`, and Tally follows no redirect to another server"
+        ))
+    } else {
+        Objection::Check {
+            name: "redirects".to_owned(),
+            why: format!("it leads to `{place}`: one redirect too many"),
+        }
+    })
+}
+
+/// What the response to a read-back shows of the write, and why.
+pub(crate) fn found(check: &ReadBackCheck, exchange: &Exchange, values: &Values<'_>) -> (Found, String) {
+    let Some(response) = &exchange.response else {
+        return (Found::Unknown, failure(&exchange.sent).1.to_owned());
+    };
+    let call = check.request.call();
+    let status = status(response, call);
+    let is_expected = check.that.expects_for(status, values);
+    if status.is_gone() && !is_expected {
+        return (Found::Gone, format!("the status is {status}"));
+    }
+    if status.leaves_open() || !(is_expected || (200..300).contains(&status.http())) {
+        let why = format!("the status is {status}, which does not say whether the write is there");
+        return (Found::Unknown, why);
+    }
+    let judge = |took| {
+        let judged = with_answer(response, call, took, |answer| {
+            let count = check.count.as_ref().map(|count| count.count(answer, values));
+            weigh(check.that.judge(answer, values), count)
+        });
+        judged.unwrap_or_else(|why| (Found::Unknown, why))
+    };
+    match judge(Duration::from_nanos(exchange.sent.service_ns())) {
+        // A slow response is no wrong value.
+        (Found::Changed, why) if judge(Duration::ZERO).0 == Found::Kept => (Found::Unknown, why),
+        judged => judged,
+    }
+}
+
+/// Combines the condition of a read-back with its `count`, if it has one.
+fn weigh(verdict: Verdict, count: Option<Result<Option<f64>, String>>) -> (Found, String) {
+    match (verdict, count) {
+        (_, Some(Ok(Some(count)))) if count > 1.0 => (Found::Doubled, format!("there are {count}")),
+        (Verdict::Gone(why), _) => (Found::Gone, why),
+        (_, Some(Ok(Some(0.0)))) => (Found::Gone, "there is none".to_owned()),
+        (Verdict::Failed(why), _) => (Found::Changed, why),
+        (Verdict::NotJson(why) | Verdict::Undecided(why), _) | (Verdict::Passed, Some(Err(why))) => {
+            (Found::Unknown, why)
+        }
+        (Verdict::Passed, Some(Ok(None))) => {
+            (Found::Unknown, "the response has no value for `count`".to_owned())
+        }
+        (Verdict::Passed, _) => (Found::Kept, String::new()),
+    }
+}
+
+fn status(response: &Response, call: Option<&Call>) -> Status {
+    match call {
+        Some(_) => Status::Grpc(grpc_answer::code(response)),
+        None => Status::Http(response.status()),
+    }
+}
+
+/// The response of an exchange as evidence.
+pub(crate) fn describe(exchange: &Exchange, call: Option<&Call>) -> String {
+    let Some(response) = &exchange.response else {
+        return failure(&exchange.sent).1.to_owned();
+    };
+    let body = with_answer(response, call, Duration::ZERO, |answer| {
+        transcript::excerpt(&answer.text())
+    });
+    let location = response.header("location").map(transcript::excerpt);
+    let location = location.map(|location| format!(" [location: {location}]"));
+    let (status, location) = (status(response, call), location.unwrap_or_default());
+    format!("{status}{location} {}", body.unwrap_or_default())
+        .trim_end()
+        .to_owned()
+}
+
+/// Calls `with` on the decoded response; `call` is set for gRPC.
+///
+/// # Errors
+/// If it is no valid response to a gRPC call.
+fn with_answer<T>(
+    response: &Response,
+    call: Option<&Call>,
+    took: Duration,
+    with: impl FnOnce(&Answer<'_>) -> T,
+) -> Result<T, String> {
+    if let Some(call) = call {
+        return grpc_answer::with_answer(response, call, took, with);
+    }
+    let headers: &Headers<'_> = &|name| response.header(name);
+    Ok(match response.body() {
+        Ok(body) => with(&Answer::new(response.status(), headers, &body, took)),
+        Err(error) => with(&Answer::undecodable(
+            response.status(),
+            headers,
+            error.to_string(),
+            took,
+        )),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_count_must_be_one() {
+        let found = |verdict, count| weigh(verdict, count).0;
+        let failed = || Verdict::Failed(String::new());
+        assert_eq!(found(Verdict::Passed, None), Found::Kept);
+        assert_eq!(found(Verdict::Passed, Some(Ok(Some(1.0)))), Found::Kept);
+        assert_eq!(found(Verdict::Passed, Some(Ok(Some(0.0)))), Found::Gone);
+        assert_eq!(found(Verdict::Passed, Some(Ok(Some(2.0)))), Found::Doubled);
+        assert_eq!(found(Verdict::Passed, Some(Ok(None))), Found::Unknown);
+        assert_eq!(found(Verdict::Passed, Some(Err(String::new()))), Found::Unknown);
+        assert_eq!(found(failed(), Some(Ok(Some(1.0)))), Found::Changed);
+    }
+}

@@ -1,0 +1,380 @@
+//! Builds each request of a trial from its load and its index in that load.
+
+mod preconditions;
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tally_config::{Experiment, Plan, Register, Service, Url};
+use tally_history::{LoadContract, ReadBackContract, RegisterOp};
+use tally_request::{
+    BoundCheck, BoundRequest, BoundTemplate, Call, Flaw, Request, Scope, Values, Within, canonical,
+};
+
+use crate::inputs::{self, Input};
+use crate::rows::Rows;
+use crate::transcript;
+use tally_trial::TrialError;
+
+/// A check that reads back acknowledged requests.
+#[derive(Debug)]
+pub(crate) struct ReadBackCheck {
+    pub(crate) name: String,
+    pub(crate) request: BoundRequest,
+    pub(crate) that: BoundCheck,
+    pub(crate) count: Option<BoundCheck>,
+    /// How long a write may take to appear.
+    pub(crate) within: Duration,
+}
+
+/// The requests of one load, with everything resolved that is the same for all of them.
+#[derive(Debug)]
+pub(crate) struct BoundLoad {
+    requests: Vec<BoundRequest>,
+    /// As the experiment has them, for the record.
+    lines: Vec<String>,
+    rows: Rows,
+    /// The checks on its answers, each with its name.
+    pub(crate) checks: Vec<(String, BoundCheck)>,
+    pub(crate) again: Vec<ReadBackCheck>,
+    /// The value to capture from an answer for reading back.
+    pub(crate) capture: Option<BoundCheck>,
+    register: Option<Bound>,
+}
+
+impl BoundLoad {
+    /// Where a response has the value of the key, if this load reads keys.
+    pub(crate) const fn read_value(&self) -> Option<&BoundCheck> {
+        match &self.register {
+            Some(Bound::Reads(_, value)) => Some(value),
+            Some(Bound::Writes(..)) | None => None,
+        }
+    }
+}
+
+/// See `tally_config::Register`.
+#[derive(Debug)]
+enum Bound {
+    Writes(BoundTemplate, BoundTemplate),
+    Reads(BoundTemplate, BoundCheck),
+}
+
+/// The requests of all loads.
+#[derive(Debug, Default)]
+pub struct BoundLoads {
+    pub(crate) loads: Vec<BoundLoad>,
+    /// Whether redirects are followed; if so, a redirect as the final answer is one that could not be followed.
+    pub(crate) follows: bool,
+    /// Host and port of the service.
+    authority: String,
+    is_secure: bool,
+    tag: String,
+}
+
+/// Which request: the load, its place there, and its number in the trial.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RequestPosition {
+    /// The index of the load.
+    pub load: u16,
+    /// Its index within that load.
+    pub ordinal: u32,
+    /// Its number in the trial.
+    pub n: u32,
+}
+
+fn bind(register: &Register, scope: &Scope) -> Result<Bound, Flaw> {
+    Ok(match register {
+        Register::Writes { key, value } => {
+            Bound::Writes(key.bind(scope, Within::Text)?, value.bind(scope, Within::Text)?)
+        }
+        Register::Reads { key, value } => Bound::Reads(key.bind(scope, Within::Text)?, value.bind(scope)?),
+    })
+}
+
+/// Checks that a gRPC call's message can be encoded for every row that it may get.
+fn messages(request: &BoundRequest, rows: &Rows, requests: u64) -> Result<(), Flaw> {
+    if !request.is_made() {
+        return Ok(());
+    }
+    let check = |row| {
+        request.check(&Values {
+            id: "0-0",
+            n: 0,
+            row,
+            captured: "0",
+        })
+    };
+    // The number of requests of a closed load is not known in advance.
+    let requests = if requests == 0 { u64::MAX } else { requests };
+    for (place, row) in rows.used(requests) {
+        check(row).map_err(|flaw| Flaw {
+            message: format!("{}, with row {} of its table", flaw.message, place + 1),
+            ..flaw
+        })?;
+    }
+    if rows.columns.is_empty() {
+        check(&[])
+    } else {
+        Ok(())
+    }
+}
+
+/// Refuses a check for which no answer to any of `calls` has what it asks for.
+fn holds<'a>(
+    name: &str,
+    check: &BoundCheck,
+    calls: impl Iterator<Item = &'a Call>,
+) -> Result<(), TrialError> {
+    let missing: Option<Vec<String>> = calls.map(|call| check.never(call)).collect();
+    match missing.and_then(|missing| missing.into_iter().next()) {
+        Some(why) => Err(TrialError::input(
+            format!("the check `{name}` asks for what no answer has"),
+            format!("{why}; names are those of JSON"),
+        )),
+        None => Ok(()),
+    }
+}
+
+/// What the checkers have to examine of each load.
+pub fn contracts(experiment: &Experiment, service: &Service) -> Vec<LoadContract> {
+    let loads = experiment.loads.iter().zip(&service.asks);
+    let contracts = loads.map(|(load, ask)| LoadContract {
+        name: load.name.clone(),
+        has_checks: service.checks_of(&load.name, false).next().is_some(),
+        reads_keys: matches!(ask.register, Some(Register::Reads { .. })),
+        read_backs: service
+            .checks_of(&load.name, true)
+            .map(|check| ReadBackContract {
+                name: check.name.clone(),
+                read_your_writes: check.after.as_ref().is_some_and(|after| after.read_your_writes),
+            })
+            .collect(),
+    });
+    contracts.collect()
+}
+
+impl BoundLoads {
+    /// Binds the loads to the service at `url`, without ports or environment variables. `tag` is the prefix of `{{ id }}`.
+    ///
+    /// # Errors
+    /// If a file of the experiment cannot be read, or a template or check names something that is not there.
+    pub fn at(
+        experiment: &Experiment,
+        service: &Service,
+        plan: &Plan,
+        url: &Url,
+        tag: &str,
+    ) -> Result<Self, TrialError> {
+        let inputs = inputs::read(service, plan, &url.authority())?;
+        Self::bind(
+            experiment,
+            service,
+            plan,
+            inputs,
+            &Scope::default(),
+            &url.authority(),
+            tag,
+        )
+    }
+
+    /// Resolves everything that is the same for all requests of a load.
+    pub(crate) fn bind(
+        experiment: &Experiment,
+        service: &Service,
+        plan: &Plan,
+        inputs: Vec<Input>,
+        scope: &Scope,
+        authority: &str,
+        tag: &str,
+    ) -> Result<Self, TrialError> {
+        let mut loads = Vec::new();
+        let all = experiment
+            .loads
+            .iter()
+            .zip(&service.asks)
+            .zip(&plan.loads)
+            .zip(inputs);
+        for (((load, ask), planned), input) in all {
+            let Input {
+                requests: asked,
+                rows,
+            } = input;
+            let scope = Scope {
+                columns: rows.columns.clone(),
+                ..scope.clone()
+            };
+            let place = |what: &str| format!("{what} of the load `{}`", load.name);
+            let requests = asked.iter().map(|request| {
+                let bound = request.bind(&scope, authority, &service.headers);
+                bound.map_err(|flaw| flawed(&place("the request"), flaw))
+            });
+            let checks = service.checks_of(&load.name, false).map(|check| {
+                let bound = check.that.bind(&scope);
+                let bound =
+                    bound.map_err(|flaw| flawed(&place(&format!("the check `{}`", check.name)), flaw));
+                Ok((check.name.clone(), bound?))
+            });
+            let capture = ask
+                .capture
+                .as_ref()
+                .map(|capture| capture.bind(&scope))
+                .transpose();
+            let capture = capture.map_err(|flaw| flawed(&place("`capture`"), flaw))?;
+            let later = Scope {
+                captures: capture.is_some(),
+                ..scope.clone()
+            };
+            let again = service.checks_of(&load.name, true).filter_map(|check| {
+                let after = check.after.as_ref()?;
+                let wrong = |flaw| flawed(&place(&format!("the check `{}`", check.name)), flaw);
+                Some((|| {
+                    Ok(ReadBackCheck {
+                        name: check.name.clone(),
+                        within: after.within.unwrap_or(plan.phases.drain),
+                        request: after
+                            .request
+                            .bind(&later, authority, &service.headers)
+                            .map_err(wrong)?,
+                        that: check.that.bind(&later).map_err(wrong)?,
+                        count: after
+                            .count
+                            .as_ref()
+                            .map(|count| count.bind(&later))
+                            .transpose()
+                            .map_err(wrong)?,
+                    })
+                })())
+            });
+            let requests: Vec<BoundRequest> = requests.collect::<Result<_, _>>()?;
+            let mut again: Vec<ReadBackCheck> = again.collect::<Result<_, TrialError>>()?;
+            for check in &mut again {
+                check.request.reads_back(&requests, capture.as_ref());
+            }
+            for request in requests.iter().chain(again.iter().map(|again| &again.request)) {
+                let fits = messages(request, &rows, planned.requests);
+                fits.map_err(|flaw| flawed(&place("a request"), flaw))?;
+            }
+            for again in &again {
+                let asked = again.request.call().into_iter();
+                holds(&again.name, &again.that, asked)?;
+            }
+            let checks: Vec<_> = checks.collect::<Result<_, TrialError>>()?;
+            for (name, check) in &checks {
+                holds(name, check, requests.iter().filter_map(BoundRequest::call))?;
+            }
+            loads.push(BoundLoad {
+                requests,
+                lines: asked.iter().map(Request::line).collect(),
+                checks,
+                register: match &ask.register {
+                    None => None,
+                    Some(register) => {
+                        let bound = bind(register, &scope);
+                        Some(bound.map_err(|flaw| flawed(&place("`reads` or `writes`"), flaw))?)
+                    }
+                },
+                again,
+                capture,
+                rows,
+            });
+        }
+        let bound = Self {
+            loads,
+            authority: authority.to_owned(),
+            is_secure: service.url.as_ref().is_some_and(|url| url.secure),
+            follows: service.connection.redirects > 0,
+            tag: tag.to_owned(),
+        };
+        preconditions::check(&bound, experiment, service, plan)?;
+        Ok(bound)
+    }
+
+    /// Whether the `Location` of a redirect names another server or scheme than the service's.
+    pub(crate) fn is_elsewhere(&self, location: &str) -> bool {
+        let Some((scheme, rest)) = location
+            .split_once("//")
+            .filter(|(scheme, _)| !scheme.contains(['/', '?']))
+        else {
+            return false;
+        };
+        let host = rest.split(['/', '?', '#']).next().unwrap_or_default();
+        let other = if self.is_secure { "http:" } else { "https:" };
+        scheme.eq_ignore_ascii_case(other) || !host.eq_ignore_ascii_case(&self.authority)
+    }
+
+    pub(crate) fn asking(&self, load: u16) -> &BoundLoad {
+        &self.loads[usize::from(load)]
+    }
+
+    /// Calls `with` the values of a request that has no answer yet.
+    pub(crate) fn values<T>(&self, which: RequestPosition, with: impl FnOnce(&Values<'_>) -> T) -> T {
+        self.values_after(which, "", with)
+    }
+
+    /// Calls `with` on a request's values, including the value captured from its answer. The request's id is the same on every
+    /// call.
+    pub(crate) fn values_after<T>(
+        &self,
+        which: RequestPosition,
+        captured: &str,
+        with: impl FnOnce(&Values<'_>) -> T,
+    ) -> T {
+        let id = format!("{}-{}", self.tag, which.n);
+        with(&Values {
+            id: &id,
+            n: u64::from(which.n),
+            row: self.asking(which.load).rows.row(u64::from(which.ordinal)),
+            captured,
+        })
+    }
+
+    /// What a request does to a key, if its load has `reads` or `writes`.
+    pub(crate) fn register_op(&self, which: RequestPosition) -> Option<RegisterOp> {
+        let register = self.asking(which.load).register.as_ref()?;
+        self.values(which, |values| {
+            let text = |template: &BoundTemplate| {
+                let mut text = String::new();
+                template.write(values, &mut text);
+                text
+            };
+            Some(match register {
+                Bound::Writes(key, value) => RegisterOp::Write {
+                    key: text(key),
+                    value: canonical(&text(value)).into_owned(),
+                },
+                Bound::Reads(key, _) => RegisterOp::Read { key: text(key) },
+            })
+        })
+    }
+
+    fn request(&self, which: RequestPosition) -> &BoundRequest {
+        let requests = &self.asking(which.load).requests;
+        &requests[which.ordinal as usize % requests.len()]
+    }
+
+    /// Appends the bytes of a request.
+    pub fn write(&self, which: RequestPosition, bytes: &mut Vec<u8>) {
+        self.values(which, |values| self.request(which).write(values, bytes));
+    }
+
+    /// A request as evidence.
+    pub(crate) fn as_sent(&self, which: RequestPosition) -> String {
+        self.values(which, |values| transcript::request(self.request(which), values))
+    }
+
+    /// What a request calls, if it is a gRPC call.
+    pub(crate) fn call(&self, which: RequestPosition) -> Option<&Call> {
+        self.request(which).call()
+    }
+
+    /// `POST /orders`.
+    pub(crate) fn line(&self, which: RequestPosition) -> &str {
+        let lines = &self.asking(which.load).lines;
+        &lines[which.ordinal as usize % lines.len()]
+    }
+}
+
+/// A mistake in a template or check that only shows with the files and the environment at hand.
+pub(crate) fn flawed(place: &str, flaw: Flaw) -> TrialError {
+    TrialError::input(format!("{place}: {}", flaw.message), flaw.help)
+}

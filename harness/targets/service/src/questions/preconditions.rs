@@ -1,0 +1,81 @@
+//! Refuses experiments that a correct service could not pass, because their requests break what a checker assumes.
+
+use std::collections::HashSet;
+
+use tally_config::{Experiment, Plan, Register, Service};
+use tally_history::RegisterOp;
+use tally_request::{Name, Request, Template};
+use tally_trial::TrialError;
+
+use super::{BoundLoads, RequestPosition};
+use crate::transcript;
+
+/// Checks the open loads. How many requests a closed load sends is not known in advance.
+pub(super) fn check(
+    loads: &BoundLoads,
+    experiment: &Experiment,
+    service: &Service,
+    plan: &Plan,
+) -> Result<(), TrialError> {
+    let has_reads = loads.loads.iter().any(|load| load.read_value().is_some());
+    let mut written = HashSet::new();
+    for (load, (ask, planned)) in (0..).zip(service.asks.iter().zip(&plan.loads)) {
+        let name = &experiment.loads[usize::from(load)].name;
+        // Where only the row varies, a search for a repetition ends after one round of the table at the latest.
+        let requests = || (0..planned.requests as u32).map(|ordinal| RequestPosition { load, ordinal, n: 0 });
+        if let (true, Some(Register::Writes { key, value })) = (has_reads, &ask.register)
+            && !is_unique([key, value])
+        {
+            let mut writes = requests().filter_map(|which| match loads.register_op(which)? {
+                RegisterOp::Write { key, value } => Some((key, value)),
+                RegisterOp::Read { .. } => None,
+            });
+            if let Some((key, value)) = writes.find_map(|write| written.replace(write)) {
+                let (key, value) = (transcript::excerpt(&key), transcript::excerpt(&value));
+                return Err(TrialError::input(
+                    format!(
+                        "`writes` of the load `{name}` gives the key `{key}` the value `{value}` more than once"
+                    ),
+                    "a read must show which write it saw: write a unique value, such as `{{ id }}`",
+                ));
+            }
+        }
+        for (check, bound) in service.checks_of(name, true).zip(&loads.asking(load).again) {
+            let is_shared = check
+                .after
+                .as_ref()
+                .is_some_and(|after| !is_unique(templates(&after.request)));
+            if !is_shared || !check.that.singles_out_a_request() {
+                continue;
+            }
+            let mut read = HashSet::new();
+            let is_repeated = |which: &RequestPosition| {
+                let mut bytes = Vec::new();
+                loads.values(*which, |values| bound.request.write(values, &mut bytes));
+                !read.insert(bytes)
+            };
+            if let Some(which) = requests().find(is_repeated) {
+                let request = loads.values(which, |values| transcript::request(&bound.request, values));
+                return Err(TrialError::input(
+                    format!(
+                        "the check `{}` sends `{request}` for several writes, and wants another value for each",
+                        check.name
+                    ),
+                    "a later write replaces an earlier one: give each write an item of its own with `{{ id }}`, or use `reads` and `writes`",
+                ));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn templates(request: &Request) -> impl Iterator<Item = &Template> {
+    let headers = request.headers.iter().map(|(_, value)| value);
+    headers.chain(&request.body).chain([&request.path])
+}
+
+/// Whether the templates differ for any two requests.
+fn is_unique<'a>(templates: impl IntoIterator<Item = &'a Template>) -> bool {
+    let mut names = templates.into_iter().flat_map(Template::names);
+    names.any(|name| matches!(name, Name::Id | Name::Number | Name::Captured))
+}

@@ -1,0 +1,137 @@
+//! Sends the requests of a read-back to the running service, in a closed loop.
+
+use std::sync::mpsc::{RecvTimeoutError, sync_channel};
+use std::time::{Duration, Instant};
+
+use tally_clients::{Control, Exchange, Loop, Options, RetryPolicy, Shot, Source};
+use tally_trial::TrialError;
+
+use super::{Pace, Transport, WriteRequest};
+use crate::running::RunningService;
+
+/// How long one response may take, if the load has a shorter timeout.
+const MIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// Interval for polling whether to stop.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// Staggers the readers' first requests: a server may have a short listen queue, and a dropped connection costs a second.
+const STAGGER: Duration = Duration::from_millis(8);
+/// Capacity of the channel for responses to be judged.
+const WAITING: usize = 4_096;
+
+pub(crate) struct Network<'a> {
+    pub(crate) running: &'a RunningService,
+    /// The start of the trial.
+    pub(crate) start: Instant,
+}
+
+impl Transport for Network<'_> {
+    fn now(&self) -> u64 {
+        self.start.elapsed().as_nanos() as u64
+    }
+
+    fn sleep(&self, duration: Duration, stop: &dyn Fn() -> bool) {
+        let until = Instant::now() + duration;
+        while let Some(left) = until.checked_duration_since(Instant::now()).filter(|_| !stop()) {
+            std::thread::sleep(left.min(POLL_INTERVAL));
+        }
+    }
+
+    fn send(
+        &self,
+        count: usize,
+        write: &WriteRequest<'_>,
+        pace: Pace,
+        on_response: &mut dyn FnMut(&Exchange),
+        stop: &dyn Fn() -> bool,
+    ) -> Result<(), TrialError> {
+        let (sender, exchanges) = sync_channel::<Exchange>(WAITING);
+        let control = Control::new(pace.readers as usize).map_err(tally_clients::LoadError::from)?;
+        let start = Instant::now();
+        let offset = start.saturating_duration_since(self.start).as_nanos() as u64;
+        let options = Options {
+            mode: Loop::Closed {
+                users: pace.readers.min(count as u32),
+                wait_for_answer: false,
+            },
+            start,
+            connections_max: pace.readers as usize,
+            deadline: Duration::from_hours(24),
+            retry: RetryPolicy {
+                attempts: 1,
+                attempt_timeout: self.running.scope.timeout.max(MIN_TIMEOUT),
+                ..RetryPolicy::default()
+            },
+            realtime: false,
+            standby: false,
+            exchanges: Some(sender),
+            keep: false,
+            ..self.running.options()
+        };
+        let source = Reads { count, write, pace };
+        std::thread::scope(|scope| {
+            let sending = scope.spawn(|| {
+                let report = tally_clients::run(&options, &source, &control);
+                // Closes the channel, so that the receiver ends.
+                drop(options);
+                report
+            });
+            let mut polled = Instant::now();
+            loop {
+                match exchanges.recv_timeout(POLL_INTERVAL) {
+                    Ok(mut exchange) => {
+                        exchange.sent.sent_ns = exchange.sent.sent_ns.map(|sent| sent + offset);
+                        exchange.sent.last_byte_ns += offset;
+                        on_response(&exchange);
+                    }
+                    Err(RecvTimeoutError::Timeout) => {}
+                    Err(RecvTimeoutError::Disconnected) => break,
+                }
+                if polled.elapsed() >= POLL_INTERVAL {
+                    polled = Instant::now();
+                    if stop() {
+                        control.stop();
+                    }
+                }
+            }
+            sending
+                .join()
+                .map_err(|_| TrialError::Panicked("the reading thread"))??;
+            Ok(())
+        })
+    }
+}
+
+struct Reads<'a> {
+    count: usize,
+    write: &'a WriteRequest<'a>,
+    pace: Pace,
+}
+
+impl std::fmt::Debug for Reads<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} reads", self.count)
+    }
+}
+
+impl Source for Reads<'_> {
+    fn len(&self) -> usize {
+        self.count
+    }
+
+    fn shot(&self, index: usize) -> Shot {
+        let is_first = index < self.pace.readers as usize;
+        let due = if is_first {
+            STAGGER * index as u32
+        } else {
+            self.pace.think
+        };
+        Shot {
+            n: index as u64,
+            due_ns: due.as_nanos() as u64,
+        }
+    }
+
+    fn write(&self, index: usize, bytes: &mut Vec<u8>) {
+        (self.write)(index, bytes);
+    }
+}

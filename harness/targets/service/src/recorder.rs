@@ -1,0 +1,139 @@
+//! Writes the history of a trial, and remembers the acknowledged writes for the read-back.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+
+use tally_history::{Cause, HistoryError, Outcome, RequestRecord, TrialWriter};
+
+use crate::questions::RequestPosition;
+
+/// The completed requests so far.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Counts {
+    pub(crate) sent: u64,
+    pub(crate) succeeded: u64,
+    pub(crate) failures: BTreeMap<Cause, u64>,
+}
+
+/// An acknowledged write that will be read back.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct AckedWrite {
+    pub(crate) which: RequestPosition,
+    /// When it was acknowledged.
+    pub(crate) at: u64,
+    /// When a read-back last found it; 0 if none has.
+    pub(crate) seen: u64,
+    /// The last read-back missed it.
+    pub(crate) missed: bool,
+}
+
+/// The recorder of one trial, shared by the threads that receive responses.
+#[derive(Debug)]
+pub struct Recorder {
+    table: Mutex<Table>,
+}
+
+#[derive(Debug)]
+struct Table {
+    writer: TrialWriter,
+    /// In the order of acknowledgement.
+    writes: Vec<AckedWrite>,
+    /// The captured values, by the index of the write; empty if nothing is captured.
+    captured: Vec<Box<str>>,
+    counts: Counts,
+    trouble: Option<HistoryError>,
+}
+
+impl Recorder {
+    /// Records to `writer`.
+    pub fn new(writer: TrialWriter) -> Self {
+        Self {
+            table: Mutex::new(Table {
+                writer,
+                writes: Vec::new(),
+                captured: Vec::new(),
+                counts: Counts::default(),
+                trouble: None,
+            }),
+        }
+    }
+
+    fn with<T>(&self, act: impl FnOnce(&mut Table) -> T) -> T {
+        act(&mut self.table.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Gives access to the writer; the first error is reported at the end.
+    pub fn write(&self, act: impl FnOnce(&mut TrialWriter) -> tally_history::Result<()>) {
+        self.with(|table| table.write(act));
+    }
+
+    /// Records a completed request and the value captured from its response.
+    pub fn request(&self, which: RequestPosition, record: RequestRecord, captured: String) {
+        self.with(|table| {
+            let (done, counts) = (&record.done, &mut table.counts);
+            counts.sent += u64::from(done.timing.sent.is_some());
+            counts.succeeded += u64::from(done.outcome == Outcome::Ok);
+            if let Some(cause) = done.cause.filter(|cause| *cause != Cause::Stopped) {
+                *counts.failures.entry(cause).or_default() += 1;
+            }
+            if done.owed {
+                if !captured.is_empty() {
+                    table.captured.resize(table.writes.len(), Box::default());
+                    table.captured.push(captured.into_boxed_str());
+                }
+                table.writes.push(AckedWrite {
+                    which,
+                    at: done.timing.done.unwrap_or_default(),
+                    seen: 0,
+                    missed: false,
+                });
+            }
+            table.write(|writer| writer.request(record));
+        });
+    }
+
+    /// The indices of the acknowledged writes that `wanted` accepts, the newest first, at most `limit`.
+    pub(crate) fn newest(&self, limit: usize, wanted: impl Fn(&AckedWrite) -> bool) -> Vec<u32> {
+        self.with(|table| {
+            let writes = table.writes.iter().enumerate().rev();
+            let writes = writes.filter(|(_, write)| wanted(write)).take(limit);
+            writes.map(|(index, _)| index as u32).collect()
+        })
+    }
+
+    /// An acknowledged write, and the value captured from its response.
+    pub(crate) fn acked(&self, index: u32) -> (AckedWrite, Box<str>) {
+        self.with(|table| {
+            let captured = table.captured.get(index as usize).cloned();
+            (table.writes[index as usize], captured.unwrap_or_default())
+        })
+    }
+
+    pub(crate) fn update(&self, index: u32, change: impl FnOnce(&mut AckedWrite)) {
+        self.with(|table| change(&mut table.writes[index as usize]));
+    }
+
+    pub(crate) fn counts(&self) -> Counts {
+        self.with(|table| table.counts.clone())
+    }
+
+    /// Makes the trial durable.
+    ///
+    /// # Errors
+    /// The first error of any write.
+    pub fn finish(self) -> tally_history::Result<()> {
+        let table = self.table.into_inner().unwrap_or_else(PoisonError::into_inner);
+        match table.trouble {
+            Some(error) => Err(error),
+            None => table.writer.finish().map(drop),
+        }
+    }
+}
+
+impl Table {
+    fn write(&mut self, act: impl FnOnce(&mut TrialWriter) -> tally_history::Result<()>) {
+        if let Err(error) = act(&mut self.writer) {
+            self.trouble.get_or_insert(error);
+        }
+    }
+}

@@ -1,0 +1,357 @@
+//! Finds when the service recovered from each fault: at the end of the last outage that the fault caused, in the load that took
+//! longest. An outage is made of failed requests, or of a stall in which requests wait and none succeeds.
+
+use tally_history::{Cause, Effect, FaultRecord, Outcome, RequestRecord};
+
+const MILLISECOND: u64 = 1_000_000;
+/// After a fault has ended and the load has been well for this long, further trouble is not put down to it.
+const QUIET: u64 = 5_000 * MILLISECOND;
+/// A wait of this length is a stall while the fault lasts, and one of twice this length afterwards. Shorter ones happen on any
+/// busy machine.
+const STALL: u64 = 250 * MILLISECOND;
+/// A wait is no stall unless it is this many times the p99 latency before the faults.
+const STALL_FACTOR: u64 = 4;
+
+/// What one request shows of the service's availability.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Availability {
+    load: u16,
+    due: u64,
+    end: u64,
+    served: bool,
+}
+
+impl Availability {
+    /// None if the request says nothing about the service.
+    pub(crate) fn of(record: &RequestRecord) -> Option<Self> {
+        let done = &record.done;
+        if matches!(done.cause, Some(Cause::Undecided | Cause::Stopped)) {
+            return None;
+        }
+        Some(Self {
+            load: record.op.load,
+            due: record.op.intended,
+            end: done.timing.done.or(done.timing.gave_up)?,
+            served: done.outcome == Outcome::Ok || done.observed.is_some(),
+        })
+    }
+}
+
+/// How a load fared before the first fault.
+#[derive(Clone, Copy, Debug)]
+struct Baseline {
+    failure_rate: f64,
+    p99: u64,
+}
+
+impl Baseline {
+    fn of(requests: &[Availability], first_fault: u64) -> Self {
+        let before = || requests.iter().filter(|request| request.end < first_fault);
+        let served = before().filter(|request| request.served);
+        let mut latencies: Vec<u64> = served
+            .map(|request| request.end.saturating_sub(request.due))
+            .collect();
+        latencies.sort_unstable();
+        let all = before().count();
+        Self {
+            failure_rate: (all - latencies.len()) as f64 / (all + 1) as f64,
+            p99: latencies.get(latencies.len() * 99 / 100).copied().unwrap_or(0),
+        }
+    }
+
+    /// The failures among `requests` that this failure rate does not explain, by a CUSUM test (Page, 1954) against a rate several
+    /// times as high. The threshold allows about one false alarm in a hundred faults.
+    fn unexplained<'a>(self, requests: &[&'a Availability]) -> Vec<&'a Availability> {
+        let usual = self.failure_rate;
+        let failures = |requests: &[&'a Availability]| {
+            requests
+                .iter()
+                .filter(|request| !request.served)
+                .copied()
+                .collect::<Vec<_>>()
+        };
+        if usual == 0.0 {
+            return failures(requests);
+        }
+        let raised = (8.0 * usual).max(0.1).min(f64::midpoint(usual, 1.0));
+        let (up, down) = ((raised / usual).ln(), ((1.0 - raised) / (1.0 - usual)).ln());
+        let threshold = (100.0 * requests.len() as f64).ln();
+        let (mut found, mut score, mut peak, mut from) = (Vec::new(), 0.0, threshold, 0);
+        for (index, request) in requests.iter().enumerate() {
+            score += if request.served { down } else { up };
+            if score > peak {
+                found.extend(failures(&requests[from..=index]));
+                (peak, from) = (score, index + 1);
+            } else if score <= 0.0 || score < peak - threshold {
+                (score, peak, from) = (0.0, threshold, index + 1);
+            }
+        }
+        found
+    }
+}
+
+/// The time in which trouble is put down to one fault.
+#[derive(Clone, Copy, Debug)]
+struct Span {
+    begin: u64,
+    healed: u64,
+    duration: u64,
+    /// When the next fault begins.
+    next: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Trouble {
+    Failure,
+    StallUntil(u64),
+}
+
+/// What one load shows of one fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Course {
+    /// No outage; the first success of a request that was due after the effect, if there is one.
+    Unharmed(Option<u64>),
+    /// The end of the last outage; none if it lasted as long as the load.
+    Outage(Option<u64>),
+}
+
+/// `requests` are those of one load, in the order of their due times.
+fn course(requests: &[Availability], baseline: Baseline, span: Span) -> Course {
+    let first_success = |due: u64| {
+        let later = requests[requests.partition_point(|request| request.due < due)..].iter();
+        later
+            .filter(|request| request.served)
+            .map(|request| request.end)
+            .min()
+    };
+    let stall = |from: u64| {
+        let floor = if from < span.healed {
+            STALL.min(span.duration / 2)
+        } else {
+            2 * STALL
+        };
+        floor.max(STALL_FACTOR * baseline.p99)
+    };
+    // A request that the next fault caught in flight belongs to that one.
+    let is_own = |request: &&Availability| {
+        request.end >= span.begin
+            && (request.end < span.next || request.due.saturating_add(stall(u64::MAX)) < span.next)
+    };
+    let own: Vec<&Availability> = requests.iter().filter(is_own).collect();
+    let failures = baseline.unexplained(&own).into_iter();
+    let mut trouble: Vec<(u64, Trouble)> = failures.map(|request| (request.due, Trouble::Failure)).collect();
+    let mut successes: Vec<&Availability> = own.into_iter().filter(|request| request.served).collect();
+    successes.sort_unstable_by_key(|request| request.end);
+    let mut oldest_waiting = u64::MAX;
+    for (index, success) in successes.iter().enumerate().rev() {
+        oldest_waiting = oldest_waiting.min(success.due);
+        let previous = index
+            .checked_sub(1)
+            .map_or(span.begin, |index| successes[index].end);
+        let from = previous.max(oldest_waiting);
+        if success.end.saturating_sub(from) >= stall(from) {
+            trouble.push((from, Trouble::StallUntil(success.end)));
+        }
+    }
+    trouble.sort_unstable();
+    let (mut troubled, mut stalled_until, mut failed_until) = (span.healed, None, None);
+    for (from, kind) in trouble {
+        if from > troubled.saturating_add(QUIET) {
+            break;
+        }
+        match kind {
+            Trouble::Failure => failed_until = Some(from + 1),
+            Trouble::StallUntil(end) => stalled_until = stalled_until.max(Some(end)),
+        }
+        troubled = troubled.max(from).max(stalled_until.unwrap_or(0));
+    }
+    match (failed_until, stalled_until) {
+        (None, None) => Course::Unharmed(first_success(span.begin)),
+        (None, end) => Course::Outage(end),
+        (Some(due), end) => {
+            Course::Outage(first_success(due.max(span.begin)).map(|at| at.max(end.unwrap_or(0))))
+        }
+    }
+}
+
+/// Fills in `recovered` of every fault that took effect. `loads` are the names of the loads.
+pub(crate) fn explain(faults: &mut [FaultRecord], requests: &mut [Availability], loads: &[&str]) {
+    requests.sort_unstable_by_key(|request| (request.load, request.due));
+    let asked_for = |fault: &FaultRecord| {
+        Some(
+            fault
+                .effective
+                .as_ref()?
+                .at
+                .min(fault.requested.unwrap_or(u64::MAX)),
+        )
+    };
+    let begins: Vec<u64> = faults.iter().filter_map(asked_for).collect();
+    let first = begins.iter().copied().min().unwrap_or(0);
+    let by_load = requests.chunk_by(|a, b| a.load == b.load);
+    // A load that never succeeds has no outage that could end.
+    let by_load = by_load.filter(|requests| requests.iter().any(|request| request.served));
+    let by_load: Vec<_> = by_load
+        .map(|requests| (requests, Baseline::of(requests, first)))
+        .collect();
+    for fault in faults {
+        let Some(begin) = fault.effective.as_ref().map(|effect| effect.at) else {
+            continue;
+        };
+        let healed = fault.healed.as_ref().map_or(u64::MAX, |healed| healed.at);
+        let span = Span {
+            begin,
+            healed,
+            duration: fault.duration,
+            next: begins
+                .iter()
+                .copied()
+                .filter(|at| *at >= healed)
+                .min()
+                .unwrap_or(u64::MAX),
+        };
+        let (mut outages, mut first_success) = (Vec::new(), Vec::new());
+        for (requests, baseline) in &by_load {
+            match course(requests, *baseline, span) {
+                Course::Outage(end) => outages.push(end.map(|end| (end, requests[0].load))),
+                Course::Unharmed(at) => first_success.extend(at),
+            }
+        }
+        let outages: Option<Vec<(u64, u16)>> = outages.into_iter().collect();
+        fault.recovered = outages.and_then(|outages| match outages.into_iter().max() {
+            Some((at, load)) => Some(Effect {
+                at,
+                evidence: format!(
+                    "the end of the last outage of the load `{}`",
+                    loads[usize::from(load)]
+                ),
+            }),
+            None => first_success.into_iter().min().map(|at| Effect {
+                at,
+                evidence: "no outage: the first success of a request that was due since".to_owned(),
+            }),
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ops::Range;
+
+    use super::*;
+
+    /// Ten seconds of a load with a request every `step` ms; `fate` gives its end in ms, and whether it succeeded.
+    fn load(load: u16, step: usize, fate: impl Fn(u64) -> (u64, bool)) -> Vec<Availability> {
+        let request = |due| {
+            let (end, served) = fate(due);
+            Availability {
+                load,
+                due: due * MILLISECOND,
+                end: end * MILLISECOND,
+                served,
+            }
+        };
+        (0..10_000).step_by(step).map(request).collect()
+    }
+
+    fn failing(during: Range<u64>) -> impl Fn(u64) -> (u64, bool) {
+        move |due| (due + 2, !during.contains(&due))
+    }
+
+    /// When the service recovered from each of `faults`, in ms.
+    fn recovered(faults: &[(u64, u64)], loads: &[Vec<Availability>]) -> Vec<Option<u64>> {
+        let effect = |at: u64| {
+            Some(Effect {
+                at: at * MILLISECOND,
+                evidence: String::new(),
+            })
+        };
+        let fault = |(from, to): &(u64, u64)| FaultRecord {
+            effective: effect(*from),
+            healed: effect(*to),
+            ..FaultRecord::planned(
+                "crash",
+                "kill",
+                "service",
+                from * MILLISECOND,
+                (to - from) * MILLISECOND,
+            )
+        };
+        let mut faults: Vec<_> = faults.iter().map(fault).collect();
+        explain(&mut faults, &mut loads.concat(), &["a", "b"]);
+        let at = |fault: &FaultRecord| Some(fault.recovered.as_ref()?.at / MILLISECOND);
+        faults.iter().map(at).collect()
+    }
+
+    #[test]
+    fn a_response_that_slips_through_is_no_recovery_whatever_the_fault_lasts() {
+        let election = load(0, 10, failing(1_100..3_100));
+        for healed in [1_050, 2_000, 6_000] {
+            assert_eq!(
+                recovered(&[(1_000, healed)], std::slice::from_ref(&election)),
+                [Some(3_102)]
+            );
+        }
+    }
+
+    #[test]
+    fn a_stall_without_failures_is_an_outage() {
+        let waiting = load(0, 10, |due| {
+            (
+                if (1_010..2_460).contains(&due) {
+                    2_460
+                } else {
+                    due + 2
+                },
+                true,
+            )
+        });
+        assert_eq!(recovered(&[(1_000, 6_000)], &[waiting]), [Some(2_460)]);
+    }
+
+    #[test]
+    fn the_worst_load_counts_and_a_sparse_one_is_no_outage() {
+        let reads = load(0, 10, failing(0..0));
+        let writes = load(1, 10, failing(1_000..4_000));
+        assert_eq!(
+            recovered(&[(1_000, 2_000)], &[reads.clone(), writes]),
+            [Some(4_002)]
+        );
+        let sparse = load(1, 4_000, failing(0..0));
+        assert_eq!(
+            recovered(&[(1_000, 2_000)], &[reads.clone(), sparse]),
+            [Some(1_002)]
+        );
+        let never = load(1, 10, failing(1_020..10_000));
+        assert_eq!(recovered(&[(1_000, 2_000)], &[reads, never]), [None]);
+    }
+
+    #[test]
+    fn a_partial_outage_counts_and_the_usual_failures_do_not() {
+        let third = |due| (due + 2, !((2_000..5_000).contains(&due) && due % 30 == 0));
+        assert_eq!(recovered(&[(2_000, 3_000)], &[load(0, 10, third)]), [Some(4_992)]);
+        let noisy = |due| (due + 2, due % 500 != 0 && third(due).1);
+        let end = recovered(&[(2_000, 3_000)], &[load(0, 10, noisy)])[0].unwrap();
+        assert!((4_900..5_100).contains(&end), "{end}");
+        let only_noise = load(0, 10, |due| (due + 2, due % 500 != 250));
+        assert_eq!(recovered(&[(2_000, 3_000)], &[only_noise]), [Some(2_002)]);
+    }
+
+    #[test]
+    fn later_trouble_belongs_to_the_next_fault_or_to_none() {
+        let twice = load(0, 10, |due| {
+            (
+                due + 15,
+                !(990..1_500).contains(&due) && !(3_990..4_500).contains(&due),
+            )
+        });
+        assert_eq!(
+            recovered(&[(1_000, 1_500), (4_000, 4_500)], &[twice]),
+            [Some(1_515), Some(4_515)]
+        );
+        let stray = load(0, 10, |due| {
+            (due + 2, !(1_000..1_500).contains(&due) && due != 9_000)
+        });
+        assert_eq!(recovered(&[(1_000, 1_500)], &[stray]), [Some(1_502)]);
+    }
+}

@@ -1,0 +1,123 @@
+//! The table of a load, which has a row for each request.
+
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use tally_config::{Data, RowOrder};
+use tally_request::{Cell, CellType};
+use tally_tables::{JsonType, Row, Table};
+
+use tally_trial::TrialError;
+
+/// The most rows of a table.
+const MOST: usize = 2_000_000;
+/// The most bytes of a table, both as a file and in memory.
+pub(crate) const MAX_TABLE_BYTES: u64 = 1 << 30;
+
+/// A table in memory.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Rows {
+    pub(crate) columns: Vec<String>,
+    rows: Vec<Vec<Cell>>,
+    order: RowOrder,
+    seed: u64,
+}
+
+impl Rows {
+    /// Reads the table that `data` names, which lies at `file`, for `requests` requests.
+    pub(crate) fn read(data: &Data, file: &Path, requests: u64, seed: u64) -> Result<Self, TrialError> {
+        let wrong = |mut problem: tally_tables::TableError| {
+            let help = match std::mem::take(&mut problem.help) {
+                help if !help.is_empty() => help,
+                _ if !file.exists() => {
+                    "its path starts from the folder of the experiment file, or with `tally load` from the one that you are in"
+                        .to_owned()
+                }
+                _ => "the data of a load is a table with a row of names, or JSON Lines".to_owned(),
+            };
+            TrialError::input(problem.to_string(), help)
+        };
+        let mut table = Table::open(file).map_err(wrong)?;
+        let columns = table.headers().to_vec();
+        let (mut rows, mut bytes) = (Vec::new(), 0);
+        for row in &mut table {
+            let cells = cells(row.map_err(wrong)?);
+            bytes += cells
+                .iter()
+                .map(|cell| cell.text().len() + size_of::<Cell>())
+                .sum::<usize>();
+            rows.push(cells);
+            if rows.len() > MOST || bytes as u64 > MAX_TABLE_BYTES {
+                let what = format!(
+                    "{} has more than {MOST} rows, or needs more than 1 GiB of memory",
+                    data.file.display()
+                );
+                return Err(TrialError::input(what, "take a part of it: rows go round"));
+            }
+        }
+        if rows.is_empty() {
+            let what = format!("{} has names of columns and no rows", data.file.display());
+            return Err(TrialError::input(what, "add a row for the first request"));
+        }
+        if data.order == RowOrder::Queue && requests > rows.len() as u64 {
+            let what = format!(
+                "{} has {} rows for {requests} requests, each of which wants its own",
+                data.file.display(),
+                rows.len()
+            );
+            return Err(TrialError::input(
+                what,
+                "add rows, lower the rate, or write `rows = \"circular\"`",
+            ));
+        }
+        Ok(Self {
+            columns,
+            rows,
+            order: data.order,
+            seed,
+        })
+    }
+
+    /// The rows that `requests` requests can use, each with its index.
+    pub(crate) fn used(&self, requests: u64) -> impl Iterator<Item = (usize, &[Cell])> {
+        let used = match self.order {
+            RowOrder::Circular | RowOrder::Queue => usize::try_from(requests).unwrap_or(usize::MAX),
+            RowOrder::Random => usize::MAX,
+        };
+        let rows = self.rows.iter().map(Vec::as_slice);
+        rows.enumerate().take(used)
+    }
+
+    /// The row of the load's request number `ordinal`.
+    pub(crate) fn row(&self, ordinal: u64) -> &[Cell] {
+        if self.rows.is_empty() {
+            return &[];
+        }
+        let place = match self.order {
+            RowOrder::Circular | RowOrder::Queue => ordinal,
+            RowOrder::Random => mixed(self.seed ^ mixed(ordinal)),
+        };
+        &self.rows[(place % self.rows.len() as u64) as usize]
+    }
+}
+
+fn cells(row: Row) -> Vec<Cell> {
+    let cell = |(column, text)| {
+        let kind = match row.types.get::<usize>(column) {
+            None => CellType::Untyped,
+            Some(JsonType::Null) => CellType::Null,
+            Some(JsonType::String) => CellType::String,
+            Some(JsonType::Other) => CellType::Json,
+        };
+        Cell::new(text, kind)
+    };
+    row.fields.into_iter().enumerate().map(cell).collect()
+}
+
+/// SplitMix64 (Steele, Lea, Flood, OOPSLA 2014).
+fn mixed(value: u64) -> u64 {
+    let z = value.wrapping_add(0x9e37_79b9_7f4a_7c15);
+    let z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    z ^ (z >> 31)
+}

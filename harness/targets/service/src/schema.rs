@@ -1,0 +1,162 @@
+//! Finds the methods of a gRPC service in its `.proto` file or in a set of descriptors.
+
+mod reflect;
+
+use std::path::{Path, PathBuf};
+
+use protox::file::{ChainFileResolver, File, FileResolver, GoogleFileResolver, IncludeFileResolver};
+use protox::{Compiler, Error};
+use tally_config::{COPIES, Proto, Service};
+use tally_request::Schema;
+
+use tally_trial::TrialError;
+
+pub(crate) use reflect::ask;
+
+/// A set of descriptors is read into memory as a whole.
+const LONGEST: u64 = 256 << 20;
+const HEALTH: &str = "grpc/health/v1/health.proto";
+const REFLECTION: &str = "grpc/reflection/VERSION/reflection.proto";
+const EDITION: &str =
+    "only `proto2` and `proto3` are read as source: make a set of descriptors, `buf build -o orders.binpb`";
+const IMPORTS: &str = "name the folder that it begins in with `import_paths` (--import-path), or make a set of descriptors: \
+                       `buf build -o orders.binpb`";
+
+fn is_source(file: &Path) -> bool {
+    file.extension().is_some_and(|ending| ending == "proto")
+}
+
+/// The path of the compiled descriptors, imports included, beside a source file's copy in a stored run.
+fn beside(copy: &Path) -> PathBuf {
+    copy.with_added_extension("binpb")
+}
+
+/// Writes into `copies`, where a run keeps the files that its experiment names, what is needed to play it without the imports of its source.
+///
+/// # Errors
+/// If writing fails. Mistakes in the source are reported later, when the trial is played.
+pub fn keep_imports(service: &Service, copies: &Path) -> std::io::Result<()> {
+    let Some(proto) = service.proto.as_ref().filter(|proto| is_source(&proto.file)) else {
+        return Ok(());
+    };
+    match (compiler(service, proto), proto.file.file_name()) {
+        (Ok(compiler), Some(name)) => {
+            std::fs::write(beside(&copies.join(name)), compiler.encode_file_descriptor_set())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// The methods that `proto` describes.
+pub(crate) fn read(service: &Service, proto: &Proto) -> Result<Schema, TrialError> {
+    let mut file = service.file(&proto.file);
+    if is_source(&file) {
+        let compiled = beside(&file);
+        let is_copy = file.parent() == Some(&*service.folder.join(COPIES));
+        if !is_copy || !compiled.exists() {
+            return compile(service, proto);
+        }
+        file = compiled;
+    }
+    let shown = proto.file.display();
+    let unread = |why: String| {
+        TrialError::input(
+            format!("{shown} cannot be read: {why}"),
+            "name a `.proto` file, or a set of descriptors",
+        )
+    };
+    let length = std::fs::metadata(&file)
+        .map_err(|error| unread(error.to_string()))?
+        .len();
+    if length > LONGEST {
+        return Err(unread("it is longer than 256 MiB".to_owned()));
+    }
+    let set = std::fs::read(&file).map_err(|error| unread(error.to_string()))?;
+    Schema::decode(&set).map_err(|why| {
+        let help = if why.contains("import") {
+            "write it with `protoc --include_imports --descriptor_set_out`, or with `buf build -o`"
+        } else {
+            "name a `.proto` file, or a set that `protoc --include_imports --descriptor_set_out` or `buf build -o` wrote"
+        };
+        TrialError::input(format!("{shown} is no whole set of descriptors: {why}"), help)
+    })
+}
+
+/// Compiles a source file.
+fn compile(service: &Service, proto: &Proto) -> Result<Schema, TrialError> {
+    let shown = proto.file.display();
+    if let Err(error) = std::fs::metadata(service.file(&proto.file)) {
+        let what = format!("{shown} cannot be read: {error}");
+        return Err(TrialError::input(what, "name the `.proto` file of the service"));
+    }
+    let read =
+        |compiler: Compiler| Schema::decode(&compiler.encode_file_descriptor_set()).map_err(Error::new);
+    compiler(service, proto).and_then(read).map_err(|error| {
+        let help = if error.is_file_not_found() {
+            IMPORTS
+        } else if error.to_string().contains("found 'edition'") {
+            EDITION
+        } else {
+            "mend it there"
+        };
+        // Only the `Debug` form of the error has the line number.
+        TrialError::input(format!("{shown}: {error:?}"), help)
+    })
+}
+
+/// A compiler that has read the source file. Imports are searched in the file's folder, in its parents (for folders named after
+/// packages), and in the configured folders.
+fn compiler(service: &Service, proto: &Proto) -> Result<Compiler, Error> {
+    let file = std::path::absolute(service.file(&proto.file))?;
+    let mut known = ChainFileResolver::new();
+    let above = file.ancestors().skip(1).map(Path::to_path_buf);
+    for folder in above.chain(proto.folders.iter().map(|folder| service.folder.join(folder))) {
+        known.add(IncludeFileResolver::new(folder));
+    }
+    known.add(GoogleFileResolver::new());
+    built(known, &file)
+}
+
+fn built(known: impl FileResolver + 'static, file: &Path) -> Result<Compiler, Error> {
+    let mut compiler = Compiler::with_file_resolver(known);
+    compiler.include_imports(true).open_file(file)?;
+    Ok(compiler)
+}
+
+/// The schema of the gRPC health service.
+pub(crate) fn health() -> Result<Schema, TrialError> {
+    own(HEALTH, include_str!("schema/health.proto").to_owned())
+}
+
+/// The schema of the gRPC reflection service in a version such as `v1`.
+fn reflection(version: &str) -> Result<Schema, TrialError> {
+    let text =
+        include_str!("schema/reflection.proto").replace("reflection.v1;", &format!("reflection.{version};"));
+    own(&REFLECTION.replace("VERSION", version), text)
+}
+
+fn own(name: &str, text: String) -> Result<Schema, TrialError> {
+    let known = EmbeddedProto {
+        name: name.to_owned(),
+        text,
+    };
+    let built = built(known, Path::new(name)).map_err(|error| TrialError::Setup(format!("{error:?}")))?;
+    Schema::decode(&built.encode_file_descriptor_set()).map_err(TrialError::Setup)
+}
+
+/// A `.proto` file that is embedded in Tally.
+#[derive(Debug)]
+struct EmbeddedProto {
+    name: String,
+    text: String,
+}
+
+impl FileResolver for EmbeddedProto {
+    fn open_file(&self, name: &str) -> Result<File, Error> {
+        if name == self.name {
+            File::from_source(name, &self.text)
+        } else {
+            Err(Error::file_not_found(name))
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! Why a trial could not be played, and whose problem that is: the user's, the machine's or Tally's.
+
+use tally_clients::LoadError;
+use tally_history::HistoryError;
+
+/// Why a trial could not be played.
+#[derive(Debug, thiserror::Error)]
+pub enum TrialError {
+    /// The experiment, or a file that it names, cannot be used.
+    #[error("{what}: {help}")]
+    Input {
+        /// What is wrong.
+        what: String,
+        /// What to do.
+        help: String,
+    },
+    /// The experiment's settings do not fit the system that it is to run on.
+    #[error("{0}")]
+    Refused(String),
+    /// The system under test did not come up.
+    #[error("{0}")]
+    Setup(String),
+    /// This machine lacks something that is needed.
+    #[error("{0}")]
+    Environment(String),
+    /// The generator did not run.
+    #[error(transparent)]
+    Load(#[from] LoadError),
+    /// The record could not be written.
+    #[error("the trial could not be recorded: {0}; is the disk full?")]
+    Record(#[from] HistoryError),
+    /// One of Tally's threads panicked.
+    #[error("{0} panicked, which is a bug of ours; please report what stands above")]
+    Panicked(&'static str),
+}
+
+impl TrialError {
+    /// What is wrong with an input, and what to do.
+    pub fn input(what: impl Into<String>, help: impl Into<String>) -> Self {
+        Self::Input {
+            what: what.into(),
+            help: help.into(),
+        }
+    }
+}

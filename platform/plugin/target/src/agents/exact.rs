@@ -1,0 +1,215 @@
+//! Property tests: the record is the same for any number of agents, in whatever order they report.
+
+use std::sync::Arc;
+
+use proptest::prelude::*;
+use tally_clients::{SendError, Sent};
+use tally_config::{Plan, Share, parse};
+use tally_history::{Environment, HistoryLine, Operation, RunStart, RunWriter, TrialReader};
+use tally_model::{AnswerMessage, Instant, Outcome, RequestId};
+
+use super::Frame;
+use crate::driver::LoadDriver;
+use crate::gateway::Answer;
+use crate::lanes::Address;
+use crate::recorder::Recorder;
+
+/// Two open loads and a closed one, so that both kinds of request numbers are shared.
+const MIXED: &str = r#"
+version = 1
+name = "mixed"
+title = "Open and closed"
+seed = 3
+phases = { warmup = "0s", measure = "1s", drain = "1s" }
+
+[[load]]
+name = "a"
+pattern = "poisson"
+rate = "60/s"
+expr = { kind = "flat" }
+
+[[load]]
+name = "b"
+pattern = "constant"
+rate = "7/s"
+expr = { kind = "tree", depth = 2 }
+
+[[load]]
+name = "c"
+pattern = "closed"
+users = 5
+think = "10ms"
+expr = { kind = "flat" }
+
+[[expect]]
+that = "lost == 0"
+"#;
+
+fn plan() -> Arc<Plan> {
+    Arc::new(Plan::expand(&parse(MIXED).unwrap()))
+}
+
+fn driver(plan: &Arc<Plan>, agents: u32, share: Share) -> LoadDriver {
+    let address = Address {
+        target: ([127, 0, 0, 1], 9).into(),
+        tag: "run".into(),
+        trial: 1,
+        agents,
+    };
+    LoadDriver::new(plan, &address, share).unwrap()
+}
+
+/// Every request that would be sent: number, due time, and its bytes without the name of the answer stream.
+fn requests(driver: &LoadDriver) -> Vec<(u64, u64, String)> {
+    let mut all = driver.requests();
+    for (_, _, text) in &mut all {
+        let kept = text.lines().filter(|line| !line.starts_with("Tally-Tag: run"));
+        *text = kept.collect::<Vec<_>>().join("\n");
+    }
+    all.sort();
+    all
+}
+
+fn sent(n: u64, kind: u8, lag: u64) -> Sent {
+    let accepted = kind > 2;
+    Sent {
+        n,
+        intended_ns: n * 1_000_000,
+        sent_ns: (kind != 0).then_some(n * 1_000_000 + lag),
+        first_byte_ns: n * 1_000_000 + lag + 500,
+        last_byte_ns: n * 1_000_000 + lag + 900,
+        status: if accepted { 202 } else { 0 },
+        id: accepted.then_some(u128::from(n) + 1),
+        attempts: u16::from(kind),
+        retry_after: None,
+        error: [
+            Some(SendError::NeverSent),
+            Some(SendError::Refused),
+            Some(SendError::Unknown),
+        ]
+        .get(kind as usize)
+        .copied()
+        .flatten(),
+        ..Sent::scheduled(n, 0)
+    }
+}
+
+fn answer(n: u64, at: u64) -> Answer {
+    let id = RequestId(u128::from(n) + 1);
+    let message = AnswerMessage {
+        id,
+        outcome: Outcome::Value(format!("{n}")),
+        tasks: Vec::new(),
+        accepted: Instant::from_nanos(1),
+        folded: Instant::from_nanos(at),
+        tag: None,
+        detail: None,
+    };
+    Answer {
+        id,
+        at_ns: at,
+        json: serde_json::to_vec(&message).unwrap(),
+    }
+}
+
+/// The operations recorded from frames that went through a pipe, in the order of their numbers.
+fn recorded(plan: &Arc<Plan>, frames: &[Frame]) -> Vec<Operation> {
+    let root = tempfile::tempdir().unwrap();
+    let start = RunStart {
+        seed: 3,
+        plan: &plan.fingerprint,
+        target: "local",
+        command: &[],
+        experiment: b"",
+    };
+    let environment = Environment::observe("debug");
+    let run = RunWriter::create(root.path(), "mixed", start, &(), &(), environment).unwrap();
+    let lookup = driver(plan, 0, Share::ALL).lookup();
+    let recorder = Recorder::new(run.trial(1).unwrap(), lookup, false);
+    for frame in frames {
+        match Frame::read(&frame.data()).unwrap() {
+            Frame::Sent(sent) => recorder.sent(&sent),
+            Frame::Answer(answer) => recorder.answer(&answer),
+            Frame::Missed(dropped) => panic!("{dropped}"),
+        }
+    }
+    let writer = recorder.finish().unwrap();
+    let directory = writer.directory().to_owned();
+    writer.finish().unwrap();
+    let lines = TrialReader::at(&directory).history().unwrap();
+    let mut operations: Vec<Operation> = lines
+        .filter_map(|line| match line.unwrap() {
+            HistoryLine::Op(operation) => Some(operation),
+            _ => None,
+        })
+        .collect();
+    operations.sort_by_key(|operation| operation.n);
+    operations
+}
+
+#[test]
+fn missed_answers_are_told() {
+    assert_eq!(Frame::read(&Frame::Missed(2).data()), Some(Frame::Missed(2)));
+}
+
+proptest! {
+    // Few cases, because a closed load plans a hundred thousand requests.
+    #![proptest_config(ProptestConfig::with_cases(4))]
+
+    /// Together, any number of agents send the same requests as a single sender: each once, at its time, byte for byte.
+    #[test]
+    fn agents_send_the_plan(of in 1_u32..9) {
+        let plan = plan();
+        let whole = requests(&driver(&plan, 0, Share::ALL));
+        let shares = (0..of).filter_map(|index| Share::new(index, of));
+        let mut union: Vec<_> = shares.flat_map(|share| requests(&driver(&plan, of, share))).collect();
+        union.sort();
+        prop_assert!(whole.len() > plan.shots.len());
+        prop_assert_eq!(union, whole);
+    }
+
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(48))]
+
+    /// Reports of agents in any interleaving give the same record as those of a single sender, also if answers come before
+    /// their 202.
+    #[test]
+    fn agents_are_recorded_like_one(
+        of in 1_u32..7,
+        fates in proptest::collection::vec((0_u8..5, 0_u64..9_000_000, any::<bool>(), any::<u64>()), 1..60),
+    ) {
+        let plan = plan();
+        let mut told: Vec<(u64, Vec<Frame>)> = Vec::new();
+        for (n, (kind, lag, early, turn)) in fates.iter().enumerate() {
+            let n = n as u64;
+            let mut frames = vec![Frame::Sent(sent(n, *kind, *lag))];
+            if *kind > 2 {
+                frames.push(Frame::Answer(answer(n, n * 1_000_000 + lag + 2_000)));
+            }
+            if *early {
+                frames.reverse();
+            }
+            told.push((*turn, frames));
+        }
+        let single: Vec<Frame> = told.iter().flat_map(|(_, frames)| frames.clone()).collect();
+        // Reports of one agent stay in order; the interleaving of agents is random.
+        let mut pipes: Vec<Vec<(u64, Frame)>> = vec![Vec::new(); of as usize];
+        for (n, (turn, frames)) in told.into_iter().enumerate() {
+            let pipe = &mut pipes[Share::holder(n as u64, of) as usize];
+            pipe.extend(frames.into_iter().map(|frame| (turn, frame)));
+        }
+        let mut mixed = Vec::new();
+        let mut pipes: Vec<_> = pipes.into_iter().map(|pipe| pipe.into_iter().peekable()).collect();
+        while let Some(next) = pipes
+            .iter_mut()
+            .filter_map(|pipe| pipe.peek().map(|(turn, _)| *turn).map(|turn| (turn, pipe)))
+            .min_by_key(|(turn, _)| *turn)
+        {
+            mixed.extend(next.1.next().map(|(_, frame)| frame));
+        }
+        prop_assert_eq!(recorded(&plan, &mixed), recorded(&plan, &single));
+    }
+
+}

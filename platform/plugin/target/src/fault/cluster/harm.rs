@@ -1,0 +1,179 @@
+//! Signals processes and stops machines of a kind cluster, which are processes and containers of this machine.
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use rustix::io::Errno;
+use rustix::process::{Pid, Signal, kill_process};
+use tally_cluster::{Operator, PodFact};
+use tally_core::FaultError;
+
+use super::told;
+
+/// The process of a container, found by the container's name among this machine's control groups: on kind the cluster's
+/// machines are containers here.
+fn process_of(container: &str) -> Option<Pid> {
+    let entries = std::fs::read_dir("/proc").ok()?;
+    let numbers = entries
+        .flatten()
+        .filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
+    let inside = |number: &i32| {
+        let groups = std::fs::read_to_string(Path::new("/proc").join(number.to_string()).join("cgroup"));
+        groups.is_ok_and(|groups| groups.contains(container))
+    };
+    numbers.filter(inside).min().and_then(Pid::from_raw)
+}
+
+/// SIGKILL to the container's process where it can be reached, else a deletion without grace, which the kubelet does by SIGKILL.
+pub(super) fn kill(operator: &Operator, pod: &PodFact) -> Result<(), FaultError> {
+    let reached = Process::of(pod).is_some_and(|process| process.send(Signal::KILL).is_ok());
+    if reached {
+        return Ok(());
+    }
+    operator.delete(pod, Some(0)).map_err(told)
+}
+
+/// The process of a pod's container on this machine. It belongs to another user, so only the administrator can signal it
+/// from here. Users of Docker can signal it from the cluster's machine, which is a container.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Process {
+    /// The process id on this host.
+    pub(super) number: u32,
+    /// The cluster's machine, and the process id there.
+    there: Option<(String, u32)>,
+}
+
+impl Process {
+    /// None if it is not on this machine.
+    pub(super) fn of(pod: &PodFact) -> Option<Self> {
+        let number = process_of(pod.container.as_deref()?)?.as_raw_nonzero().get() as u32;
+        let status = std::fs::read_to_string(format!("/proc/{number}/status")).unwrap_or_default();
+        Some(Self {
+            number,
+            there: pod.host.clone().zip(number_there(&status)),
+        })
+    }
+
+    /// Sends a signal, directly or through the cluster's machine.
+    pub(super) fn send(&self, signal: Signal) -> Result<(), FaultError> {
+        let process = Pid::from_raw(self.number as i32).ok_or("no process has number 0")?;
+        let Err(error) = kill_process(process, signal) else {
+            return Ok(());
+        };
+        let Some(line) = self.there(signal).filter(|_| error == Errno::PERM) else {
+            return Err(FaultError(error.to_string()));
+        };
+        let sent = Command::new("sh").args(["-c", &line]).output();
+        match sent {
+            Ok(answer) if answer.status.success() => Ok(()),
+            Ok(answer) => {
+                let said = String::from_utf8_lossy(&answer.stderr).trim().to_owned();
+                Err(FaultError(format!("{error}, and on its machine: {said}")))
+            }
+            Err(other) => Err(FaultError(format!("{error}, and on its machine: {other}"))),
+        }
+    }
+
+    /// A shell command that sends the same signal.
+    pub(super) fn line(&self, signal: Signal) -> String {
+        let here = format!("kill -{} {}", signal.as_raw(), self.number);
+        match self.there(signal) {
+            Some(there) => format!("{here} 2>/dev/null || {there}"),
+            None => here,
+        }
+    }
+
+    fn there(&self, signal: Signal) -> Option<String> {
+        let (machine, number) = self.there.as_ref()?;
+        let signal = signal.as_raw();
+        Some(format!("docker exec {machine} sh -c 'kill -{signal} {number}'"))
+    }
+}
+
+/// A process's id on the cluster's machine. /proc/PID/status lists its ids on this host, on that machine and in its container.
+fn number_there(status: &str) -> Option<u32> {
+    let line = status.lines().find_map(|line| line.strip_prefix("NSpid:"))?;
+    let numbers: Vec<u32> = line
+        .split_whitespace()
+        .filter_map(|number| number.parse().ok())
+        .collect();
+    match numbers.as_slice() {
+        [_, there, _, ..] => Some(*there),
+        _ => None,
+    }
+}
+
+/// Runs a shell script in a session of its own, so that the fault ends even if the harness is killed.
+pub(super) fn outlive(script: &str) -> Result<(), FaultError> {
+    let started = Command::new("setsid")
+        .args(["--fork", "sh", "-c", script])
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .status();
+    match started {
+        Ok(status) if status.success() => Ok(()),
+        Ok(status) => Err(FaultError(format!("setsid: {status}"))),
+        Err(error) => Err(FaultError(format!("setsid: {error}"))),
+    }
+}
+
+/// Kills a machine of a kind cluster and has it started again after `duration` by a process that outlives this one.
+pub(super) fn kill_machine(machine: &str, duration: Duration) -> Result<(), FaultError> {
+    let failed = |error: std::io::Error| FaultError(format!("docker: {error}"));
+    let script = format!("sleep {}; docker start {machine}", duration.as_secs_f64());
+    outlive(&script)?;
+    let killed = Command::new("docker")
+        .args(["kill", machine])
+        .output()
+        .map_err(failed)?;
+    if killed.status.success() {
+        Ok(())
+    } else {
+        let text = String::from_utf8_lossy(&killed.stderr).trim().to_owned();
+        Err(FaultError(format!("machine {machine} was not killed: {text}")))
+    }
+}
+
+/// Whether Docker says that a machine of a kind cluster does not run.
+pub(super) fn is_down(machine: &str) -> bool {
+    let asked = Command::new("docker")
+        .args(["inspect", "--format", "{{.State.Running}}", machine])
+        .output();
+    asked.is_ok_and(|answer| String::from_utf8_lossy(&answer.stdout).trim() == "false")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Without the right to signal a process here, it is signalled on the cluster's machine by its process id there.
+    #[test]
+    fn a_process_is_reached_on_its_machine() {
+        assert_eq!(
+            number_there("Name:\ttally\nNSpid:\t12345\t678\t1\nVmRSS:\t1 kB\n"),
+            Some(678)
+        );
+        assert_eq!(
+            number_there("NSpid:\t12345\t1\n"),
+            None,
+            "not in a container of a container"
+        );
+        assert_eq!(number_there(""), None);
+        let process = Process {
+            number: 12345,
+            there: Some(("tally-worker".into(), 678)),
+        };
+        assert_eq!(
+            process.line(Signal::CONT),
+            "kill -18 12345 2>/dev/null || docker exec tally-worker sh -c 'kill -18 678'"
+        );
+    }
+
+    /// An unknown container matches no process.
+    #[test]
+    fn a_stranger_is_not_killed() {
+        assert_eq!(process_of("no-container-has-this-name"), None);
+    }
+}

@@ -1,0 +1,140 @@
+//! Reaches members in their pods, through the API server.
+
+use std::collections::BTreeMap;
+use std::io::{BufRead, BufReader};
+use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
+
+use tally_cluster::{Operator, PodFact, WORKERS};
+use tally_core::FaultError;
+use tally_local::{HarmCount, MemberHarm, harm_member};
+use tally_model::SetRecord;
+
+use super::super::member::Members;
+use super::super::victims::{SetSource, Victim};
+use super::Sets;
+use super::place::is_at;
+
+/// Where a member serves gRPC in its pod (deploy/base/config).
+const GRPC: u16 = 7_000;
+/// Forwards a port until its standard input closes, so that nothing is left if this process is killed. Only the first output line
+/// is passed on: kubectl prints another one for each connection.
+const FORWARD: &str = "{ kubectl \"$@\" & forward=$!; cat >/dev/null; kill $forward; } | \
+    { read -r line; echo \"$line\"; exec cat >/dev/null; }";
+
+/// A local port that is forwarded to a pod until this value is dropped.
+#[derive(Debug)]
+struct Tunnel {
+    forward: Child,
+    address: String,
+}
+
+impl Tunnel {
+    fn dig(context: &str, pod: &PodFact) -> Result<Self, FaultError> {
+        let failed = |why: String| FaultError(format!("no way to pod {}: {why}", pod.name));
+        let mut forward = Command::new("sh")
+            .args(["-c", FORWARD, "sh", "--context", context])
+            .args(["--namespace", &pod.namespace, "port-forward"])
+            .arg("--pod-running-timeout=5s")
+            .args(["--address", "127.0.0.1", &format!("pod/{}", pod.name)])
+            .arg(format!(":{GRPC}"))
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            .spawn()
+            .map_err(|error| failed(error.to_string()))?;
+        let mut line = String::new();
+        let output = forward.stdout.take().map(BufReader::new);
+        let read = output.map(|mut output| output.read_line(&mut line));
+        let tunnel = Self {
+            forward,
+            address: forwarded(&line).unwrap_or_default().to_owned(),
+        };
+        match read {
+            Some(Ok(_)) if !tunnel.address.is_empty() => Ok(tunnel),
+            _ => Err(failed(format!("`kubectl port-forward` said {line:?}"))),
+        }
+    }
+}
+
+impl Drop for Tunnel {
+    fn drop(&mut self) {
+        drop(self.forward.stdin.take());
+        // It ends as soon as its standard input is closed.
+        let _ended = self.forward.wait();
+    }
+}
+
+/// Parses the local address from the output of `kubectl port-forward`: `Forwarding from 127.0.0.1:40001 -> 7000`.
+fn forwarded(line: &str) -> Option<&str> {
+    let (address, _) = line.strip_prefix("Forwarding from ")?.split_once(" -> ")?;
+    Some(address)
+}
+
+/// The members of a platform on a cluster, as targets of faults that they do to themselves.
+pub(crate) struct ClusterField {
+    operator: Arc<Operator>,
+    sets: Sets,
+    tunnels: BTreeMap<String, Tunnel>,
+}
+
+impl std::fmt::Debug for ClusterField {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ClusterField").finish_non_exhaustive()
+    }
+}
+
+impl ClusterField {
+    /// `sets` asks the gateway for the newest set records.
+    pub(crate) fn new(
+        operator: Arc<Operator>,
+        sets: impl FnMut() -> Result<Vec<SetRecord>, FaultError> + Send + 'static,
+    ) -> Self {
+        Self {
+            operator,
+            sets: Box::new(sets),
+            tunnels: BTreeMap::new(),
+        }
+    }
+}
+
+impl SetSource for ClusterField {
+    fn sets(&mut self) -> Result<Vec<SetRecord>, FaultError> {
+        (self.sets)()
+    }
+}
+
+impl Members for ClusterField {
+    fn harm(&mut self, victim: &Victim, harms: Vec<MemberHarm>) -> Result<Vec<HarmCount>, FaultError> {
+        let pods = self.operator.pods();
+        let is_it = |pod: &&PodFact| {
+            pod.namespace == WORKERS && (pod.name == victim.pod || is_at(pod, &victim.address))
+        };
+        let pod = pods.iter().find(is_it).filter(|pod| !pod.gone);
+        let pod = pod.ok_or_else(|| FaultError(format!("there is no pod {} any more", victim.pod)))?;
+        if !self.tunnels.contains_key(&pod.uid) {
+            let tunnel = Tunnel::dig(self.operator.context(), pod)?;
+            self.tunnels.insert(pod.uid.clone(), tunnel);
+        }
+        let address = self.tunnels.get(&pod.uid).map(|tunnel| tunnel.address.as_str());
+        let told = harm_member(address.unwrap_or_default(), harms);
+        if told.is_err() {
+            // A tunnel dies with its pod, so a retry needs a new one.
+            self.tunnels.remove(&pod.uid);
+        }
+        told.map_err(|why| FaultError(format!("{}: {why}", pod.name)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The port is parsed from kubectl's output; other lines yield none.
+    #[test]
+    fn the_forwarded_port_is_found() {
+        let line = "Forwarding from 127.0.0.1:40001 -> 7000\n";
+        assert_eq!(forwarded(line), Some("127.0.0.1:40001"));
+        assert_eq!(forwarded("error: pods \"x\" not found\n"), None);
+    }
+}

@@ -1,0 +1,136 @@
+//! Victims that the platform replaces before their counts can be read.
+
+use std::collections::VecDeque;
+
+use tally_model::{
+    Epoch, FaultType, Instant as Moment, Member, NodeId, Operation, SetId, SetRecord, SetState,
+};
+
+use super::super::{Aim, FaultAction};
+use super::*;
+
+const SET: SetId = SetId {
+    operation: Operation::Add,
+    number: 1,
+};
+const FIRST: NodeId = NodeId::Replica(SET, 1);
+
+/// A set whose followers report these numbers of false messages, one per request, and are gone after the last.
+struct Scripted([VecDeque<u64>; 2]);
+
+impl SetSource for Scripted {
+    fn sets(&mut self) -> Result<Vec<SetRecord>, FaultError> {
+        let member = |node| Member {
+            node,
+            incarnation: 0,
+            address: String::new(),
+            public_key: String::new(),
+        };
+        let replicas = 0..=self.0.iter().filter(|counts| !counts.is_empty()).count().max(1) as u8;
+        Ok(vec![SetRecord {
+            id: SET,
+            epoch: Epoch(1),
+            founded: None,
+            state: SetState::Ready,
+            leader: 0,
+            worker: Some(member(NodeId::Worker(SET))),
+            replicas: replicas
+                .map(|index| member(NodeId::Replica(SET, index)))
+                .collect(),
+            created: Moment::ZERO,
+            ready: None,
+        }])
+    }
+}
+
+impl Members for Scripted {
+    fn harm(&mut self, victim: &Victim, _: Vec<MemberHarm>) -> Result<Vec<HarmCount>, FaultError> {
+        let counts = &mut self.0[usize::from(victim.node != FIRST)];
+        let hurt = counts
+            .pop_front()
+            .ok_or(format!("`{}` does not run", victim.pod))
+            .map_err(FaultError)?;
+        Ok(vec![HarmCount {
+            name: "wrong".into(),
+            seen: hurt,
+            hurt,
+            is_over: false,
+        }])
+    }
+}
+
+/// Injects a lie and confirms it. The platform raised a fault about `node` for each of `raised`, `seconds` after the injection.
+fn confirm(counts: [&[u64]; 2], raised: &[(NodeId, i64, &str)]) -> Result<String, FaultError> {
+    let order = Order {
+        name: "wrong".into(),
+        kind: "corrupt".into(),
+        aim: Aim {
+            role: FaultType::Follower,
+            operation: None,
+            member: None,
+            part: None,
+            does: FaultAction::AsNamed,
+        },
+        count: 2,
+        duration: Duration::from_millis(if raised.is_empty() && !counts[1].is_empty() {
+            600_000
+        } else {
+            1
+        }),
+        seed: 3,
+    };
+    let observations = || {
+        let one = |(node, seconds, note): &(NodeId, i64, &str)| {
+            let at = wall_clock().saturating_add_signed(seconds * 1_000_000_000);
+            let raised = Observation::new(Moment::from_nanos(at), Step::FaultRaised);
+            raised.with_node(*node).with_note((*note).to_owned())
+        };
+        raised.iter().map(one).collect()
+    };
+    let members = Scripted(counts.map(|counts| counts.iter().copied().collect()));
+    let mut fault = MemberFault::new(members, order, MessageFault::Lie(Lie::Wrong), &|| 0, observations);
+    fault.set_up()?;
+    fault.inject()?;
+    Ok(fault.confirm_effect()?.evidence)
+}
+
+const ACCUSED: &str = "type III by add-1/worker: answered otherwise than f+1 others";
+
+#[test]
+fn a_liar_that_is_replaced_at_its_first_lie_is_confirmed_by_its_accuser() {
+    // In the second case it is gone even before it has acknowledged the order.
+    for counts in [&[0][..], &[]] {
+        let evidence = confirm([counts, &[]], &[(FIRST, 1, ACCUSED)]).unwrap();
+        assert!(
+            evidence.contains("add-1/worker: answered otherwise"),
+            "{evidence}"
+        );
+    }
+}
+
+#[test]
+fn a_victim_that_is_merely_gone_proves_nothing() {
+    for raised in [
+        &[][..],
+        &[(FIRST, 1, "type III from admin")],
+        &[(
+            FIRST,
+            1,
+            "type III by add-1/worker: no vote within the quorum timeout",
+        )],
+        &[(FIRST, -3_600, ACCUSED)],
+        &[(NodeId::Replica(SET, 0), 1, ACCUSED)],
+    ] {
+        for counts in [&[0][..], &[]] {
+            let problem = confirm([counts, &[]], raised).unwrap_err();
+            assert!(problem.0.contains("does not run"), "{raised:?}: {problem}");
+        }
+    }
+}
+
+#[test]
+fn a_count_is_kept_when_its_victim_goes_before_another_has_lied() {
+    for counts in [[&[0, 2][..], &[0, 0, 0, 1]], [&[0, 0, 0, 1], &[0, 2]]] {
+        assert_eq!(confirm(counts, &[]).unwrap(), "3 of 3 messages were false");
+    }
+}

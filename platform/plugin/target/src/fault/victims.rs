@@ -1,0 +1,252 @@
+//! Chooses victims among the platform's members, and finds their replacements.
+
+use rand::SeedableRng;
+use rand::seq::SliceRandom;
+use rand_chacha::ChaCha8Rng;
+use tally_core::FaultError;
+use tally_model::{FaultType, MemberRole, NodeId, Operation, SetRecord, SetState};
+
+use super::Order;
+
+/// One victim.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Victim {
+    /// Its place; `NodeId::Control` is the control plane.
+    pub node: NodeId,
+    /// The incarnation of the member in that place.
+    pub incarnation: u32,
+    /// Its pod, if the platform made it, or `control-plane`.
+    pub pod: String,
+    /// Its address in the set's record; empty for the control plane.
+    pub address: String,
+    /// The highest set number of the victim's operation when it was chosen.
+    pub newest: u32,
+}
+
+/// The environment in which faults are injected; lists the sets that victims are chosen from.
+pub(crate) trait SetSource {
+    /// The sets as they are now.
+    ///
+    /// # Errors
+    /// If the sets cannot be read.
+    fn sets(&mut self) -> Result<Vec<SetRecord>, FaultError>;
+}
+
+/// Chooses the victims of an order: members of that role in ready sets, those of one set before those of another, in an order given by
+/// the seed.
+///
+/// # Errors
+/// If there is no such member.
+pub fn choose(order: &Order, sets: &[SetRecord]) -> Result<Vec<Victim>, FaultError> {
+    let wanted = order.aim.operation;
+    let role = match order.aim.role {
+        FaultType::ControlPlane => {
+            let pod = "control-plane".to_owned();
+            return Ok(vec![Victim {
+                node: NodeId::Control,
+                incarnation: 0,
+                pod,
+                address: String::new(),
+                newest: 0,
+            }]);
+        }
+        FaultType::Worker => MemberRole::Worker,
+        FaultType::Leader => MemberRole::Leader,
+        FaultType::Follower => MemberRole::Follower,
+    };
+    let mut random = ChaCha8Rng::seed_from_u64(order.seed);
+    let mut ready: Vec<&SetRecord> = sets
+        .iter()
+        .filter(|set| set.state == SetState::Ready)
+        .filter(|set| wanted.is_none_or(|operation| operation == set.id.operation))
+        .collect();
+    ready.sort_by_key(|set| set.id);
+    ready.shuffle(&mut random);
+    let mut victims = Vec::new();
+    for set in ready {
+        let mut members: Vec<_> = set
+            .members()
+            .filter(|member| match order.aim.member {
+                Some(named) => member.node == named,
+                None => set.role_of(member.node) == Some(role),
+            })
+            .collect();
+        members.shuffle(&mut random);
+        for member in members.into_iter().take(order.count - victims.len()) {
+            let name = member.node.to_string().replace('/', "-");
+            victims.push(Victim {
+                node: member.node,
+                incarnation: member.incarnation,
+                pod: format!("{name}-{}", member.incarnation),
+                address: member.address.clone(),
+                newest: newest(set.id.operation, sets),
+            });
+        }
+        if victims.len() == order.count {
+            break;
+        }
+    }
+    if victims.is_empty() {
+        if let Some(named) = order.aim.member {
+            return Err(FaultError(format!("{named} is in no ready set")));
+        }
+        let of = wanted.map_or(String::new(), |operation| format!(" of operation {operation}"));
+        return Err(FaultError(format!("no ready set{of} has a {}", role.name())));
+    }
+    Ok(victims)
+}
+
+/// The highest number of a set of that operation.
+fn newest(operation: Operation, sets: &[SetRecord]) -> u32 {
+    let of_it = sets.iter().filter(|set| set.id.operation == operation);
+    of_it.map(|set| set.id.number).max().unwrap_or(0)
+}
+
+/// The replacement of a victim, once its set is ready again, or once another set is ready in place of one that lost too
+/// many members. A set that was scaled away needs none. `sets` also has the last record of removed sets.
+pub(super) fn replaced(sets: &[SetRecord], victim: &Victim) -> Option<String> {
+    let set = sets.iter().find(|set| Some(set.id) == victim.node.set());
+    let Some(set) = set else {
+        return Some(format!("the set of {} was removed", victim.node));
+    };
+    let member = set.members().find(|member| member.node == victim.node);
+    let member = member.filter(|member| member.incarnation > victim.incarnation);
+    let Some(member) = member else {
+        let newer = |other: &&SetRecord| {
+            other.id.operation == set.id.operation
+                && other.id.number > victim.newest
+                && other.state == SetState::Ready
+        };
+        let next = (set.state == SetState::Draining).then(|| sets.iter().find(newer));
+        return next
+            .flatten()
+            .map(|next| format!("{} was made in the place of {}", next.id, set.id));
+    };
+    let ready = matches!(set.state, SetState::Ready | SetState::Draining);
+    ready.then(|| format!("{} is served by incarnation {}", victim.node, member.incarnation))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use tally_model::{Epoch, Instant, Member, Operation, SetId};
+
+    use super::super::{Aim, FaultAction};
+    use super::*;
+
+    fn set(number: u32, state: SetState) -> SetRecord {
+        let id = SetId {
+            operation: Operation::Add,
+            number,
+        };
+        let member = |node| Member {
+            node,
+            incarnation: 2,
+            address: String::new(),
+            public_key: String::new(),
+        };
+        SetRecord {
+            id,
+            epoch: Epoch(1),
+            founded: None,
+            state,
+            leader: 1,
+            worker: Some(member(NodeId::Worker(id))),
+            replicas: (0..4).map(|index| member(NodeId::Replica(id, index))).collect(),
+            created: Instant::ZERO,
+            ready: None,
+        }
+    }
+
+    fn order(role: FaultType, count: usize) -> Order {
+        Order {
+            name: "f".into(),
+            kind: "kill".into(),
+            aim: Aim {
+                role,
+                operation: None,
+                member: None,
+                part: None,
+                does: FaultAction::AsNamed,
+            },
+            count,
+            duration: Duration::from_secs(1),
+            seed: 3,
+        }
+    }
+
+    /// A leader order hits the leader, a follower order never does.
+    #[test]
+    fn victims_have_the_role_that_was_asked_for() {
+        let sets = [set(0, SetState::Ready)];
+        let leader = choose(&order(FaultType::Leader, 1), &sets).unwrap();
+        assert_eq!(leader[0].node, NodeId::Replica(sets[0].id, 1));
+        assert_eq!(leader[0].pod, "add-0-replica-1-2");
+        for seed in 0..50 {
+            let order = Order {
+                seed,
+                ..order(FaultType::Follower, 1)
+            };
+            assert_ne!(
+                choose(&order, &sets).unwrap()[0].node,
+                NodeId::Replica(sets[0].id, 1)
+            );
+        }
+    }
+
+    /// A named member is hit even if it leads; if it does not exist, no other member is hit instead.
+    #[test]
+    fn a_member_is_hit_by_its_name() {
+        let sets = [set(0, SetState::Ready), set(1, SetState::Ready)];
+        let mut named = order(FaultType::Follower, 1);
+        named.aim.member = "add-1/replica-1".parse().ok();
+        assert_eq!(choose(&named, &sets).unwrap()[0].pod, "add-1-replica-1-2");
+        assert!(choose(&named, &sets[..1]).is_err());
+    }
+
+    /// Followers are taken from one set while it has any left, so that they form a minority of that set.
+    #[test]
+    fn a_minority_is_of_one_set() {
+        let sets = [set(0, SetState::Ready), set(1, SetState::Ready)];
+        let chosen = choose(&order(FaultType::Follower, 2), &sets).unwrap();
+        assert_eq!(chosen.len(), 2);
+        assert_ne!(chosen[0].node, chosen[1].node);
+        assert_eq!(chosen[0].node.set(), chosen[1].node.set());
+    }
+
+    /// Equal seeds hit equal victims, and sets that do not serve are left alone.
+    #[test]
+    fn the_draw_is_repeatable_and_among_ready_sets() {
+        let sets = [
+            set(0, SetState::Draining),
+            set(1, SetState::Ready),
+            set(2, SetState::Ready),
+        ];
+        let chosen = choose(&order(FaultType::Worker, 2), &sets).unwrap();
+        assert_eq!(chosen, choose(&order(FaultType::Worker, 2), &sets).unwrap());
+        assert_eq!(chosen.len(), 2);
+        assert!(chosen.iter().all(|victim| victim.node.set() != Some(sets[0].id)));
+        assert!(choose(&order(FaultType::Worker, 1), &sets[..1]).is_err());
+    }
+
+    /// A set that lost more members than it tolerates is drained and replaced by one with another number; its last record
+    /// stays readable.
+    #[test]
+    fn a_set_in_the_place_of_the_lost_one_is_a_replacement() {
+        let ready = [set(0, SetState::Ready)];
+        let there = [set(0, SetState::Ready), set(1, SetState::Draining)];
+        let victim = choose(&order(FaultType::Worker, 1), &there).unwrap().remove(0);
+        assert_eq!(replaced(&ready, &victim), None);
+        assert_eq!(replaced(&[set(0, SetState::Draining)], &victim), None);
+        let starting = [set(0, SetState::Draining), set(2, SetState::Starting)];
+        assert_eq!(replaced(&starting, &victim), None);
+        let sibling = [set(0, SetState::Draining), set(1, SetState::Ready)];
+        assert_eq!(replaced(&sibling, &victim), None, "it was there before");
+        let anew = [set(0, SetState::Draining), set(2, SetState::Ready)];
+        let text = replaced(&anew, &victim).unwrap();
+        assert_eq!(text, "add-2 was made in the place of add-0");
+        let beside = [set(0, SetState::Fenced), set(2, SetState::Ready)];
+        assert_eq!(replaced(&beside, &victim), None);
+    }
+}

@@ -1,0 +1,146 @@
+//! A client for gateway requests that are not measured: reads, status, single submissions.
+
+use std::io;
+use std::net::SocketAddr;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use tally_model::RequestId;
+use thiserror::Error;
+
+use super::submission::{Submission, serialise, serialise_get};
+
+const PAUSE: Duration = Duration::from_millis(20);
+const LONGEST_PAUSE: Duration = Duration::from_millis(500);
+
+/// A complete response.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reply {
+    /// HTTP status.
+    pub status: u16,
+    /// Seconds of `Retry-After`, if given.
+    pub retry_after: Option<u32>,
+    /// As received.
+    pub body: Vec<u8>,
+}
+
+/// Why there is no reply.
+#[derive(Debug, Error)]
+pub enum ClientError {
+    /// The connection failed or stayed silent.
+    #[error("{target}: {source}; is the platform up (`tally status`)?")]
+    Io {
+        /// The gateway's address.
+        target: SocketAddr,
+        /// The underlying error.
+        source: io::Error,
+    },
+    /// Something answered, but not with HTTP this client reads.
+    #[error("{target}: {reason}; is this the address of a Tally gateway?")]
+    Malformed {
+        /// The gateway's address.
+        target: SocketAddr,
+        /// What is wrong.
+        reason: String,
+    },
+}
+
+/// One connection to the gateway, opened when needed.
+#[derive(Debug)]
+pub struct Client {
+    connection: tally_clients::Client,
+}
+
+impl Client {
+    /// Connecting, writing and each pause between bytes of a reply may take `timeout` (at least 1 ms).
+    pub fn new(target: SocketAddr, timeout: Duration) -> Self {
+        Self {
+            connection: tally_clients::Client::new(target, timeout),
+        }
+    }
+
+    /// `GET path`.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub fn get(&mut self, path: &str) -> Result<Reply, ClientError> {
+        self.get_within(path, Duration::ZERO)
+    }
+
+    /// `GET /v1/expressions/{id}`; with `wait` the gateway holds the reply until the answer is there or time is up.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub fn expression(&mut self, id: RequestId, wait: Option<Duration>) -> Result<Reply, ClientError> {
+        match wait {
+            None => self.get(&format!("/v1/expressions/{id}")),
+            Some(wait) => {
+                let path = format!("/v1/expressions/{id}?wait={}ms", wait.as_millis());
+                self.get_within(&path, wait)
+            }
+        }
+    }
+
+    /// `GET /v1/status`.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub fn status(&mut self) -> Result<Reply, ClientError> {
+        self.get("/v1/status")
+    }
+
+    /// Submits until a reply comes or `within` has passed, under one idempotency key, so that it is one request.
+    /// 429 and 503 are tried again after `Retry-After` while time is left.
+    ///
+    /// # Errors
+    /// The last [`ClientError`]: whether the request was accepted is then unknown.
+    pub fn submit(&mut self, submission: &Submission<'_>, within: Duration) -> Result<Reply, ClientError> {
+        let mut request = Vec::new();
+        serialise(submission, &mut request);
+        let end = Instant::now() + within;
+        let mut pause = PAUSE;
+        loop {
+            let reply = self.exchange(&request, Duration::ZERO);
+            let wait = match &reply {
+                Ok(reply) if matches!(reply.status, 429 | 503) => {
+                    pause.max(Duration::from_secs(reply.retry_after.unwrap_or(0).into()))
+                }
+                Err(ClientError::Io { .. }) => pause,
+                _ => return reply,
+            };
+            if Instant::now() + wait >= end {
+                return reply;
+            }
+            thread::sleep(wait);
+            pause = (pause * 2).min(LONGEST_PAUSE);
+        }
+    }
+
+    fn get_within(&mut self, path: &str, patience: Duration) -> Result<Reply, ClientError> {
+        let mut request = Vec::new();
+        serialise_get(self.connection.target(), path, &mut request);
+        self.exchange(&request, patience)
+    }
+
+    fn exchange(&mut self, request: &[u8], patience: Duration) -> Result<Reply, ClientError> {
+        let target = self.connection.target();
+        let malformed = |reason| ClientError::Malformed { target, reason };
+        let response = self
+            .connection
+            .exchange(request, patience)
+            .map_err(|source| match source.kind() {
+                io::ErrorKind::InvalidData => malformed(source.to_string()),
+                _ => ClientError::Io { target, source },
+            })?;
+        Ok(Reply {
+            status: response.status(),
+            retry_after: response
+                .header("retry-after")
+                .and_then(|value| value.parse().ok()),
+            body: response
+                .body()
+                .map_err(|error| malformed(error.to_string()))?
+                .into_owned(),
+        })
+    }
+}

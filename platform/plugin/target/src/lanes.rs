@@ -1,0 +1,303 @@
+//! Turns a plan into lanes of requests and runs the load generator.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::mpsc::sync_channel;
+use std::time::{Duration, Instant};
+
+use tally_clients::{Control, LoadError, Loop, Options, Report, RetryPolicy, Sent, Shot, Source};
+use tally_config::{ClosedLoad, MAX_CLOSED, Plan, PlannedRequest, Share};
+
+use super::gateway::{Submission, name, serialise};
+use super::recorder::{Expected, Lookup};
+
+/// The most finished requests that wait to be recorded; the generator forwards further ones later.
+const LIVE: usize = 16_384;
+/// The most answers that wait for the generator of a closed load: those of several seconds at the highest rate.
+const NOTICED: usize = 65_536;
+
+/// One run of the generator.
+pub(super) struct Lane {
+    requests: Requests,
+    mode: Loop,
+    pub(super) control: Arc<Control>,
+}
+
+impl Lane {
+    /// Whether its requests have fixed due times.
+    pub(super) fn is_open(&self) -> bool {
+        self.mode == Loop::Open
+    }
+
+    #[cfg(test)]
+    pub(super) fn requests(&self) -> Vec<(u64, u64, String)> {
+        let request = |index| {
+            let (shot, mut bytes) = (self.requests.shot(index), Vec::new());
+            self.requests.write(index, &mut bytes);
+            (shot.n, shot.due_ns, String::from_utf8_lossy(&bytes).into_owned())
+        };
+        (0..self.requests.len()).map(request).collect()
+    }
+}
+
+/// Everything a trial sends.
+pub(super) struct Lanes {
+    pub(super) lanes: Vec<Lane>,
+    /// Numbers from here on belong to closed loads.
+    pub(super) closed_from: u64,
+}
+
+/// What is the same for every request of a trial.
+#[derive(Clone, Debug)]
+pub(crate) struct Address {
+    pub target: SocketAddr,
+    /// Names the run on the platform.
+    pub tag: String,
+    pub trial: u32,
+    /// How many agents share the requests; 0 if this process sends them itself.
+    pub agents: u32,
+}
+
+impl Address {
+    /// The idempotency key of a request: unique, and the same for every sender.
+    pub(super) fn key(&self, n: u64) -> String {
+        format!("{}-{}-{n}", self.tag, self.trial)
+    }
+
+    /// The name of an agent's answer stream, so that it receives only the answers to its own requests of this trial.
+    pub(super) fn stream(&self, agent: u32) -> String {
+        if self.agents == 0 {
+            return format!("{}-{}", self.tag, self.trial);
+        }
+        format!("{}-{}-agent-{agent}", self.tag, self.trial)
+    }
+
+    /// A request as it is sent, always with the same bytes where the platform compares them.
+    pub(super) fn submission<'a>(
+        &'a self,
+        expression: &'a str,
+        key: &'a str,
+        work_key: u64,
+        stream: &'a str,
+    ) -> Submission<'a> {
+        Submission {
+            target: self.target,
+            expression,
+            idempotency_key: key,
+            tag: Some(stream),
+            work_key: Some(work_key),
+        }
+    }
+}
+
+/// The requests of one lane, serialised one by one when the generator needs them.
+#[derive(Clone, Debug)]
+struct Requests {
+    address: Address,
+    /// The share of the requests that this process sends.
+    share: Share,
+    from: Origin,
+}
+
+#[derive(Clone, Debug)]
+enum Origin {
+    /// The shots of a plan.
+    Plan(Arc<Plan>),
+    /// The users' requests in round-robin order, numbered from `first`. Each user belongs to one agent.
+    Closed {
+        first: u64,
+        users: u32,
+        load: u16,
+        think: u64,
+        requests: Arc<Vec<PlannedRequest>>,
+    },
+}
+
+impl Source for Requests {
+    fn len(&self) -> usize {
+        match &self.from {
+            Origin::Plan(plan) => self.share.len(plan.shots.len() as u64) as usize,
+            Origin::Closed { requests, users, .. } => {
+                let rounds = requests.len() / (*users).max(1) as usize;
+                rounds * self.users(*users)
+            }
+        }
+    }
+
+    fn shot(&self, index: usize) -> Shot {
+        match &self.from {
+            Origin::Plan(plan) => {
+                let n = self.share.nth(index as u64);
+                Shot {
+                    n,
+                    due_ns: plan.shots.get(n).map_or(0, |shot| shot.due),
+                }
+            }
+            Origin::Closed {
+                first, users, think, ..
+            } => {
+                let mine = self.users(*users).max(1);
+                let (round, user) = (index / mine, self.share.nth((index % mine) as u64));
+                Shot {
+                    n: first + round as u64 * u64::from(*users) + user,
+                    due_ns: *think,
+                }
+            }
+        }
+    }
+
+    fn write(&self, index: usize, bytes: &mut Vec<u8>) {
+        let n = self.shot(index).n;
+        let known = match &self.from {
+            Origin::Plan(plan) => plan.shots.get(n).map(|shot| (shot.expression, shot.work_key)),
+            Origin::Closed { first, requests, .. } => requests
+                .get((n - first) as usize)
+                .map(|request| (request.expression.as_str(), request.work_key)),
+        };
+        let Some((expression, work_key)) = known else {
+            return;
+        };
+        let (key, stream) = (self.address.key(n), self.address.stream(self.share.index()));
+        serialise(
+            &self.address.submission(expression, &key, work_key, &stream),
+            bytes,
+        );
+    }
+}
+
+impl Requests {
+    /// How many of `users` belong to this share.
+    fn users(&self, users: u32) -> usize {
+        self.share.len(u64::from(users)) as usize
+    }
+
+    fn wanted(&self, n: u64) -> Option<Expected> {
+        let agents = self.address.agents.max(1);
+        match &self.from {
+            Origin::Plan(plan) => plan.shots.get(n).map(|shot| Expected {
+                load: shot.load as u16,
+                expression: shot.expression.to_owned(),
+                work_key: shot.work_key,
+                agent: Share::holder(n, agents),
+            }),
+            Origin::Closed {
+                first,
+                users,
+                load,
+                requests,
+                ..
+            } => {
+                let place = n.checked_sub(*first)?;
+                let request = requests.get(usize::try_from(place).ok()?)?;
+                Some(Expected {
+                    load: *load,
+                    expression: request.expression.clone(),
+                    work_key: request.work_key,
+                    agent: Share::holder(place % u64::from((*users).max(1)), agents),
+                })
+            }
+        }
+    }
+}
+
+impl Lanes {
+    /// One lane for all open loads and one for each closed load, with this process's share of the plan.
+    pub(super) fn new(plan: &Arc<Plan>, address: &Address, share: Share) -> std::io::Result<Self> {
+        let closed_from = plan.shots.len() as u64;
+        let mut lanes = Vec::new();
+        let mut add = |from, mode, waiting| -> std::io::Result<()> {
+            let requests = Requests {
+                address: address.clone(),
+                share,
+                from,
+            };
+            if !requests.is_empty() {
+                lanes.push(Lane {
+                    requests,
+                    mode,
+                    control: Arc::new(Control::new(waiting)?),
+                });
+            }
+            Ok(())
+        };
+        add(Origin::Plan(Arc::clone(plan)), Loop::Open, 1)?;
+        let mut next = closed_from;
+        for load in &plan.closed {
+            let requests = closed(load);
+            let first = next;
+            next += requests.len() as u64;
+            let from = Origin::Closed {
+                first,
+                users: load.users,
+                load: load.load as u16,
+                think: load.think,
+                requests: Arc::new(requests),
+            };
+            let users = share.len(u64::from(load.users)) as u32;
+            let mode = Loop::Closed {
+                users,
+                wait_for_answer: true,
+            };
+            add(from, mode, NOTICED)?;
+        }
+        Ok(Self { lanes, closed_from })
+    }
+
+    /// Returns a function that maps a request number to its planned request.
+    pub(super) fn lookup(&self) -> Lookup {
+        let all: Vec<Requests> = self.lanes.iter().map(|lane| lane.requests.clone()).collect();
+        Box::new(move |n| all.iter().find_map(|requests| requests.wanted(n)))
+    }
+}
+
+/// The users' requests in turns: the first of each, the second of each, and so on.
+fn closed(load: &ClosedLoad) -> Vec<PlannedRequest> {
+    let mut users: Vec<_> = (0..load.users).map(|user| load.requests(user)).collect();
+    let rounds = MAX_CLOSED / u64::from(load.users.max(1));
+    let mut requests = Vec::new();
+    for _ in 0..rounds {
+        requests.extend(users.iter_mut().filter_map(Iterator::next));
+    }
+    requests
+}
+
+/// Runs one lane to its end; `told` receives every finished request once, as it happens.
+pub(super) fn run(
+    lane: &Lane,
+    address: &Address,
+    start: Instant,
+    seed: u64,
+    deadline: Duration,
+    told: &(dyn Fn(&Sent) + Sync),
+) -> Result<Report, LoadError> {
+    let (live, heard) = sync_channel(LIVE);
+    let options = Options {
+        start,
+        deadline,
+        seed,
+        mode: lane.mode,
+        name: Some(name),
+        connections_min: 32,
+        connections_max: 1_024,
+        retry: RetryPolicy {
+            busy: false,
+            unavailable: true,
+            ..RetryPolicy::default()
+        },
+        live: Some(live),
+        keep: false,
+        ..Options::to(address.target)
+    };
+    std::thread::scope(|scope| {
+        let listener = scope.spawn(move || {
+            while let Ok(sent) = heard.recv() {
+                told(&sent);
+            }
+        });
+        let report = tally_clients::run(&options, &lane.requests, &lane.control);
+        // Closes the channel, so that the listener ends after the last message.
+        drop(options);
+        let _ = listener.join();
+        report
+    })
+}

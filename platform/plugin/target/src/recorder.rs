@@ -1,0 +1,338 @@
+//! Matches requests with their answers, and writes each request to the record when it is finished.
+
+use std::collections::HashMap;
+use std::sync::{Mutex, PoisonError};
+
+use tally_clients::{SendError, Sent};
+use tally_history::{Fate, HistoryError, Operation, Read, Sight, Stray, TrialWriter};
+use tally_model::{AnswerMessage, Outcome, RequestId};
+
+use super::fault::Answered;
+use super::gateway::Answer;
+use super::request_ids::{Ids, Reservoir};
+
+#[cfg(test)]
+pub(super) mod tests;
+
+/// The most answers kept while their 202 has not arrived; others are dropped and read again later. With certificates, each
+/// has a few KiB.
+const EARLY_MAX: usize = 8_192;
+/// The most answers kept for one id; two different ones are enough to prove a conflict.
+const COPIES_MAX: usize = 4;
+
+/// What is known of a request before it is sent.
+#[derive(Clone, Debug)]
+pub(crate) struct Expected {
+    pub(super) load: u16,
+    pub(super) expression: String,
+    pub(super) work_key: u64,
+    /// Who sends it, if agents do.
+    pub(super) agent: u32,
+}
+
+/// Maps a request number to its planned request.
+pub(crate) type Lookup = Box<dyn Fn(u64) -> Option<Expected> + Send>;
+
+struct Table {
+    writer: TrialWriter,
+    lookup: Lookup,
+    /// Requests that were sent and are not finished.
+    open: HashMap<u64, Operation>,
+    /// The ids that the gateway has assigned.
+    ids: Ids,
+    /// Answers that came before their 202, in the order of arrival.
+    early: HashMap<RequestId, Vec<(u64, AnswerMessage)>>,
+    /// For the fault ledgers.
+    answered: Vec<Answered>,
+    keep_answered: bool,
+    reread: Reservoir,
+    counts: Counts,
+    trouble: Option<HistoryError>,
+}
+
+/// The trial's request counts so far.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Counts {
+    pub(super) sent: u64,
+    pub(super) accepted: u64,
+    pub(super) answered: u64,
+    pub(super) refused: u64,
+}
+
+/// The recorder of one trial, shared by all threads that send and receive.
+pub(crate) struct Recorder {
+    table: Mutex<Table>,
+}
+
+impl Recorder {
+    /// Writes into `writer`. If there are faults, it keeps answered requests to compute recovery times.
+    pub(crate) fn new(writer: TrialWriter, lookup: Lookup, keep_answered: bool) -> Self {
+        let table = Table {
+            writer,
+            lookup,
+            open: HashMap::new(),
+            ids: Ids::default(),
+            early: HashMap::new(),
+            answered: Vec::new(),
+            keep_answered,
+            reread: Reservoir::default(),
+            counts: Counts::default(),
+            trouble: None,
+        };
+        Self {
+            table: Mutex::new(table),
+        }
+    }
+
+    fn with<T>(&self, act: impl FnOnce(&mut Table) -> T) -> T {
+        act(&mut self.table.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Records that the generator has finished a request.
+    pub(crate) fn sent(&self, sent: &Sent) {
+        self.with(|table| table.sent(sent));
+    }
+
+    /// An answer arrived on the stream.
+    pub(crate) fn answer(&self, answer: &Answer) {
+        if let Ok(message) = serde_json::from_slice::<AnswerMessage>(&answer.json) {
+            self.with(|table| table.answer(answer.at_ns, message, Sight::Delivery));
+        }
+    }
+
+    /// Records an answer that was read by its id.
+    pub(super) fn read(&self, at: u64, message: AnswerMessage) {
+        self.with(|table| table.answer(at, message, Sight::Read));
+    }
+
+    /// Records that the platform no longer knows an answer that it gave before.
+    pub(super) fn vanished(&self, n: u64, at: u64) {
+        self.with(|table| {
+            let read = Read {
+                n,
+                at,
+                sight: Sight::Read,
+                outcome: None,
+                folded: None,
+            };
+            table.write(|writer| writer.read(read));
+        });
+    }
+
+    /// Accepted requests without an answer.
+    pub(super) fn outstanding(&self) -> Vec<RequestId> {
+        self.with(|table| table.open.values().filter_map(|operation| operation.id).collect())
+    }
+
+    /// Marks answers that may still come, but are no longer awaited.
+    pub(super) fn overdue(&self, pending: &[RequestId]) {
+        self.with(|table| {
+            for id in pending {
+                let n = table.ids.get(*id).map(u64::from);
+                if let Some(operation) = n.and_then(|n| table.open.get_mut(&n)) {
+                    operation.overdue = true;
+                }
+            }
+        });
+    }
+
+    /// Requests of unknown fate: sent, and no response came.
+    pub(super) fn unresolved(&self) -> Vec<(u64, Expected)> {
+        self.with(|table| {
+            let unknown = table.open.values().filter(|operation| operation.id.is_none());
+            let mut unknown: Vec<u64> = unknown.map(|operation| operation.n).collect();
+            unknown.sort_unstable();
+            unknown
+                .into_iter()
+                .filter_map(|n| Some((n, (table.lookup)(n)?)))
+                .collect()
+        })
+    }
+
+    /// A request whose acceptance was unknown was sent again under its key: it has an id, or it was refused.
+    pub(super) fn resolved(&self, n: u64, id: Option<RequestId>, status: u16) {
+        self.with(|table| {
+            let Some(mut operation) = table.open.remove(&n) else {
+                return;
+            };
+            operation.attempts += 1;
+            operation.status = status;
+            match id {
+                Some(id) => {
+                    operation.id = Some(id);
+                    operation.accepted = true;
+                    table.counts.accepted += 1;
+                    table.open(id, operation);
+                }
+                None => {
+                    operation.fate = Fate::Fail;
+                    table.counts.refused += 1;
+                    table.end(operation);
+                }
+            }
+        });
+    }
+
+    /// A sample of the answered requests, to be read again.
+    pub(super) fn sample(&self) -> Vec<(u64, RequestId)> {
+        self.with(|table| table.reread.sorted())
+    }
+
+    pub(super) fn counts(&self) -> Counts {
+        self.with(|table| table.counts)
+    }
+
+    /// Closes old frames.
+    pub(super) fn tick(&self) {
+        self.with(|table| table.write(TrialWriter::tick));
+    }
+
+    /// Gives access to the writer for other data than requests.
+    pub(super) fn write(&self, act: impl FnOnce(&mut TrialWriter) -> tally_history::Result<()>) {
+        self.with(|table| table.write(act));
+    }
+
+    /// Answered requests, for the ledgers.
+    pub(super) fn answered(&self) -> Vec<Answered> {
+        self.with(|table| std::mem::take(&mut table.answered))
+    }
+
+    /// Records the unfinished requests and returns the writer.
+    pub(crate) fn finish(self) -> tally_history::Result<TrialWriter> {
+        let mut table = self.table.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let mut left: Vec<Operation> = std::mem::take(&mut table.open).into_values().collect();
+        left.sort_by_key(|operation| operation.n);
+        for operation in left {
+            table.end(operation);
+        }
+        table.strays();
+        match table.trouble {
+            Some(error) => Err(error),
+            None => Ok(table.writer),
+        }
+    }
+}
+
+impl Table {
+    fn write(&mut self, act: impl FnOnce(&mut TrialWriter) -> tally_history::Result<()>) {
+        if let Err(error) = act(&mut self.writer) {
+            self.trouble.get_or_insert(error);
+        }
+    }
+
+    fn sent(&mut self, sent: &Sent) {
+        // The expression is looked up in the plan when the line is written, which saves memory.
+        let mut operation = Operation::planned(sent.n, 0, "", sent.intended_ns);
+        operation.sent = sent.sent_ns;
+        operation.attempts = u32::from(sent.attempts);
+        operation.status = sent.status;
+        let id = sent.id.map(RequestId);
+        operation.id = id;
+        if sent.error.is_none() {
+            operation.first_byte = Some(sent.first_byte_ns);
+        }
+        let (fate, reason) = fate_of(sent);
+        operation.fate = fate;
+        operation.reason = reason.map(str::to_owned);
+        operation.accepted = matches!(sent.status, 200 | 202) && id.is_some();
+        self.counts.sent += u64::from(sent.sent_ns.is_some());
+        self.counts.accepted += u64::from(operation.accepted);
+        self.counts.refused += u64::from(fate == Fate::Fail && sent.sent_ns.is_some());
+        let Some(id) = id.filter(|_| operation.accepted) else {
+            match fate {
+                // Sending it again under its key shows whether it was accepted.
+                Fate::Unknown => drop(self.open.insert(sent.n, operation)),
+                Fate::Fail | Fate::Ok => self.end(operation),
+            }
+            return;
+        };
+        self.open(id, operation);
+    }
+
+    /// Records an accepted request, whose answer may have come before.
+    fn open(&mut self, id: RequestId, operation: Operation) {
+        self.ids.insert(id, operation.n as u32);
+        self.open.insert(operation.n, operation);
+        for (at, message) in self.early.remove(&id).unwrap_or_default() {
+            self.answer(at, message, Sight::Delivery);
+        }
+    }
+
+    fn answer(&mut self, at: u64, message: AnswerMessage, sight: Sight) {
+        let Some(n) = self.ids.get(message.id).map(u64::from) else {
+            let known = self.early.get(&message.id).map_or(0, Vec::len);
+            if self.early.len() < EARLY_MAX && known < COPIES_MAX {
+                self.early.entry(message.id).or_default().push((at, message));
+            }
+            return;
+        };
+        let folded = Some(message.folded.as_nanos());
+        let Some(mut operation) = self.open.remove(&n) else {
+            let read = Read {
+                n,
+                at,
+                sight,
+                outcome: Some(message.outcome),
+                folded,
+            };
+            self.write(|writer| writer.read(read));
+            return;
+        };
+        operation.done = Some(at);
+        operation.fate = Fate::Ok;
+        operation.folded = folded;
+        operation.reason = message
+            .detail
+            .filter(|_| matches!(message.outcome, Outcome::Error(_)));
+        operation.outcome = Some(message.outcome);
+        operation.tasks = message.tasks;
+        self.reread.offer((n, message.id));
+        self.end(operation);
+    }
+
+    /// Records answers whose 202 never came; their requests are unknown.
+    fn strays(&mut self) {
+        let mut early: Vec<_> = std::mem::take(&mut self.early).into_iter().collect();
+        early.sort_by_key(|(id, _)| *id);
+        for (id, heard) in early {
+            for (at, message) in heard {
+                let outcome = message.outcome;
+                self.write(|writer| writer.stray(Stray { id, at, outcome }));
+            }
+        }
+    }
+
+    fn end(&mut self, mut operation: Operation) {
+        let Some(wanted) = (self.lookup)(operation.n) else {
+            return;
+        };
+        operation.load = wanted.load;
+        operation.expression = wanted.expression;
+        self.counts.answered += u64::from(operation.done.is_some());
+        if self.keep_answered && operation.accepted {
+            let mut sets: Vec<_> = operation.tasks.iter().map(|task| task.set).collect();
+            sets.sort_unstable();
+            sets.dedup();
+            self.answered.push(Answered {
+                intended: operation.intended,
+                done: operation.done,
+                sets,
+            });
+        }
+        self.write(|writer| writer.operation(operation));
+    }
+}
+
+/// What the client knows after the last attempt.
+fn fate_of(sent: &Sent) -> (Fate, Option<&'static str>) {
+    match (sent.error, sent.status) {
+        (Some(SendError::NeverSent), _) => (Fate::Fail, Some("never sent")),
+        (Some(SendError::Refused), _) => (Fate::Fail, Some("no attempt reached the platform")),
+        (Some(SendError::Unknown), _) => (Fate::Unknown, Some("sent, and no response came")),
+        (None, 200 | 202) => (Fate::Unknown, None),
+        // The platform itself says that the fate of the request is unknown.
+        (None, 503) => (Fate::Unknown, Some("unavailable")),
+        (None, 429) => (Fate::Fail, Some("busy")),
+        (None, _) => (Fate::Fail, Some("refused")),
+    }
+}

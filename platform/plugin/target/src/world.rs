@@ -1,0 +1,90 @@
+//! The interface of the harness to a platform on this machine or on a cluster.
+
+mod cluster;
+mod hpa;
+mod local;
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use tally_agents::AgentHosts;
+use tally_core::{Fault, FaultError};
+use tally_history::HpaLine;
+use tally_model::{Observation, SetRecord};
+
+use crate::fault::Order;
+use crate::gateway::Client;
+
+pub(crate) use cluster::Cluster;
+pub use local::Local;
+pub(crate) use local::{Owned, STORE};
+
+/// Timeout for reading the sets; long, because a busy machine is no reason to skip a fault.
+const ASK: Duration = Duration::from_secs(5);
+
+/// Resident bytes of the platform's processes.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Sizes {
+    /// Of the control plane, now.
+    pub control_plane: u64,
+    /// Of the largest worker or replica, now.
+    pub member: u64,
+    /// The most that the control plane ever held.
+    pub control_plane_peak: u64,
+    /// The highest memory use of any worker or replica that is running now.
+    pub member_peak: u64,
+}
+
+/// A platform that runs somewhere.
+pub trait World: Sync {
+    /// The gateway.
+    fn http(&self) -> SocketAddr;
+    /// The platform's id, which is part of every signature: 32 hexadecimal digits.
+    fn cluster(&self) -> String;
+    /// Where the logs are, as a hint for error messages.
+    fn logs(&self) -> String;
+    /// The observations of its processes so far, with times of the wall clock, in no order.
+    fn observations(&self) -> Vec<Observation>;
+    /// Inputs and decisions of its live autoscalers, if it has any; `zero` is the start of the trial in nanoseconds by the
+    /// wall clock.
+    fn autoscalers(&self, _zero: u64) -> Vec<HpaLine> {
+        Vec::new()
+    }
+    /// Returns a function that samples memory use; it returns none where that cannot be measured.
+    fn memory(&self) -> Box<dyn FnMut() -> Option<Sizes> + Send>;
+    /// Pods for agents on the platform's own machines, which may run for `longest`.
+    ///
+    /// # Errors
+    /// If they do not start, or if the platform has no machines of its own.
+    fn hosts(&self, _agents: u32, _longest: Duration) -> Result<Box<dyn AgentHosts>, String> {
+        Err("the platform runs on this machine: leave out --in-cluster".to_owned())
+    }
+    /// The fault for an order; `now` returns nanoseconds since the start of the trial.
+    ///
+    /// # Errors
+    /// If this world does not support the fault.
+    fn fault<'a>(
+        &'a self,
+        order: Order,
+        now: &'a (dyn Fn() -> u64 + Sync),
+    ) -> Result<Box<dyn Fault + 'a>, FaultError>;
+}
+
+/// A platform that was started for a trial and is stopped after it.
+pub(crate) trait StartedPlatform {
+    /// Restarts parts that are not under test and were lost; returns a message about it.
+    fn tend(&mut self) -> Option<String>;
+    /// Stops it and removes what it made.
+    fn stop(self: Box<Self>) -> Result<(), String>;
+}
+
+/// The newest record of every set that the gateway knows.
+pub(crate) fn current_sets(http: SocketAddr) -> Result<Vec<SetRecord>, FaultError> {
+    let reply = Client::new(http, ASK)
+        .get("/v1/sets")
+        .map_err(|error| FaultError(error.to_string()))?;
+    let records: Vec<SetRecord> =
+        serde_json::from_slice(&reply.body).map_err(|error| FaultError(error.to_string()))?;
+    let newest: std::collections::BTreeMap<_, _> = records.into_iter().map(|set| (set.id, set)).collect();
+    Ok(newest.into_values().collect())
+}

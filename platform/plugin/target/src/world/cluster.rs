@@ -1,0 +1,133 @@
+//! A platform on a Kubernetes cluster.
+
+use std::net::SocketAddr;
+use std::process::Command;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tally_agents::{AgentHosts, attach, wall};
+use tally_cluster::{Agents, LOAD, LiveFact, Operator, Platform, SYSTEM};
+use tally_core::{Fault, FaultError};
+use tally_history::HpaLine;
+use tally_model::{Observation, Step};
+
+use super::{Sizes, StartedPlatform, World, current_sets, hpa};
+use crate::fault::{ClusterFault, ClusterField, FaultAction, MemberFault, Order};
+
+/// A platform whose pods an operator watches.
+#[derive(Debug)]
+pub(crate) struct Cluster {
+    http: SocketAddr,
+    name: String,
+    operator: Arc<Operator>,
+}
+
+impl Cluster {
+    pub(crate) fn of(platform: &Platform) -> Self {
+        Self {
+            http: platform.http(),
+            name: platform.cluster().to_owned(),
+            operator: Arc::clone(platform.operator()),
+        }
+    }
+}
+
+impl World for Cluster {
+    fn http(&self) -> SocketAddr {
+        self.http
+    }
+
+    fn cluster(&self) -> String {
+        self.name.clone()
+    }
+
+    fn logs(&self) -> String {
+        format!("`kubectl -n {SYSTEM} logs deployment/scheduler` and the like")
+    }
+
+    /// Without the answers of the metrics adapter, which are part of `autoscalers`.
+    fn observations(&self) -> Vec<Observation> {
+        let mut observations = self.operator.observations();
+        observations.retain(|one| one.step != Step::MetricServed);
+        observations
+    }
+
+    fn autoscalers(&self, zero: u64) -> Vec<HpaLine> {
+        let heard = self.operator.live();
+        if !heard
+            .iter()
+            .any(|(_, fact)| matches!(fact, LiveFact::Autoscaler(_)))
+        {
+            return Vec::new();
+        }
+        // Without it decisions cannot be recomputed, and `hpa-replay` says so; the run itself is not affected.
+        let version = self.operator.version().unwrap_or_else(|error| {
+            tracing::warn!(%error, "the version of the API server is not known");
+            String::new()
+        });
+        hpa::lines(version, heard, &self.operator.observations(), zero, wall())
+    }
+
+    /// The memory of processes on other machines is not measured.
+    fn memory(&self) -> Box<dyn FnMut() -> Option<Sizes> + Send> {
+        Box::new(|| None)
+    }
+
+    fn hosts(&self, agents: u32, longest: Duration) -> Result<Box<dyn AgentHosts>, String> {
+        let agents = Agents::start(&self.operator, agents, longest).map_err(|error| error.to_string())?;
+        let context = self.operator.context().to_owned();
+        Ok(Box::new(Jobs { context, agents }))
+    }
+
+    fn fault<'a>(
+        &'a self,
+        order: Order,
+        now: &'a (dyn Fn() -> u64 + Sync),
+    ) -> Result<Box<dyn Fault + 'a>, FaultError> {
+        let http = self.http;
+        let operator = Arc::clone(&self.operator);
+        let sets = move || current_sets(http);
+        Ok(match order.aim.does.clone() {
+            FaultAction::Messages(ill) => Box::new(MemberFault::new(
+                ClusterField::new(operator, sets),
+                order,
+                ill,
+                now,
+                || self.observations(),
+            )),
+            _ => Box::new(ClusterFault::new(operator, sets, order, now)),
+        })
+    }
+}
+
+/// Agents that run as Jobs. `kubectl` connects their standard streams through the API server.
+struct Jobs {
+    context: String,
+    agents: Agents,
+}
+
+impl AgentHosts for Jobs {
+    fn address(&self) -> Option<SocketAddr> {
+        Some(self.agents.gateway())
+    }
+
+    fn commands(&self) -> Result<Vec<(String, Command)>, String> {
+        let seat = |pod: &String| attach(&self.context, LOAD, pod);
+        Ok(self.agents.pods().iter().map(seat).collect())
+    }
+
+    fn leave(self: Box<Self>) -> Result<(), String> {
+        self.agents.stop().map_err(|error| error.to_string())
+    }
+}
+
+impl StartedPlatform for Platform {
+    /// A cluster repairs itself; that is what is under test.
+    fn tend(&mut self) -> Option<String> {
+        None
+    }
+
+    fn stop(self: Box<Self>) -> Result<(), String> {
+        Platform::stop(*self).map_err(|error| error.to_string())
+    }
+}
