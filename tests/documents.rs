@@ -4,6 +4,8 @@
 
 #[path = "documents/commands.rs"]
 mod commands;
+#[path = "documents/examples.rs"]
+mod examples;
 #[path = "documents/figures.rs"]
 mod figures;
 #[path = "documents/fragments.rs"]
@@ -14,45 +16,46 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-/// Between these lines, `docs/experiment-file.md` has the output of [`reference`].
+/// Between these lines, `docs/reference/experiment-file.md` has the output of [`reference`].
 const MARKS: [&str; 2] = ["<!-- names -->\n", "<!-- /names -->\n"];
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
-/// All pages: at the root, in `docs/` and in `deploy/`.
-fn pages() -> Vec<(String, String)> {
+/// The files below `directory`, which is relative to the root and ends with a slash, in order.
+fn files(directory: &str) -> Vec<String> {
     let mut found = Vec::new();
-    for folder in [
-        "",
-        "docs/",
-        "docs/decisions/",
-        "deploy/",
-        "deploy/eks/",
-        "deploy/kind/node-image/",
-    ] {
-        for entry in std::fs::read_dir(root().join(folder))
-            .into_iter()
-            .flatten()
-            .flatten()
-        {
-            let path = format!("{folder}{}", entry.file_name().to_string_lossy());
-            if Path::new(&path)
-                .extension()
-                .is_some_and(|extension| extension == "md")
-                && let Ok(text) = std::fs::read_to_string(entry.path())
-            {
-                found.push((path, text));
-            }
+    for entry in std::fs::read_dir(root().join(directory)).unwrap().flatten() {
+        let path = format!("{directory}{}", entry.file_name().to_string_lossy());
+        if entry.path().is_dir() {
+            found.extend(files(&format!("{path}/")));
+        } else {
+            found.push(path);
         }
     }
-    assert!(
-        found.iter().any(|(path, _)| path == "README.md"),
-        "README.md is missing"
-    );
     found.sort();
     found
+}
+
+fn has_extension(path: &str, extension: &str) -> bool {
+    Path::new(path)
+        .extension()
+        .is_some_and(|found| found == extension)
+}
+
+fn read(path: &str) -> String {
+    std::fs::read_to_string(root().join(path)).unwrap()
+}
+
+/// The path and text of every page: those at the root, and those below `docs/`, `deploy/` and `examples/`.
+fn pages() -> Vec<(String, String)> {
+    let top = std::fs::read_dir(root()).unwrap().flatten();
+    let top = top.map(|entry| entry.file_name().to_string_lossy().into_owned());
+    top.chain(["docs/", "deploy/", "examples/"].into_iter().flat_map(files))
+        .filter(|path| has_extension(path, "md"))
+        .map(|path| (path.clone(), read(&path)))
+        .collect()
 }
 
 /// Words that are paths in this repository, without those that have a placeholder.
@@ -66,10 +69,21 @@ fn places(text: &str) -> impl Iterator<Item = &str> {
         "docs/",
         "deploy/",
         "fuzz/",
+        "libs/",
+        "examples/",
+        ".github/",
         ".ci/",
     ];
     let is_blank = |c: char| c.is_whitespace() || "`()[]'\"|,;".contains(c);
-    let words = text.split(is_blank).map(|word| word.trim_end_matches(['.', ':']));
+    // A link's target is relative to its page, and is checked as a link.
+    let mut parts = text.split("](");
+    let first = parts.next();
+    let rest = parts.map(|part| part.split_once(')').map_or(part, |(_, rest)| rest));
+    let words = first
+        .into_iter()
+        .chain(rest)
+        .flat_map(move |part| part.split(is_blank));
+    let words = words.map(|word| word.trim_end_matches(['.', ':']));
     let words = words.map(|word| word.split("::").next().unwrap_or(word));
     let words = words.map(|word| word.split('#').next().unwrap_or(word));
     words.filter(move |word| {
@@ -170,7 +184,7 @@ fn takes(key: &Value) -> String {
     }
 }
 
-/// The tables of `docs/experiment-file.md`: every key, and then every name that a value can have; shared values are listed
+/// The tables of `docs/reference/experiment-file.md`: every key, and then every name that a value can have; shared values are listed
 /// once.
 fn reference() -> String {
     let schema = tally_config::schema();
@@ -210,7 +224,7 @@ fn reference() -> String {
 /// The page on experiment files explains every name that the reader knows. `TALLY_BLESS=1` writes its tables.
 #[test]
 fn every_name_of_experiments_is_on_its_page() {
-    let path = root().join("docs/experiment-file.md");
+    let path = root().join("docs/reference/experiment-file.md");
     let page = std::fs::read_to_string(&path).unwrap();
     let (before, rest) = page.split_once(MARKS[0]).unwrap();
     let (found, after) = rest.split_once(MARKS[1]).unwrap();
@@ -223,7 +237,7 @@ fn every_name_of_experiments_is_on_its_page() {
     let missing: Vec<&str> = wanted.lines().filter(|line| !found.contains(*line)).collect();
     assert!(
         found == wanted,
-        "docs/experiment-file.md is not what the program reads; TALLY_BLESS=1 writes its tables anew. Missing:\n{}",
+        "docs/reference/experiment-file.md is not what the program reads; TALLY_BLESS=1 writes its tables anew. Missing:\n{}",
         missing.join("\n")
     );
 }
@@ -255,6 +269,25 @@ fn what_pages_point_at_exists() {
         "pages point at what is not there:\n  {}",
         missing.join("\n  ")
     );
+}
+
+/// The index links to every page of the manual. Design decisions have an index of their own.
+#[test]
+fn every_page_is_in_an_index() {
+    for page in files("docs/") {
+        let directory = ["docs/internals/decisions/", "docs/"]
+            .into_iter()
+            .find(|directory| page.starts_with(directory))
+            .unwrap();
+        let name = &page[directory.len()..];
+        if has_extension(name, "md") && name != "README.md" {
+            let index = read(&format!("{directory}README.md"));
+            assert!(
+                links(&index).any(|link| link == name),
+                "{directory}README.md lacks {name}"
+            );
+        }
+    }
 }
 
 /// Every experiment on a page is valid.
@@ -305,9 +338,9 @@ fn the_two_commands_of_the_readme_are_what_ci_runs() {
 /// The functions above find paths, links and commands, and nothing else.
 #[test]
 fn pages_are_read_as_they_are_meant() {
-    let text = "see `platform/nowhere.rs::x`, [a](b.md#c) and [d](https://e), runs/x, `tests/*.rs`.\n<!-- run -->\n```sh\ncargo run\n```\n<!-- /run -->\n```toml\nx = 1\n```\n";
+    let text = "see `platform/nowhere.rs::x`, [a](platform/b.md#c) and [d](https://e), runs/x, `tests/*.rs`.\n<!-- run -->\n```sh\ncargo run\n```\n<!-- /run -->\n```toml\nx = 1\n```\n";
     assert_eq!(places(text).collect::<Vec<_>>(), ["platform/nowhere.rs"]);
-    assert_eq!(links(text).collect::<Vec<_>>(), ["b.md#c"]);
+    assert_eq!(links(text).collect::<Vec<_>>(), ["platform/b.md#c"]);
     let headings = anchors("# A `kill`, and what not\n```sh\n# no heading\n```\n");
     assert_eq!(headings.into_iter().collect::<Vec<_>>(), ["a-kill-and-what-not"]);
     assert_eq!(commands(text, "run"), ["cargo run"]);

@@ -1,4 +1,4 @@
-# Nothing reaches anything, but for the edges of the component graph (docs/how-the-platform-works.md). Kubelets reach the pods of their own
+# Nothing reaches anything, but for the edges of the component graph (docs/platform/overview.md). Kubelets reach the pods of their own
 # node whatever stands here, so probes need no edge.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -20,11 +20,11 @@ fn redis_survives_a_loss_of_power_only_if_it_syncs() {
     }
     let _turn = service_turn();
     let sandbox = Sandbox::new();
-    let lossy = run(&sandbox, "redis-power", &[("APPENDFSYNC", Path::new("no"))]).expect(4);
+    let lossy = run(&sandbox, "redis/power-loss", &[("APPENDFSYNC", Path::new("no"))]).expect(4);
     assert!(lossy.out.contains("before `blackout`"), "{}", lossy.out);
     super::service::redis_kept_all(run(
         &sandbox,
-        "redis-power",
+        "redis/power-loss",
         &[("APPENDFSYNC", Path::new("always"))],
     ));
 }
@@ -36,7 +36,7 @@ fn etcd_keeps_what_it_acknowledged_on_a_failing_disk() {
         return;
     }
     let _turn = service_turn();
-    let done = run(&Sandbox::new(), "etcd-disk", &[]).expect_of_run(0);
+    let done = run(&Sandbox::new(), "etcd/disk-faults", &[]).expect_of_run(0);
     for proof in ["were delayed", "bytes written", "lack of space", "with an error"] {
         assert!(done.out.contains(proof), "{proof}: {}", done.out);
     }

@@ -13,8 +13,8 @@ fn a_server_is_as_far_away_as_the_page_puts_it() {
     }
     let _turn = turn();
     let sandbox = Sandbox::new();
-    sandbox.write("orders.py", &blocks("your-own-service.md", "python")[0]);
-    let file = sandbox.write("far.toml", &blocks("faults.md", "toml")[1]);
+    sandbox.write("orders.py", &blocks("guides/http-services.md", "python")[0]);
+    let file = sandbox.write("far.toml", &blocks("reference/faults.md", "toml")[1]);
     let done = sandbox.tally(&["run", &file]).expect_of_run(0);
     assert!(done.out.contains("were held up"), "{}", done.out);
 }
@@ -26,7 +26,7 @@ fn etcd_is_late_by_what_was_put_in() {
         return;
     }
     let _turn = turn();
-    run(&Sandbox::new(), "far", &[]).expect_of_run(0);
+    run(&Sandbox::new(), "etcd/network-faults", &[]).expect_of_run(0);
 }
 
 /// A fault between two programs affects the clients of the first.
@@ -36,7 +36,7 @@ fn a_store_is_cut_off_from_its_front() {
         return;
     }
     let _turn = turn();
-    let done = run(&Sandbox::new(), "partition", &[]).expect_of_run(0);
+    let done = run(&Sandbox::new(), "redis/partition", &[]).expect_of_run(0);
     assert!(done.out.contains("cut#3"), "{}", done.out);
 }
 

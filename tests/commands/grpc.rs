@@ -30,7 +30,7 @@ fn experiment(sandbox: &Sandbox, lossy: &str) -> String {
 environment = {{ ORDERS_PORT = "{{{{ port }}}}", ORDERS_FILE = "{{{{ folder }}}}/orders", ORDERS_LOSSY = "{lossy}" }}"#,
         program.display()
     );
-    let mut text = service::blocks("grpc-services.md", "toml").remove(0);
+    let mut text = service::blocks("guides/grpc-services.md", "toml").remove(0);
     let own = text
         .lines()
         .find(|line| line.starts_with("command = "))
@@ -119,7 +119,7 @@ fn etcd_keeps_what_it_acknowledged() {
     }
     let _turn = service_turn();
     let sandbox = Sandbox::new();
-    let done = service::run(&sandbox, "etcd-calls", &[]).expect_of_run(0);
+    let done = service::run(&sandbox, "etcd/grpc", &[]).expect_of_run(0);
     assert!(done.out.contains(" 0 lost"), "{}", done.out);
 }
 

@@ -9,7 +9,7 @@ use crate::program::{Sandbox, turn};
 
 /// The program in the manual.
 fn of_the_manual() -> String {
-    let page = include_str!("../../docs/your-autoscaler.md");
+    let page = include_str!("../../docs/guides/custom-autoscaler.md");
     let (_, rest) = page.split_once("```python\n").unwrap();
     rest.split_once("```").unwrap().0.to_owned()
 }

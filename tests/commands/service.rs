@@ -13,9 +13,9 @@ fn root() -> std::path::PathBuf {
 
 pub(crate) use super::program::installed as are_there;
 
-/// Runs an experiment of `tests/service`.
+/// Runs an experiment from `examples/`.
 pub(crate) fn run(sandbox: &Sandbox, name: &str, environment: &[(&str, &Path)]) -> Done {
-    let file = root().join("tests/service").join(format!("{name}.toml"));
+    let file = root().join("examples").join(format!("{name}.toml"));
     let file = file.display().to_string();
     sandbox
         .start_with(&["run", "--progress", "plain", &file], environment)
@@ -39,8 +39,8 @@ fn the_lost_writes_of_the_page_are_found() {
     }
     let _turn = service_turn();
     let sandbox = Sandbox::new();
-    sandbox.write("orders.py", &blocks("your-own-service.md", "python")[0]);
-    let file = sandbox.write("orders.toml", &blocks("your-own-service.md", "toml")[0]);
+    sandbox.write("orders.py", &blocks("guides/http-services.md", "python")[0]);
+    let file = sandbox.write("orders.toml", &blocks("guides/http-services.md", "toml")[0]);
     let done = sandbox.tally(&["run", &file]).expect(4);
     assert!(done.out.contains("before `crash`"), "{}", done.out);
     let told = done
@@ -65,7 +65,7 @@ fn etcd_keeps_what_it_acknowledged() {
     }
     let _turn = service_turn();
     let sandbox = Sandbox::new();
-    let done = run(&sandbox, "etcd", &[]).expect_of_run(0);
+    let done = run(&sandbox, "etcd/kill", &[]).expect_of_run(0);
     assert!(done.out.contains(" 0 lost"), "{}", done.out);
 }
 
@@ -118,9 +118,9 @@ fn redis_keeps_what_it_is_told_to_keep() {
     }
     let _turn = service_turn();
     let sandbox = Sandbox::new();
-    let lossy = run(&sandbox, "redis", &[("APPENDONLY", Path::new("no"))]).expect(4);
+    let lossy = run(&sandbox, "redis/kill", &[("APPENDONLY", Path::new("no"))]).expect(4);
     assert!(lossy.out.contains("before `crash`"), "{}", lossy.out);
-    redis_kept_all(run(&sandbox, "redis", &[("APPENDONLY", Path::new("yes"))]));
+    redis_kept_all(run(&sandbox, "redis/kill", &[("APPENDONLY", Path::new("yes"))]));
 }
 
 /// While Redis loads its file it refuses commands, and webdis passes that on with status 200. A request that meets this moment fails its
@@ -133,8 +133,8 @@ pub(crate) fn redis_kept_all(done: Done) {
 
 /// The server and an experiment of the manual, with changes.
 fn with_orders(sandbox: &Sandbox, experiment: &str, changes: &[(&str, &str)]) -> String {
-    sandbox.write("orders.py", &blocks("your-own-service.md", "python")[0]);
-    let pages = ["your-own-service.md", "comparisons.md"];
+    sandbox.write("orders.py", &blocks("guides/http-services.md", "python")[0]);
+    let pages = ["guides/http-services.md", "guides/comparisons.md"];
     let mut all = pages.into_iter().flat_map(|page| blocks(page, "toml"));
     let named = format!("name = \"{experiment}\"");
     let text = all.find(|text| text.contains(&named)).unwrap();
@@ -306,7 +306,10 @@ check = [{ name = "same", that = "body == id" }]
 #[test]
 fn arms_of_a_workload_are_validated() {
     let sandbox = Sandbox::new();
-    let head = format!("trials = 6\n{}", blocks("your-workload.md", "toml")[0]);
+    let head = format!(
+        "trials = 6\n{}",
+        blocks("guides/kubernetes-workloads.md", "toml")[0]
+    );
     sandbox.write("secret.yaml", "kind: Secret");
     for (arm, code, told) in [
         ("manifest = 'none.yaml'", 2, "none.yaml"),

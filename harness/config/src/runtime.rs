@@ -39,7 +39,7 @@ macro_rules! runtimes {
 // Every runtime: what it calls a service, the faults that it injects, and its keys of `[target]`. The first key names the service.
 runtimes! {
     Docker = "Docker container", ["kill", "pause"], {
-        "container": "Which running [Docker container](containers.md) on this machine it is: its name or id.",
+        "container": "Which running [Docker container](../guides/containers.md) on this machine it is: its name or id.",
         "container_port": "container: the port inside it, if it publishes several: `\"8080\"`.",
     }
 }

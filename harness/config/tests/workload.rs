@@ -133,7 +133,7 @@ fn what_a_workload_cannot_have_is_refused() {
 /// An arm names its manifest without `target.`, and the reported duration covers all arms and the pauses between their trials.
 #[test]
 fn arms_are_read_and_counted() {
-    let experiment = parse(include_str!("../../../tests/workload/arms.toml")).unwrap();
+    let experiment = parse(include_str!("../../../examples/kubernetes/arms.toml")).unwrap();
     assert_eq!(
         experiment.compare.as_ref().unwrap().changes[1][0].0,
         "target.manifest"

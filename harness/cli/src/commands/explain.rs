@@ -77,7 +77,7 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
 fn of_glossary(what: &str) -> Option<Meaning> {
     /// The glossary with its link targets removed.
     static TEXT: LazyLock<String> = LazyLock::new(|| {
-        let mut parts = include_str!("../../../../docs/glossary.md").split("](");
+        let mut parts = include_str!("../../../../docs/reference/glossary.md").split("](");
         let first = parts.next();
         let rest = parts.map(|part| part.split_once(')').map_or(part, |(_, rest)| rest));
         first.into_iter().chain(rest).collect::<String>().replace('[', "")

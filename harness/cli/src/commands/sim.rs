@@ -30,7 +30,7 @@ pub(crate) fn run(args: &Sim, global: &Global, output: &Output) -> Exit {
         let Some(mutant) = tally_consensus::mutant::Mutant::from_name(name) else {
             output.error(
                 &format!("`{name}` is not a mutant"),
-                Some("docs/simulation.md lists them"),
+                Some("docs/platform/simulation.md lists them"),
             );
             return Exit::BadInput;
         };

@@ -86,7 +86,7 @@ fn print(rights: &[Right], next: &str, output: &Output) -> Exit {
     }
     output.document(&told);
     if rights.iter().any(|right| !right.allowed && !right.optional) {
-        output.note("have them granted: docs/your-workload.md has a Role to apply");
+        output.note("have them granted: docs/guides/kubernetes-workloads.md has a Role to apply");
         return Exit::Environment;
     }
     output.note(&format!("next: {next}"));

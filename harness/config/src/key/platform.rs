@@ -77,7 +77,7 @@ pub(crate) static PLATFORM: Section = Section {
                     ),
                 ],
             },
-            "The policy that drives the number of sets; `fixed-N` holds N, and a path such as `./mine.py` is [a program of your own](your-autoscaler.md). Default threshold.",
+            "The policy that drives the number of sets; `fixed-N` holds N, and a path such as `./mine.py` is [a program of your own](../guides/custom-autoscaler.md). Default threshold.",
         ),
         optional(
             "shadows",

@@ -87,7 +87,7 @@ const OWN: &[Key] = &[
     optional(
         "scaler",
         Kind::Text,
-        "workload: [a program of your own](your-autoscaler.md#a-workload-on-kubernetes) that takes the place of its autoscaler during a trial: `./mine.py`.",
+        "workload: [a program of your own](../guides/custom-autoscaler.md#a-workload-on-kubernetes) that takes the place of its autoscaler during a trial: `./mine.py`.",
     ),
     optional(
         "command",

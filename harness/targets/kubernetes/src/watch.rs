@@ -213,7 +213,7 @@ pub(crate) fn scales(autoscaler: &DynamicObject, kind: &str, name: &str) -> bool
 mod tests {
     use super::*;
 
-    /// The files are answers of Kubernetes 1.34.3, for the workload of tests/workload under load.
+    /// The files are answers of Kubernetes 1.34.3, for the workload of examples/kubernetes under load.
     #[test]
     fn recorded_answers_are_read() {
         let object: DynamicObject =

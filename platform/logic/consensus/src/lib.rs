@@ -5,7 +5,7 @@
 //! who knows the set's [`Membership`] can verify; [`Verifier`] does so for many sets and epochs.
 //!
 //! `C5`, `M30` and the like are rows of docs/report-map.md.
-//! docs/consensus-costs.md counts the signatures and messages of each protocol.
+//! docs/platform/consensus.md counts the signatures and messages of each protocol.
 
 mod authenticator;
 mod certificate;

@@ -17,7 +17,7 @@
 //!
 //! # What a request costs
 //!
-//! A request is up to 64 jobs of one slot of the worker; a batch is one request or more. docs/consensus-costs.md counts their
+//! A request is up to 64 jobs of one slot of the worker; a batch is one request or more. docs/platform/consensus.md counts their
 //! signatures, MACs and messages.
 //!
 //! # Epochs

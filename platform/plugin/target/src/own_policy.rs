@@ -30,7 +30,8 @@ pub fn silences(events: &[Observation]) -> BTreeSet<(String, String)> {
     let reasons = held.filter_map(|event| event.note.as_deref()?.split(": holding").next());
     reasons
         .map(|reason| {
-            let remedy = "the last decision held; docs/your-autoscaler.md says what an answer looks like";
+            let remedy =
+                "the last decision held; docs/guides/custom-autoscaler.md says what an answer looks like";
             (
                 format!("your autoscaler did not decide: {reason}"),
                 remedy.to_owned(),

@@ -1,6 +1,6 @@
 //! The control plane as a process: gateway, scheduler, cluster service, admin and autoscaler over the embedded store.
 //!
-//! The five roles share nothing but queues and metadata keys (see docs/how-the-platform-works.md); here they share a process as well.
+//! The five roles share nothing but queues and metadata keys (see docs/platform/overview.md); here they share a process as well.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

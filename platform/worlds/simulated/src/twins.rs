@@ -207,7 +207,7 @@ impl Scene {
         self.pass(HEALED, true);
         if self.certified.len() < all && self.checker.violation.is_none() {
             let how = format!("{} of {all} requests are certified", self.certified.len());
-            self.violate("liveness", "docs/simulation.md, What must hold", how);
+            self.violate("liveness", "docs/platform/simulation.md, What must hold", how);
         }
         if let Some(how) = self.broken.take() {
             self.violate("sound", "the simulation itself", how);
@@ -320,7 +320,7 @@ impl Scene {
         let right = Outcome::Value((u32::from(job.task.index) + 1).to_string());
         if outcome != right {
             let how = format!("`{}+{}` was certified as `{outcome}`", job.left, job.right);
-            self.violate("answers", "docs/simulation.md, What must hold", how);
+            self.violate("answers", "docs/platform/simulation.md, What must hold", how);
         }
         self.certified.insert(job.task, outcome);
     }
@@ -333,7 +333,7 @@ impl Scene {
                 self.line.clear();
                 self.violate(
                     "bounds",
-                    "docs/simulation.md, What must hold",
+                    "docs/platform/simulation.md, What must hold",
                     "a storm of messages".to_owned(),
                 );
                 return;

@@ -1,7 +1,7 @@
 //! The bug museum: every planted bug is found within a thousand seeds, or by twins. Build with `--features mutants`.
 
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
-#![allow(clippy::print_stdout, reason = "the rows of docs/simulation.md")]
+#![allow(clippy::print_stdout, reason = "the rows of docs/platform/simulation.md")]
 
 use tally_consensus::mutant::{Mutant, choose};
 use tally_model::{Outcome, Protocol};
@@ -73,7 +73,7 @@ fn by_twins(mutant: Mutant) -> Option<(String, String)> {
     ))
 }
 
-/// Asserts that the bug is found; prints its row of docs/simulation.md.
+/// Asserts that the bug is found; prints its row of docs/platform/simulation.md.
 fn is_found(mutant: Mutant) {
     // The first seeds find most bugs, and twins find those that need a liar. Bugs that need several views in a row at one
     // sequence number are rare even if every seed uses `pbft`.

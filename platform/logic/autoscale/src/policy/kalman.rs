@@ -1,7 +1,7 @@
 //! `kalman`: estimates rate, trend and service time of a layer, and wants the fewest sets that will be enough by the time
 //! sets started now are ready.
 //!
-//! Designed for Tally after the idea of DC2 (Gandhi et al., ICAC 2014); see `docs/scaling-policies.md`.
+//! Designed for Tally after the idea of DC2 (Gandhi et al., ICAC 2014); see `docs/platform/scaling-policies.md`.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The tables in the crate's documentation and in docs/consensus-costs.md are true of `collect` and `vote`.
+//! The tables in the crate's documentation and in docs/platform/consensus.md are true of `collect` and `vote`.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -45,7 +45,7 @@ fn a_batch_costs_exactly_what_the_table_says() {
 }
 
 /// Signatures, verifications and messages of one request of `vote`, member by member, in both suites and whatever the number of
-/// jobs in it, are exactly those of docs/consensus-costs.md.
+/// jobs in it, are exactly those of docs/platform/consensus.md.
 #[test]
 fn a_request_of_vote_costs_exactly_what_the_table_says() {
     for suite in [Suite::Modern, Suite::Report] {

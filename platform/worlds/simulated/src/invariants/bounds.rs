@@ -37,7 +37,7 @@ impl Invariant for Bounds {
     }
 
     fn source(&self) -> &'static str {
-        "docs/simulation.md, What must hold"
+        "docs/platform/simulation.md, What must hold"
     }
 
     /// A set stops counting towards the maximum when its drain is decided, because the record of the drain may become durable after its

@@ -20,7 +20,7 @@ impl Invariant for Certificates {
     }
 
     fn source(&self) -> &'static str {
-        "docs/consensus-costs.md"
+        "docs/platform/consensus.md"
     }
 
     fn over(&mut self, request: &Request) -> Verdict {

@@ -23,7 +23,7 @@ impl Invariant for Epochs {
     }
 
     fn source(&self) -> &'static str {
-        "docs/decisions/let-members-order-their-replacement.md"
+        "docs/internals/decisions/let-members-order-their-replacement.md"
     }
 
     fn record(&mut self, record: &SetRecord) -> Verdict {

@@ -17,7 +17,7 @@ impl Invariant for Liveness {
     }
 
     fn source(&self) -> &'static str {
-        "docs/simulation.md, What must hold"
+        "docs/platform/simulation.md, What must hold"
     }
 
     fn over(&mut self, request: &Request) -> Verdict {

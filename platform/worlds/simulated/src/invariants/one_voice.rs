@@ -57,7 +57,7 @@ impl Invariant for OneVoice {
     }
 
     fn source(&self) -> &'static str {
-        "docs/simulation.md, What must hold"
+        "docs/platform/simulation.md, What must hold"
     }
 
     fn gone(&mut self, pod: PodIndex) {

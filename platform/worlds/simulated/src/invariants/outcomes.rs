@@ -20,7 +20,7 @@ impl Invariant for Outcomes {
     }
 
     fn source(&self) -> &'static str {
-        "docs/simulation.md, What must hold"
+        "docs/platform/simulation.md, What must hold"
     }
 
     fn over(&mut self, request: &Request) -> Verdict {

@@ -15,7 +15,7 @@ impl Invariant for Refusal {
     }
 
     fn source(&self) -> &'static str {
-        "docs/simulation.md, What must hold"
+        "docs/platform/simulation.md, What must hold"
     }
 
     fn over(&mut self, request: &Request) -> Verdict {

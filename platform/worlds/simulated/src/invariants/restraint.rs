@@ -16,7 +16,7 @@ impl Invariant for Restraint {
     }
 
     fn source(&self) -> &'static str {
-        "docs/simulation.md, What must hold"
+        "docs/platform/simulation.md, What must hold"
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Verdict {

@@ -20,7 +20,7 @@ impl Invariant for Validity {
     }
 
     fn source(&self) -> &'static str {
-        "docs/simulation.md, What must hold"
+        "docs/platform/simulation.md, What must hold"
     }
 
     fn sent(&mut self, sent: &Sent<'_>) -> Verdict {
