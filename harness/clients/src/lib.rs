@@ -1,6 +1,6 @@
 //! The open-loop generator and its own lag record.
 //!
-//! A schedule ([`Shots`], or a [`Source`] that makes its requests as they are needed) is fixed before the run; [`run`] sends it
+//! A schedule ([`RequestList`], or a [`Source`] that makes its requests as they are needed) is fixed before the run; [`run`] sends it
 //! from its own OS threads, whatever comes back, and reports for every request when it was due, sent and answered ([`Sent`]), and
 //! how well the schedule was kept ([`Report`]). Latency counts from the intended time, so a stalled server cannot hide its stall;
 //! lag is published beside it, so a stalled generator cannot blame the server. [`Client`] is for untimed requests.
@@ -58,7 +58,7 @@ pub use report::Report;
 pub use response::{BODY_LIMIT, BodyError, Response, decompress};
 pub use run::{LoadError, run, run_checked};
 pub use sent::{Failure, SendError, Sent};
-pub use shot::{Shot, Shots, Source};
+pub use shot::{RequestList, ScheduledRequest, Source};
 pub use tally::nanos_histogram;
 pub use tls::{Tls, TlsError, TlsFiles};
 pub use validity::{LAG_FLOOR, is_valid, lag_bound, sent_beyond};

@@ -1,4 +1,4 @@
-//! How the generator behaves; what it sends is in [`crate::Shots`].
+//! How the generator behaves; what it sends is in [`crate::RequestList`].
 
 use std::sync::mpsc::SyncSender;
 use std::time::{Duration, Instant};

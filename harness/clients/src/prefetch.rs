@@ -107,7 +107,7 @@ impl Prefetch<'_> {
             let mut block = spare.pop().unwrap_or_default();
             for place in start..len.min(start + self.block_len) {
                 let index = index(place);
-                let shot = self.source.shot(index);
+                let shot = self.source.scheduled(index);
                 // After a stop, records are still needed, but the requests' bytes are not.
                 let wanted = !self.control.stopped() && !self.control.is_finishing();
                 let sent = Sent::scheduled(shot.n, shot.due_ns);
@@ -157,7 +157,7 @@ impl Prefetch<'_> {
 
     /// The indices of the requests sorted by due time; none if they are already in that order.
     fn order(&self, len: usize) -> Option<Vec<u32>> {
-        let due = |index: u32| self.source.shot(index as usize).due_ns;
+        let due = |index: u32| self.source.scheduled(index as usize).due_ns;
         let all = || (0..len).map(|place| (self.part + place * self.of) as u32);
         if !self.sorted || all().is_sorted_by_key(due) {
             return None;
@@ -197,7 +197,7 @@ fn forward(live: Option<&SyncSender<Sent>>, spill: &mut VecDeque<Sent>) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Shot;
+    use crate::ScheduledRequest;
 
     /// A million requests of this many bytes.
     #[derive(Debug)]
@@ -208,8 +208,8 @@ mod tests {
             1_000_000
         }
 
-        fn shot(&self, index: usize) -> Shot {
-            Shot {
+        fn scheduled(&self, index: usize) -> ScheduledRequest {
+            ScheduledRequest {
                 n: index as u64,
                 due_ns: 0,
             }

@@ -40,7 +40,7 @@ pub enum Failure {
 /// One request: when it was due, what was done, what came back. All times are nanoseconds since the start of the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sent {
-    /// See [`crate::Shot::n`].
+    /// See [`crate::ScheduledRequest::n`].
     pub n: u64,
     /// When the schedule wanted it sent. Latency counts from here.
     pub intended_ns: u64,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 /// One request of the schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Shot {
+pub struct ScheduledRequest {
     /// The caller's number for it; echoed in [`crate::Sent`].
     pub n: u64,
     /// Nanoseconds since the start at which it is to be sent; in a closed loop the think time before it.
@@ -26,7 +26,7 @@ pub trait Source: Debug + Send + Sync {
     }
 
     /// Request `index`, from 0 and below [`Source::len`].
-    fn shot(&self, index: usize) -> Shot;
+    fn scheduled(&self, index: usize) -> ScheduledRequest;
 
     /// Appends the bytes of request `index`.
     fn write(&self, index: usize, bytes: &mut Vec<u8>);
@@ -34,14 +34,14 @@ pub trait Source: Debug + Send + Sync {
 
 /// A schedule in memory: serialised requests in one buffer, and when each is due.
 #[derive(Clone, Debug, Default)]
-pub struct Shots {
+pub struct RequestList {
     bytes: Vec<u8>,
-    shots: Vec<Shot>,
+    shots: Vec<ScheduledRequest>,
     /// The end offset of each request in the buffer.
     ends: Vec<usize>,
 }
 
-impl Shots {
+impl RequestList {
     /// An empty schedule.
     pub fn new() -> Self {
         Self::default()
@@ -51,7 +51,7 @@ impl Shots {
     pub fn push(&mut self, n: u64, due: Duration, write: impl FnOnce(&mut Vec<u8>)) {
         write(&mut self.bytes);
         self.ends.push(self.bytes.len());
-        self.shots.push(Shot {
+        self.shots.push(ScheduledRequest {
             n,
             due_ns: u64::try_from(due.as_nanos()).unwrap_or(u64::MAX),
         });
@@ -68,12 +68,12 @@ impl Shots {
     }
 }
 
-impl Source for Shots {
+impl Source for RequestList {
     fn len(&self) -> usize {
         self.shots.len()
     }
 
-    fn shot(&self, index: usize) -> Shot {
+    fn scheduled(&self, index: usize) -> ScheduledRequest {
         self.shots[index]
     }
 

@@ -149,7 +149,7 @@ mod tests {
     use super::*;
     use crate::prefetch::prefetch;
     use crate::sender::SenderChannels;
-    use crate::{Control, Options, Shots};
+    use crate::{Control, Options, RequestList};
 
     const SHOTS: u64 = 40;
 
@@ -163,7 +163,7 @@ mod tests {
             start: Instant::now(),
             ..Options::to(listener.local_addr().unwrap())
         };
-        let mut shots = Shots::new();
+        let mut shots = RequestList::new();
         for n in 0..SHOTS {
             shots.push(n, Duration::ZERO, |bytes| {
                 bytes.extend_from_slice(b"GET / HTTP/1.1\r\n\r\n");

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use tally_clients::{Control, Options, Report, Shots, Spin, run};
+use tally_clients::{Control, Options, Report, RequestList, Spin, run};
 
 use crate::Hogs;
 use crate::peer::{Grid, PEERS, WORKERS};
@@ -179,8 +179,8 @@ fn steal() -> u64 {
 }
 
 /// `count` different submissions, one every `gap`.
-pub(crate) fn constant(sink: &Sink, count: u64, gap: Duration) -> Shots {
-    let mut shots = Shots::new();
+pub(crate) fn constant(sink: &Sink, count: u64, gap: Duration) -> RequestList {
+    let mut shots = RequestList::new();
     for n in 0..count {
         let body = "{\"expression\":\"((3+5)*(4/2))\"}";
         let request = format!(

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
-use tally_clients::{Control, Options, RetryPolicy, Shots, run};
+use tally_clients::{Control, Options, RequestList, RetryPolicy, run};
 
 use crate::services::Server;
 
@@ -64,7 +64,7 @@ fn stand_still(server: &Server, full: bool) {
 
 /// The p95 and p99 latency in milliseconds.
 fn ours(address: SocketAddr, seconds: u64, hurt: &(dyn Fn() + Sync)) -> (f64, f64) {
-    let mut shots = Shots::new();
+    let mut shots = RequestList::new();
     for n in 0..RATE * seconds {
         shots.push(n, Duration::from_micros(n * 1_000_000 / RATE), |bytes| {
             bytes.extend_from_slice(format!("GET / HTTP/1.1\r\nHost: {address}\r\n\r\n").as_bytes());

@@ -11,7 +11,9 @@ use std::sync::mpsc::sync_channel;
 use std::time::{Duration, Instant};
 
 use rustix::time::{ClockId, clock_gettime};
-use tally_clients::{Control, Endpoint, Options, Protocol, RetryPolicy, Shots, Spin, Tls, TlsFiles, run};
+use tally_clients::{
+    Control, Endpoint, Options, Protocol, RequestList, RetryPolicy, Spin, Tls, TlsFiles, run,
+};
 
 const CONNECTIONS: usize = 16;
 const BODY: &str = "{\"answer\":42}";
@@ -110,7 +112,7 @@ fn ours(way: &Way, address: SocketAddr, server: &Server, count: u64) -> f64 {
         };
         Tls::new("127.0.0.1", &files).unwrap()
     });
-    let mut shots = Shots::new();
+    let mut shots = RequestList::new();
     for n in 0..count {
         shots.push(n, Duration::ZERO, |bytes| {
             bytes.extend_from_slice(format!("GET / HTTP/1.1\r\nHost: {address}\r\n\r\n").as_bytes());

@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use tally_clients::{
-    Control, Endpoint, Exchange, FetchError, Options, Report, RetryPolicy, SendError, Shots, fetch, run,
+    Control, Endpoint, Exchange, FetchError, Options, Report, RequestList, RetryPolicy, SendError, fetch, run,
 };
 
 use crate::options;
@@ -21,7 +21,7 @@ pub(crate) fn ask(
     requests: &[(&str, &str)],
     change: fn(&mut Options),
 ) -> (Report, Vec<Exchange>) {
-    let mut shots = Shots::new();
+    let mut shots = RequestList::new();
     for (n, (method, path)) in requests.iter().enumerate() {
         let request = format!("{method} {path} HTTP/1.1\r\nHost: {target}\r\n\r\n");
         shots.push(n as u64, Duration::from_millis(n as u64), |bytes| {
@@ -229,7 +229,7 @@ fn what_changes_nothing_is_asked_again() {
 fn who_checks_late_misses_nothing() {
     let sink = Sink::start(|_| reply("200 OK", &"x".repeat(2_000)));
     let (exchanges, heard) = sync_channel(1);
-    let mut shots = Shots::new();
+    let mut shots = RequestList::new();
     for n in 0..3_000 {
         shots.push(n, Duration::from_micros(50 * n), |bytes| {
             bytes.extend_from_slice(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n");

@@ -3,7 +3,7 @@
 use std::net::TcpListener;
 use std::time::Duration;
 
-use tally_clients::{Control, Failure, Options, Report, RetryPolicy, SendError, Shots, run};
+use tally_clients::{Control, Failure, Options, Report, RequestList, RetryPolicy, SendError, run};
 
 use crate::checking::ask;
 use crate::sink::{Sink, reply};
@@ -11,7 +11,7 @@ use crate::{given_time, options, schedule};
 
 const MS: Duration = Duration::from_millis(1);
 
-fn fire(options: &Options, shots: &Shots) -> Report {
+fn fire(options: &Options, shots: &RequestList) -> Report {
     run(options, shots, &Control::new(0).unwrap()).unwrap()
 }
 

@@ -13,7 +13,7 @@ use h2::Reason;
 use h2::server::{Builder, SendResponse};
 use http::{HeaderMap, Request, Response, StatusCode};
 use tally_clients::{
-    Control, Endpoint, Exchange, FetchError, Options, Protocol, RetryPolicy, Shots, Tls, fetch, run,
+    Control, Endpoint, Exchange, FetchError, Options, Protocol, RequestList, RetryPolicy, Tls, fetch, run,
 };
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsAcceptor;
@@ -130,7 +130,7 @@ fn request(n: u64) -> Vec<u8> {
 fn all_is_answered(endpoint: Endpoint, arrived: &std::sync::mpsc::Receiver<String>) {
     const ALL: u64 = 300;
     let secure = endpoint.security.is_some();
-    let mut shots = Shots::new();
+    let mut shots = RequestList::new();
     for n in 0..ALL {
         shots.push(n, Duration::from_millis(n), |bytes| {
             bytes.extend_from_slice(&request(n));
@@ -248,7 +248,7 @@ fn small_settings_are_respected() {
     settings.header_table_size(0).initial_window_size(1_000);
     let (told, _arrived) = sync_channel(1_000);
     let address = serve(settings, None, told);
-    let mut shots = Shots::new();
+    let mut shots = RequestList::new();
     // The first request is sent before the server's settings are known.
     for n in [1, 7] {
         shots.push(n, Duration::ZERO, |bytes| bytes.extend_from_slice(&request(n)));

@@ -8,7 +8,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use tally_clients::{Control, Endpoint, Failure, Limits, Loop, Options, Report, RetryPolicy, Shots, run};
+use tally_clients::{
+    Control, Endpoint, Failure, Limits, Loop, Options, Report, RequestList, RetryPolicy, run,
+};
 
 use crate::schedule;
 use crate::sink::{Sink, accept, hold_until, reply};
@@ -16,7 +18,7 @@ use crate::sink::{Sink, accept, hold_until, reply};
 const MS: Duration = Duration::from_millis(1);
 const OK: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n";
 
-fn fire(options: &Options, shots: &Shots) -> Report {
+fn fire(options: &Options, shots: &RequestList) -> Report {
     run(options, shots, &Control::new(0).unwrap()).unwrap()
 }
 

@@ -17,11 +17,11 @@ mod sink;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use tally_clients::{Options, RetryPolicy, Shots, Spin};
+use tally_clients::{Options, RequestList, RetryPolicy, Spin};
 
 /// `count` submissions, one every `gap`; the key of each is its number.
-pub(crate) fn schedule(target: SocketAddr, count: u64, gap: Duration) -> Shots {
-    let mut shots = Shots::new();
+pub(crate) fn schedule(target: SocketAddr, count: u64, gap: Duration) -> RequestList {
+    let mut shots = RequestList::new();
     for n in 0..count {
         shots.push(n, gap * n as u32, |out| submission(target, n, "1+2", out));
     }

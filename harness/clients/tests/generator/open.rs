@@ -6,14 +6,14 @@ use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use tally_clients::{Control, Failure, Options, Report, Shots, Spin, run};
+use tally_clients::{Control, Failure, Options, Report, RequestList, Spin, run};
 
 use crate::sink::{Sink, accept, hold_until, reply};
 use crate::{given_time, options, schedule, submission};
 
 const MS: Duration = Duration::from_millis(1);
 
-fn fire(options: &Options, shots: &Shots) -> Report {
+fn fire(options: &Options, shots: &RequestList) -> Report {
     run(options, shots, &Control::new(0).unwrap()).unwrap()
 }
 
@@ -159,7 +159,7 @@ fn large_requests_and_fragmented_responses_pass() {
         Some(whole.chunks(7).map(<[u8]>::to_vec).collect())
     });
     let text = "7".repeat(6_000_000);
-    let mut shots = Shots::new();
+    let mut shots = RequestList::new();
     for n in 0..4u64 {
         shots.push(n, MS, |out| submission(sink.address, n, &text, out));
     }
@@ -267,7 +267,7 @@ fn senseless_options_are_refused() {
         connections_max: 0,
         ..options(target)
     };
-    let error = run(&options, &Shots::new(), &Control::new(0).unwrap())
+    let error = run(&options, &RequestList::new(), &Control::new(0).unwrap())
         .unwrap_err()
         .to_string();
     assert!(

@@ -14,7 +14,7 @@ use rcgen::{
 use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig, ServerConnection, StreamOwned};
 use tally_clients::{
-    Control, Endpoint, FetchError, Options, Protocol, RetryPolicy, Shots, Tls, TlsFiles, fetch, run,
+    Control, Endpoint, FetchError, Options, Protocol, RequestList, RetryPolicy, Tls, TlsFiles, fetch, run,
 };
 
 use crate::options;
@@ -145,7 +145,7 @@ fn load_over_https_is_answered() {
         ..authority.files()
     };
     let tls = Tls::new("127.0.0.1", &files).unwrap();
-    let mut shots = Shots::new();
+    let mut shots = RequestList::new();
     for n in 0..300 {
         let path = if n % 10 == 0 { "/last" } else { "/" };
         shots.push(n, Duration::from_millis(n), |bytes| {

@@ -14,7 +14,7 @@ use tally_trial::TrialError;
 use crate::address;
 use crate::inputs::{self, Input};
 use crate::lane::Numbers;
-use crate::questions::BoundLoads;
+use crate::requests::BoundLoads;
 use crate::running::RunningService;
 use crate::sender::{self, Sender};
 

@@ -1,9 +1,9 @@
 //! Hands the requests of a trial to the load generator: those of open loads together, those of each closed load separately.
 
-use tally_clients::{Loop, Shot, Source};
+use tally_clients::{Loop, ScheduledRequest, Source};
 use tally_config::{Plan, Share};
 
-use crate::questions::{BoundLoads, RequestPosition};
+use crate::requests::{BoundLoads, RequestPosition};
 
 /// The most requests of a closed load; beyond them the trial is inconclusive.
 const MOST_CLOSED: u32 = tally_config::MAX_CLOSED_SERVICE;
@@ -98,14 +98,14 @@ impl Source for Requests<'_> {
         }) as usize
     }
 
-    fn shot(&self, index: usize) -> Shot {
+    fn scheduled(&self, index: usize) -> ScheduledRequest {
         let (plan, index) = (self.numbers.plan, self.share.nth(index as u64));
         match self.closed {
-            None => Shot {
+            None => ScheduledRequest {
                 n: index,
                 due_ns: plan.shots.get(index).map_or(0, |shot| shot.due),
             },
-            Some(place) => Shot {
+            Some(place) => ScheduledRequest {
                 n: plan.shots.len() as u64 + place as u64 * u64::from(MOST_CLOSED) + index,
                 due_ns: plan.closed[place].think,
             },
@@ -113,7 +113,7 @@ impl Source for Requests<'_> {
     }
 
     fn write(&self, index: usize, bytes: &mut Vec<u8>) {
-        let which = self.numbers.which(self.shot(index).n);
+        let which = self.numbers.which(self.scheduled(index).n);
         self.questions.write(which, bytes);
     }
 }

@@ -9,7 +9,7 @@ use tally_clients::{Exchange, Failure, Response, SendError, Sent};
 use tally_history::{Cause, Completion, Found, Observed, Op, Outcome, RequestRecord, Timing, Transcript};
 use tally_request::{Answer, BoundCheck, Call, Headers, Meaning, Status, Values, Verdict, canonical};
 
-use crate::questions::{BoundLoad, BoundLoads, ReadBackCheck, RequestPosition};
+use crate::requests::{BoundLoad, BoundLoads, ReadBackCheck, RequestPosition};
 use crate::{grpc_answer, transcript};
 
 /// Maximum length of a value that is captured from a response.

@@ -9,7 +9,7 @@ use tally_config::{Experiment, Service, Url};
 use tally_programs::State;
 use tally_request::{Call, Code, Meaning, Request, Scope, Status, Values};
 
-use crate::questions::flawed;
+use crate::requests::flawed;
 use crate::{address, grpc_answer, schema, sender};
 use tally_trial::TrialError;
 

@@ -11,8 +11,8 @@ use tally_history::{FaultRecord, Found, ReadBack, Transcript};
 use tally_trial::TrialError;
 
 use crate::outcome::{describe, found};
-use crate::questions::{BoundLoads, ReadBackCheck};
 use crate::recorder::{AckedWrite, Recorder};
+use crate::requests::{BoundLoads, ReadBackCheck};
 use crate::transcript;
 pub(crate) use network::Network;
 
@@ -359,7 +359,7 @@ mod tests {
     use tally_history::Effect;
 
     use super::*;
-    use crate::questions::RequestPosition;
+    use crate::requests::RequestPosition;
 
     fn fault(name: &str, from: u64, to: u64) -> FaultRecord {
         let effect = |at| {

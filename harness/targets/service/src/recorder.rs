@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 
 use tally_history::{Cause, HistoryError, Outcome, RequestRecord, TrialWriter};
 
-use crate::questions::RequestPosition;
+use crate::requests::RequestPosition;
 
 /// The completed requests so far.
 #[derive(Clone, Debug, Default)]

@@ -10,7 +10,7 @@ use tally_trial::{LaneReport, TrialError};
 
 use crate::lane::{Numbers, Requests};
 use crate::outcome::complete;
-use crate::questions::{BoundLoads, RequestPosition};
+use crate::requests::{BoundLoads, RequestPosition};
 
 /// Interval for polling whether the load should end.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);

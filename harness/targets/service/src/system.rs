@@ -7,8 +7,8 @@ use tally_config::Service;
 use tally_history::DataAccess;
 use tally_trial::{Ended, Stage, System, Trial, TrialError};
 
-use crate::questions::contracts;
 use crate::remote::RemoteTarget;
+use crate::requests::contracts;
 use crate::running::RunningService;
 use crate::{agent, trial};
 

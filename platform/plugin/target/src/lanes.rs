@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::mpsc::sync_channel;
 use std::time::{Duration, Instant};
 
-use tally_clients::{Control, LoadError, Loop, Options, Report, RetryPolicy, Sent, Shot, Source};
+use tally_clients::{Control, LoadError, Loop, Options, Report, RetryPolicy, ScheduledRequest, Sent, Source};
 use tally_config::{ClosedLoad, MAX_CLOSED, Plan, PlannedRequest, Share};
 
 use super::gateway::{Submission, name, serialise};
@@ -32,7 +32,7 @@ impl Lane {
     #[cfg(test)]
     pub(super) fn requests(&self) -> Vec<(u64, u64, String)> {
         let request = |index| {
-            let (shot, mut bytes) = (self.requests.shot(index), Vec::new());
+            let (shot, mut bytes) = (self.requests.scheduled(index), Vec::new());
             self.requests.write(index, &mut bytes);
             (shot.n, shot.due_ns, String::from_utf8_lossy(&bytes).into_owned())
         };
@@ -124,11 +124,11 @@ impl Source for Requests {
         }
     }
 
-    fn shot(&self, index: usize) -> Shot {
+    fn scheduled(&self, index: usize) -> ScheduledRequest {
         match &self.from {
             Origin::Plan(plan) => {
                 let n = self.share.nth(index as u64);
-                Shot {
+                ScheduledRequest {
                     n,
                     due_ns: plan.shots.get(n).map_or(0, |shot| shot.due),
                 }
@@ -138,7 +138,7 @@ impl Source for Requests {
             } => {
                 let mine = self.users(*users).max(1);
                 let (round, user) = (index / mine, self.share.nth((index % mine) as u64));
-                Shot {
+                ScheduledRequest {
                     n: first + round as u64 * u64::from(*users) + user,
                     due_ns: *think,
                 }
@@ -147,7 +147,7 @@ impl Source for Requests {
     }
 
     fn write(&self, index: usize, bytes: &mut Vec<u8>) {
-        let n = self.shot(index).n;
+        let n = self.scheduled(index).n;
         let known = match &self.from {
             Origin::Plan(plan) => plan.shots.get(n).map(|shot| (shot.expression, shot.work_key)),
             Origin::Closed { first, requests, .. } => requests

@@ -3,7 +3,7 @@
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
-use tally_clients::{Control, Exchange, Loop, Options, RetryPolicy, Shot, Source};
+use tally_clients::{Control, Exchange, Loop, Options, RetryPolicy, ScheduledRequest, Source};
 use tally_trial::TrialError;
 
 use super::{Pace, Transport, WriteRequest};
@@ -118,14 +118,14 @@ impl Source for Reads<'_> {
         self.count
     }
 
-    fn shot(&self, index: usize) -> Shot {
+    fn scheduled(&self, index: usize) -> ScheduledRequest {
         let is_first = index < self.pace.readers as usize;
         let due = if is_first {
             STAGGER * index as u32
         } else {
             self.pace.think
         };
-        Shot {
+        ScheduledRequest {
             n: index as u64,
             due_ns: due.as_nanos() as u64,
         }
