@@ -6,29 +6,8 @@ const LONGEST: usize = 600;
 /// `text` on one line, with control characters (ANSI escapes among them) and characters that change the direction of writing
 /// shown as `\u{1b}`, and cut at 600 characters.
 pub fn clean(text: &str) -> String {
-    let mut shown = String::with_capacity(text.len().min(LONGEST));
-    for (count, character) in text.chars().enumerate() {
-        if count == LONGEST {
-            shown.push('\u{2026}');
-            break;
-        }
-        match character {
-            '\n' | '\t' => shown.push(' '),
-            _ if character.is_control() || redirects(character) => {
-                shown.extend(character.escape_unicode());
-            }
-            _ => shown.push(character),
-        }
-    }
-    shown
-}
-
-/// Bidirectional controls (UAX #9) and invisible separators: they can make a line read as something else.
-const fn redirects(character: char) -> bool {
-    matches!(
-        character,
-        '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{feff}'
-    )
+    let rules = tally_base::Sanitizer::replacing(&[('\n', " "), ('\t', " ")]);
+    rules.truncating(LONGEST, "\u{2026}").apply(text)
 }
 
 #[cfg(test)]

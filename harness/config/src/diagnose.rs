@@ -93,16 +93,7 @@ impl Place {
     }
 }
 
-/// "did you mean `x`?", if one of the names is close enough to be meant.
-pub fn did_you_mean<'a>(written: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    let written = written.to_ascii_lowercase();
-    names
-        .into_iter()
-        .map(|name| (strsim::damerau_levenshtein(&written, name), name))
-        .filter(|(distance, name)| *distance <= 1.max(name.len().max(written.len()) / 3))
-        .min_by_key(|(distance, _)| *distance)
-        .map(|(_, name)| name)
-}
+pub use tally_base::did_you_mean;
 
 /// The remedy for a name that is not in `names`: the most similar one, or the whole list.
 pub(crate) fn one_of<'a>(written: &str, names: impl IntoIterator<Item = &'a str> + Clone) -> String {

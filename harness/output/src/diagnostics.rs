@@ -5,13 +5,13 @@ use miette::{
     NarratableReportHandler, Report, Severity,
 };
 use serde::Serialize;
-use tally_base::Diagnostic;
+use tally_base::{Diagnostic, is_unprintable};
 
-use super::harmless::{acts, harmless};
+use super::sanitize::sanitize;
 
 /// Renders one problem as text. Without colour the plain theme is used, which suits screen readers and logs.
 pub(super) fn render(name: &str, source: &str, problem: &Diagnostic, color: bool) -> String {
-    let shown = |text: &String| harmless(text, false);
+    let shown = |text: &String| sanitize(text, false);
     let mut diagnostic = MietteDiagnostic::new(shown(&problem.message))
         .with_code(&problem.code)
         .with_severity(Severity::Error);
@@ -25,7 +25,7 @@ pub(super) fn render(name: &str, source: &str, problem: &Diagnostic, color: bool
             diagnostic.with_label(LabeledSpan::new(problem.label.as_ref().map(shown), start, length));
     }
     let report =
-        Report::new(diagnostic).with_source_code(NamedSource::new(harmless(name, false), visible(source)));
+        Report::new(diagnostic).with_source_code(NamedSource::new(sanitize(name, false), visible(source)));
     let mut text = String::new();
     let theme = if color {
         GraphicalTheme::unicode()
@@ -48,7 +48,8 @@ fn visible(source: &str) -> String {
     source
         .chars()
         .flat_map(|c| {
-            let (shown, count) = if acts(c) { ('?', c.len_utf8()) } else { (c, 1) };
+            let is_hidden = is_unprintable(c) && c != '\n' && c != '\t';
+            let (shown, count) = if is_hidden { ('?', c.len_utf8()) } else { (c, 1) };
             std::iter::repeat_n(shown, count)
         })
         .collect()

@@ -2,9 +2,9 @@
 
 mod diagnostics;
 mod exit;
-mod harmless;
 mod progress;
 mod refusal;
+mod sanitize;
 mod style;
 
 use std::io::{IsTerminal, Write};
@@ -13,13 +13,13 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tally_base::Diagnostic;
-use tally_runtime::LogLines;
+use tally_log::Format;
 
 pub use exit::{Exit, table};
-pub use harmless::harmless;
-use harmless::harmless_json;
 pub use progress::Progress;
 pub use refusal::refuse;
+use sanitize::mask_json;
+pub use sanitize::sanitize;
 pub use style::{Color, ProgressForm, Style};
 
 /// Where and how to print.
@@ -85,12 +85,12 @@ impl Output {
             1 => "info",
             _ => "debug",
         };
-        let lines = match (style.progress, colors.problems) {
-            (ProgressForm::Json, _) => LogLines::Json,
-            (_, true) => LogLines::Colored,
-            (_, false) => LogLines::Plain,
+        let format = match (style.progress, colors.problems) {
+            (ProgressForm::Json, _) => Format::Json,
+            (_, true) => Format::Colored,
+            (_, false) => Format::Plain,
         };
-        tally_runtime::init_tracing_at(level, lines);
+        tally_log::init(level, format);
         Self {
             json: style.json,
             quiet: style.quiet,
@@ -118,7 +118,7 @@ impl Output {
     /// A line of the result; left out with `--json`.
     pub fn line(&self, text: &str) {
         if !self.json {
-            write_out(&harmless(text, self.colors.results));
+            write_out(&sanitize(text, self.colors.results));
         }
     }
 
@@ -137,7 +137,7 @@ impl Output {
         }
         if let Ok(text) = serde_json::to_string_pretty(&value) {
             told.printed = true;
-            write_out(&harmless_json(&text));
+            write_out(&mask_json(&text));
         }
     }
 
@@ -186,17 +186,17 @@ impl Output {
     /// Prints a line on standard error: text, or a JSON object with `--progress json`.
     fn tell(&self, event: &str, text: &str, help: Option<&str>) {
         if self.progress == ProgressForm::Json {
-            write_err(&harmless_json(
+            write_err(&mask_json(
                 &json!({ "event": event, "text": text, "help": help }).to_string(),
             ));
             return;
         }
-        let mut told = harmless(text, false);
+        let mut told = sanitize(text, false);
         if event == "error" {
             told.insert_str(0, "error: ");
         }
         if let Some(help) = help {
-            told.push_str(&format!("\n  help: {}", harmless(help, false)));
+            told.push_str(&format!("\n  help: {}", sanitize(help, false)));
         }
         write_err(&told);
     }
@@ -214,7 +214,7 @@ impl Output {
             self.note_errors(located());
         } else if self.progress == ProgressForm::Json {
             for problem in located() {
-                write_err(&harmless_json(
+                write_err(&mask_json(
                     &json!({ "event": "problem", "problem": problem }).to_string(),
                 ));
             }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
 
-use super::harmless::{harmless, harmless_json};
+use super::sanitize::{mask_json, sanitize};
 use super::style::ProgressForm as Kind;
 
 /// Plain lines at most this often within a phase.
@@ -56,7 +56,7 @@ impl Progress {
         match self.kind {
             Kind::Auto => {
                 if let Some(bar) = &self.bar {
-                    bar.println(harmless(&format!(" {mark} {text}"), false));
+                    bar.println(sanitize(&format!(" {mark} {text}"), false));
                 }
             }
             Kind::Plain => write_plain(&format!(
@@ -72,7 +72,7 @@ impl Progress {
     /// Reports the current status; in line mode at most every five seconds.
     pub fn tick(&mut self, text: &str) {
         if let Some(bar) = &self.bar {
-            bar.set_message(harmless(text, false));
+            bar.set_message(sanitize(text, false));
             return;
         }
         if self.last.is_some_and(|last| last.elapsed() < PERIOD) {
@@ -94,7 +94,7 @@ impl Progress {
         match self.kind {
             Kind::Auto => {
                 if let Some(bar) = &self.bar {
-                    bar.println(harmless(&format!(" !  {text}"), false));
+                    bar.println(sanitize(&format!(" !  {text}"), false));
                 }
             }
             Kind::Plain => write_plain(&format!(
@@ -108,7 +108,7 @@ impl Progress {
 
     fn json(&self, kind: &str, text: &str) {
         let seconds = self.started.elapsed().as_secs_f64();
-        write(&harmless_json(
+        write(&mask_json(
             &json!({ "event": kind, "seconds": seconds, "text": text }).to_string(),
         ));
     }
@@ -128,5 +128,5 @@ fn write(line: &str) {
 
 /// Prints a line of plain text. JSON output does not come here, because it does its own escaping.
 fn write_plain(line: &str) {
-    write(&harmless(line, false));
+    write(&sanitize(line, false));
 }

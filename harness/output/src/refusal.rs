@@ -5,7 +5,7 @@ use std::io::Write;
 use clap::ValueEnum;
 use serde_json::json;
 
-use super::{Color, Colors, Exit, harmless, write_out};
+use super::{Color, Colors, Exit, sanitize, write_out};
 
 /// Prints the error or help text, and returns the exit code.
 pub fn refuse(error: &clap::Error) -> Exit {
@@ -20,7 +20,7 @@ pub fn refuse(error: &clap::Error) -> Exit {
         } else {
             text.to_string()
         };
-        harmless(text.trim_end(), colored)
+        sanitize(text.trim_end(), colored)
     };
     if !error.use_stderr() {
         write_out(&shown(colors.results));

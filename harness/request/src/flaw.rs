@@ -36,18 +36,8 @@ impl std::error::Error for Flaw {}
 
 /// `did you mean X?`, or a list of what there is.
 pub(crate) fn suggest(word: &str, known: &[&str], none: &str) -> String {
-    let near = known
-        .iter()
-        .map(|name| {
-            (
-                strsim::damerau_levenshtein(&word.to_lowercase(), &name.to_lowercase()),
-                name,
-            )
-        })
-        .min()
-        .filter(|(distance, _)| *distance <= word.len().div_ceil(3));
-    match near {
-        Some((_, name)) => format!("did you mean `{name}`?"),
+    match tally_base::did_you_mean(word, known.iter().copied()) {
+        Some(name) => format!("did you mean `{name}`?"),
         None if known.is_empty() => none.to_owned(),
         None => format!("there is {}", known.join(", ")),
     }

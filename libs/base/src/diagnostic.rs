@@ -71,3 +71,28 @@ impl Diagnostic {
         self
     }
 }
+
+/// The name that `written` is most likely a misspelling of, ignoring case. A third of the characters may differ.
+pub fn did_you_mean<'a>(written: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+    let written = written.to_lowercase();
+    names
+        .into_iter()
+        .map(|name| (strsim::damerau_levenshtein(&written, &name.to_lowercase()), name))
+        .filter(|(distance, name)| *distance <= 1.max(name.len().max(written.len()) / 3))
+        .min_by_key(|(distance, _)| *distance)
+        .map(|(_, name)| name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_close_name_is_suggested() {
+        let suggest = |written| did_you_mean(written, ["status", "itemCount", "id"]);
+        assert_eq!(suggest("statsu"), Some("status"));
+        assert_eq!(suggest("ITEM_COUNT"), Some("itemCount"));
+        assert_eq!(suggest("idd"), Some("id"));
+        assert_eq!(suggest("latency"), None);
+    }
+}

@@ -1,7 +1,9 @@
-//! Small types that the harness and the platform share. No IO.
+//! Small types and functions that the harness and the platform share. No IO.
 
 mod diagnostic;
 mod instant;
+mod sanitize;
 
-pub use diagnostic::{Diagnostic, Span};
+pub use diagnostic::{Diagnostic, Span, did_you_mean};
 pub use instant::{Instant, nanos};
+pub use sanitize::{Sanitizer, is_unprintable};

@@ -8,7 +8,7 @@ use tally_output::Exit;
 
 /// Runs the role until it is told to stop.
 pub(crate) fn run(args: &Serve) -> Exit {
-    tally_runtime::init_tracing();
+    tally_log::init("warn", tally_log::Format::Plain);
     let result = match args.role {
         Role::Supervisor => serve_supervisor().map_err(|error| error.to_string()),
         Role::ControlPlane => serve_control_plane().map_err(|error| error.to_string()),

@@ -9,6 +9,7 @@ use tally_platform_target::gateway::Client;
 
 use crate::args::Status;
 use tally_output::{Exit, Output};
+use tally_supervisor::Process;
 
 /// The timeout of a status query.
 const ASK: std::time::Duration = std::time::Duration::from_secs(2);
@@ -144,7 +145,7 @@ pub(super) struct Member {
     is_orphan: bool,
 }
 
-/// Processes of platforms whose supervisor is gone, and programs of experiments whose keeper is gone.
+/// Processes of platforms whose supervisor is gone, and programs of experiments whose supervisor is gone.
 pub(super) fn processes() -> Vec<(u32, String)> {
     let orphans = members().into_iter().filter(|member| member.is_orphan);
     let orphans = orphans.map(|member| (member.id, member.command));
@@ -153,16 +154,7 @@ pub(super) fn processes() -> Vec<(u32, String)> {
 
 /// Every process of a platform on this machine that this user may inspect, whoever its parent is.
 pub(super) fn members() -> Vec<Member> {
-    let Ok(entries) = std::fs::read_dir("/proc") else {
-        return Vec::new();
-    };
-    let number = |entry: std::fs::DirEntry| {
-        entry
-            .file_name()
-            .to_str()
-            .and_then(|name| name.parse::<u32>().ok())
-    };
-    entries.flatten().filter_map(number).filter_map(member).collect()
+    Process::all().iter().filter_map(member).collect()
 }
 
 /// True if the process has a file open below the folder. False for processes of other users, which cannot be inspected.
@@ -177,23 +169,15 @@ pub(super) fn uses(id: u32, folder: &Path) -> bool {
 
 /// True while the process exists and is not a zombie.
 pub(super) fn is_running(id: u32) -> bool {
-    let stat = std::fs::read_to_string(format!("/proc/{id}/stat")).unwrap_or_default();
-    stat.rsplit_once(") ")
-        .is_some_and(|(_, rest)| !rest.starts_with('Z'))
+    Process::read(id).is_some_and(|process| process.is_alive())
 }
 
-fn member(id: u32) -> Option<Member> {
-    let command = std::fs::read(format!("/proc/{id}/cmdline")).ok()?;
-    let parts: Vec<String> = command
-        .split(|b| *b == 0)
-        .map(|part| String::from_utf8_lossy(part).into_owned())
-        .collect();
+fn member(process: &Process) -> Option<Member> {
+    let (id, parent, parts) = (process.id, process.parent, process.arguments());
     let is_role = parts.get(2).is_some_and(|role| ROLES.contains(&role.as_str()));
     if parts.get(1).map(String::as_str) != Some("serve") || !is_role || !is_here(id) {
         return None;
     }
-    let stat = std::fs::read_to_string(format!("/proc/{id}/stat")).ok()?;
-    let parent: u32 = stat.rsplit_once(") ")?.1.split(' ').nth(1)?.parse().ok()?;
     Some(Member {
         id,
         command: parts[1..].join(" ").trim().to_owned(),

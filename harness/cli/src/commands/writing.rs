@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use tally_output::{Exit, Output, harmless};
+use tally_output::{Exit, Output, sanitize};
 use toml::{Table, Value};
 
 /// A problem, and what to do.
@@ -54,7 +54,7 @@ fn printable(mut table: Value) -> Result<String, toml::ser::Error> {
         match value {
             Value::Table(table) => open.extend(table.iter_mut().map(|(_, value)| value)),
             Value::Array(list) => open.extend(list),
-            Value::String(text) if harmless(text, false) != *text => {
+            Value::String(text) if sanitize(text, false) != *text => {
                 hidden.push(std::mem::replace(text, format!("{marker}{}", hidden.len())));
             }
             _ => {}
@@ -62,7 +62,7 @@ fn printable(mut table: Value) -> Result<String, toml::ser::Error> {
     }
     let escaped = |c: char| match c {
         '"' | '\\' | '\n' | '\r' | '\t' => c.escape_default().to_string(),
-        _ if harmless(&c.to_string(), false).starts_with('\\') => format!("\\u{:04X}", u32::from(c)),
+        _ if sanitize(&c.to_string(), false).starts_with('\\') => format!("\\u{:04X}", u32::from(c)),
         _ => c.to_string(),
     };
     let mut whole = toml::to_string_pretty(&table)?;

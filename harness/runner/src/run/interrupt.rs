@@ -132,14 +132,15 @@ fn leave(code: u8) -> ! {
     }
     SHARED.leaving.store(true, Ordering::Release);
     let until = Instant::now() + REMOVE;
-    // Keepers go on: once this process is gone, each unmounts its disk, leaves the data in place and exits.
-    let is_keeper = |process: &Pid| tally_service::is_keeper(process.as_raw_nonzero().get() as u32);
-    let (keepers, family): (Vec<Pid>, Vec<Pid>) = stopped_family().into_iter().partition(is_keeper);
+    // The supervisors of programs go on: once this process is gone, each unmounts its disk, leaves the data in place and exits.
+    let is_supervisor =
+        |process: &Pid| tally_supervisor::is_supervisor(process.as_raw_nonzero().get() as u32);
+    let (supervisors, family): (Vec<Pid>, Vec<Pid>) = stopped_family().into_iter().partition(is_supervisor);
     for &process in &family {
         let _ = kill_process(process, Signal::KILL);
     }
-    for keeper in keepers {
-        let _ = kill_process(keeper, Signal::CONT);
+    for supervisor in supervisors {
+        let _ = kill_process(supervisor, Signal::CONT);
     }
     while family.iter().any(|process| is_alive(*process)) && Instant::now() < until {
         std::thread::sleep(POLL_INTERVAL);
@@ -169,7 +170,7 @@ fn remove(path: &Path) -> std::io::Result<()> {
     })
 }
 
-/// Stops (SIGSTOP) the supervisors and keepers that the main thread started, and all their descendants, so that they start
+/// Stops (SIGSTOP) the supervisors that the main thread started, and all their descendants, so that they start
 /// nothing more. Processes that other threads started end by themselves when this process is gone.
 fn stopped_family() -> Vec<Pid> {
     let own = rustix::process::getpid();
@@ -196,8 +197,5 @@ fn children(of: Pid, thread: Pid) -> Vec<Pid> {
 
 /// Whether a process is running; a zombie is not.
 fn is_alive(process: Pid) -> bool {
-    let stat =
-        std::fs::read_to_string(format!("/proc/{}/stat", process.as_raw_nonzero())).unwrap_or_default();
-    let state = stat.rsplit_once(") ").and_then(|(_, rest)| rest.chars().next());
-    state.is_some_and(|state| !matches!(state, 'Z' | 'X'))
+    tally_supervisor::Process::read(process.as_raw_nonzero().get() as u32).is_some_and(|read| read.is_alive())
 }

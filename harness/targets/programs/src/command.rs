@@ -1,23 +1,23 @@
-//! A fault made of the user's own commands. Its keeper, a separate process, undoes it even if Tally is killed.
+//! A fault made of the user's own commands. Its supervisor, a separate process, undoes it even if Tally is killed.
 
 use std::fmt;
-use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdin};
+use std::process::ChildStdin;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use tally_core::{Aim as _, Fault, FaultError, Order};
 use tally_history::Effect;
+use tally_supervisor::child;
 
-use crate::keeper;
-use crate::message::{Assignment, Begin, FaultNotice, Job, Line};
+use crate::message::{Assignment, Begin, FaultNotice, Job};
 use crate::program::{Program, StartError};
+use crate::supervisor;
 
 /// Interval for polling whether the trial was cancelled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// Capacity of the channel for the keeper's messages; it never sends that many.
+/// Capacity of the channel for the supervisor's messages; it never sends that many.
 const WAITING: usize = 16;
 
 /// The commands that start, undo and verify a fault. Each is a program with its arguments, run without a shell.
@@ -71,18 +71,13 @@ impl Commands {
                 breakable_disk: false,
                 port: None,
             };
-            Ok(Some(Line {
-                executable: program.executable()?.into(),
-                words: words.to_vec(),
-            }))
+            program.command_line().map(Some)
         };
         let none = || StartError::NoCommand("do".to_owned());
         Ok(Job {
             begin: line("do", &self.begin)?.ok_or_else(none)?,
             undo: line("undo", &self.undo)?,
             proof: line("proof", &self.proof)?,
-            environment: self.environment.clone(),
-            folder: self.folder.clone().map(Into::into),
             log: log.into(),
             millis: duration.as_millis() as u64,
         })
@@ -96,7 +91,7 @@ pub struct CommandFault<'a> {
     log: PathBuf,
     now: &'a (dyn Fn() -> u64 + Sync),
     called_off: &'a (dyn Fn() -> bool + Sync),
-    keeper: Option<Keeper>,
+    supervisor: Option<Supervisor>,
     asked: u64,
 }
 
@@ -110,10 +105,10 @@ impl fmt::Debug for CommandFault<'_> {
 
 /// The process that runs the fault; dropping this value makes it end the fault.
 #[derive(Debug)]
-struct Keeper {
-    /// The keeper's standard input; closing it ends the fault.
+struct Supervisor {
+    /// The supervisor's standard input; closing it ends the fault.
     line: Option<ChildStdin>,
-    told: Receiver<FaultNotice>,
+    notices: Receiver<FaultNotice>,
     listener: Option<JoinHandle<()>>,
 }
 
@@ -134,24 +129,24 @@ impl<'a> CommandFault<'a> {
             log: logs.join(file),
             now,
             called_off,
-            keeper: None,
+            supervisor: None,
             asked: 0,
         }
     }
 
-    /// Receives the keeper's next message.
+    /// Receives the supervisor's next message.
     fn next(&mut self) -> Result<FaultNotice, FaultError> {
-        let keeper = self.keeper.as_mut().ok_or("it was not set up")?;
+        let supervisor = self.supervisor.as_mut().ok_or("it was not set up")?;
         loop {
-            match keeper.told.recv_timeout(POLL_INTERVAL) {
+            match supervisor.notices.recv_timeout(POLL_INTERVAL) {
                 Ok(FaultNotice::Failed(why)) => return Err(FaultError(why)),
-                Ok(told) => return Ok(told),
-                Err(RecvTimeoutError::Timeout) if (self.called_off)() => drop(keeper.line.take()),
+                Ok(notice) => return Ok(notice),
+                Err(RecvTimeoutError::Timeout) if (self.called_off)() => drop(supervisor.line.take()),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => {
                     let undo = self.commands.undo.first().map_or("", String::as_str);
                     return Err(FaultError(format!(
-                        "its keeper was killed: look whether `undo` ({undo}) has to be run by hand"
+                        "its supervisor was killed: look whether `undo` ({undo}) has to be run by hand"
                     )));
                 }
             }
@@ -161,45 +156,37 @@ impl<'a> CommandFault<'a> {
     fn over(&mut self) -> Result<String, FaultError> {
         match self.next()? {
             FaultNotice::Over(evidence) => Ok(evidence),
-            _ => Err(FaultError::from("its keeper speaks out of turn")),
+            _ => Err(FaultError::from("its supervisor speaks out of turn")),
         }
     }
 }
 
-impl Keeper {
+impl Supervisor {
     fn start(job: Job, log: &Path) -> Result<Self, FaultError> {
-        let trouble = |error: std::io::Error| FaultError(format!("no keeper for its commands: {error}"));
-        let mut child = keeper::start(&Assignment::Fault(job), log).map_err(trouble)?;
+        let trouble = |error: std::io::Error| FaultError(format!("no supervisor for its commands: {error}"));
+        let mut child = supervisor::start(&Assignment::Fault(job), log).map_err(trouble)?;
         let line = child.stdin.take();
-        let (sender, told) = sync_channel(WAITING);
+        let (sender, notices) = sync_channel(WAITING);
         let listener = std::thread::spawn(move || {
-            hear(&mut child, |event| {
-                // Once the receiver is gone, only the keeper's exit is awaited.
+            for event in child::messages(&mut child) {
+                // Once the receiver is gone, only the supervisor's exit is awaited.
                 let _gone = sender.try_send(event);
-            });
+            }
             let _ended = child.wait();
         });
         Ok(Self {
             line,
-            told,
+            notices,
             listener: Some(listener),
         })
     }
 }
 
-fn hear(child: &mut Child, mut tell: impl FnMut(FaultNotice)) {
-    let output = child.stdout.take().map(BufReader::new);
-    let lines = output.into_iter().flat_map(BufRead::lines).map_while(Result::ok);
-    lines
-        .filter_map(|line| serde_json::from_str(&line).ok())
-        .for_each(&mut tell);
-}
-
-impl Drop for Keeper {
+impl Drop for Supervisor {
     fn drop(&mut self) {
         drop(self.line.take());
         if let Some(listener) = self.listener.take() {
-            // The thread does not panic; if it did, the keeper would still end the fault.
+            // The thread does not panic; if it did, the supervisor would still end the fault.
             let _ended = listener.join();
         }
     }
@@ -209,7 +196,7 @@ impl Fault for CommandFault<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
         let job = self.commands.job(&self.log, self.order.duration);
         let job = job.map_err(|error| FaultError(error.to_string()))?;
-        self.keeper = Some(Keeper::start(job, &self.log)?);
+        self.supervisor = Some(Supervisor::start(job, &self.log)?);
         match self.next()? {
             FaultNotice::Before(Some(true)) => Err(FaultError::from(
                 "`proof` holds before anything was done, so it proves nothing",
@@ -220,10 +207,10 @@ impl Fault for CommandFault<'_> {
 
     fn inject(&mut self) -> Result<(), FaultError> {
         self.asked = (self.now)();
-        let keeper = self.keeper.as_mut();
-        let line = keeper.and_then(|keeper| keeper.line.as_mut());
+        let supervisor = self.supervisor.as_mut();
+        let line = supervisor.and_then(|supervisor| supervisor.line.as_mut());
         let line = line.ok_or("it was called off")?;
-        keeper::send(line, &Begin).map_err(|error| FaultError(format!("its keeper is gone: {error}")))
+        child::send(line, &Begin).map_err(|error| FaultError(format!("its supervisor is gone: {error}")))
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
@@ -258,7 +245,7 @@ impl Fault for CommandFault<'_> {
 
     fn clean_up(&mut self) -> Result<(), FaultError> {
         // Waits until it is undone.
-        drop(self.keeper.take());
+        drop(self.supervisor.take());
         Ok(())
     }
 }

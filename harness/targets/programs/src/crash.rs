@@ -38,24 +38,9 @@ impl fmt::Display for Crash {
 }
 
 /// Makes text safe for a terminal: masks secrets, escapes control and invisible characters, and truncates long lines.
-pub(crate) fn plain(line: &str) -> String {
-    let mut text = String::new();
-    for (index, character) in tally_secrets::mask(line).chars().enumerate() {
-        if index == LINE {
-            text.push_str(" ...");
-            break;
-        }
-        match character {
-            '\t' => text.push(' '),
-            // Bidirectional controls and invisible characters.
-            '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}' => {
-                text.extend(character.escape_unicode());
-            }
-            _ if character.is_control() => text.extend(character.escape_debug()),
-            _ => text.push(character),
-        }
-    }
-    text
+pub(crate) fn sanitize(line: &str) -> String {
+    let rules = tally_base::Sanitizer::replacing(&[('\0', "\\0"), ('\t', " "), ('\n', "\\n"), ('\r', "\\r")]);
+    rules.truncating(LINE, " ...").apply(&tally_secrets::mask(line))
 }
 
 #[cfg(test)]
@@ -66,10 +51,10 @@ mod tests {
     #[test]
     fn text_of_programs_steers_nothing() {
         assert_eq!(
-            plain("\u{1b}[2J it's \"C:\\x\"\t\u{e4}"),
+            sanitize("\u{1b}[2J it's \"C:\\x\"\t\u{e4}"),
             "\\u{1b}[2J it's \"C:\\x\" \u{e4}"
         );
-        assert_eq!(plain("\u{202e}abc\r"), "\\u{202e}abc\\r");
-        assert!(plain(&"x".repeat(100_000)).len() < 400);
+        assert_eq!(sanitize("\u{202e}abc\r"), "\\u{202e}abc\\r");
+        assert!(sanitize(&"x".repeat(100_000)).len() < 400);
     }
 }

@@ -14,7 +14,7 @@ use tally_history::Effect;
 
 use crate::message;
 use crate::programs::{NotReady, Phase, Programs, State, View};
-use crate::tree::Process;
+use tally_supervisor::Process;
 
 /// How long an effect may take to be seen.
 const EFFECT: Duration = Duration::from_secs(5);
@@ -184,7 +184,7 @@ impl<'a> ProgramFault<'a> {
         let mut told = self
             .hit
             .iter()
-            .map(|victim| self.programs.tell(victim.index, message::Order::Heal));
+            .map(|victim| self.programs.send(victim.index, message::Instruction::Heal));
         told.try_for_each(|told| told.map_err(FaultError))
     }
 
@@ -216,7 +216,7 @@ impl<'a> ProgramFault<'a> {
     /// Evidence that a killed victim is gone: the kernel shows none of its processes alive, and nothing listens on its port.
     fn gone(&self, victim: &Victim, now: &View) -> Result<String, FaultError> {
         let label = &victim.label;
-        if let Some(alive) = victim.tree.iter().find(|process| process.still_lives()) {
+        if let Some(alive) = victim.tree.iter().find(|process| process.is_still_running()) {
             return Err(FaultError(format!(
                 "process {} of `{label}` still lives",
                 alive.id
@@ -286,11 +286,11 @@ impl Fault for ProgramFault<'_> {
     fn inject(&mut self) -> Result<(), FaultError> {
         let millis = self.order.duration.as_millis() as u64;
         let order = match self.kind {
-            Kind::Kill => message::Order::Kill(millis),
-            Kind::Pause => message::Order::Pause(millis),
-            Kind::Memory(most) => message::Order::Cap(most, millis),
-            Kind::Disk(harm) => message::Order::Disk(harm, millis),
-            Kind::PowerLoss => message::Order::PowerLoss(millis),
+            Kind::Kill => message::Instruction::Kill(millis),
+            Kind::Pause => message::Instruction::Pause(millis),
+            Kind::Memory(most) => message::Instruction::LimitMemory(most, millis),
+            Kind::Disk(harm) => message::Instruction::Disk(harm, millis),
+            Kind::PowerLoss => message::Instruction::PowerLoss(millis),
         };
         self.asked = (self.now)();
         self.over = Instant::now() + self.order.duration;
@@ -298,7 +298,7 @@ impl Fault for ProgramFault<'_> {
         let mut told = self
             .hit
             .iter()
-            .map(|victim| self.programs.tell(victim.index, order));
+            .map(|victim| self.programs.send(victim.index, order));
         told.try_for_each(|told| told.map_err(FaultError))
     }
 

@@ -1,11 +1,12 @@
-//! The messages to and from a keeper, each a line of JSON.
+//! The messages to and from a supervisor, each a line of JSON.
 
 use std::ffi::OsString;
 
 use serde::{Deserialize, Serialize};
 use tally_disk::{Harm, Loss};
+use tally_supervisor::CommandLine;
 
-/// What a keeper keeps. It is in the first line that it reads, with the secrets to mask in its log.
+/// What a supervisor runs. It is in the first line that it reads, with the secrets to mask in its log.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Assignment {
@@ -13,15 +14,10 @@ pub(crate) enum Assignment {
     Fault(Job),
 }
 
-/// A program that runs until the keeper's input ends.
+/// A program that runs until the supervisor's input ends.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Config {
-    /// The file to be executed.
-    pub(crate) executable: OsString,
-    /// What the program sees as its own name, then its arguments.
-    pub(crate) command: Vec<String>,
-    pub(crate) environment: Vec<(String, String)>,
-    pub(crate) folder: Option<OsString>,
+    pub(crate) command: CommandLine,
     /// The data directory.
     pub(crate) data: Option<OsString>,
     /// Whether `data` is to be on a disk that faults can hit.
@@ -31,32 +27,22 @@ pub(crate) struct Config {
     pub(crate) log: OsString,
 }
 
-/// A fault made of commands; it ends after its duration, or when the keeper's input ends.
+/// A fault made of commands; it ends after its duration, or when the supervisor's input ends.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Job {
-    pub(crate) begin: Line,
-    pub(crate) undo: Option<Line>,
-    pub(crate) proof: Option<Line>,
-    pub(crate) environment: Vec<(String, String)>,
-    pub(crate) folder: Option<OsString>,
+    pub(crate) begin: CommandLine,
+    pub(crate) undo: Option<CommandLine>,
+    pub(crate) proof: Option<CommandLine>,
     pub(crate) log: OsString,
     /// How long it lasts.
     pub(crate) millis: u64,
 }
 
-/// A command.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Line {
-    pub(crate) executable: OsString,
-    /// What it sees as its own name, then its arguments.
-    pub(crate) words: Vec<String>,
-}
-
-/// The only other line that the keeper of a fault reads.
+/// The only other line that the supervisor of a fault reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Begin;
 
-/// A message from the keeper of a fault.
+/// A message from the supervisor of a fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum FaultNotice {
@@ -70,16 +56,16 @@ pub(crate) enum FaultNotice {
     Failed(String),
 }
 
-/// An order to the keeper of a program: every line after the first. When the input ends, the keeper ends the program and exits.
+/// An instruction to the supervisor of a program: every line after the first. When the input ends, the supervisor ends the program and exits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Order {
+pub(crate) enum Instruction {
     /// Kill all its processes, and restart it after this many milliseconds.
     Kill(u64),
     /// Stop all its processes for this many milliseconds.
     Pause(u64),
     /// Limit its memory to `.0` bytes for `.1` milliseconds; above the limit, kill and restart it.
-    Cap(u64, u64),
+    LimitMemory(u64, u64),
     /// Make its disk fail for this many milliseconds.
     Disk(Harm, u64),
     /// Like `Kill`, and discard what was not synced to its disk.
@@ -88,7 +74,7 @@ pub(crate) enum Order {
     Heal,
 }
 
-/// A message from the keeper of a program.
+/// A message from the supervisor of a program.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Event {
@@ -96,9 +82,9 @@ pub(crate) enum Event {
     Started(u32),
     /// It could not be started.
     Refused(String),
-    /// It ended by itself and no process is left: how it ended, and its last lines.
+    /// It exited by itself and no process is left: its exit status, and its last lines.
     Ended(String, Vec<String>),
-    /// It was killed, and nothing of it is left: how the first process ended, and whether somebody still listens on its port.
+    /// It was killed, and nothing of it is left: how the first process ended, and whether its port is still open.
     Killed(String, bool),
     /// It used this many bytes of memory, more than its limit, and is killed.
     Exceeded(u64),
@@ -112,6 +98,6 @@ pub(crate) enum Event {
     Paused(usize),
     /// It was resumed.
     Resumed,
-    /// What could not be ended; the keeper leaves it behind.
+    /// What could not be ended; the supervisor leaves it behind.
     Left(Vec<(u32, String)>),
 }

@@ -6,6 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Access, access};
+use tally_supervisor::CommandLine;
 
 /// One instance of a program.
 #[derive(Clone, PartialEq, Eq)]
@@ -86,9 +87,9 @@ pub enum StartError {
         /// The underlying error.
         source: io::Error,
     },
-    /// Its keeper could not be started.
-    #[error("no keeper for program `{program}`: {source}")]
-    Keeper {
+    /// Its supervisor could not be started.
+    #[error("no supervisor for program `{program}`: {source}")]
+    Supervisor {
         /// The program's name.
         program: String,
         /// The underlying error.
@@ -97,17 +98,27 @@ pub enum StartError {
 }
 
 impl Program {
+    /// Resolves the command.
+    pub(crate) fn command_line(&self) -> Result<CommandLine, StartError> {
+        Ok(CommandLine {
+            executable: self.executable()?.into(),
+            arguments: self.command.clone(),
+            environment: self.environment.clone(),
+            directory: self.folder.clone().map(Into::into),
+        })
+    }
+
     /// The file to execute.
-    pub(crate) fn executable(&self) -> Result<PathBuf, StartError> {
+    fn executable(&self) -> Result<PathBuf, StartError> {
         let good = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
         if self.name.is_empty() || self.name.starts_with('.') || !self.name.chars().all(good) {
-            return Err(StartError::Name(crate::crash::plain(&self.name)));
+            return Err(StartError::Name(crate::crash::sanitize(&self.name)));
         }
         let command = self.command.first().filter(|command| !command.is_empty());
         let command = command.ok_or_else(|| StartError::NoCommand(self.name.clone()))?;
         let missing = |place: String| StartError::Missing {
             program: self.name.clone(),
-            command: crate::crash::plain(command),
+            command: crate::crash::sanitize(command),
             place,
         };
         let here = std::env::current_dir().unwrap_or_default();

@@ -1,9 +1,8 @@
-//! All programs of a trial: starts a keeper for each, and receives what the keepers report.
+//! All programs of a trial: starts a supervisor for each, and receives what the supervisors report.
 
 mod state;
 
 use std::collections::BTreeMap;
-use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,18 +10,18 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use tally_supervisor::{Process, child};
+
 pub use state::{Left, NotReady, Phase, State};
 
-use crate::Crash;
-use crate::keeper;
-use crate::leftover;
-use crate::message::{Assignment, Config, Event, Order};
+use crate::crash::Crash;
+use crate::message::{Assignment, Config, Event, Instruction};
 use crate::program::{Program, StartError};
-use crate::tree::{self, Process};
+use crate::supervisor;
 pub(crate) use state::View;
 
 /// Interval for polling whether a program is ready.
-const ASK: Duration = Duration::from_millis(20);
+const READY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Running programs. [`stop`](Self::stop), or dropping this value, ends them and waits until they are gone.
 #[derive(Debug)]
@@ -35,19 +34,19 @@ pub struct Programs {
 struct Instance {
     label: String,
     program: Program,
-    keeper: u32,
+    supervisor: u32,
     log: PathBuf,
-    /// The keeper's standard input; closing it ends the program and the keeper.
+    /// The supervisor's standard input; closing it ends the program and the supervisor.
     line: Mutex<Option<ChildStdin>>,
     listener: Option<JoinHandle<()>>,
 }
 
-/// What the keepers reported, in the order of the instances.
+/// What the supervisors reported, in the order of the instances.
 #[derive(Debug)]
 struct Shared {
     views: Mutex<Vec<View>>,
     changed: Condvar,
-    /// Set during shutdown, when the exit of a keeper is expected.
+    /// Set during shutdown, when the exit of a supervisor is expected.
     ending: AtomicBool,
 }
 
@@ -77,14 +76,14 @@ impl Shared {
 impl Programs {
     /// Starts the programs in order and returns once each runs; [`until_ready`](Self::until_ready) checks that they answer.
     /// Output goes to `NAME.log` in `logs`, or to `NAME-0.log` and so on for several instances, each at most twice
-    /// [`LOG_BYTES`](crate::LOG_BYTES).
+    /// [`tally_log::LOG_BYTES`].
     ///
     /// # Errors
     /// If one cannot be started; then none is left.
     pub fn start(programs: &[Program], logs: &Path) -> Result<Self, StartError> {
-        let files = programs
+        let commands = programs
             .iter()
-            .map(Program::executable)
+            .map(Program::command_line)
             .collect::<Result<Vec<_>, _>>()?;
         let labels = labels(programs)?;
         let trouble = |source| StartError::Logs {
@@ -102,26 +101,23 @@ impl Programs {
             instances: Vec::new(),
             shared,
         };
-        for ((program, executable), label) in programs.iter().zip(files).zip(labels) {
+        for ((program, command), label) in programs.iter().zip(commands).zip(labels) {
             let log = logs.join(format!("{label}.log"));
             let config = Config {
-                executable: executable.into(),
-                command: program.command.clone(),
-                environment: program.environment.clone(),
-                folder: program.folder.clone().map(Into::into),
+                command,
                 data: program.data.clone().map(Into::into),
                 breakable_disk: program.breakable_disk,
                 port: program.port.filter(|port| is_alone(programs, *port)),
                 log: log.clone().into(),
             };
-            let trouble = |source| StartError::Keeper {
+            let trouble = |source| StartError::Supervisor {
                 program: label.clone(),
                 source,
             };
-            let mut child = keeper::start(&Assignment::Program(config), &log).map_err(trouble)?;
+            let mut child = supervisor::start(&Assignment::Program(config), &log).map_err(trouble)?;
             let instance = Instance {
                 program: program.clone(),
-                keeper: child.id(),
+                supervisor: child.id(),
                 log,
                 line: Mutex::new(child.stdin.take()),
                 listener: Some(listen(child, program, all.instances.len(), &all.shared)),
@@ -135,7 +131,7 @@ impl Programs {
 
     fn has_started(&self, index: usize) -> Result<(), StartError> {
         let program = self.instances[index].label.clone();
-        // A keeper that exits without a message also changes the phase.
+        // A supervisor that exits without a message also changes the phase.
         let begun = |view: &View| (view.phase != Phase::Starting).then(|| view.refused.clone());
         match self.shared.wait(index, Duration::MAX, begun).flatten() {
             None => Ok(()),
@@ -145,7 +141,7 @@ impl Programs {
 
     /// The current state of each instance.
     pub fn states(&self) -> Vec<State> {
-        let all = tree::all();
+        let all = Process::all();
         (0..self.instances.len())
             .map(|index| self.state(index, &all))
             .collect()
@@ -154,7 +150,7 @@ impl Programs {
     fn state(&self, index: usize, all: &[Process]) -> State {
         let instance = &self.instances[index];
         let view = self.shared.views()[index].clone();
-        let tree = tree::below(instance.keeper, all);
+        let tree = Process::descendants(instance.supervisor, all);
         State {
             label: instance.label.clone(),
             program: instance.program.name.clone(),
@@ -163,7 +159,7 @@ impl Programs {
             process: view.process,
             ended: view.ended,
             restarts: view.starts.saturating_sub(1),
-            resident: tree.iter().map(Process::resident).sum(),
+            resident: tree.iter().map(Process::resident_bytes).sum(),
         }
     }
 
@@ -190,13 +186,16 @@ impl Programs {
         (0..self.instances.len()).try_for_each(|index| self.one_ready(index, until, called_off, ready))
     }
 
-    /// Sends an order to the keeper of an instance.
-    pub(crate) fn tell(&self, index: usize, order: Order) -> Result<(), String> {
+    /// Sends an instruction to the supervisor of an instance.
+    pub(crate) fn send(&self, index: usize, instruction: Instruction) -> Result<(), String> {
         let instance = &self.instances[index];
-        let told = instance.line().as_mut().map(|line| keeper::send(line, &order));
-        match told {
+        let sent = instance
+            .line()
+            .as_mut()
+            .map(|line| child::send(line, &instruction));
+        match sent {
             Some(Ok(())) => Ok(()),
-            Some(Err(error)) => Err(format!("the keeper of `{}` is gone: {error}", instance.label)),
+            Some(Err(error)) => Err(format!("the supervisor of `{}` is gone: {error}", instance.label)),
             None => Err(format!("`{}` is being ended", instance.label)),
         }
     }
@@ -224,7 +223,7 @@ impl Programs {
 
     /// All live processes of an instance.
     pub(crate) fn tree(&self, index: usize) -> Vec<Process> {
-        tree::below(self.instances[index].keeper, &tree::all())
+        Process::descendants(self.instances[index].supervisor, &Process::all())
     }
 
     pub(crate) fn one_ready(
@@ -244,9 +243,15 @@ impl Programs {
             }
             tries += 1;
             let answer = ready(&self.state(index, &[]));
-            let crash = self
-                .shared
-                .wait(index, if answer.is_ok() { Duration::ZERO } else { ASK }, crashed);
+            let crash = self.shared.wait(
+                index,
+                if answer.is_ok() {
+                    Duration::ZERO
+                } else {
+                    READY_INTERVAL
+                },
+                crashed,
+            );
             match (answer, crash) {
                 (_, Some(crash)) => return Err(NotReady::Ended(crash)),
                 (Ok(()), None) => return Ok(()),
@@ -284,7 +289,7 @@ impl Programs {
             .iter_mut()
             .filter_map(|instance| instance.listener.take())
         {
-            // The thread does not panic; if it did, the keeper would still end everything.
+            // The thread does not panic; if it did, the supervisor would still end everything.
             let _ended = listener.join();
         }
     }
@@ -342,21 +347,19 @@ fn labels(programs: &[Program]) -> Result<Vec<String>, StartError> {
     Ok(labels)
 }
 
-/// Receives a keeper's events until it exits.
+/// Receives a supervisor's events until it exits.
 fn listen(mut child: Child, program: &Program, index: usize, shared: &Arc<Shared>) -> JoinHandle<()> {
     let shared = Arc::clone(shared);
     let mount = program.data.clone().filter(|_| program.breakable_disk);
     std::thread::spawn(move || {
-        let output = child.stdout.take().map(BufReader::new);
-        let lines = output.into_iter().flat_map(BufRead::lines).map_while(Result::ok);
-        for event in lines.filter_map(|line| serde_json::from_str::<Event>(&line).ok()) {
-            shared.views()[index].hear(event);
+        for event in child::messages::<Event>(&mut child) {
+            shared.views()[index].on_event(event);
             shared.changed.notify_all();
         }
         let ended = child.wait();
         let is_well = ended.as_ref().is_ok_and(std::process::ExitStatus::success);
         if !is_well {
-            leftover::end(child.id());
+            tally_supervisor::kill_leftovers(child.id());
             if let Some(mount) = &mount {
                 tally_disk::detach(mount);
             }

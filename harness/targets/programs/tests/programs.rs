@@ -1,4 +1,4 @@
-//! Starts and breaks real programs. This test program is also the keeper of each of them.
+//! Starts and breaks real programs. This test program is also the supervisor of each of them.
 
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 #![allow(
@@ -129,7 +129,10 @@ fn main() {
             commands::a_killed_starter_leaves_no_fault,
         ),
         plain("nothing_outlives_a_panic", ends::nothing_outlives_a_panic),
-        plain("a_lost_keeper_leaves_nothing", ends::a_lost_keeper_leaves_nothing),
+        plain(
+            "a_lost_supervisor_leaves_nothing",
+            ends::a_lost_supervisor_leaves_nothing,
+        ),
     ];
     libtest_mimic::run(&Arguments::from_args(), trials).exit();
 }

@@ -38,5 +38,4 @@ pub use running::check_files;
 pub use schema::keep_imports;
 pub use secrets::register_secrets;
 pub use system::{Local, play};
-pub use tally_programs::is_keeper;
 pub use tally_trial::TrialError;

@@ -22,19 +22,11 @@ const CREDENTIALS: [&str; 3] = ["authorization", "proxy-authorization", "cookie"
 
 /// The start of `text` on one line. Secrets are masked first, because a part of one would not be recognised later.
 pub(crate) fn excerpt(text: &str) -> String {
-    let mut shown = String::new();
-    for (count, character) in tally_secrets::mask(text).trim_end().chars().enumerate() {
-        if count == EXCERPT {
-            shown.push_str("...");
-            break;
-        }
-        if character.is_control() {
-            shown.extend(character.escape_debug());
-        } else {
-            shown.push(character);
-        }
-    }
-    shown
+    let rules =
+        tally_base::Sanitizer::replacing(&[('\0', "\\0"), ('\t', "\\t"), ('\n', "\\n"), ('\r', "\\r")]);
+    rules
+        .truncating(EXCERPT, "...")
+        .apply(tally_secrets::mask(text).trim_end())
 }
 
 /// `PUT /orders/7 [x-tenant: a] {"amount": 7}`, from the bytes that are sent for these values.

@@ -338,7 +338,7 @@ impl Trial<'_> {
                 .map(|state| state.resident)
                 .max()
                 .unwrap_or_default();
-            let own = own_memory();
+            let own = tally_supervisor::own_resident_bytes();
             most = [most[0].max(largest), most[1].max(own)];
             let sample = Sample {
                 at: self.now(),
@@ -353,12 +353,4 @@ impl Trial<'_> {
             std::thread::sleep(SAMPLES);
         }
     }
-}
-
-/// Resident bytes of this process.
-fn own_memory() -> u64 {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-    let kib = line.and_then(|line| line.trim().trim_end_matches("kB").trim_end().parse::<u64>().ok());
-    kib.unwrap_or_default() << 10
 }

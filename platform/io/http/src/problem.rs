@@ -99,17 +99,7 @@ fn render(text: &str, diagnostic: &Diagnostic) -> Value {
 
 /// Escapes control characters and invisible ones that reorder or join text, so that quoted input cannot disguise itself.
 pub(crate) fn visible(text: &str) -> String {
-    let mut shown = String::with_capacity(text.len());
-    for c in text.chars() {
-        let hidden = c.is_control()
-            || matches!(c, '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}');
-        if hidden {
-            shown.extend(c.escape_unicode());
-        } else {
-            shown.push(c);
-        }
-    }
-    shown
+    tally_base::Sanitizer::STRICT.apply(text)
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use tally_model::Observation;
 
-use crate::BoundedFile;
+use tally_log::RotatingFile;
 
 /// Size limit of a file of observations; the previous file is kept as well. A run of an hour with all its faults writes a tenth
 /// of it.
@@ -27,7 +27,7 @@ struct Lines {
 
 #[derive(Debug)]
 enum To {
-    File(BoundedFile),
+    File(RotatingFile),
     Output(std::io::Stdout),
 }
 
@@ -48,7 +48,7 @@ impl ObservationLog {
 
     /// Appends to a file; other processes may write to it too.
     pub fn in_file(path: PathBuf) -> Self {
-        Self::to(To::File(BoundedFile::new(path, MOST)))
+        Self::to(To::File(RotatingFile::new(path, MOST)))
     }
 
     fn to(to: To) -> Self {

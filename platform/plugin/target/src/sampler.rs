@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use tally_history::{SCHEMA_VERSION, Sample, TrialKeys};
-use tally_local::resident_bytes;
 use tally_model::{Epoch, PlatformConfig, SetId, SetRecord};
+use tally_supervisor::own_resident_bytes;
 use tally_trial::Memory;
 
 use super::gateway::Client;
@@ -122,7 +122,7 @@ impl<'a> Sampler<'a> {
     }
 
     fn look_at_memory(&mut self) -> [u64; 3] {
-        let mut rss = [0, 0, resident_bytes()];
+        let mut rss = [0, 0, own_resident_bytes()];
         if let Some(sizes) = (self.sizes)() {
             (rss[0], rss[1]) = (sizes.control_plane, sizes.member);
             self.memory.control_plane = self.memory.control_plane.max(sizes.control_plane_peak);

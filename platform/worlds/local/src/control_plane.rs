@@ -15,13 +15,13 @@ use tally_process::scheduler::Hints;
 use tally_process::status::Status;
 use tally_process::{Error, History, RoleContext, World, end_with_a_panic, keep, until_the_end};
 use tally_process::{admin, autoscaler, fleet, gateway, scheduler, status};
-use tally_runtime::{Inbox, ObservationLog, Ports, SystemClock, log_into};
+use tally_runtime::{Inbox, ObservationLog, Ports, SystemClock};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::announce::{Announcement, announce, die_with_parent, read_config, say};
+use crate::announce::{Announcement, announce, read_config};
 use crate::config::{ControlPlaneConfig, PodConfig, cluster_bytes};
 use crate::disk_and_clock::{FaultNotice, FaultyDisk};
 use crate::private::CONTROL_PLANE_LOG;
@@ -58,8 +58,7 @@ struct Servers {
 /// # Errors
 /// Anything that keeps it from starting, and a store that broke.
 pub fn serve() -> Result<(), Error> {
-    let config: ControlPlaneConfig = read_config()?;
-    die_with_parent(config.parent)?;
+    let config = read_config(|config: &ControlPlaneConfig| Some(config.parent))?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
@@ -69,9 +68,9 @@ pub fn serve() -> Result<(), Error> {
 }
 
 async fn run(config: ControlPlaneConfig) -> Result<(), Error> {
-    log_into(config.data.join("logs").join(CONTROL_PLANE_LOG), "");
+    tally_log::redirect(config.data.join("logs").join(CONTROL_PLANE_LOG), "");
     let clock = SystemClock::ahead(config.clock);
-    say(&FaultNotice::Clock(clock.now().as_nanos()));
+    tally_supervisor::child::report(&FaultNotice::Clock(clock.now().as_nanos()));
     let ground = FaultyDisk::listen(config.disk)?;
     let front = front(&config, clock)?;
     let store = Arc::new(open_store(&config, &ground.disk, &front.handle).await?);

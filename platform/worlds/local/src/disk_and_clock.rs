@@ -11,7 +11,7 @@ use tally_embedded::{Disk, DiskFault, DiskSign, Embedded};
 use tally_process::Error;
 use tokio::sync::mpsc;
 
-use crate::announce::say;
+use tally_supervisor::child::report;
 
 /// After this long without a sync the power is cut anyway.
 const IDLE: Duration = Duration::from_secs(1);
@@ -95,7 +95,7 @@ impl FaultyDisk {
         while let Some(end) = self.ends.recv().await {
             tokio::time::sleep_until(end.into()).await;
             if store.prove().await.is_ok() {
-                say(&FaultNotice::Durable);
+                report(&FaultNotice::Durable);
             }
         }
     }
@@ -135,7 +135,7 @@ impl Orders {
 
 /// Reports an effect of a fault. After a loss of power this process ends at once.
 fn tell(sign: DiskSign) {
-    say(&FaultNotice::Disk(sign));
+    report(&FaultNotice::Disk(sign));
     if matches!(sign, DiskSign::Outage(_))
         && let Err(error) = kill_process(getpid(), Signal::KILL)
     {

@@ -33,6 +33,6 @@ pub use state::{State, StateFile};
 pub use stored_settings::MadeWith;
 pub use supervisor::serve as serve_supervisor;
 pub use tally_embedded::DiskFault;
-pub use tally_process::{Error as ChildError, peak_bytes_of, resident_bytes, resident_bytes_of};
+pub use tally_process::Error as ChildError;
 pub use tally_wire::services::harm::What;
 pub use tally_wire::services::{Harm as MemberHarm, HarmCount, Vitals};

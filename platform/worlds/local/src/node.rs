@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use tally_process::node::{Settings, run};
 use tally_process::{Error, end_with_a_panic};
-use tally_runtime::{ObservationLog, log_into};
+use tally_runtime::ObservationLog;
 use tokio::net::TcpListener;
 
-use crate::announce::{Announcement, announce, die_with_parent, read_config};
+use crate::announce::{Announcement, announce, read_config};
 use crate::config::{NodeConfig, cluster_bytes};
 use crate::private::MEMBERS_LOG;
 
@@ -17,8 +17,7 @@ use crate::private::MEMBERS_LOG;
 /// # Errors
 /// Anything that keeps it from starting.
 pub fn serve() -> Result<(), Error> {
-    let config: NodeConfig = read_config()?;
-    die_with_parent(config.parent)?;
+    let config = read_config(|config: &NodeConfig| Some(config.parent))?;
     end_with_a_panic();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -29,7 +28,7 @@ pub fn serve() -> Result<(), Error> {
 
 async fn start(config: NodeConfig) -> Result<(), Error> {
     let name = config.node.to_string().replace('/', "-");
-    log_into(
+    tally_log::redirect(
         config.pod.data.join("logs").join(MEMBERS_LOG),
         &format!("{name}-{}: ", config.incarnation),
     );

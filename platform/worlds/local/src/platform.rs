@@ -1,14 +1,13 @@
 //! Starts a platform as a child process, and stops it with everything it started.
 
-use std::io::{BufRead, BufReader, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::Child;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use tally_model::PlatformConfig;
+use tally_supervisor::{Signal, child, signal};
 
 use crate::announce::Announcement;
 use crate::config::SupervisorConfig;
@@ -144,7 +143,7 @@ impl Platform {
         let Some(mut child) = self.child.take() else {
             return Ok(());
         };
-        terminate(child.id());
+        signal(child.id(), Signal::TERM);
         let until = Instant::now() + STOP_TIMEOUT;
         while Instant::now() < until {
             match child.try_wait() {
@@ -200,13 +199,6 @@ fn launch(options: &Options, http: SocketAddr, grpc: SocketAddr) -> Result<(Chil
     }
 }
 
-fn terminate(process: u32) {
-    if let Some(pid) = rustix::process::Pid::from_raw(process as i32) {
-        // It may have ended by itself.
-        let _ = rustix::process::kill_process(pid, rustix::process::Signal::TERM);
-    }
-}
-
 fn spawn(
     options: &Options,
     logs: &std::path::Path,
@@ -215,15 +207,6 @@ fn spawn(
 ) -> Result<Child, Error> {
     let log = logs.join(SUPERVISOR_LOG);
     let log_file = append_to(&log).map_err(system(format!("cannot write {}", log.display())))?;
-    let program = std::env::current_exe().map_err(system("cannot find this program"))?;
-    let mut child = Command::new(program)
-        .args(["serve", "supervisor"])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(log_file)
-        .process_group(0)
-        .spawn()
-        .map_err(system("cannot start the supervisor"))?;
     let config = SupervisorConfig {
         data: options.data.clone(),
         platform: options.platform.clone(),
@@ -231,32 +214,18 @@ fn spawn(
         grpc,
         parent: (!options.daemon).then(std::process::id),
     };
-    let mut line = serde_json::to_vec(&config).map_err(|error| Error::Start {
-        reason: format!("its configuration cannot be written: {error}"),
-        logs: logs.to_owned(),
-    })?;
-    line.push(b'\n');
-    if let Some(mut input) = child.stdin.take() {
-        input
-            .write_all(&line)
-            .map_err(system("cannot configure the supervisor"))?;
-    }
-    Ok(child)
+    child::command("supervisor")
+        .and_then(|mut command| child::spawn(command.stderr(log_file), &config))
+        .map_err(system("cannot start the supervisor"))
 }
 
-/// Waits for the announcement line on a thread of its own, because reading a pipe has no time limit.
+/// Waits for the announcement on a thread of its own, because reading a pipe has no time limit.
 fn announced(child: &mut Child, timeout: Duration) -> Result<Announcement, String> {
-    let output = child.stdout.take().ok_or("it has no standard output")?;
+    let mut messages = child::messages(child);
     let (sender, receiver) = mpsc::sync_channel(1);
-    std::thread::spawn(move || {
-        let mut line = String::new();
-        let read = BufReader::new(output).read_line(&mut line);
-        let _ = sender.send(read.map(|_| line));
-    });
+    std::thread::spawn(move || sender.send(messages.next()));
     match receiver.recv_timeout(timeout) {
-        Ok(Ok(line)) if line.is_empty() => Err("it ended".into()),
-        Ok(Ok(line)) => serde_json::from_str(&line).map_err(|error| error.to_string()),
-        Ok(Err(error)) => Err(error.to_string()),
-        Err(_) => Err(format!("no answer within {timeout:?}")),
+        Ok(announcement) => announcement.ok_or_else(|| "it exited".to_owned()),
+        Err(_) => Err(format!("no response within {timeout:?}")),
     }
 }

@@ -3,27 +3,29 @@
 //! It is not part of the platform under test. It plays the role that kubelet and operator have on a cluster.
 
 mod calls;
+mod control_plane;
 mod faults;
-mod keeper;
-mod process;
 mod processes;
 
 use std::net::{Ipv4Addr, SocketAddr};
+use std::path::Path;
+use std::process::Stdio;
 use std::sync::Arc;
 
 use tally_grpc::{ClusterServer, incoming_of_owner};
+use tally_log::{LOG_BYTES, RotatingFile};
 use tally_process::{Error, end_with_a_panic};
-use tally_runtime::log_into;
+use tally_supervisor::child::{self, AsyncChild};
 use tally_wire::services::supervisor_server::SupervisorServer;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-use crate::announce::{Announcement, announce, die_with_parent, read_config};
+use crate::announce::{Announcement, announce, read_config};
 use crate::config::{ControlPlaneConfig, Secret, SupervisorConfig};
 use crate::private::{CONTROL_PLANE_LOG, MEMBERS_LOG, SUPERVISOR_LOG, keep_private};
 use calls::Calls;
-use keeper::Keeper;
+use control_plane::ControlPlane;
 use processes::Processes;
 
 /// Runs the supervisor until it is told to stop. Must be called on the main thread: its children die with the calling thread.
@@ -31,10 +33,7 @@ use processes::Processes;
 /// # Errors
 /// Anything that keeps the platform from starting.
 pub fn serve() -> Result<(), Error> {
-    let config: SupervisorConfig = read_config()?;
-    if let Some(parent) = config.parent {
-        die_with_parent(parent)?;
-    }
+    let config = read_config(|config: &SupervisorConfig| config.parent)?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
@@ -47,7 +46,7 @@ pub fn serve() -> Result<(), Error> {
 async fn supervise(config: SupervisorConfig) -> Result<(), Error> {
     let logs = config.data.join("logs");
     std::fs::create_dir_all(&logs).map_err(Error::system(format!("cannot create {}", logs.display())))?;
-    log_into(logs.join(SUPERVISOR_LOG), "");
+    tally_log::redirect(logs.join(SUPERVISOR_LOG), "");
     let listener = TcpListener::bind(config.grpc)
         .await
         .map_err(Error::system(format!("cannot listen on {}", config.grpc)))?;
@@ -57,12 +56,12 @@ async fn supervise(config: SupervisorConfig) -> Result<(), Error> {
     let shutdown = CancellationToken::new();
     let processes = Processes::new(logs.join(MEMBERS_LOG));
     let log = logs.join(CONTROL_PLANE_LOG);
-    let control_plane = control_plane(&config, address)?;
-    let secret = control_plane.secret.clone();
-    let keeper = Keeper::start(control_plane, log, shutdown.clone());
+    let settings = control_plane_config(&config, address)?;
+    let secret = settings.secret.clone();
+    let control_plane = ControlPlane::start(settings, log, shutdown.clone());
     let calls = Calls::new(
         processes.clone(),
-        keeper.clone(),
+        control_plane.clone(),
         config.platform.corruptible,
         secret,
         shutdown.clone(),
@@ -72,16 +71,33 @@ async fn supervise(config: SupervisorConfig) -> Result<(), Error> {
         .add_service(SupervisorServer::new(calls))
         .serve_with_incoming_shutdown(incoming_of_owner(listener), shutdown.clone().cancelled_owned());
     let served = tokio::spawn(server);
-    tokio::spawn(say_when_ready(keeper.clone(), address, shutdown.clone()));
-    until_told(&shutdown).await?;
-    keeper.stop().await;
+    tokio::spawn(announce_when_ready(
+        control_plane.clone(),
+        address,
+        shutdown.clone(),
+    ));
+    until_shutdown(&shutdown).await?;
+    control_plane.stop().await;
     processes.stop_all().await;
     // Open watches would keep the server alive for ever, and nothing important is left.
     served.abort();
     Ok(())
 }
 
-fn control_plane(config: &SupervisorConfig, supervisor: SocketAddr) -> Result<ControlPlaneConfig, Error> {
+/// Starts `tally serve ROLE` with `log` as its standard error. If the log cannot be opened, it runs without one.
+async fn spawn(role: &str, config: &impl serde::Serialize, log: &Path) -> std::io::Result<AsyncChild> {
+    let log = RotatingFile::new(log.to_owned(), LOG_BYTES).into_file();
+    let mut command = child::command(role)?;
+    command.stderr(log.map_or_else(|_| Stdio::null(), Stdio::from));
+    // The C library's allocator, which is hardly used, reserves 64 MiB of address space for each thread.
+    command.env("MALLOC_ARENA_MAX", "1");
+    AsyncChild::spawn(command, config).await
+}
+
+fn control_plane_config(
+    config: &SupervisorConfig,
+    supervisor: SocketAddr,
+) -> Result<ControlPlaneConfig, Error> {
     let name = config.data.join("cluster");
     let cluster = match std::fs::read_to_string(&name) {
         Ok(cluster) => cluster.trim().to_owned(),
@@ -106,21 +122,18 @@ fn control_plane(config: &SupervisorConfig, supervisor: SocketAddr) -> Result<Co
     })
 }
 
-async fn say_when_ready(keeper: Keeper, address: SocketAddr, shutdown: CancellationToken) {
+async fn announce_when_ready(control_plane: ControlPlane, address: SocketAddr, shutdown: CancellationToken) {
     let ready = async {
-        let control_plane = keeper.announced().await;
-        let announcement = Announcement {
-            grpc: address,
-            http: control_plane.http,
-        };
+        let http = control_plane.announced().await.http;
+        let announcement = Announcement { grpc: address, http };
         if let Err(error) = announce(&announcement) {
-            tracing::error!(%error, "nobody can be told that the platform is up");
+            tracing::error!(%error, "cannot report that the platform is up");
         }
     };
     tokio::select! { () = ready => {}, () = shutdown.cancelled() => {} }
 }
 
-async fn until_told(shutdown: &CancellationToken) -> Result<(), Error> {
+async fn until_shutdown(shutdown: &CancellationToken) -> Result<(), Error> {
     let mut terminate = signal(SignalKind::terminate()).map_err(Error::system("cannot handle SIGTERM"))?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(Error::system("cannot handle SIGINT"))?;
     tokio::select! {

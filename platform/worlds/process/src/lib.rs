@@ -13,7 +13,6 @@ pub mod fleet;
 pub mod gateway;
 mod history;
 mod lies;
-mod memory;
 pub mod node;
 pub mod scheduler;
 pub mod status;
@@ -22,4 +21,3 @@ pub use context::{Observer, RoleContext, World, cluster_bytes, until_terminated,
 pub use ending::{end_with_a_panic, keep};
 pub use error::Error;
 pub use history::History;
-pub use memory::{peak_bytes_of, resident_bytes, resident_bytes_of};

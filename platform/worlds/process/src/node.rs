@@ -19,8 +19,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::lies::Lies;
-use crate::memory::resident_bytes;
 use crate::{Error, Observer, keep, until_the_end};
+use tally_supervisor::own_resident_bytes;
 
 /// The process name of a node that was told to answer wrongly.
 pub const CORRUPT_NAME: &std::ffi::CStr = c"tally-corrupt";
@@ -84,7 +84,7 @@ pub async fn run(settings: Settings, listener: TcpListener) -> Result<(), Error>
         node: settings.node,
         incarnation: settings.incarnation,
         public_key: keys.public_key().to_string(),
-        rss: resident_bytes,
+        rss: own_resident_bytes,
     };
     let (lies, orders) = Lies::new();
     let lies = Arc::new(lies);

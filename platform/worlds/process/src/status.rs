@@ -11,8 +11,8 @@ use tally_model::{
 use tally_ports::{MetadataStore, Queue, Watch};
 
 use crate::history::History;
-use crate::memory::resident_bytes;
 use crate::{RoleContext, World};
+use tally_supervisor::own_resident_bytes;
 
 /// How often queue depths are polled.
 const LOOK: Duration = Duration::from_millis(50);
@@ -101,7 +101,7 @@ impl StatusSource for Status {
                 sets: seen.current.len() as u32,
                 faults: seen.faults,
                 dead: seen.dead,
-                rss_bytes: Some(resident_bytes()),
+                rss_bytes: Some(own_resident_bytes()),
                 config: Some(self.platform.clone()),
             }
         })

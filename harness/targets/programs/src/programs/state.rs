@@ -1,11 +1,11 @@
-//! The state of a program, as its keeper reports it.
+//! The state of a program, as its supervisor reports it.
 
 use std::fmt;
 use std::path::PathBuf;
 
 use tally_disk::Loss;
 
-use crate::Crash;
+use crate::crash::Crash;
 use crate::message::Event;
 
 /// The lifecycle phase of an instance.
@@ -121,7 +121,7 @@ pub(crate) struct View {
 }
 
 impl View {
-    pub(super) fn hear(&mut self, event: Event) {
+    pub(super) fn on_event(&mut self, event: Event) {
         match event {
             Event::Started(process) => {
                 self.phase = Phase::Running;
@@ -167,9 +167,9 @@ impl View {
         }
     }
 
-    /// The keeper itself failed or was killed.
+    /// The supervisor itself failed or was killed.
     pub(super) fn lose(&mut self, how: &str) {
-        let reason = format!("its keeper is gone ({how}), and it was ended for that");
+        let reason = format!("its supervisor is gone ({how}), and it was ended for that");
         if self.phase == Phase::Starting {
             self.refused = Some(reason.clone());
         }

@@ -43,7 +43,7 @@ pub(crate) fn let_start(folder: &Path, how: &str) -> std::process::Child {
     child
 }
 
-/// `kill -9` of the starter gives it no chance to clean up; the keeper does.
+/// `kill -9` of the starter gives it no chance to clean up; the supervisor does.
 pub(crate) fn nothing_outlives_a_killed_starter() {
     let folder = tempdir().unwrap();
     let mut starter = let_start(folder.path(), "waits");
@@ -78,18 +78,18 @@ pub(crate) fn who_ignores_the_end_is_killed() {
     assert!(!is_alive(process));
 }
 
-/// If a keeper is killed by mistake, its program is ended too and this is reported.
-pub(crate) fn a_lost_keeper_leaves_nothing() {
-    lose_keeper(Signal::KILL);
-    lose_keeper(Signal::TERM);
+/// If a supervisor is killed by mistake, its program is ended too and this is reported.
+pub(crate) fn a_lost_supervisor_leaves_nothing() {
+    lose_supervisor(Signal::KILL);
+    lose_supervisor(Signal::TERM);
 }
 
-fn lose_keeper(by: Signal) {
+fn lose_supervisor(by: Signal) {
     let folder = tempdir().unwrap();
     let programs = started(FAMILY, folder.path());
     let family = numbers(folder.path()).unwrap();
     let stat = std::fs::read_to_string(format!("/proc/{}/stat", family[0])).unwrap();
-    let keeper: i32 = stat
+    let supervisor: i32 = stat
         .rsplit_once(") ")
         .unwrap()
         .1
@@ -98,13 +98,13 @@ fn lose_keeper(by: Signal) {
         .unwrap()
         .parse()
         .unwrap();
-    kill_process(Pid::from_raw(keeper).unwrap(), by).unwrap();
+    kill_process(Pid::from_raw(supervisor).unwrap(), by).unwrap();
     let Err(NotReady::Ended(crash)) =
         programs.until_ready(LONG, &|_| Err("it is still there".into()), &|| false)
     else {
         panic!("nobody noticed");
     };
-    assert!(crash.ended.contains("keeper is gone"), "{crash}");
+    assert!(crash.ended.contains("supervisor is gone"), "{crash}");
     family.into_iter().for_each(until_gone);
     programs.stop().unwrap();
 }

@@ -3,7 +3,8 @@
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use tally_programs::{LOG_BYTES, NotReady, Phase, Program, Programs};
+use tally_log::LOG_BYTES;
+use tally_programs::{NotReady, Phase, Program, Programs};
 use tempfile::tempdir;
 
 use super::desk::{LONG, is_alive, numbers, shell, start, started};

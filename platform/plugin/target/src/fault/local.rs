@@ -305,33 +305,10 @@ fn how_ended(status: &MachineStatus, victim: &Victim, process: u32) -> Option<St
 
 /// Whether the name of a process shows that it answers wrongly.
 fn is_corrupt(process: u32) -> bool {
-    std::fs::read_to_string(format!("/proc/{process}/comm"))
-        .is_ok_and(|name| name.trim_end() == "tally-corrupt")
+    tally_supervisor::has_name(process, c"tally-corrupt")
 }
 
 /// The state letter of a process in `/proc`; none if the process does not exist.
 pub(super) fn process_state(process: u32) -> Option<char> {
-    let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
-    // The name in parentheses may contain any character, so the state is read after the last `)`.
-    stat.rsplit_once(") ")?.1.chars().next()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Stopped, running and missing processes are distinguished; this is what confirms a pause.
-    #[test]
-    fn the_state_of_a_process_is_read_from_the_kernel() {
-        let mut child = std::process::Command::new("sleep").arg("60").spawn().unwrap();
-        let pid = rustix::process::Pid::from_child(&child);
-        assert!(matches!(process_state(child.id()), Some('S' | 'R' | 'D')));
-        rustix::process::kill_process(pid, rustix::process::Signal::STOP).unwrap();
-        while process_state(child.id()) != Some('T') {
-            std::thread::yield_now();
-        }
-        child.kill().unwrap();
-        child.wait().unwrap();
-        assert_eq!(process_state(child.id()), None);
-    }
+    Some(tally_supervisor::Process::read(process)?.state)
 }

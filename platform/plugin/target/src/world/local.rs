@@ -4,8 +4,9 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use tally_core::{BusyFault, Fault, FaultError};
-use tally_local::{Operator, Platform, State, peak_bytes_of, resident_bytes_of};
+use tally_local::{Operator, Platform, State};
 use tally_model::{Observation, PodPhase};
+use tally_supervisor::Process;
 
 use super::{Sizes, StartedPlatform, World, current_sets};
 use crate::fault::{ControlPlaneFault, FaultAction, LocalFault, LocalField, MemberFault, Order};
@@ -76,16 +77,20 @@ fn sizes(operator: &mut Operator) -> Option<Sizes> {
     let status = operator.status().ok()?;
     let mut sizes = Sizes::default();
     if let Some(process) = status.control_plane.pod.process {
-        sizes.control_plane = resident_bytes_of(process);
-        sizes.control_plane_peak = peak_bytes_of(process);
+        sizes.control_plane = Process::read(process).map_or(0, |read| read.resident_bytes());
+        sizes.control_plane_peak = Process::read(process).map_or(0, |read| read.peak_resident_bytes());
     }
     let running = status
         .pods
         .iter()
         .filter(|occupant| occupant.pod.phase == PodPhase::Running);
     for process in running.filter_map(|occupant| occupant.pod.process) {
-        sizes.member = sizes.member.max(resident_bytes_of(process));
-        sizes.member_peak = sizes.member_peak.max(peak_bytes_of(process));
+        sizes.member = sizes
+            .member
+            .max(Process::read(process).map_or(0, |read| read.resident_bytes()));
+        sizes.member_peak = sizes
+            .member_peak
+            .max(Process::read(process).map_or(0, |read| read.peak_resident_bytes()));
     }
     Some(sizes)
 }

@@ -13,22 +13,22 @@ use tally_wire::services::{
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 
+use super::control_plane::ControlPlane;
 use super::faults::{DURATION_MAX, Faults, Kind, is_corrupt};
-use super::keeper::Keeper;
 use super::processes::Processes;
 use crate::config::Secret;
 use crate::disk_and_clock::DiskOrClockFault;
 
 /// How long a process may take to obey a signal.
-const OBEY: Duration = Duration::from_secs(2);
+const SIGNAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// The polling interval.
-const LOOK: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// The service.
 #[derive(Debug)]
 pub(super) struct Calls {
     processes: Processes,
-    keeper: Keeper,
+    control_plane: ControlPlane,
     faults: Faults,
     corruptible: bool,
     secret: Secret,
@@ -39,14 +39,14 @@ impl Calls {
     /// `corruptible`: whether processes handle the signals that make them answer wrongly. `secret`: that of the members.
     pub(super) fn new(
         processes: Processes,
-        keeper: Keeper,
+        control_plane: ControlPlane,
         corruptible: bool,
         secret: Secret,
         shutdown: CancellationToken,
     ) -> Self {
         Self {
             processes,
-            keeper,
+            control_plane,
             faults: Faults::default(),
             corruptible,
             secret,
@@ -56,20 +56,20 @@ impl Calls {
 
     /// Waits until the process reports that it answers wrongly. There is no event for that; it takes as long as a signal.
     async fn until_corrupt(&self, process: u32) -> Result<(), Status> {
-        let until = Instant::now() + OBEY;
+        let until = Instant::now() + SIGNAL_TIMEOUT;
         while !is_corrupt(process) {
             if Instant::now() >= until {
                 return Err(Status::deadline_exceeded(format!(
                     "process {process} did not take up lying"
                 )));
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
 
     /// Injects a fault into the control plane's disk or clock.
-    fn ground(
+    fn inject_disk_or_clock(
         &self,
         request: &InjectRequest,
         fault: DiskOrClockFault,
@@ -84,11 +84,11 @@ impl Calls {
         match fault {
             DiskOrClockFault::Disk(fault) => {
                 if matches!(fault, DiskFault::PowerLoss { .. }) {
-                    self.keeper.hold(until);
+                    self.control_plane.hold(until);
                 }
-                self.keeper.disk(fault, until);
+                self.control_plane.disk(fault, until);
             }
-            DiskOrClockFault::Clock(millis) => self.keeper.clock(millis, until),
+            DiskOrClockFault::Clock(millis) => self.control_plane.clock(millis, until),
         }
         self.faults
             .list_until(&request.kind, &request.pod, process, until);
@@ -99,7 +99,7 @@ impl Calls {
         let gone =
             || Status::failed_precondition(format!("`{pod}` does not run, so nothing can be done to it"));
         if pod == "control-plane" {
-            return self.keeper.process().ok_or_else(gone);
+            return self.control_plane.process().ok_or_else(gone);
         }
         let found = self
             .processes
@@ -128,7 +128,7 @@ impl Supervisor for Calls {
         if !request.settings.is_empty() {
             let fault = serde_json::from_str(&request.settings)
                 .map_err(|error| Status::invalid_argument(format!("`{}`: {error}", request.settings)))?;
-            self.ground(&request, fault, process, Instant::now() + duration)?;
+            self.inject_disk_or_clock(&request, fault, process, Instant::now() + duration)?;
             return Ok(Response::new(InjectReply { process }));
         }
         let kind = Kind::from_name(&request.kind).ok_or_else(|| {
@@ -138,7 +138,7 @@ impl Supervisor for Calls {
             ))
         })?;
         if kind == Kind::Kill && request.pod == "control-plane" {
-            self.keeper.hold(Instant::now() + duration);
+            self.control_plane.hold(Instant::now() + duration);
         }
         if kind == Kind::Corrupt && (!self.corruptible || request.pod == "control-plane") {
             return Err(Status::failed_precondition(
@@ -172,12 +172,12 @@ impl Supervisor for Calls {
             .into_iter()
             .map(|(pod, ended)| pod_to_wire(&pod, ended))
             .collect();
-        let (control_plane, ended) = self.keeper.pod();
+        let (control_plane, ended) = self.control_plane.pod();
         Ok(Response::new(SupervisorStatus {
             pods,
             control_plane: Some(pod_to_wire(&control_plane, ended)),
             faults: self.faults.list(),
-            vitals: Some(self.keeper.vitals()),
+            vitals: Some(self.control_plane.vitals()),
         }))
     }
 

@@ -3,10 +3,8 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use rustix::process::Signal;
+use tally_supervisor::{Signal, signal};
 use tally_wire::services::ActiveFault;
-
-use super::process::signal;
 
 /// Longest fault.
 pub(super) const DURATION_MAX: Duration = Duration::from_mins(10);
@@ -118,6 +116,5 @@ impl Faults {
 
 /// Whether the name of a process shows that it answers wrongly.
 pub(super) fn is_corrupt(process: u32) -> bool {
-    std::fs::read(format!("/proc/{process}/comm"))
-        .is_ok_and(|name| name.trim_ascii_end() == tally_process::node::CORRUPT_NAME.to_bytes())
+    tally_supervisor::has_name(process, tally_process::node::CORRUPT_NAME)
 }

@@ -6,12 +6,13 @@ use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use rustix::process::Signal;
 use tally_model::{NodeId, Pod, PodEvent, PodPhase, PodSpec, Service};
 use tally_ports::{BoxSource, Cluster, Failure, Source};
+use tally_supervisor::child::AsyncChild;
+use tally_supervisor::{Signal, signal};
 use tokio::sync::{Notify, broadcast};
 
-use super::process::{Process, signal};
+use crate::announce::Announcement;
 use crate::config::NodeConfig;
 
 /// Changes that may wait for a watcher; one that lags more must list again.
@@ -162,14 +163,15 @@ impl Processes {
         })
     }
 
-    async fn run(self, name: String, mut process: Process) {
-        if let Some(announcement) = process.announced().await {
+    async fn run(self, name: String, mut process: AsyncChild) {
+        let line = process.line().await.unwrap_or_default();
+        if let Ok(announcement) = serde_json::from_str::<Announcement>(&line) {
             self.change(&name, |entry| {
                 entry.pod.phase = PodPhase::Running;
                 entry.pod.address = Some(announcement.grpc.to_string());
             });
         }
-        let ended = process.ended().await;
+        let ended = process.exited().await;
         tracing::info!(pod = name, ended, "a pod is gone");
         self.change(&name, |entry| {
             entry.pod.phase = PodPhase::Gone;
@@ -201,7 +203,7 @@ impl Processes {
                 });
             }
         };
-        let process = Process::start(role, &config, &self.0.log)
+        let process = super::spawn(role, &config, &self.0.log)
             .await
             .map_err(|source| Error::Spawn {
                 name: name.clone(),

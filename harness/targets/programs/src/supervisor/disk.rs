@@ -1,16 +1,16 @@
-//! The disk of a program that a fault will hit. The keeper serves it, so that it survives restarts of the program and ends with
-//! the keeper.
+//! The disk of a program that a fault will hit. The supervisor serves it, so that it survives restarts of the program and ends with
+//! the supervisor.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use tally_disk::{Disk, Harm, Power};
+use tally_supervisor::child::report;
 
-use super::tell;
 use crate::message::{Config, Event};
 
 /// A program that exits this soon after a disk fault is taken to have exited because of it.
-const GIVING_UP: Duration = Duration::from_secs(1);
+const BLAME_WINDOW: Duration = Duration::from_secs(1);
 
 /// How long syncs hang before a power loss kills the program. A store that responds before its sync has finished is then caught by
 /// every power loss, and not only by one that happens to strike within a sync.
@@ -18,17 +18,17 @@ const LAST_SYNC: Duration = Duration::from_millis(20);
 
 /// Does nothing for a program whose disk is never hit.
 #[derive(Debug, Default)]
-pub(super) struct KeptDisk {
+pub(super) struct ProgramDisk {
     disk: Option<Disk>,
     /// When the current disk fault ends.
-    harmed: Option<Instant>,
+    fault_ends: Option<Instant>,
     /// Until when an exit of the program is attributed to a disk fault that has ended.
-    excused: Option<Instant>,
+    blamed_until: Option<Instant>,
     /// The disk loses power as soon as the program is gone.
     loses_power: bool,
 }
 
-impl KeptDisk {
+impl ProgramDisk {
     /// Mounts a disk if the program needs one; the error says why the program cannot be started.
     pub(super) fn mount(config: &Config) -> Result<Self, String> {
         let folder = config.data.as_ref().filter(|_| config.breakable_disk);
@@ -47,27 +47,27 @@ impl KeptDisk {
     pub(super) fn hurt(&mut self, harm: Harm, until: Instant) {
         if let Some(disk) = &self.disk {
             disk.hurt(harm);
-            self.harmed = Some(until);
+            self.fault_ends = Some(until);
         }
     }
 
     /// When the disk must be healed.
     pub(super) const fn due(&self) -> Option<Instant> {
-        self.harmed
+        self.fault_ends
     }
 
     pub(super) fn heal(&mut self, now: Instant) {
-        if let (Some(disk), Some(_)) = (&self.disk, self.harmed.take()) {
+        if let (Some(disk), Some(_)) = (&self.disk, self.fault_ends.take()) {
             let hits = disk.heal();
-            self.excused = (hits > 0).then(|| now + GIVING_UP);
-            tell(&Event::DiskHealed(hits));
+            self.blamed_until = (hits > 0).then(|| now + BLAME_WINDOW);
+            report(&Event::DiskHealed(hits));
         }
     }
 
     /// When to start a program again that has just ended; none if its disk gave it no reason to end.
     pub(super) fn restart_at(&mut self, now: Instant) -> Option<Instant> {
-        let is_excused = self.excused.take().is_some_and(|until| now < until);
-        self.harmed.or(is_excused.then_some(now))
+        let is_blamed = self.blamed_until.take().is_some_and(|until| now < until);
+        self.fault_ends.or(is_blamed.then_some(now))
     }
 
     /// Returns when the program is to be killed.
@@ -89,7 +89,7 @@ impl KeptDisk {
     /// To be called when no process of the program is left.
     pub(super) fn program_is_gone(&mut self) {
         if let (Some(disk), true) = (&self.disk, std::mem::take(&mut self.loses_power)) {
-            tell(&Event::PowerLost(
+            report(&Event::PowerLost(
                 disk.lose_power().map_err(|error| error.to_string()),
             ));
         }

@@ -1,30 +1,27 @@
-//! Keeps a fault made of commands: starts it, checks whether it is in effect, and ends it in time or when Tally is gone.
+//! Supervises a command fault: starts it, checks whether it is in effect, and ends it in time or when Tally is gone.
 
-use std::io::{self, PipeReader, PipeWriter, Read as _};
-use std::os::unix::process::CommandExt as _;
+use std::io::{self, PipeReader, Read as _};
 use std::path::Path;
-use std::process::{ExitStatus, Stdio};
+use std::process::ExitStatus;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::{ioctl_fionread, retry_on_intr};
-use rustix::process::{Signal, WaitOptions, wait};
+use tally_supervisor::child::report;
+use tally_supervisor::{CommandLine, ProcessTree, Signal, describe_exit};
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc::Receiver;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::log::Log;
-use super::watch::send;
-use super::{MARK, describe, tell};
-use crate::message::{Begin, FaultNotice, Job, Line};
-use crate::tree;
+use crate::message::{Begin, FaultNotice, Job};
 
 /// How long `undo` and `proof` may take.
-const PATIENCE: Duration = Duration::from_secs(10);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time limit for `proof` to confirm the fault, and later its end.
-const EFFECT: Duration = Duration::from_secs(5);
+const PROOF_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long what `do` left behind may take to end after SIGTERM.
 const GRACE: Duration = Duration::from_secs(2);
 /// Interval for polling `proof`, and for polling whether processes have ended.
@@ -37,39 +34,43 @@ pub fn outlasted_undo(problem: &str) -> bool {
     problem.starts_with(STILL_HELD)
 }
 
-struct Keep<'a> {
+struct Supervisor<'a> {
     job: &'a Job,
     reader: PipeReader,
-    writer: PipeWriter,
+    tree: ProcessTree,
     log: Arc<Mutex<Log>>,
 }
 
-/// Waits for the order to begin, and then until the fault is over.
-pub(super) async fn keep(job: &Job, mut orders: Receiver<Begin>) -> io::Result<()> {
+/// Waits for the instruction to begin, and then until the fault is over.
+pub(super) async fn supervise(
+    job: &Job,
+    tree: ProcessTree,
+    reader: PipeReader,
+    mut instructions: Receiver<Begin>,
+) -> io::Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
-    let (reader, writer) = io::pipe()?;
-    let log = Arc::new(Mutex::new(Log::open(Path::new(&job.log))?));
-    let (pipe, kept) = (reader.try_clone()?, Arc::clone(&log));
-    std::thread::spawn(move || copy(&pipe, &kept));
-    let keep = Keep {
+    let log = Arc::new(Mutex::new(Log::new(Path::new(&job.log))));
+    let (pipe, shared) = (reader.try_clone()?, Arc::clone(&log));
+    std::thread::spawn(move || copy(&pipe, &shared));
+    let supervisor = Supervisor {
         job,
         reader,
-        writer,
+        tree,
         log,
     };
-    tell(&FaultNotice::Before(keep.holds().await));
-    if orders.recv().await.is_none() {
+    report(&FaultNotice::Before(supervisor.holds().await));
+    if instructions.recv().await.is_none() {
         return Ok(());
     }
     let until = Instant::now() + Duration::from_millis(job.millis);
     tokio::select! {
-        _ended = orders.recv() => {}
-        _ended = terminate.recv() => {}
-        () = keep.last(until) => {}
+        _stop = instructions.recv() => {}
+        _stop = terminate.recv() => {}
+        () = supervisor.inject(until) => {}
     }
-    let over = keep.end().await;
-    caught_up(&keep.reader, &keep.log).finish_output();
-    tell(&over.map_or_else(FaultNotice::Failed, FaultNotice::Over));
+    let over = supervisor.end().await;
+    caught_up(&supervisor.reader, &supervisor.log).finish_output();
+    report(&over.map_or_else(FaultNotice::Failed, FaultNotice::Over));
     Ok(())
 }
 
@@ -91,33 +92,19 @@ fn caught_up<'a>(mut from: &PipeReader, log: &'a Mutex<Log>) -> MutexGuard<'a, L
     log
 }
 
-impl Keep<'_> {
-    fn spawn(&self, line: &Line) -> io::Result<Child> {
-        let mut command = std::process::Command::new(&line.executable);
-        if let Some((name, arguments)) = line.words.split_first() {
-            command.arg0(name).args(arguments);
-        }
-        if let Some(folder) = &self.job.folder {
-            command.current_dir(folder);
-        }
-        let environment = self.job.environment.iter().map(|(name, value)| (name, value));
-        command
-            .envs(environment)
-            .env(MARK, std::process::id().to_string())
-            .stdin(Stdio::null())
-            .stdout(self.writer.try_clone()?)
-            .stderr(self.writer.try_clone()?);
-        Command::from(command).spawn()
+impl Supervisor<'_> {
+    fn spawn(&self, line: &CommandLine) -> io::Result<Child> {
+        Command::from(self.tree.command(line)?).spawn()
     }
 
     /// Runs a command to its end.
-    async fn run(&self, line: &Line) -> Result<ExitStatus, String> {
+    async fn run(&self, line: &CommandLine) -> Result<ExitStatus, String> {
         let mut child = self.spawn(line).map_err(|error| error.to_string())?;
-        match timeout(PATIENCE, child.wait()).await {
+        match timeout(COMMAND_TIMEOUT, child.wait()).await {
             Ok(status) => status.map_err(|error| error.to_string()),
             Err(_) => {
                 let _gone = child.kill().await;
-                Err(format!("it did not end within {PATIENCE:?}"))
+                Err(format!("it did not end within {COMMAND_TIMEOUT:?}"))
             }
         }
     }
@@ -130,7 +117,7 @@ impl Keep<'_> {
 
     /// Runs `proof` until its result is `wanted`; false on timeout, none if there is no proof.
     async fn until_holds(&self, wanted: bool) -> Option<bool> {
-        let limit = Instant::now() + EFFECT;
+        let limit = Instant::now() + PROOF_TIMEOUT;
         while self.holds().await? != wanted {
             if Instant::now() >= limit {
                 return Some(false);
@@ -141,7 +128,7 @@ impl Keep<'_> {
     }
 
     /// What a command wrote last, as the end of a sentence.
-    fn last_words(&self) -> String {
+    fn last_line(&self) -> String {
         let mut log = caught_up(&self.reader, &self.log);
         log.finish_output();
         let last = log.last_lines().pop();
@@ -149,13 +136,13 @@ impl Keep<'_> {
     }
 
     /// Starts the fault and waits for its duration.
-    async fn last(&self, until: Instant) {
+    async fn inject(&self, until: Instant) {
         let begun = match self.spawn(&self.job.begin) {
             Ok(mut begun) => {
                 tokio::select! {
                     status = begun.wait() => match status {
                         Ok(status) if status.success() => Ok(self.until_holds(true).await),
-                        Ok(status) => Err(describe(status)),
+                        Ok(status) => Err(describe_exit(status)),
                         Err(error) => Err(error.to_string()),
                     },
                     // The command may keep running for the whole fault.
@@ -165,19 +152,22 @@ impl Keep<'_> {
             Err(error) => Err(error.to_string()),
         };
         match begun {
-            Ok(None) => tell(&FaultNotice::Began(None)),
-            Ok(Some(true)) => tell(&FaultNotice::Began(Some(
+            Ok(None) => report(&FaultNotice::Began(None)),
+            Ok(Some(true)) => report(&FaultNotice::Began(Some(
                 "`proof` holds, and did not before".to_owned(),
             ))),
             Ok(Some(false)) => {
-                let words = format!("`proof` did not hold within {EFFECT:?}{}", self.last_words());
-                return tell(&FaultNotice::Failed(words));
+                let words = format!(
+                    "`proof` did not hold within {PROOF_TIMEOUT:?}{}",
+                    self.last_line()
+                );
+                return report(&FaultNotice::Failed(words));
             }
-            Err(why) => return tell(&FaultNotice::Failed(format!("`do`: {why}{}", self.last_words()))),
+            Err(why) => return report(&FaultNotice::Failed(format!("`do`: {why}{}", self.last_line()))),
         }
         sleep_until(until).await;
         if self.holds().await == Some(false) {
-            tell(&FaultNotice::Failed(
+            report(&FaultNotice::Failed(
                 "`proof` did not hold until the end".to_owned(),
             ));
         }
@@ -185,35 +175,34 @@ impl Keep<'_> {
 
     /// Ends what `do` left running, runs `undo`, and verifies that the fault is over.
     async fn end(&self) -> Result<String, String> {
-        let left = || tree::below(std::process::id(), &tree::all());
         let limit = Instant::now() + GRACE;
-        send(&left(), Signal::TERM);
-        while !left().is_empty() && Instant::now() < limit + EFFECT {
+        self.tree.signal(Signal::TERM);
+        while !self.tree.processes().is_empty() && Instant::now() < limit + PROOF_TIMEOUT {
             if Instant::now() >= limit {
-                send(&left(), Signal::KILL);
+                self.tree.signal(Signal::KILL);
             }
             sleep(POLL_INTERVAL).await;
         }
         // Reaps orphans: they stay as zombies until then, and `proof` may look for them.
-        while let Ok(Some(_)) = wait(WaitOptions::NOHANG) {}
+        self.tree.reap(|_, _| {});
         if let Some(undo) = &self.job.undo {
-            let mut ended = self.run(undo).await;
-            if !ended.as_ref().is_ok_and(ExitStatus::success) {
-                ended = self.run(undo).await;
+            let mut exit_status = self.run(undo).await;
+            if !exit_status.as_ref().is_ok_and(ExitStatus::success) {
+                exit_status = self.run(undo).await;
             }
-            let why = match ended {
+            let why = match exit_status {
                 Ok(status) if status.success() => None,
-                Ok(status) => Some(describe(status)),
+                Ok(status) => Some(describe_exit(status)),
                 Err(why) => Some(why),
             };
             if let Some(why) = why {
-                return Err(format!("`undo`, twice: {why}{}", self.last_words()));
+                return Err(format!("`undo`, twice: {why}{}", self.last_line()));
             }
         }
         match self.until_holds(false).await {
             None => Ok("`undo` ended well".to_owned()),
             Some(true) => Ok("`proof` does not hold any more".to_owned()),
-            Some(false) => Err(format!("{STILL_HELD} {EFFECT:?} after `undo`")),
+            Some(false) => Err(format!("{STILL_HELD} {PROOF_TIMEOUT:?} after `undo`")),
         }
     }
 }

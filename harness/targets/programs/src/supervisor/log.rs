@@ -2,40 +2,52 @@
 
 use std::collections::VecDeque;
 use std::fs::File;
-use std::io::{self, Read as _, Seek as _, SeekFrom, Write};
-use std::path::{Path, PathBuf};
+use std::io::{self, Read as _, Seek as _, SeekFrom};
+use std::path::Path;
 
+use tally_log::{LOG_BYTES, RotatingFile};
 use tally_secrets::StreamMask;
 
-use crate::crash::plain;
+use crate::crash::sanitize;
 
-/// A log that reaches this size is rotated to `NAME.old.log`, replacing the previous one, so an instance uses at most twice this
-/// size.
-pub const LOG_BYTES: u64 = 16 << 20;
 /// Bytes of recent output kept in memory.
 const RECENT: usize = 16 << 10;
 /// How many last lines are reported when a program ends.
 const LINES: usize = 20;
+/// Limits on the bytes per read and per round, so that endless output cannot stall the supervisor.
+const READ: usize = 64 << 10;
+const ROUND: usize = 16 * READ;
 
 #[derive(Debug)]
 pub(super) struct Log {
-    path: PathBuf,
-    file: File,
-    size: u64,
+    file: RotatingFile,
     recent: VecDeque<u8>,
     mask: StreamMask,
 }
 
 impl Log {
-    pub(super) fn open(path: &Path) -> io::Result<Self> {
-        let file = File::options().create(true).append(true).open(path)?;
-        Ok(Self {
-            size: file.metadata()?.len(),
-            path: path.to_owned(),
-            file,
+    pub(super) fn new(path: &Path) -> Self {
+        Self {
+            file: RotatingFile::new(path.to_owned(), LOG_BYTES),
             recent: VecDeque::new(),
             mask: StreamMask::default(),
-        })
+        }
+    }
+
+    /// Appends the output that `read` returns without blocking, but no more than one round of it.
+    pub(super) fn copy(&mut self, mut read: impl FnMut(&mut [u8]) -> io::Result<usize>) {
+        let mut buffer = vec![0; READ];
+        let mut copied = 0;
+        while copied < ROUND {
+            match read(&mut buffer) {
+                Ok(length) if length > 0 => {
+                    self.write(&buffer[..length]);
+                    copied += length;
+                }
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Ok(_) | Err(_) => return,
+            }
+        }
     }
 
     /// Appends output of the program, without secrets.
@@ -58,14 +70,14 @@ impl Log {
         self.recent.extend(kept);
     }
 
-    /// Appends a note from the keeper.
-    pub(super) fn remark(&mut self, text: &str) {
+    /// Appends a note from the supervisor.
+    pub(super) fn note(&mut self, text: &str) {
         self.finish_output();
         self.store(format!("[tally] {text}\n").as_bytes());
     }
 
     /// Clears the recent output on a restart, so that the last lines all come from the new process.
-    pub(super) fn forget(&mut self) {
+    pub(super) fn clear_recent(&mut self) {
         self.finish_output();
         self.recent.clear();
     }
@@ -76,21 +88,9 @@ impl Log {
         tail(&bytes)
     }
 
-    /// A disk that is full must not hold up the program, so what cannot be stored is lost.
+    /// A full disk must not block the program, so what cannot be stored is lost.
     fn store(&mut self, bytes: &[u8]) {
-        if self.size + bytes.len() as u64 > LOG_BYTES && self.turn().is_err() {
-            return;
-        }
-        if self.file.write_all(bytes).is_ok() {
-            self.size += bytes.len() as u64;
-        }
-    }
-
-    fn turn(&mut self) -> io::Result<()> {
-        std::fs::rename(&self.path, self.path.with_extension("old.log"))?;
-        self.file = File::options().create(true).append(true).open(&self.path)?;
-        self.size = 0;
-        Ok(())
+        let _lost = self.file.append(bytes);
     }
 }
 
@@ -98,7 +98,7 @@ fn tail(bytes: &[u8]) -> Vec<String> {
     let text = String::from_utf8_lossy(bytes);
     let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
     let from = lines.len().saturating_sub(LINES);
-    lines[from..].iter().map(|line| plain(line)).collect()
+    lines[from..].iter().map(|line| sanitize(line)).collect()
 }
 
 /// The last lines of a log file, escaped for display; none if it is empty or cannot be read.
@@ -119,7 +119,7 @@ mod tests {
     #[test]
     fn a_log_stays_within_its_bound() {
         let folder = tempfile::tempdir().unwrap();
-        let mut log = Log::open(&folder.path().join("store.log")).unwrap();
+        let mut log = Log::new(&folder.path().join("store.log"));
         let line = format!("{}\n", "x".repeat(65_535));
         for _ in 0..(3 * LOG_BYTES / 65_536) {
             log.write(line.as_bytes());

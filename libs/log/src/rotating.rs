@@ -1,96 +1,84 @@
-//! A log file of limited size. When it is full it is renamed, which replaces the one renamed before, and a new one begins.
-//! Several processes may append to it.
+//! A log file with a size limit.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{Result, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::PathBuf;
 
-/// Size limit of a log file, in bytes.
-const LOG: u64 = 16 << 20;
+/// The usual size limit of a log file, in bytes.
+pub const LOG_BYTES: u64 = 16 << 20;
 
-/// The newest lines of a process that may run for days.
+/// A file that several processes may append to. When `NAME.log` is full it replaces `NAME.old.log`, and a new file begins.
 #[derive(Debug)]
-pub struct BoundedFile {
+pub struct RotatingFile {
     path: PathBuf,
-    most: u64,
+    limit: u64,
     file: Option<File>,
-    /// The file may end in an incomplete line.
+    /// The last write failed, so the file may end in an incomplete line.
     torn: bool,
 }
 
-impl BoundedFile {
-    /// Continues the file at `path`, which is opened with the first line. It and the renamed one hold at most about `most`
-    /// bytes each.
-    pub const fn new(path: PathBuf, most: u64) -> Self {
+impl RotatingFile {
+    /// Continues the file at `path`, which is opened by the first write. If it is missing, it is created for its owner only.
+    pub const fn new(path: PathBuf, limit: u64) -> Self {
         Self {
             path,
-            most,
+            limit,
             file: None,
             torn: false,
         }
     }
 
-    /// A file with the size limit for logs.
-    pub const fn log(path: PathBuf) -> Self {
-        Self::new(path, LOG)
-    }
-
-    /// Appends a line, including its newline, in one write, so that lines of several processes stay whole.
+    /// Appends `bytes` in one write, so that the lines of several processes do not interleave.
     ///
     /// # Errors
-    /// If the write fails. The line is lost; later ones are written once that is possible again.
-    pub fn append(&mut self, line: &[u8]) -> Result<()> {
-        let mut file = self.handle()?;
+    /// If the write fails. These bytes are lost; later ones are written once that is possible again.
+    pub fn append(&mut self, bytes: &[u8]) -> Result<()> {
+        let mut file = self.with_room(bytes.len() as u64)?;
         let written = if self.torn {
-            file.write_all(&[b"\n", line].concat())
+            file.write_all(&[b"\n", bytes].concat())
         } else {
-            file.write_all(line)
+            file.write_all(bytes)
         };
         self.torn = written.is_err();
         self.file = Some(file);
         written
     }
 
-    /// The open file with room in it, for a caller that writes to it directly.
+    /// The open file, rotated first if it is full; for example as the standard error of a child process.
     ///
     /// # Errors
     /// If a file system call fails.
-    pub fn handle(&mut self) -> Result<File> {
-        let file = match self.file.take() {
-            Some(file) => file,
-            None => self.open()?,
-        };
-        if file.metadata()?.len() < self.most {
-            return Ok(file);
-        }
-        self.put_aside(&file)?;
-        self.torn = false;
-        self.open()
+    pub fn into_file(mut self) -> Result<File> {
+        self.with_room(1)
     }
 
-    fn open(&self) -> Result<File> {
+    fn with_room(&mut self, bytes: u64) -> Result<File> {
+        let file = match self.file.take() {
+            Some(file) => file,
+            None => self.open(0o600)?,
+        };
+        let metadata = file.metadata()?;
+        if metadata.len() == 0 || metadata.len() + bytes <= self.limit {
+            return Ok(file);
+        }
+        // If several processes find the file full, one renames it; the others notice that it has moved.
+        file.lock()?;
+        if fs::metadata(&self.path).is_ok_and(|current| current.ino() == metadata.ino()) {
+            let mut extension = std::ffi::OsString::from("old.");
+            extension.push(self.path.extension().unwrap_or("log".as_ref()));
+            fs::rename(&self.path, self.path.with_extension(extension))?;
+        }
+        self.torn = false;
+        self.open(metadata.mode() & 0o777)
+    }
+
+    fn open(&self, mode: u32) -> Result<File> {
         OpenOptions::new()
             .create(true)
             .append(true)
-            .mode(0o600)
+            .mode(mode)
             .open(&self.path)
-    }
-
-    /// If several processes find the file full, one renames it; the others notice that it has moved.
-    fn put_aside(&self, full: &File) -> Result<()> {
-        full.lock()?;
-        let there = fs::metadata(&self.path).map(|there| there.ino());
-        if there.is_ok_and(|there| full.metadata().is_ok_and(|ours| ours.ino() == there)) {
-            let mut name = self.path.file_stem().unwrap_or_default().to_owned();
-            name.push(".old");
-            if let Some(kind) = self.path.extension() {
-                name.push(".");
-                name.push(kind);
-            }
-            fs::rename(&self.path, self.path.with_file_name(name))?;
-        }
-        Ok(())
     }
 }
 
@@ -104,7 +92,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("a.jsonl");
         let write = |writer: u32| {
-            let mut file = BoundedFile::new(path.clone(), 10_000);
+            let mut file = RotatingFile::new(path.clone(), 10_000);
             for line in 0..5_000 {
                 file.append(format!("{writer} {line}\n").as_bytes()).unwrap();
             }
@@ -133,12 +121,12 @@ mod tests {
     /// A full disk only loses lines.
     #[test]
     fn a_full_disk_costs_lines_only() {
-        let mut file = BoundedFile::new("/dev/full".into(), 10_000);
+        let mut file = RotatingFile::new("/dev/full".into(), 10_000);
         assert!(file.append(b"a\n").is_err());
         assert!(file.append(b"b\n").is_err());
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("missing/a.log");
-        let mut file = BoundedFile::new(path.clone(), 10_000);
+        let mut file = RotatingFile::new(path.clone(), 10_000);
         assert!(file.append(b"a\n").is_err());
         fs::create_dir(folder.path().join("missing")).unwrap();
         file.append(b"b\n").unwrap();

@@ -4,15 +4,15 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use rustix::process::Signal;
 use tally_embedded::{DiskFault, DiskSign};
 use tally_model::{NodeId, Pod, PodPhase};
+use tally_supervisor::child::AsyncChild;
+use tally_supervisor::{Signal, signal};
 use tally_wire::services::Vitals;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::process::{Process, signal};
 use crate::announce::Announcement;
 use crate::config::ControlPlaneConfig;
 use crate::disk_and_clock::{DiskOrder, FaultNotice, wall_clock};
@@ -48,13 +48,13 @@ fn lock<T>(of: &Mutex<T>) -> MutexGuard<'_, T> {
     of.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Handle on the kept control plane.
+/// A handle to the supervised control plane.
 #[derive(Clone, Debug)]
-pub(super) struct Keeper {
+pub(super) struct ControlPlane {
     shared: Arc<Shared>,
 }
 
-impl Keeper {
+impl ControlPlane {
     pub(super) fn start(config: ControlPlaneConfig, log: PathBuf, shutdown: CancellationToken) -> Self {
         let shared = Shared {
             view: watch::Sender::new(View::default()),
@@ -65,12 +65,15 @@ impl Keeper {
             shutdown,
             tasks: TaskTracker::new(),
         };
-        let keeper = Self {
+        let control_plane = Self {
             shared: Arc::new(shared),
         };
-        keeper.shared.tasks.spawn(keeper.clone().keep(config, log));
-        keeper.shared.tasks.close();
-        keeper
+        control_plane
+            .shared
+            .tasks
+            .spawn(control_plane.clone().supervise(config, log));
+        control_plane.shared.tasks.close();
+        control_plane
     }
 
     /// Waits for the first announcement.
@@ -127,10 +130,10 @@ impl Keeper {
     pub(super) fn clock(&self, millis: i64, until: Instant) {
         *lock(&self.shared.clock) = Some((millis, until));
         self.kill();
-        let keeper = self.clone();
+        let control_plane = self.clone();
         tokio::spawn(async move {
             tokio::time::sleep_until(until.into()).await;
-            keeper.kill();
+            control_plane.kill();
         });
     }
 
@@ -145,7 +148,7 @@ impl Keeper {
         *lock(&self.shared.vitals)
     }
 
-    fn hear(&self, line: &str) {
+    fn on_message(&self, line: &str) {
         let mut vitals = lock(&self.shared.vitals);
         match serde_json::from_str(line) {
             Ok(FaultNotice::Disk(DiskSign::Refused)) => vitals.refused += 1,
@@ -161,7 +164,7 @@ impl Keeper {
             Ok(FaultNotice::Clock(its)) => {
                 vitals.clock_millis = (i128::from(its) - i128::from(wall_clock())) as i64 / 1_000_000;
             }
-            Err(error) => tracing::warn!(%error, line, "the control plane said something strange"),
+            Err(error) => tracing::warn!(%error, line, "the control plane sent an unknown message"),
         }
     }
 
@@ -174,7 +177,7 @@ impl Keeper {
         self.shared.tasks.wait().await;
     }
 
-    async fn keep(self, mut config: ControlPlaneConfig, log: PathBuf) {
+    async fn supervise(self, mut config: ControlPlaneConfig, log: PathBuf) {
         let mut pause = PAUSE_MIN;
         let mut disk = self.shared.disk.subscribe();
         while !self.shared.shutdown.is_cancelled() {
@@ -209,7 +212,7 @@ impl Keeper {
         disk: &mut watch::Receiver<Option<(DiskFault, Instant)>>,
         log: &Path,
     ) -> Option<Announcement> {
-        let mut process = match Process::start("control-plane", config, log).await {
+        let mut process = match super::spawn("control-plane", config, log).await {
             Ok(process) => process,
             Err(error) => {
                 tracing::error!(%error, "the control plane was not started");
@@ -226,11 +229,11 @@ impl Keeper {
             tokio::select! {
                 line = process.line() => match line {
                     Some(line) => match serde_json::from_str::<Announcement>(&line) {
-                        Ok(told) => {
-                            self.shared.view.send_modify(|view| view.announcement = Some(told.clone()));
-                            announcement = Some(told);
+                        Ok(announced) => {
+                            self.shared.view.send_modify(|view| view.announcement = Some(announced.clone()));
+                            announcement = Some(announced);
                         }
-                        Err(_) => self.hear(&line),
+                        Err(_) => self.on_message(&line),
                     },
                     None => break,
                 },
@@ -251,27 +254,27 @@ impl Keeper {
     }
 
     /// Passes a fault of the disk on.
-    async fn order(&self, process: &mut Process, disk: Option<(DiskFault, Instant)>) {
+    async fn order(&self, process: &mut AsyncChild, disk: Option<(DiskFault, Instant)>) {
         let Some(order) = disk.and_then(|(fault, until)| DiskOrder::until(fault, until)) else {
             return;
         };
         // A process that has died gets the fault when it is restarted.
-        if let Err(error) = process.tell(&order).await {
-            tracing::debug!(%error, "the control plane did not take an order");
+        if let Err(error) = process.send(&order).await {
+            tracing::debug!(%error, "the control plane did not accept a disk fault");
         }
     }
 
     /// Waits for its end; after a shutdown it is given two seconds.
-    async fn end_of(&self, process: &mut Process) -> String {
+    async fn end_of(&self, process: &mut AsyncChild) -> String {
         let id = process.id;
         tokio::select! {
-            ended = process.ended() => return ended,
+            ended = process.exited() => return ended,
             () = self.shared.shutdown.cancelled() => {}
         }
-        if let Ok(ended) = tokio::time::timeout(Duration::from_secs(2), process.ended()).await {
+        if let Ok(ended) = tokio::time::timeout(Duration::from_secs(2), process.exited()).await {
             return ended;
         }
         signal(id, Signal::KILL);
-        process.ended().await
+        process.exited().await
     }
 }

@@ -1,43 +1,27 @@
 //! Escapes untrusted text, so that it is safe to print to a terminal.
 
+use tally_base::Sanitizer;
+
 /// `text` without secrets, and with every control and bidirectional character escaped, as in `\u{1b}`; newlines and tabs stay. If output is `colored`,
 /// Tally's own colour sequences stay too.
-pub fn harmless(text: &str, colored: bool) -> String {
-    let mut shown = String::with_capacity(text.len());
+pub fn sanitize(text: &str, colored: bool) -> String {
+    const RULES: Sanitizer = Sanitizer::replacing(&[('\n', "\n"), ('\t', "\t")]);
     let text = tally_secrets::mask(text);
-    let mut rest = &*text;
-    while let Some(next) = rest.chars().next() {
-        let length = match color(rest).filter(|_| colored) {
-            Some(length) => {
-                shown.push_str(&rest[..length]);
-                length
-            }
-            None if acts(next) => {
-                shown.extend(next.escape_unicode());
-                next.len_utf8()
-            }
-            None => {
-                shown.push(next);
-                next.len_utf8()
-            }
-        };
-        rest = &rest[length..];
+    let mut shown = String::with_capacity(text.len());
+    let mut done = 0;
+    for (start, _) in text.match_indices('\u{1b}').filter(|_| colored) {
+        if let Some(length) = color(&text[start..]) {
+            shown.push_str(&RULES.apply(&text[done..start]));
+            done = start + length;
+            shown.push_str(&text[start..done]);
+        }
     }
-    shown
+    shown + &RULES.apply(&text[done..])
 }
 
 /// Serialised JSON without secrets; it does its own escaping.
-pub(super) fn harmless_json(json: &str) -> String {
+pub(super) fn mask_json(json: &str) -> String {
     String::from_utf8_lossy(&tally_secrets::mask_json(json.as_bytes())).into_owned()
-}
-
-/// Whether a terminal would do something at this character instead of showing it.
-pub(super) fn acts(c: char) -> bool {
-    (c.is_control() && c != '\n' && c != '\t')
-        || matches!(
-            c,
-            '\u{61c}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}'
-        )
 }
 
 /// The length of the colour escape sequence at the start of the text.
@@ -63,7 +47,7 @@ mod tests {
             ("\u{202e}olleh", true, "\\u{202e}olleh"),
             ("\u{1b}[", true, "\\u{1b}["),
         ] {
-            assert_eq!(harmless(text, colored), shown);
+            assert_eq!(sanitize(text, colored), shown);
         }
     }
 }

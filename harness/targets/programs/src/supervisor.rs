@@ -1,0 +1,84 @@
+//! The supervisor process of one program instance, or of one command fault.
+//!
+//! It reads instructions from its standard input. When that closes, Tally has finished or was killed, and the supervisor stops
+//! everything that it started.
+
+mod command;
+mod disk;
+mod log;
+mod program;
+
+use std::fs::File;
+use std::io;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Child, Command};
+
+use serde::de::DeserializeOwned;
+use tally_secrets::Secret;
+use tally_supervisor::{Process, ProcessTree, child};
+use tokio::sync::mpsc;
+
+use crate::crash::sanitize;
+use crate::message::Assignment;
+
+pub use command::outlasted_undo;
+pub use log::last_lines;
+pub use program::GRACE;
+
+/// Capacity of the channel for instructions.
+const INSTRUCTIONS: usize = 16;
+
+/// Starts a supervisor from this same executable, even if its file has been replaced or removed.
+pub(crate) fn start(assignment: &Assignment, log: &Path) -> io::Result<Child> {
+    if let Some(folder) = log.parent() {
+        std::fs::create_dir_all(folder)?;
+    }
+    let log = File::options().create(true).append(true).open(log)?;
+    let mut command = Command::new("/proc/self/exe");
+    command.arg0("tally").args(["serve", "keeper"]).stderr(log);
+    child::spawn(&mut command, &(assignment, tally_secrets::registered()))
+}
+
+/// Runs a supervisor until its input ends and none of its processes is left.
+///
+/// # Errors
+/// If standard input does not start with an assignment, or a system call fails.
+pub fn serve() -> io::Result<()> {
+    let (assignment, secrets): (Assignment, Vec<Secret>) = child::receive().map_err(|_| {
+        io::Error::other(
+            "no configuration on standard input; `tally serve keeper` is started by Tally itself",
+        )
+    })?;
+    tally_secrets::register(secrets);
+    let (tree, output) = ProcessTree::supervise()?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    match assignment {
+        Assignment::Program(config) => {
+            runtime.block_on(program::supervise(config, tree, output, instructions()?))
+        }
+        Assignment::Fault(job) => runtime.block_on(command::supervise(&job, tree, output, instructions()?)),
+    }
+}
+
+/// The id and command line of every process whose supervisor was killed.
+pub fn leftovers() -> Vec<(u32, String)> {
+    describe(&tally_supervisor::leftovers())
+}
+
+fn describe(processes: &[Process]) -> Vec<(u32, String)> {
+    let describe = |process: &Process| (process.id, sanitize(process.arguments().join(" ").trim()));
+    processes.iter().map(describe).collect()
+}
+
+/// The remaining lines of standard input. An unreadable line counts as the end of the input.
+fn instructions<T: DeserializeOwned + Send + 'static>() -> io::Result<mpsc::Receiver<T>> {
+    let (sender, receiver) = mpsc::channel(INSTRUCTIONS);
+    let forward = move || while child::receive().is_ok_and(|next| sender.blocking_send(next).is_ok()) {};
+    std::thread::Builder::new()
+        .name("instructions".into())
+        .spawn(forward)?;
+    Ok(receiver)
+}

@@ -1,0 +1,357 @@
+//! Supervises a program: compares its desired state with its actual state, and acts on the difference.
+
+use std::io::{self, PipeReader, Read};
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::ExitStatus;
+use std::time::{Duration, Instant};
+
+use tally_supervisor::child::report;
+use tally_supervisor::{Process, ProcessTree, Signal, describe_exit};
+use tokio::net::unix::pipe::Receiver as PipeReceiver;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::mpsc::Receiver;
+
+use super::disk::ProgramDisk;
+use super::log::Log;
+use crate::message::{Config, Event, Instruction};
+use crate::port;
+
+/// How long a program may take to exit after SIGTERM; then all its processes are killed.
+pub const GRACE: Duration = Duration::from_secs(5);
+/// Interval for polling whether a process tree has reacted to a signal; not every process notifies the supervisor.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// How long killed processes may take to disappear.
+const KILL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Interval between memory checks while a limit applies.
+const MEMORY_INTERVAL: Duration = Duration::from_millis(20);
+/// Delay before restarting a program that exceeded its memory limit, as systemd would restart it.
+const RESTART_DELAY: Duration = Duration::from_secs(1);
+
+/// The desired state of the program.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum DesiredState {
+    /// It runs.
+    Run,
+    /// All its processes are stopped until `until`; `confirmed` is set once that was confirmed.
+    Pause { until: Instant, confirmed: bool },
+    /// Killed, and restarted at `until`.
+    Down { until: Instant, confirmed: bool },
+    /// The program exited by itself or could not be started, so there is no desired state.
+    Exited,
+    /// Shutting down; the program has until `until` to exit by itself.
+    End { until: Instant },
+}
+
+struct Supervisor {
+    config: Config,
+    desired: DesiredState,
+    disk: ProgramDisk,
+    /// The memory limit for all its processes in bytes, and when the limit ends.
+    memory_limit: Option<(u64, Instant)>,
+    /// The process that was started, until it is reaped.
+    first: Option<u32>,
+    /// The exit status of `first`.
+    exit_status: Option<ExitStatus>,
+    log: Log,
+    /// Signals when there is output to read.
+    output: PipeReceiver,
+    /// The same pipe, for reading without waiting for that signal.
+    pipe: PipeReader,
+    tree: ProcessTree,
+}
+
+/// Starts the program and supervises it until the instructions end and none of its processes is left.
+pub(super) async fn supervise(
+    config: Config,
+    tree: ProcessTree,
+    reader: PipeReader,
+    mut instructions: Receiver<Instruction>,
+) -> io::Result<()> {
+    let mut children = signal(SignalKind::child())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    let disk = match ProgramDisk::mount(&config) {
+        Ok(disk) => disk,
+        Err(why) => {
+            report(&Event::Refused(why));
+            return Ok(());
+        }
+    };
+    let mut supervisor = Supervisor {
+        disk,
+        desired: DesiredState::Run,
+        memory_limit: None,
+        first: None,
+        exit_status: None,
+        log: Log::new(Path::new(&config.log)),
+        pipe: reader.try_clone()?,
+        output: PipeReceiver::from_owned_fd(reader.into())?,
+        tree,
+        config,
+    };
+    supervisor.start();
+    loop {
+        let due = supervisor.due().into_iter().chain(supervisor.disk.due()).min();
+        let ends = matches!(supervisor.desired, DesiredState::End { .. });
+        tokio::select! {
+            instruction = instructions.recv(), if !ends => supervisor.apply(instruction),
+            _ = terminate.recv(), if !ends => supervisor.apply(None),
+            _ = children.recv() => {}
+            output = supervisor.output.readable() => {
+                output?;
+                supervisor.log.copy(|buffer| supervisor.output.try_read(buffer));
+            }
+            () = sleep_until(due) => {}
+        }
+        if supervisor.reconcile() {
+            break;
+        }
+    }
+    // What the program wrote last may explain the verdict.
+    supervisor.log.copy(|buffer| supervisor.pipe.read(buffer));
+    supervisor.log.finish_output();
+    if let Err(error) = supervisor.disk.unmount() {
+        supervisor
+            .log
+            .note(&format!("the files of its disk were not kept: {error}"));
+    }
+    Ok(())
+}
+
+async fn sleep_until(due: Option<Instant>) {
+    match due {
+        Some(due) => tokio::time::sleep_until(due.into()).await,
+        None => std::future::pending().await,
+    }
+}
+
+impl Supervisor {
+    fn start(&mut self) {
+        self.log.copy(|buffer| self.pipe.read(buffer));
+        self.log.clear_recent();
+        self.exit_status = None;
+        // `reconcile` reaps the child, and the program's orphans.
+        let command = self.tree.command(&self.config.command);
+        match command.and_then(|mut command| Ok(command.process_group(0).spawn()?.id())) {
+            Ok(process) => {
+                self.log.note(&format!("started, process {process}"));
+                self.first = Some(process);
+                self.desired = DesiredState::Run;
+                report(&Event::Started(process));
+            }
+            Err(error) => {
+                self.desired = DesiredState::Exited;
+                report(&Event::Refused(explain(&error)));
+            }
+        }
+    }
+
+    fn apply(&mut self, instruction: Option<Instruction>) {
+        let now = Instant::now();
+        let until = |millis| now + Duration::from_millis(millis);
+        if matches!(instruction, None | Some(Instruction::Heal)) {
+            self.disk.heal(now);
+        }
+        match (instruction, self.desired) {
+            (None, desired) => {
+                self.tree.signal(Signal::TERM);
+                if matches!(desired, DesiredState::Pause { .. }) {
+                    self.tree.signal(Signal::CONT);
+                }
+                self.desired = DesiredState::End { until: now + GRACE };
+            }
+            (Some(Instruction::Kill(millis)), DesiredState::Run | DesiredState::Pause { .. }) => {
+                self.desired = DesiredState::Down {
+                    until: until(millis),
+                    confirmed: false,
+                };
+            }
+            (Some(Instruction::PowerLoss(millis)), DesiredState::Run | DesiredState::Pause { .. }) => {
+                self.disk.cut_power();
+                self.apply(Some(Instruction::Kill(millis)));
+            }
+            (Some(Instruction::Disk(harm, millis)), DesiredState::Run | DesiredState::Pause { .. }) => {
+                self.disk.hurt(harm, until(millis));
+            }
+            (Some(Instruction::Pause(millis)), DesiredState::Run) => {
+                self.desired = DesiredState::Pause {
+                    until: until(millis),
+                    confirmed: false,
+                };
+            }
+            // Overlapping pauses merge into the one that ends later; a kill keeps the duration of its first instruction.
+            (Some(Instruction::Pause(millis)), DesiredState::Pause { until: before, .. }) => {
+                self.desired = DesiredState::Pause {
+                    until: before.max(until(millis)),
+                    confirmed: false,
+                };
+            }
+            (
+                Some(Instruction::LimitMemory(bytes, millis)),
+                DesiredState::Run | DesiredState::Pause { .. },
+            ) => {
+                self.memory_limit = Some((bytes, until(millis)));
+            }
+            (Some(Instruction::Heal), DesiredState::Run) => self.memory_limit = None,
+            (Some(Instruction::Heal), DesiredState::Pause { confirmed, .. }) => {
+                self.desired = DesiredState::Pause {
+                    until: now,
+                    confirmed,
+                }
+            }
+            (Some(Instruction::Heal), DesiredState::Down { confirmed, .. }) => {
+                self.memory_limit = None;
+                self.desired = DesiredState::Down {
+                    until: now,
+                    confirmed,
+                };
+            }
+            (Some(_), DesiredState::Down { .. } | DesiredState::Exited | DesiredState::End { .. }) => {}
+        }
+    }
+
+    /// When to check the program again if no event comes first.
+    fn due(&self) -> Option<Instant> {
+        let fails = self.exit_status.is_some_and(|exit_status| !exit_status.success());
+        match self.desired {
+            DesiredState::Run if fails => Some(Instant::now() + POLL_INTERVAL),
+            DesiredState::Run if self.memory_limit.is_some() => Some(Instant::now() + MEMORY_INTERVAL),
+            DesiredState::Run | DesiredState::Exited => None,
+            DesiredState::Pause { confirmed: false, .. } | DesiredState::Down { confirmed: false, .. } => {
+                Some(Instant::now() + POLL_INTERVAL)
+            }
+            DesiredState::Pause { until, .. } | DesiredState::Down { until, .. } => Some(until),
+            DesiredState::End { until } => Some(until.max(Instant::now() + POLL_INTERVAL)),
+        }
+    }
+
+    /// Moves the program towards its desired state; returns true once nothing is left to supervise.
+    fn reconcile(&mut self) -> bool {
+        let is_empty = self.tree.reap(|process, status| {
+            if self.first.take_if(|first| *first == process).is_some() {
+                self.exit_status = Some(status);
+            }
+        });
+        let now = Instant::now();
+        if self.disk.due().is_some_and(|due| now >= due) {
+            self.disk.heal(now);
+        }
+        let desired = self.desired;
+        match desired {
+            DesiredState::Run | DesiredState::Pause { .. } if self.is_over(is_empty) => {}
+            // Even a short pause lasts until it is confirmed, unless a process cannot be stopped.
+            DesiredState::Pause { until, confirmed }
+                if now >= until && (confirmed || now >= until + KILL_TIMEOUT) =>
+            {
+                self.tree.signal(Signal::CONT);
+                self.desired = DesiredState::Run;
+                report(&Event::Resumed);
+            }
+            DesiredState::Pause {
+                until,
+                confirmed: false,
+            } => {
+                if let Some(stopped) = self.tree.pause() {
+                    self.desired = DesiredState::Pause {
+                        until,
+                        confirmed: true,
+                    };
+                    report(&Event::Paused(stopped));
+                }
+            }
+            DesiredState::Run if self.memory_limit.is_some() => self.enforce_memory_limit(now),
+            DesiredState::Down { until, confirmed } if is_empty => {
+                if !confirmed {
+                    self.disk.program_is_gone();
+                    let exit_status = self.exit_status.map_or_else(String::new, describe_exit);
+                    self.log.note(&format!("killed ({exit_status})"));
+                    report(&Event::Killed(
+                        exit_status,
+                        self.config.port.is_some_and(port::is_open),
+                    ));
+                    self.desired = DesiredState::Down {
+                        until,
+                        confirmed: true,
+                    };
+                }
+                if now >= until {
+                    self.start();
+                }
+            }
+            DesiredState::Down { .. } => {
+                self.tree.signal(Signal::KILL);
+                self.disk.program_is_killed();
+            }
+            DesiredState::End { .. } if is_empty => return true,
+            DesiredState::End { until } if now >= until + KILL_TIMEOUT => {
+                report(&Event::Left(super::describe(&self.tree.processes())));
+                return true;
+            }
+            DesiredState::End { until } if now >= until => self.tree.signal(Signal::KILL),
+            DesiredState::Run
+            | DesiredState::Pause { .. }
+            | DesiredState::Exited
+            | DesiredState::End { .. } => {}
+        }
+        false
+    }
+
+    /// Kills all processes of the program if they exceed the memory limit, as the kernel does with a full control group.
+    fn enforce_memory_limit(&mut self, now: Instant) {
+        self.memory_limit = self.memory_limit.filter(|(_, until)| now < *until);
+        let Some((limit, _)) = self.memory_limit else {
+            return;
+        };
+        let resident: u64 = self.tree.processes().iter().map(Process::resident_bytes).sum();
+        if resident > limit {
+            report(&Event::Exceeded(resident));
+            self.log.note(&format!("held {resident} bytes, of {limit}"));
+            self.tree.signal(Signal::KILL);
+            self.desired = DesiredState::Down {
+                until: now + RESTART_DELAY,
+                confirmed: false,
+            };
+        }
+    }
+
+    /// Whether the program ended by itself. If the first process exits successfully while others run, it has daemonised; if it
+    /// fails, the others are ended too, as with systemd.
+    fn is_over(&mut self, is_empty: bool) -> bool {
+        let Some(exit_status) = self.exit_status else {
+            return false;
+        };
+        if !is_empty {
+            if !exit_status.success() {
+                self.tree.signal(Signal::KILL);
+            }
+            return !exit_status.success();
+        }
+        self.log.copy(|buffer| self.pipe.read(buffer));
+        let text = describe_exit(exit_status);
+        self.log.note(&format!("ended by itself: {text}"));
+        // Exiting is a correct reaction to a failing disk: a later sync may succeed without the data.
+        if let Some(until) = self.disk.restart_at(Instant::now()) {
+            self.desired = DesiredState::Down {
+                until,
+                confirmed: true,
+            };
+            report(&Event::GaveUp(text));
+        } else {
+            self.desired = DesiredState::Exited;
+            report(&Event::Ended(text, self.log.last_lines()));
+        }
+        true
+    }
+}
+
+/// Explains an error from executing a file.
+fn explain(error: &io::Error) -> String {
+    match error.raw_os_error().map(rustix::io::Errno::from_raw_os_error) {
+        Some(rustix::io::Errno::NOEXEC) => {
+            "it is neither a program for this machine nor a script that begins with `#!`".to_owned()
+        }
+        // The file itself was found.
+        Some(rustix::io::Errno::NOENT) => "the interpreter or loader that it names is not there".to_owned(),
+        _ => error.to_string(),
+    }
+}
