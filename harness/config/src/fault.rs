@@ -1,5 +1,6 @@
 //! What is broken on purpose: which kind of harm, to whom, when, and for how long.
 
+mod action;
 pub(crate) mod clock;
 pub(crate) mod command;
 pub(crate) mod disk;

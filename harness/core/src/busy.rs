@@ -1,4 +1,4 @@
-//! A noisy neighbour that keeps this machine's processors busy. It consists of threads of this process, so it cannot outlive it.
+//! `cpu-stress`: threads of this process keep CPUs busy, so the fault cannot outlive Tally.
 
 use std::hint::black_box;
 use std::sync::Arc;
@@ -9,61 +9,35 @@ use std::time::{Duration, Instant};
 use rustix::time::{ClockId, clock_gettime};
 use tally_history::Effect;
 
-use crate::fault::{Fault, FaultError, wait_until};
+use crate::{Fault, FaultError, Injection};
 
-/// The processor time that proves that a thread is running.
+/// The CPU time that proves that a thread is running.
 const SEEN: Duration = Duration::from_millis(10);
-/// How long to wait for that proof on a machine that is already busy.
+/// How long to wait for that proof on a host that is already busy.
 const EFFECT: Duration = Duration::from_secs(10);
-/// How often a wait checks whether the trial was cancelled.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A neighbour that uses processors.
-pub struct BusyFault<'a> {
-    machine: String,
+/// The threads that keep CPUs busy.
+#[derive(Debug)]
+pub struct CpuLoad<'a> {
+    injection: Injection<'a>,
     cores: u32,
-    duration: Duration,
-    now: &'a (dyn Fn() -> u64 + Sync),
-    called_off: &'a (dyn Fn() -> bool + Sync),
+    /// Each with the nanoseconds of CPU time that it has used.
     threads: Vec<(JoinHandle<()>, Arc<AtomicU64>)>,
     stop: Arc<AtomicBool>,
-    asked: u64,
-    over: Instant,
 }
 
-impl std::fmt::Debug for BusyFault<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("BusyFault")
-            .field("machine", &self.machine)
-            .field("cores", &self.cores)
-            .finish_non_exhaustive()
-    }
-}
-
-impl<'a> BusyFault<'a> {
-    /// Uses `cores` processors of this machine, which the ledger calls `machine`, for `duration`; `now` returns nanoseconds since
-    /// the trial began. It ends early once `called_off` returns true.
-    pub fn new(
-        machine: String,
-        cores: u32,
-        duration: Duration,
-        now: &'a (dyn Fn() -> u64 + Sync),
-        called_off: &'a (dyn Fn() -> bool + Sync),
-    ) -> Self {
+impl<'a> CpuLoad<'a> {
+    /// Uses `cores` CPUs.
+    pub fn new(cores: u32, injection: Injection<'a>) -> Self {
         Self {
-            machine,
+            injection,
             cores,
-            duration,
-            now,
-            called_off,
             threads: Vec::new(),
             stop: Arc::default(),
-            asked: 0,
-            over: Instant::now(),
         }
     }
 
-    /// Processor time that each thread had.
+    /// The CPU time of each thread.
     fn used(&self) -> impl Iterator<Item = Duration> {
         let nanos = self.threads.iter().map(|(_, used)| used.load(Ordering::Acquire));
         nanos.map(Duration::from_nanos)
@@ -78,7 +52,7 @@ impl<'a> BusyFault<'a> {
     }
 }
 
-/// Spins until `until` or `stop`, and stores the processor time consumed in `used`.
+/// Spins until `until` or `stop`, and stores the CPU time consumed in `used`.
 fn burn(stop: &AtomicBool, until: Instant, used: &AtomicU64) {
     let mut number = 1_u64;
     while !stop.load(Ordering::Acquire) && Instant::now() < until {
@@ -93,20 +67,20 @@ fn burn(stop: &AtomicBool, until: Instant, used: &AtomicU64) {
     }
 }
 
-impl Fault for BusyFault<'_> {
+impl Fault for CpuLoad<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
-        Ok(self.machine.clone())
+        Ok(self.injection.selector.name().to_owned())
     }
 
     fn inject(&mut self) -> Result<(), FaultError> {
-        self.asked = (self.now)();
-        self.over = Instant::now() + self.duration;
+        self.injection.begin();
+        let until = Instant::now() + self.injection.duration;
         for _ in 0..self.cores {
-            let (stop, until, used) = (Arc::clone(&self.stop), self.over, Arc::new(AtomicU64::new(0)));
-            let told = Arc::clone(&used);
+            let (stop, used) = (Arc::clone(&self.stop), Arc::new(AtomicU64::new(0)));
+            let counter = Arc::clone(&used);
             let thread = std::thread::Builder::new()
-                .name("neighbour".to_owned())
-                .spawn(move || burn(&stop, until, &told))
+                .name("cpu-stress".to_owned())
+                .spawn(move || burn(&stop, until, &counter))
                 .map_err(|error| FaultError(format!("a thread cannot be started: {error}")))?;
             self.threads.push((thread, used));
         }
@@ -114,40 +88,27 @@ impl Fault for BusyFault<'_> {
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
-        let (now, limit) = (self.now, self.duration.min(EFFECT));
-        let seen = wait_until(limit, &|| now(), || {
-            let least = self.used().min().unwrap_or_default();
-            if least < SEEN.min(self.duration / 4) {
-                return Err(FaultError::from("the neighbour got no processor"));
+        let duration = self.injection.duration;
+        let seen = self.injection.poll(duration.min(EFFECT), || {
+            if self.used().min().unwrap_or_default() < SEEN.min(duration / 4) {
+                return Err(FaultError::from("a stress thread got no CPU time"));
             }
-            let (count, used) = (self.threads.len(), self.used().sum::<Duration>());
-            let used = used.as_millis();
+            let (count, used) = (self.threads.len(), self.used().sum::<Duration>().as_millis());
             Ok(Some(format!("{count} thread(s) compute, {used} ms so far")))
         })?;
-        Ok(Effect {
-            at: self.asked,
-            ..seen
-        })
+        Ok(self.injection.effect(seen.evidence))
     }
 
     fn recover(&mut self) -> Result<(), FaultError> {
-        while Instant::now() < self.over && !(self.called_off)() {
-            std::thread::sleep(POLL_INTERVAL.min(self.over.saturating_duration_since(Instant::now())));
-        }
+        self.injection.wait();
         Ok(())
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
-        let used: Duration = self.used().sum();
-        let count = self.threads.len();
+        let (count, used) = (self.threads.len(), self.used().sum::<Duration>().as_secs_f64());
         self.end();
-        Ok(Effect {
-            at: (self.now)(),
-            evidence: format!(
-                "{count} thread(s) ended after {:.1} s of processor time",
-                used.as_secs_f64()
-            ),
-        })
+        let evidence = format!("{count} thread(s) ended after {used:.1} s of CPU time");
+        Ok(self.injection.recovery(evidence))
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {
@@ -156,7 +117,7 @@ impl Fault for BusyFault<'_> {
     }
 }
 
-impl Drop for BusyFault<'_> {
+impl Drop for CpuLoad<'_> {
     fn drop(&mut self) {
         self.end();
     }
@@ -165,21 +126,15 @@ impl Drop for BusyFault<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fault::{Order, Programs, play};
+    use crate::{Selector, Silent};
 
-    /// The neighbour uses processor time, reports how much, and stops at the end.
+    /// The threads use CPU time, report how much, and stop at the end.
     #[test]
-    fn a_neighbour_uses_what_it_was_told_to() {
-        let order = Order {
-            name: "busy".into(),
-            kind: "busy".into(),
-            aim: Programs(vec!["this machine".into()]),
-            count: 1,
-            duration: Duration::from_millis(300),
-            seed: 0,
-        };
-        let mut fault = BusyFault::new("this machine".into(), 1, order.duration, &|| 7, &|| false);
-        let record = play(&mut fault, &order, 0, &|| 7);
+    fn the_threads_use_cpu_time_and_end() {
+        let (selector, cx) = (Selector::default(), Silent(|| 7, || false));
+        let injection = Injection::new("stress", &selector, Duration::from_millis(300), &cx);
+        let mut fault = CpuLoad::new(1, injection);
+        let record = injection.run(&mut fault);
         assert_eq!(record.problem, None);
         assert!(fault.threads.is_empty());
         let healed = record.healed.unwrap().evidence;

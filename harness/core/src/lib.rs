@@ -1,14 +1,27 @@
-//! Faults with proof: set up, inject, confirm the effect, recover, confirm the recovery, clean up.
+//! What faults and targets share.
 //!
-//! Every system under test has faults of its own, each a [`Fault`]. This crate plays them at their times and records the six steps. If the
-//! effect or the end of one cannot be confirmed, the run is inconclusive.
+//! A target offers [`Capabilities`]. A kind of fault is a [`FaultAction`], which builds a [`Fault`] from the capability that it
+//! needs. [`run_faults`] runs each fault at its time and records its six steps. If the effect or the end of a fault cannot be
+//! confirmed, the run is inconclusive.
 
 mod busy;
+mod capability;
 mod context;
 mod fault;
+mod injection;
+mod kind;
+mod primitive;
 mod schedule;
+mod selector;
 
-pub use busy::BusyFault;
+pub use busy::CpuLoad;
+pub use capability::{Built, Capabilities, Capability, Injector};
 pub use context::{Context, Silent};
-pub use fault::{Aim, Fault, FaultError, Order, Programs, play, wait_until};
-pub use schedule::{Planned, run, sleep_until};
+pub use fault::{Fault, FaultError};
+pub use injection::{Injection, sleep_until};
+pub use kind::{FaultAction, FaultKind, KindInfo};
+pub use primitive::{
+    CommandFault, Direction, DiskFault, NetworkFailure, NetworkFault, PodFault, Primitive, ProcessFault,
+};
+pub use schedule::{FaultSpec, Phase, run_faults};
+pub use selector::{Pick, Selector};

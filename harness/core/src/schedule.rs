@@ -1,55 +1,83 @@
-//! Injects the faults of a trial, each at its time on its own thread.
+//! The faults of a plan, and their injection: each at its time, on its own thread.
 
 use std::sync::{Arc, Barrier};
 use std::thread::ScopedJoinHandle;
 use std::time::{Duration, Instant};
 
+use serde::{Deserialize, Serialize};
 use tally_history::FaultRecord;
 
-use crate::fault::{Aim, Fault, Order, Programs, play_after};
+use crate::capability::Capabilities;
+use crate::context::Context;
+use crate::fault::FaultError;
+use crate::injection::{Injection, sleep_until};
+use crate::kind::FaultKind;
+use crate::selector::Selector;
 
-/// How often a waiting fault checks whether the trial was cancelled.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
-
-/// An order and its time.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Planned<A = Programs> {
-    /// The fault to inject.
-    pub order: Order<A>,
-    /// Nanoseconds since the trial began.
-    pub at: u64,
-    /// The fault's schedule, if any. Faults of one schedule are never active at the same time.
-    pub schedule: Option<String>,
+/// A phase of a trial.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Phase {
+    /// Load, not measured.
+    Warmup,
+    /// Load and faults, measured.
+    Measure,
+    /// No new requests.
+    Drain,
 }
 
-impl<A> Planned<A> {
-    /// Whether it may begin while the faults `open` are not healed.
+/// A fault of a plan. Times are nanoseconds since the start of the trial.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FaultSpec {
+    /// Its name; for a repeated fault with the number of the occurrence: `crash#2`.
+    pub name: String,
+    /// What it does.
+    pub kind: FaultKind,
+    /// Its victims.
+    #[serde(flatten)]
+    pub selector: Selector,
+    /// The schedule that drew it. Faults of one schedule are never active at the same time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<String>,
+    /// When it is injected.
+    pub start: u64,
+    /// When it ends.
+    pub end: u64,
+    /// The phase in which it starts.
+    pub phase: Phase,
+    /// The seed for choosing victims.
+    #[serde(rename = "choice")]
+    pub seed: u64,
+}
+
+impl FaultSpec {
+    /// Whether this is its name in the file, without the number of the occurrence.
+    pub fn is_of(&self, name: &str) -> bool {
+        self.name.split('#').next() == Some(name)
+    }
+
+    /// What its fault is built with.
+    pub fn injection<'a>(&'a self, cx: &'a dyn Context) -> Injection<'a> {
+        let duration = Duration::from_nanos(self.end - self.start);
+        let mut injection = Injection::new(&self.name, &self.selector, duration, cx);
+        injection.kind = self.kind.info().stored_name;
+        (injection.planned, injection.seed) = (self.start, self.seed);
+        injection
+    }
+
+    /// Whether it may begin while the faults `active` have not ended.
     ///
     /// # Errors
     /// If one of them is of its schedule: both together could be more than the system has to tolerate.
-    pub fn may_begin<'a>(
-        &'a self,
-        mut open: impl Iterator<Item = &'a Self>,
-    ) -> Result<(), crate::FaultError> {
-        match open.find(|other| self.schedule.is_some() && other.schedule == self.schedule) {
-            Some(other) => Err(crate::FaultError(format!(
+    pub fn may_begin<'a>(&self, mut active: impl Iterator<Item = &'a Self>) -> Result<(), FaultError> {
+        match active.find(|other| self.schedule.is_some() && other.schedule == self.schedule) {
+            Some(other) => Err(FaultError(format!(
                 "left out, because `{}` of its schedule was not over yet; lengthen `every`",
-                other.order.name
+                other.name
             ))),
             None => Ok(()),
         }
     }
-}
-
-/// Sleeps until `due`. Returns false if `called_off` returned true before then.
-pub fn sleep_until(due: Instant, called_off: &dyn Fn() -> bool) -> bool {
-    while let Some(left) = due.checked_duration_since(Instant::now()) {
-        if called_off() {
-            return false;
-        }
-        std::thread::sleep(left.min(POLL_INTERVAL));
-    }
-    true
 }
 
 /// A barrier that lets simultaneous faults all choose their victims before the first is injected, because that one may kill a
@@ -63,69 +91,66 @@ impl Drop for Rendezvous {
     }
 }
 
-/// Injects all faults and returns their records in the given order. A cancelled trial begins no further ones.
-pub fn run<'f, A: Aim + Clone + Sync, F: Fault + 'f>(
-    faults: &[Planned<A>],
+/// Injects all faults into a deployment, in a trial that began at `start`, and returns their records in the given order.
+/// `on_record` gets each as soon as its fault is over. A cancelled trial begins no further faults.
+pub fn run_faults(
+    faults: &[FaultSpec],
+    on: &Capabilities<'_>,
     start: Instant,
-    called_off: &(dyn Fn() -> bool + Sync),
-    now: &(dyn Fn() -> u64 + Sync),
-    make: &(dyn Fn(Order<A>) -> Result<F, crate::FaultError> + Sync),
-    tell: &(dyn Fn(&FaultRecord) + Sync),
+    cx: &dyn Context,
+    on_record: &(dyn Fn(&FaultRecord) + Sync),
 ) -> Vec<FaultRecord> {
-    let mut turns: Vec<(usize, &Planned<A>)> = faults.iter().enumerate().collect();
-    turns.sort_by_key(|(_, planned)| planned.at);
+    let mut by_time: Vec<(usize, &FaultSpec)> = faults.iter().enumerate().collect();
+    by_time.sort_by_key(|(_, spec)| spec.start);
     std::thread::scope(|scope| {
         let mut begun: Vec<(usize, ScopedJoinHandle<'_, FaultRecord>)> = Vec::new();
-        for moment in turns.chunk_by(|(_, one), (_, other)| one.at == other.at) {
-            if !sleep_until(start + Duration::from_nanos(moment[0].1.at), called_off) {
+        for moment in by_time.chunk_by(|(_, one), (_, other)| one.start == other.start) {
+            let due = start + Duration::from_nanos(moment[0].1.start);
+            if !sleep_until(due, &|| cx.is_cancelled()) || cx.is_cancelled() {
                 break;
             }
             let barrier = Arc::new(Barrier::new(moment.len()));
-            for &(place, planned) in moment {
-                let open = begun.iter().filter(|(_, thread)| !thread.is_finished());
-                let may = planned.may_begin(open.map(|(place, _)| &faults[*place]));
+            for &(index, spec) in moment {
+                let active = begun.iter().filter(|(_, thread)| !thread.is_finished());
+                let allowed = spec.may_begin(active.map(|(index, _)| &faults[*index]));
                 let others = Rendezvous(Arc::clone(&barrier));
-                let play = move || {
-                    let made = may.and_then(|()| make(planned.order.clone()));
-                    let record = one(planned, now, made, others);
-                    tell(&record);
+                let run = move || {
+                    let record = run_one(spec, on, cx, allowed, others);
+                    on_record(&record);
                     record
                 };
-                begun.push((place, scope.spawn(play)));
+                begun.push((index, scope.spawn(run)));
             }
         }
-        let ended = begun.into_iter();
-        let mut records: Vec<_> = ended
-            .filter_map(|(place, thread)| Some((place, thread.join().ok()?)))
-            .collect();
-        records.sort_by_key(|(place, _)| *place);
-        records.into_iter().map(|(_, record)| record).collect()
+        begun.sort_by_key(|(index, _)| *index);
+        let joined = begun.into_iter().map(|(_, thread)| thread.join());
+        joined.filter_map(Result::ok).collect()
     })
 }
 
-fn one<A: Aim>(
-    planned: &Planned<A>,
-    now: &(dyn Fn() -> u64 + Sync),
-    made: Result<impl Fault, crate::FaultError>,
+fn run_one(
+    spec: &FaultSpec,
+    on: &Capabilities<'_>,
+    cx: &dyn Context,
+    allowed: Result<(), FaultError>,
     others: Rendezvous,
 ) -> FaultRecord {
-    match made {
-        Ok(mut fault) => play_after(&mut fault, &planned.order, planned.at, &|| now(), || drop(others)),
-        Err(problem) => {
-            let Order {
-                name,
-                kind,
-                aim,
-                duration,
-                ..
-            } = &planned.order;
-            let duration = duration.as_nanos() as u64;
-            FaultRecord {
-                problem: Some(problem.0),
-                ..FaultRecord::planned(name, kind, aim.name(), planned.at, duration)
-            }
-        }
+    let injection = spec.injection(cx);
+    let mut record = match allowed.and_then(|()| spec.kind.build(on, injection)) {
+        Ok(mut fault) => injection.run_after(&mut *fault, || drop(others)),
+        Err(FaultError(why)) => FaultRecord {
+            problem: Some(why),
+            ..injection.record()
+        },
+    };
+    if let Some(role) = on.role {
+        record.role = role(&spec.selector);
     }
+    if let Some(problem) = &record.problem {
+        let problem = &*tally_secrets::mask(problem);
+        tracing::warn!(fault = record.name, problem, "a fault was not confirmed");
+    }
+    record
 }
 
 #[cfg(test)]
@@ -135,12 +160,23 @@ mod tests {
     use tally_history::Effect;
 
     use super::*;
-    use crate::FaultError;
+    use crate::{Built, Capability, Fault, FaultAction, KindInfo, Silent};
 
     /// A fault whose injection fails with the number of faults set up so far.
-    struct Counting<'a>(&'a AtomicUsize);
+    #[derive(Clone, Default)]
+    struct Counting(Arc<AtomicUsize>);
 
-    impl Fault for Counting<'_> {
+    impl FaultAction for Counting {
+        fn info(&self) -> KindInfo {
+            KindInfo::new("counting", Capability::Host, "")
+        }
+
+        fn build<'a>(&self, _: &'a Capabilities<'_>, _: Injection<'a>) -> Built<'a> {
+            Ok(Box::new(self.clone()))
+        }
+    }
+
+    impl Fault for Counting {
         fn set_up(&mut self) -> Result<String, FaultError> {
             Ok(self.0.fetch_add(1, Ordering::SeqCst).to_string())
         }
@@ -161,36 +197,34 @@ mod tests {
         }
     }
 
-    /// Runs simultaneous faults, each given by name and schedule, and returns their results.
-    fn told<const N: usize>(faults: [(&str, Option<&str>); N]) -> Vec<String> {
-        let faults = faults.map(|(name, schedule)| Planned {
-            order: Order {
-                name: name.to_owned(),
-                kind: "kill".to_owned(),
-                aim: Programs(Vec::new()),
-                count: 1,
-                duration: Duration::ZERO,
-                seed: 0,
-            },
-            at: 0,
+    /// Runs simultaneous faults, each given by name and schedule, and returns their errors.
+    fn errors<const N: usize>(faults: [(&str, Option<&str>); N]) -> Vec<String> {
+        let kind = FaultKind::new(Counting::default(), "counting".into());
+        let faults = faults.map(|(name, schedule)| FaultSpec {
+            name: name.to_owned(),
+            kind: kind.clone(),
+            selector: Selector::default(),
             schedule: schedule.map(str::to_owned),
+            start: 0,
+            end: 0,
+            phase: Phase::Measure,
+            seed: 0,
         });
-        let set_up = AtomicUsize::new(0);
-        let make = |_| Ok(Counting(&set_up));
-        let records = run(&faults, Instant::now(), &|| false, &|| 0, &make, &|_| ());
+        let (nothing, cx) = (Capabilities::default(), Silent(|| 0, || false));
+        let records = run_faults(&faults, &nothing, Instant::now(), &cx, &|_| ());
         records.into_iter().filter_map(|record| record.problem).collect()
     }
 
     #[test]
     fn faults_of_one_moment_are_all_set_up_before_the_first_is_injected() {
-        assert_eq!(told([("a", None); 8]), ["8 set up"; 8]);
+        assert_eq!(errors([("a", None); 8]), ["8 set up"; 8]);
     }
 
     /// While a fault is on, the next of its schedule is left out and says why; one of no schedule begins.
     #[test]
     fn a_schedule_has_one_fault_at_a_time() {
-        let told = told([("a", Some("s")), ("b", Some("s")), ("c", None)]);
-        assert_eq!([&told[0], &told[2]], ["2 set up"; 2]);
-        assert!(told[1].contains("`a` of its schedule"), "{told:?}");
+        let errors = errors([("a", Some("s")), ("b", Some("s")), ("c", None)]);
+        assert_eq!([&errors[0], &errors[2]], ["2 set up"; 2]);
+        assert!(errors[1].contains("`a` of its schedule"), "{errors:?}");
     }
 }

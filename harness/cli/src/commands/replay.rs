@@ -12,7 +12,6 @@ use tally_simulated::swarm::{self, Draw};
 use super::sim::{KNOWN, protocols};
 use crate::args::{Global, Replay};
 use tally_output::{Exit, Output};
-use tally_platform_target::order as fault_order;
 use tally_runner::run::{Watch, plan_of, with_seed};
 use tally_runner::simulate::{Facts, Setup, play};
 use tally_trial::tag_of;
@@ -137,11 +136,6 @@ fn again(
         number,
         plan: &plan,
         platform: &experiment.platform,
-        faults: plan
-            .faults
-            .iter()
-            .map(|fault| fault_order(&experiment.platform, fault))
-            .collect(),
         shadows: &[],
         tag: tag_of(&run.id()),
         interrupted: &|| false,

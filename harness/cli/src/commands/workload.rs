@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use serde_json::json;
-use tally_config::{Experiment, FaultKind};
+use tally_config::Experiment;
+use tally_core::FaultAction as _;
 use tally_kubernetes_target::{Right, TrialError};
 use tally_output::{Exit, Output};
 
@@ -37,7 +38,11 @@ fn of_all_arms(file: &Path, in_cluster: bool, output: &Output) -> Result<Vec<Rig
     let mut all = Vec::new();
     for arm in read(file, output)? {
         let Some(service) = &arm.service else { continue };
-        let faults: Vec<FaultKind> = arm.faults.iter().map(|fault| fault.kind.clone()).collect();
+        let faults: Vec<_> = arm
+            .faults
+            .iter()
+            .filter_map(|fault| fault.kind.primitive())
+            .collect();
         let rights = tally_kubernetes_target::rights(service, &faults, in_cluster);
         let mut rights = rights.map_err(|problem| complain(&problem, Exit::Environment, output))?;
         rights.retain(|right| !all.contains(right));

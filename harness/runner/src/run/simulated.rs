@@ -1,6 +1,5 @@
 //! The platform in virtual time as a system under test.
 
-use tally_platform_target::order;
 use tally_simulated::Costs;
 use tally_trial::{Ended, Stage, System, Trial, TrialError, TrialResult};
 
@@ -28,12 +27,10 @@ impl Simulated<'_> {
     fn played(&self, trial: &Trial<'_>, stage: &dyn Stage) -> Result<TrialResult, TrialError> {
         let writer = trial.record()?;
         let platform = &trial.experiment.platform;
-        let faults = trial.plan.faults.iter();
         let setup = simulate::Setup {
             number: trial.number,
             plan: trial.plan,
             platform,
-            faults: faults.map(|fault| order(platform, fault)).collect(),
             shadows: &[],
             tag: trial.tag(),
             interrupted: &|| self.interrupt.is_set(),

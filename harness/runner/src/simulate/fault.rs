@@ -1,9 +1,11 @@
 //! Injects the faults of a plan in the simulation, and records when each was injected, took effect and ended.
 
-use tally_core::Aim as _;
+use std::time::Duration;
+
+use tally_core::{FaultError, FaultSpec, Silent};
 use tally_history::{Effect, FaultRecord};
-use tally_model::{FaultType, NodeId, SetState};
-use tally_platform_target::{MessageFault, Planned, Victim, choose, evidence, harm_to};
+use tally_model::{NodeId, PlatformConfig, SetState};
+use tally_platform_target::{Action, MessageFault, Selection, Signal, Victim, logged_role};
 use tally_simulated::World;
 use tally_substrate::{Count, PodIndex};
 
@@ -23,7 +25,9 @@ enum State {
 /// One fault.
 #[derive(Debug)]
 pub(super) struct Fault {
-    planned: Planned,
+    spec: FaultSpec,
+    /// Who is hit and how, or why the fault cannot be simulated.
+    what: Result<(Selection, Action), FaultError>,
     victims: Vec<Victim>,
     /// The victims that lie.
     liars: Vec<PodIndex>,
@@ -34,12 +38,21 @@ pub(super) struct Fault {
 }
 
 impl Fault {
-    pub(super) fn new(planned: Planned) -> Self {
-        let order = &planned.order;
-        let duration = order.duration.as_nanos() as u64;
-        let record = FaultRecord::planned(&order.name, &order.kind, order.aim.name(), planned.at, duration);
+    pub(super) fn new(spec: FaultSpec, platform: &PlatformConfig) -> Self {
+        let cx = Silent(|| 0, || false);
+        let injection = spec.injection(&cx);
+        let what = Selection::of(platform, &injection).and_then(|selection| {
+            let unsupported = || format!("`{}` cannot be done in virtual time", spec.kind.name());
+            let action = Action::of(&spec.kind, selection.role).ok_or_else(unsupported)?;
+            Ok((selection, action))
+        });
+        let record = FaultRecord {
+            role: logged_role(&spec.selector),
+            ..injection.record()
+        };
         Self {
-            planned,
+            spec,
+            what,
             victims: Vec::new(),
             liars: Vec::new(),
             life: 0,
@@ -53,7 +66,7 @@ impl Fault {
         /// Interval for polling whether the fault is over.
         const POLL_INTERVAL: u64 = 5_000_000;
         match self.state {
-            State::Waiting => Some(self.planned.at),
+            State::Waiting => Some(self.spec.start),
             State::On => Some(self.end().min(now + POLL_INTERVAL)),
             State::Over => Some(now + POLL_INTERVAL),
             State::Done => None,
@@ -65,8 +78,8 @@ impl Fault {
         matches!(self.state, State::Waiting)
     }
 
-    /// Its ledger, once it is over.
-    pub(super) const fn ledger(&self) -> Option<&FaultRecord> {
+    /// Its record, once it is over.
+    pub(super) const fn finished(&self) -> Option<&FaultRecord> {
         match self.state {
             State::Done => Some(&self.record),
             State::Waiting | State::On | State::Over => None,
@@ -74,12 +87,12 @@ impl Fault {
     }
 
     fn end(&self) -> u64 {
-        self.planned.at + self.record.duration
+        self.spec.end
     }
 
     /// Whether it must be undone at its end; killed processes are not restarted by it.
-    fn is_taken_back(&self) -> bool {
-        self.planned.order.kind != "kill"
+    fn is_undone(&self) -> bool {
+        !matches!(self.what, Ok((_, Action::Signal(Signal::Kill))))
     }
 
     /// Advances every fault that has a step due.
@@ -90,33 +103,36 @@ impl Fault {
                 .iter()
                 .filter(|other| matches!(other.state, State::On | State::Over));
             if fault.is_waiting()
-                && zero.at(world.now()) >= fault.planned.at
-                && let Err(problem) = fault.planned.may_begin(open.map(|other| &other.planned))
+                && zero.at(world.now()) >= fault.spec.start
+                && let Err(problem) = fault.spec.may_begin(open.map(|other| &other.spec))
             {
                 faults[index].fail(problem.0);
             }
-            faults[index].look(world, zero);
+            faults[index].advance(world, zero);
         }
     }
 
-    fn look(&mut self, world: &mut World, zero: TrialStart) {
+    fn advance(&mut self, world: &mut World, zero: TrialStart) {
         let now = zero.at(world.now());
-        if matches!(self.state, State::Waiting) && now >= self.planned.at {
-            self.begin(world, now);
+        if matches!(self.state, State::Waiting) && now >= self.spec.start {
+            match self.begin(world, now) {
+                Ok(()) => self.state = State::On,
+                Err(FaultError(why)) => self.fail(why),
+            }
         }
         if matches!(self.state, State::On) && self.record.effective.is_none() {
-            self.feel(world, now);
+            self.count_messages(world, now);
         }
         if matches!(self.state, State::On) && now >= self.end() {
-            if self.is_taken_back() {
-                self.take_back(world);
+            if self.is_undone() {
+                self.undo(world);
             }
             self.state = State::Over;
         }
         if matches!(self.state, State::Over) && self.record.effective.is_none() {
             self.fail("none of its messages was affected".to_owned());
         }
-        let killed = matches!(self.state, State::On) && !self.is_taken_back();
+        let killed = matches!(self.state, State::On) && !self.is_undone();
         if (killed || matches!(self.state, State::Over))
             && let Some(evidence) = self.healed(world)
         {
@@ -125,13 +141,10 @@ impl Fault {
         }
     }
 
-    fn begin(&mut self, world: &mut World, now: u64) {
+    fn begin(&mut self, world: &mut World, now: u64) -> Result<(), FaultError> {
         self.record.requested = Some(now);
-        let sets: Vec<_> = world.sets().cloned().collect();
-        match choose(&self.planned.order, &sets) {
-            Ok(victims) => self.victims = victims,
-            Err(problem) => return self.fail(problem.to_string()),
-        }
+        let (selection, action) = self.what.clone()?;
+        self.victims = selection.choose(&world.sets().cloned().collect::<Vec<_>>())?;
         let names: Vec<String> = self
             .victims
             .iter()
@@ -139,68 +152,54 @@ impl Fault {
             .collect();
         self.record.target = names.join(", ");
         self.life = world.control().1;
-        let order = &self.planned.order;
-        if let Some(ill) = order.aim.ill() {
-            for victim in &self.victims {
-                let done = match ill {
-                    MessageFault::Network(harm) => {
-                        let harm = harm_to(order, harm, &self.victims);
-                        world.break_network(&victim.pod, &order.name, harm, order.duration)
+        let signal = match action {
+            Action::Signal(signal) => signal,
+            Action::Messages(mut fault) => {
+                fault.spare(&self.victims);
+                let duration = Duration::from_nanos(self.record.duration);
+                for Victim { pod, .. } in &self.victims {
+                    match &fault {
+                        MessageFault::Network { harm, .. } => {
+                            world.break_network(pod, &self.spec.name, harm.clone(), duration)
+                        }
+                        MessageFault::Lie(lie) => world.corrupt(pod, *lie).map(|liar| self.liars.push(liar)),
                     }
-                    MessageFault::Lie(lie) => {
-                        world.corrupt(&victim.pod, *lie).map(|liar| self.liars.push(liar))
-                    }
-                };
-                if let Err(problem) = done {
-                    return self.fail(problem.to_string());
+                    .map_err(FaultError::of)?;
                 }
+                return Ok(());
             }
-            self.state = State::On;
-            return;
-        }
-        for victim in &self.victims {
-            let done = match (victim.node, self.planned.order.kind.as_str()) {
-                (NodeId::Control, "kill") => {
-                    world.kill_control();
-                    Ok(())
-                }
-                (NodeId::Control, "pause") => {
-                    world.pause_control();
-                    Ok(())
-                }
-                (_, "kill") => world.kill(&victim.pod),
-                (_, "pause") => world.pause(&victim.pod),
-                (_, "corrupt") => world.answer_wrongly(&victim.pod, true),
-                (_, other) => {
-                    let problem = format!("`{other}` cannot be done in virtual time");
-                    return self.fail(problem);
-                }
-            };
-            if let Err(problem) = done {
-                return self.fail(problem.to_string());
+        };
+        for Victim { node, pod, .. } in &self.victims {
+            match (node, signal) {
+                (NodeId::Control, Signal::Kill) => world.kill_control(),
+                (NodeId::Control, Signal::Pause) => world.pause_control(),
+                (_, Signal::Kill) => world.kill(pod).map_err(FaultError::of)?,
+                (_, Signal::Pause) => world.pause(pod).map_err(FaultError::of)?,
+                (_, Signal::Corrupt) => world.answer_wrongly(pod, true).map_err(FaultError::of)?,
             }
         }
-        let what = match self.planned.order.kind.as_str() {
-            "pause" => "is stopped",
-            "corrupt" => "answers wrongly",
-            _ => "is gone",
+        let what = match signal {
+            Signal::Kill => "is gone",
+            Signal::Pause => "is stopped",
+            Signal::Corrupt => "answers wrongly",
         };
         let pods: Vec<&str> = self.victims.iter().map(|victim| victim.pod.as_str()).collect();
         self.record.effective = Some(Effect {
             at: now,
             evidence: format!("{} {what}", pods.join(", ")),
         });
-        self.state = State::On;
+        Ok(())
     }
 
     /// Checks whether the fault has affected a message of every victim.
-    fn feel(&mut self, world: &World, now: u64) {
-        let order = &self.planned.order;
-        let Some(ill) = order.aim.ill() else { return };
+    fn count_messages(&mut self, world: &World, now: u64) {
+        let Ok((_, Action::Messages(fault))) = &self.what else {
+            return;
+        };
         let broken = self
             .victims
             .iter()
-            .map(|victim| world.harm_to(&victim.pod, &order.name));
+            .map(|victim| world.harm_to(&victim.pod, &self.spec.name));
         let lies = self.liars.iter().map(|liar| {
             let count = world.lies_of(*liar);
             Some(Count {
@@ -208,8 +207,8 @@ impl Fault {
                 hurt: count.changed,
             })
         });
-        let counts: Vec<Option<Count>> = match ill {
-            MessageFault::Network(_) => broken.collect(),
+        let counts: Vec<Option<Count>> = match fault {
+            MessageFault::Network { .. } => broken.collect(),
             MessageFault::Lie(_) => lies.collect(),
         };
         let hurt = |all: Count, count: Option<Count>| {
@@ -221,7 +220,7 @@ impl Fault {
         if let Some(all) = counts.into_iter().try_fold(Count::default(), hurt) {
             self.record.effective = Some(Effect {
                 at: self.record.requested.unwrap_or(now),
-                evidence: evidence(ill, all),
+                evidence: fault.evidence(all),
             });
         }
     }
@@ -231,20 +230,20 @@ impl Fault {
         self.state = State::Done;
     }
 
-    fn take_back(&self, world: &mut World) {
-        if self.planned.order.aim.ill().is_some() {
+    fn undo(&self, world: &mut World) {
+        let Ok((_, Action::Signal(signal))) = self.what else {
             // A broken network ends by itself.
             self.liars.iter().for_each(|liar| world.make_honest(*liar));
             return;
-        }
+        };
         for victim in &self.victims {
             // If the victim was replaced meanwhile, there is nothing to undo.
-            let _gone = match (victim.node, self.planned.order.kind.as_str()) {
+            let _gone = match (victim.node, signal) {
                 (NodeId::Control, _) => {
                     world.resume_control();
                     Ok(())
                 }
-                (_, "corrupt") => world.answer_wrongly(&victim.pod, false),
+                (_, Signal::Corrupt) => world.answer_wrongly(&victim.pod, false),
                 _ => world.resume(&victim.pod),
             };
         }
@@ -252,9 +251,9 @@ impl Fault {
 
     /// Evidence that the fault is healed; none while it is not.
     fn healed(&self, world: &World) -> Option<String> {
-        if self.planned.order.aim.role == FaultType::ControlPlane {
+        if self.victims.iter().any(|victim| victim.node == NodeId::Control) {
             let (up, life) = world.control();
-            let back = up && (self.is_taken_back() || life > self.life);
+            let back = up && (self.is_undone() || life > self.life);
             return back.then(|| "the control plane serves".to_owned());
         }
         let serves = |victim: &Victim| {
@@ -264,14 +263,14 @@ impl Fault {
             };
             let member = record.members().find(|member| member.node == victim.node)?;
             let there = record.state == SetState::Ready
-                && (member.incarnation > victim.incarnation || self.is_taken_back());
+                && (member.incarnation > victim.incarnation || self.is_undone());
             there.then(|| format!("{} {} serves", victim.node, member.incarnation))
         };
         let all: Option<Vec<String>> = self.victims.iter().map(serves).collect();
         all.map(|all| all.join(", "))
     }
 
-    /// The ledger, at the end of the trial.
+    /// The record, at the end of the trial.
     pub(super) fn finish(mut self) -> Option<FaultRecord> {
         match self.state {
             State::Waiting => return None,

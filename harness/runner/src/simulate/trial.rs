@@ -9,7 +9,7 @@ use tally_config::Plan;
 use tally_consensus::hexadecimal;
 use tally_history::{Operation, SCHEMA_VERSION, Sample, TrialKeys, TrialWriter};
 use tally_model::{Observation, PlatformConfig, RequestId, Scaler};
-use tally_platform_target::{Answered, Planned};
+use tally_platform_target::Answered;
 use tally_simulated::{Costs, Options, World};
 use tally_trial::TrialError;
 
@@ -43,8 +43,6 @@ pub struct Setup<'a> {
     pub plan: &'a Arc<Plan>,
     /// The platform under test.
     pub platform: &'a PlatformConfig,
-    /// The faults to inject.
-    pub faults: Vec<Planned>,
     /// Policies whose decisions are recorded but not carried out.
     pub shadows: &'a [Scaler],
     /// Names the run on the platform.
@@ -87,7 +85,8 @@ pub fn play(
     let zero = TrialStart(world.now());
     let tag = format!("{}-{}", setup.tag, setup.number);
     world.play(timeline(setup.plan, &tag));
-    let faults = setup.faults.iter().cloned().map(Fault::new).collect();
+    let faults = setup.plan.fault_specs().into_iter();
+    let faults = faults.map(|spec| Fault::new(spec, setup.platform)).collect();
     let mut stage = SimulatedRunner {
         setup: &setup,
         world,
@@ -195,7 +194,7 @@ impl SimulatedRunner<'_> {
             watch.before_faults(now)?;
         }
         if due {
-            let over = self.faults.iter().filter_map(Fault::ledger);
+            let over = self.faults.iter().filter_map(Fault::finished);
             over.for_each(|ledger| watch.over(ledger));
             watch.look(now)?;
             self.next_look = now + POLL_INTERVAL.max(now / LOOKS);

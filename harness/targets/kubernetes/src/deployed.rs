@@ -9,15 +9,15 @@ use kube::core::DynamicObject;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 use tally_agents::AgentHosts;
-use tally_config::{FaultKind, Service, Url, Workload};
-use tally_core::{Fault, Order};
+use tally_config::{Service, Url, Workload};
+use tally_core::Capabilities;
 use tally_history::WorkloadFact;
 use tally_runtime::Program;
 use tally_service::{RemoteTarget, TrialError};
 use tokio::task::AbortHandle;
 
 use crate::change::Change;
-use crate::fault::{self, Undo};
+use crate::fault::Undo;
 use crate::found::{Found, kinds};
 use crate::lock::{self, LeaseLock};
 use crate::pods::selector;
@@ -149,7 +149,7 @@ impl Deployed {
             service.url = Some(self.route.url.clone());
         }
         if let Some(port) = self.route.forwarded {
-            let opened = forward::open(fault::api(self), port, Arc::clone(&self.view));
+            let opened = forward::open(crate::fault::api(self), port, Arc::clone(&self.view));
             let address = self
                 .server
                 .runtime
@@ -333,13 +333,7 @@ impl RemoteTarget for Deployed {
         jobs::start(self, agents, longest, called_off)
     }
 
-    fn fault<'a>(
-        &'a self,
-        kind: &FaultKind,
-        order: Order,
-        now: &'a (dyn Fn() -> u64 + Sync),
-        called_off: &'a (dyn Fn() -> bool + Sync),
-    ) -> Result<Box<dyn Fault + 'a>, tally_core::FaultError> {
-        fault::make(self, kind, order, now, called_off)
+    fn capabilities(&self) -> Capabilities<'_> {
+        Self::capabilities(self)
     }
 }

@@ -1,14 +1,18 @@
-//! The faults of a workload: which file does each, which rights it needs, and how another process undoes it.
+//! The capabilities of a workload: which file injects each fault, which permissions it needs, and how another process undoes it.
 
 mod node_kill;
 mod partition;
 mod pod_loss;
 mod rollout;
 
+use std::sync::Arc;
+
 use kube::core::DynamicObject;
 use serde::{Deserialize, Serialize};
-use tally_config::{FaultKind, WorkloadName};
-use tally_core::{Fault, FaultError, Order};
+use tally_config::WorkloadName;
+use tally_core::{
+    Built, Capabilities, Injection, Injector, NetworkFailure, NetworkFault, PodFault, Primitive,
+};
 
 use crate::deployed::Deployed;
 use crate::rights::Need;
@@ -17,37 +21,52 @@ use crate::{docker, machine};
 
 pub(crate) use pod_loss::api;
 
-/// Creates the fault for an order.
-pub(crate) fn make<'a>(
-    deployed: &'a Deployed,
-    kind: &FaultKind,
-    order: Order,
-    now: &'a (dyn Fn() -> u64 + Sync),
-    called_off: &'a (dyn Fn() -> bool + Sync),
-) -> Result<Box<dyn Fault + 'a>, FaultError> {
-    Ok(match kind {
-        FaultKind::PodDelete | FaultKind::Evict => Box::new(pod_loss::PodLoss::new(deployed, order, now)),
-        FaultKind::Rollout => Box::new(rollout::Rollout::new(deployed, order, now)),
-        FaultKind::NodeKill => Box::new(node_kill::NodeKill::new(deployed, order, now, called_off)),
-        FaultKind::Network(_) => Box::new(partition::Partition::new(deployed, order, now, called_off)),
-        other => {
-            return Err(FaultError(format!(
-                "`{}` cannot be done to a workload",
-                other.name()
-            )));
+impl Deployed {
+    /// What it lets faults do.
+    pub fn capabilities(&self) -> Capabilities<'_> {
+        let pods = Arc::new(Pods(self));
+        Capabilities {
+            network: Some(pods.clone()),
+            pods: Some(pods),
+            ..Capabilities::default()
         }
-    })
+    }
 }
 
-/// Refuses, before anything is changed, a fault that cannot be done to the workload `object`.
+struct Pods<'a>(&'a Deployed);
+
+impl Injector<PodFault> for Pods<'_> {
+    fn fault<'a>(&'a self, fault: &PodFault, injection: Injection<'a>) -> Built<'a> {
+        Ok(match fault {
+            PodFault::PodDelete => Box::new(pod_loss::PodLoss::new(self.0, false, injection)),
+            PodFault::Evict => Box::new(pod_loss::PodLoss::new(self.0, true, injection)),
+            PodFault::Rollout => Box::new(rollout::Rollout::new(self.0, injection)),
+            PodFault::NodeKill => Box::new(node_kill::NodeKill::new(self.0, injection)),
+        })
+    }
+}
+
+impl Injector<NetworkFault> for Pods<'_> {
+    fn fault<'a>(&'a self, fault: &NetworkFault, injection: Injection<'a>) -> Built<'a> {
+        match fault.failure {
+            NetworkFailure::Partition => Ok(Box::new(partition::Partition::new(self.0, injection))),
+            _ => Err(injection.unsupported()),
+        }
+    }
+}
+
+pub(crate) const NODE_KILL: Primitive = Primitive::Pod(PodFault::NodeKill);
+pub(crate) const PARTITION: Primitive = Primitive::Network(NetworkFault::PARTITION);
+
+/// Refuses, before anything is changed, a fault that cannot be injected into the workload `object`.
 pub(crate) fn check(
-    kind: &FaultKind,
+    fault: &Primitive,
     server: &Server,
     object: &DynamicObject,
 ) -> Result<(), tally_service::TrialError> {
-    match kind {
-        FaultKind::Network(_) => machine::can_cut_off(server, object),
-        FaultKind::Rollout => rollout::check(&object.data["spec"]),
+    match fault {
+        Primitive::Network(_) => machine::can_cut_off(server, object),
+        Primitive::Pod(PodFault::Rollout) => rollout::check(&object.data["spec"]),
         _ => Ok(()),
     }
 }
@@ -76,34 +95,31 @@ impl Undo {
 }
 
 /// What `faults` do in the namespace of a workload of this `resource`, such as `deployments`.
-pub(crate) fn rights(faults: &[FaultKind], resource: &'static str) -> impl Iterator<Item = Need> {
+pub(crate) fn rights(faults: &[Primitive], resource: &'static str) -> impl Iterator<Item = Need> {
     needs(resource)
         .into_iter()
         .filter_map(|(fault, need)| faults.contains(&fault).then_some(need))
 }
 
 /// Every kind of fault that needs a right.
-pub(crate) fn kinds() -> Vec<FaultKind> {
+pub(crate) fn kinds() -> Vec<Primitive> {
     let in_namespace = needs("").into_iter().map(|(fault, _)| fault);
-    in_namespace.chain([FaultKind::NodeKill]).collect()
+    in_namespace.chain([NODE_KILL]).collect()
 }
 
-fn needs(resource: &'static str) -> Vec<(FaultKind, Need)> {
+fn needs(resource: &'static str) -> Vec<(Primitive, Need)> {
     vec![
         (
-            FaultKind::PodDelete,
+            Primitive::Pod(PodFault::PodDelete),
             (&["delete"], "", "pods", "for the fault pod-delete"),
         ),
+        (PARTITION, (&["get"], "", "pods", "for the fault partition")),
         (
-            FaultKind::PARTITION,
-            (&["get"], "", "pods", "for the fault partition"),
-        ),
-        (
-            FaultKind::Evict,
+            Primitive::Pod(PodFault::Evict),
             (&["create"], "", "pods/eviction", "for the fault evict"),
         ),
         (
-            FaultKind::Rollout,
+            Primitive::Pod(PodFault::Rollout),
             (&["patch"], "apps", resource, "for the fault rollout"),
         ),
     ]

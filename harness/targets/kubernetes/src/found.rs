@@ -4,7 +4,8 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
 use kube::core::DynamicObject;
 use kube::{Api, ResourceExt};
-use tally_config::{Fault, FaultKind, Service, Workload};
+use tally_config::{Fault, Service, Workload};
+use tally_core::{FaultAction as _, PodFault, Primitive};
 use tally_service::TrialError;
 
 use crate::autoscaler::{Autoscalers, Kind, least, most};
@@ -43,7 +44,7 @@ impl Found {
         let faults = kinds(faults);
         let pods_change = !faults.is_empty() || autoscaler.is_some() || workload.changes_autoscaler();
         let route = route::find(server, service, workload, object, in_cluster, pods_change)?;
-        let machines = if faults.contains(&FaultKind::NodeKill) {
+        let machines = if faults.contains(&crate::fault::NODE_KILL) {
             machine::find(server, workload, object, &route.url.host)?
         } else {
             Vec::new()
@@ -74,7 +75,10 @@ impl Found {
             });
         }
         // A rollout keeps pods ready as the workload's own strategy says.
-        if faults.iter().any(|fault| fault.chooses_pods()) {
+        if faults
+            .iter()
+            .any(|fault| *fault != Primitive::Pod(PodFault::Rollout))
+        {
             let in_trial = change.as_ref().map(|change| &change.wanted);
             can_be_hurt(workload, object, in_trial.or(autoscaler.as_ref()))?;
         }
@@ -119,8 +123,8 @@ pub fn check(service: &Service, faults: &[Fault], in_cluster: bool) -> Result<Ch
     })
 }
 
-pub(crate) fn kinds(faults: &[Fault]) -> Vec<FaultKind> {
-    faults.iter().map(|fault| fault.kind.clone()).collect()
+pub(crate) fn kinds(faults: &[Fault]) -> Vec<Primitive> {
+    faults.iter().filter_map(|fault| fault.kind.primitive()).collect()
 }
 
 /// Refuses a `selector` that the API server cannot read, or that matches none of the workload's pods.

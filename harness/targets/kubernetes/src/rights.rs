@@ -7,10 +7,12 @@ use k8s_openapi::api::authorization::v1::{
 use kube::Api;
 use kube::api::PostParams;
 use kube::config::Kubeconfig;
-use tally_config::{FaultKind, Service, Workload, WorkloadName};
+use tally_config::{Service, Workload, WorkloadName};
+use tally_core::Primitive;
 use tally_kubernetes::{RELIST, in_time};
 use tally_service::TrialError;
 
+use crate::fault::{NODE_KILL, PARTITION};
 use crate::server::Server;
 
 /// One permission, and whether it is granted.
@@ -45,7 +47,7 @@ struct Uses {
 }
 
 /// All rights that a trial needs, not yet checked. `faults` are the kinds of its faults.
-fn needed(workload: &Workload, faults: &[FaultKind], uses: Uses) -> Vec<Right> {
+fn needed(workload: &Workload, faults: &[Primitive], uses: Uses) -> Vec<Right> {
     let kind = workload.object.kind.plural();
     let autoscalers = "horizontalpodautoscalers";
     let mut needed: Vec<(&[&str], &str, &str, &str)> = vec![
@@ -157,13 +159,13 @@ fn of_options(workload: &Workload, uses: Uses) -> impl Iterator<Item = Need> {
 }
 
 /// The rights needed on nodes, with reasons: to read a node's address, and to kill one.
-fn nodes(finds: bool, faults: &[FaultKind]) -> Vec<(&'static str, &'static str)> {
+fn nodes(finds: bool, faults: &[Primitive]) -> Vec<(&'static str, &'static str)> {
     let why = "for the fault node-kill";
-    match (finds, faults.contains(&FaultKind::NodeKill)) {
+    match (finds, faults.contains(&NODE_KILL)) {
         (true, false) => vec![("list", "to find an address of the cluster")],
         (true, true) => vec![("list", "to find an address of the cluster"), ("watch", why)],
         (false, true) => vec![("list", why), ("watch", why)],
-        (false, false) if faults.contains(&FaultKind::PARTITION) => vec![("list", "for the fault partition")],
+        (false, false) if faults.contains(&PARTITION) => vec![("list", "for the fault partition")],
         (false, false) => Vec::new(),
     }
 }
@@ -172,7 +174,7 @@ fn nodes(finds: bool, faults: &[FaultKind]) -> Vec<(&'static str, &'static str)>
 ///
 /// # Errors
 /// If the cluster cannot be asked.
-pub fn rights(service: &Service, faults: &[FaultKind], in_cluster: bool) -> Result<Vec<Right>, TrialError> {
+pub fn rights(service: &Service, faults: &[Primitive], in_cluster: bool) -> Result<Vec<Right>, TrialError> {
     let Some(workload) = &service.workload else {
         return Ok(Vec::new());
     };
@@ -183,7 +185,7 @@ pub(crate) fn ask(
     server: &Server,
     service: &Service,
     workload: &Workload,
-    faults: &[FaultKind],
+    faults: &[Primitive],
     in_cluster: bool,
 ) -> Result<Vec<Right>, TrialError> {
     let keda = workload.changes_autoscaler() && crate::found::involves_keda(server, service, workload);
@@ -346,6 +348,8 @@ impl std::fmt::Display for Right {
 
 #[cfg(test)]
 mod tests {
+    use tally_core::PodFault;
+
     use super::*;
 
     /// Each fault requires its own rights and nothing else requires them, so a minimal Role is enough without the fault.
@@ -361,17 +365,20 @@ mod tests {
         "#;
         let service = tally_config::parse(file).unwrap().service.unwrap();
         let workload = service.workload.clone().unwrap();
-        let rights = |faults: &[FaultKind]| {
+        let rights = |faults: &[Primitive]| {
             let needed = needed(&workload, faults, Uses::default());
             needed.iter().map(ToString::to_string).collect::<Vec<_>>()
         };
         let without = rights(&[]);
         for (fault, wanted) in [
-            (FaultKind::PodDelete, "delete pods in shop"),
-            (FaultKind::Evict, "create pods/eviction in shop"),
-            (FaultKind::Rollout, "patch deployments.apps in shop"),
-            (FaultKind::PARTITION, "get pods in shop"),
-            (FaultKind::NodeKill, "watch nodes of the cluster"),
+            (Primitive::Pod(PodFault::PodDelete), "delete pods in shop"),
+            (Primitive::Pod(PodFault::Evict), "create pods/eviction in shop"),
+            (
+                Primitive::Pod(PodFault::Rollout),
+                "patch deployments.apps in shop",
+            ),
+            (PARTITION, "get pods in shop"),
+            (NODE_KILL, "watch nodes of the cluster"),
         ] {
             let with = rights(std::slice::from_ref(&fault));
             let more: Vec<_> = with.iter().filter(|right| !without.contains(right)).collect();

@@ -7,7 +7,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use tally_core::{Aim as _, Fault, FaultError, Order};
+use tally_core::{Fault, FaultError, Injection};
 use tally_history::Effect;
 use tally_supervisor::child;
 
@@ -29,7 +29,7 @@ pub struct Commands {
     pub undo: Vec<String>,
     /// Ends with exit code 0 while the fault is there, and with another before and after; empty if nothing shows it.
     pub proof: Vec<String>,
-    /// What `proof` looks for, as the ledger names it: "the status `paused` in Docker". None for commands of the user.
+    /// What `proof` looks for, as the fault log names it: "the status `paused` in Docker". None for commands of the user.
     pub proves: Option<String>,
     /// Variables added to the inherited environment.
     pub environment: Vec<(String, String)>,
@@ -85,22 +85,12 @@ impl Commands {
 }
 
 /// A fault that lasts from `begin` to `undo`.
+#[derive(Debug)]
 pub struct CommandFault<'a> {
     commands: &'a Commands,
-    order: Order,
+    injection: Injection<'a>,
     log: PathBuf,
-    now: &'a (dyn Fn() -> u64 + Sync),
-    called_off: &'a (dyn Fn() -> bool + Sync),
     supervisor: Option<Supervisor>,
-    asked: u64,
-}
-
-impl fmt::Debug for CommandFault<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("CommandFault")
-            .field("order", &self.order)
-            .finish_non_exhaustive()
-    }
 }
 
 /// The process that runs the fault; dropping this value makes it end the fault.
@@ -113,24 +103,14 @@ struct Supervisor {
 }
 
 impl<'a> CommandFault<'a> {
-    /// Creates the fault for `order`; the commands' output goes to `NAME.log` in `logs`. `now` returns nanoseconds since the
-    /// trial began, and `called_off` whether the fault must end early.
-    pub fn new(
-        commands: &'a Commands,
-        order: Order,
-        logs: &Path,
-        now: &'a (dyn Fn() -> u64 + Sync),
-        called_off: &'a (dyn Fn() -> bool + Sync),
-    ) -> Self {
-        let file = format!("fault-{}.log", order.name.replace('#', "-"));
+    /// Creates the fault; the commands' output goes to `fault-NAME.log` in `logs`.
+    pub fn new(commands: &'a Commands, injection: Injection<'a>, logs: &Path) -> Self {
+        let file = format!("fault-{}.log", injection.name.replace('#', "-"));
         Self {
             commands,
-            order,
+            injection,
             log: logs.join(file),
-            now,
-            called_off,
             supervisor: None,
-            asked: 0,
         }
     }
 
@@ -141,7 +121,9 @@ impl<'a> CommandFault<'a> {
             match supervisor.notices.recv_timeout(POLL_INTERVAL) {
                 Ok(FaultNotice::Failed(why)) => return Err(FaultError(why)),
                 Ok(notice) => return Ok(notice),
-                Err(RecvTimeoutError::Timeout) if (self.called_off)() => drop(supervisor.line.take()),
+                Err(RecvTimeoutError::Timeout) if self.injection.cx.is_cancelled() => {
+                    drop(supervisor.line.take());
+                }
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => {
                     let undo = self.commands.undo.first().map_or("", String::as_str);
@@ -194,19 +176,19 @@ impl Drop for Supervisor {
 
 impl Fault for CommandFault<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
-        let job = self.commands.job(&self.log, self.order.duration);
-        let job = job.map_err(|error| FaultError(error.to_string()))?;
+        let job = self.commands.job(&self.log, self.injection.duration);
+        let job = job.map_err(FaultError::of)?;
         self.supervisor = Some(Supervisor::start(job, &self.log)?);
         match self.next()? {
             FaultNotice::Before(Some(true)) => Err(FaultError::from(
                 "`proof` holds before anything was done, so it proves nothing",
             )),
-            _ => Ok(self.order.aim.name()),
+            _ => Ok(self.injection.selector.name().to_owned()),
         }
     }
 
     fn inject(&mut self) -> Result<(), FaultError> {
-        self.asked = (self.now)();
+        self.injection.begin();
         let supervisor = self.supervisor.as_mut();
         let line = supervisor.and_then(|supervisor| supervisor.line.as_mut());
         let line = line.ok_or("it was called off")?;
@@ -215,10 +197,9 @@ impl Fault for CommandFault<'_> {
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
         match self.next()? {
-            FaultNotice::Began(Some(evidence)) => Ok(Effect {
-                at: self.asked,
-                evidence: self.commands.proves.clone().unwrap_or(evidence),
-            }),
+            FaultNotice::Began(Some(evidence)) => Ok(self
+                .injection
+                .effect(self.commands.proves.clone().unwrap_or(evidence))),
             _ => {
                 // The fault still runs its full time: its effect on the service may be worth seeing.
                 self.over()?;
@@ -237,10 +218,7 @@ impl Fault for CommandFault<'_> {
         let evidence = self.over()?;
         let proves = self.commands.proves.as_ref();
         let evidence = proves.map_or(evidence, |sign| format!("{sign} is gone"));
-        Ok(Effect {
-            at: (self.now)(),
-            evidence,
-        })
+        Ok(self.injection.recovery(evidence))
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {

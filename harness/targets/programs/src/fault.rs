@@ -1,18 +1,16 @@
 //! Kills and pauses the user's programs, or makes their disks fail, with proof that it happened and that it is over.
 
-mod disk;
-
 use std::fmt;
 use std::time::{Duration, Instant};
 
 use rand::SeedableRng;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
-use tally_core::{Aim as _, Fault, FaultError, Order};
-use tally_disk::Harm;
+use tally_core::{DiskFault, Fault, FaultError, Injection, ProcessFault};
+use tally_disk::{Harm, Loss};
 use tally_history::Effect;
 
-use crate::message;
+use crate::message::Instruction;
 use crate::programs::{NotReady, Phase, Programs, State, View};
 use tally_supervisor::Process;
 
@@ -25,13 +23,38 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// What is done to a program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+pub enum Action {
+    /// Kills it.
     Kill,
+    /// Pauses it.
     Pause,
     /// Limits its memory to this many bytes.
     Memory(u64),
+    /// Makes its disk fail.
     Disk(Harm),
+    /// Kills it and discards what it had not synced.
     PowerLoss,
+}
+
+impl From<ProcessFault> for Action {
+    fn from(fault: ProcessFault) -> Self {
+        match fault {
+            ProcessFault::Kill => Self::Kill,
+            ProcessFault::Pause => Self::Pause,
+            ProcessFault::LimitMemory(limit) => Self::Memory(limit),
+        }
+    }
+}
+
+impl From<DiskFault> for Action {
+    fn from(fault: DiskFault) -> Self {
+        match fault {
+            DiskFault::Full => Self::Disk(Harm::Full),
+            DiskFault::Slow(delay) => Self::Disk(Harm::Slow(delay)),
+            DiskFault::Fail => Self::Disk(Harm::Fail),
+            DiskFault::PowerLoss(_) => Self::PowerLoss,
+        }
+    }
 }
 
 /// One instance that is hit, with what was known of it and all its processes as they were before.
@@ -46,96 +69,47 @@ struct Victim {
 /// A kill, a pause, a failing disk or a limit on the memory of one or several instances of a program.
 ///
 /// `kill` is SIGKILL to all that the instance started; at the end of its time the program is started again, in the same folder and with
-/// the same arguments, and so on the same port. `pause` is SIGSTOP and SIGCONT.
+/// the same arguments, and so on the same port. `pause` is SIGSTOP and SIGCONT. If the trial is cancelled, the victims are brought
+/// back at once, without waiting until they are ready.
 pub struct ProgramFault<'a> {
     programs: &'a Programs,
-    order: Order,
-    kind: Kind,
+    injection: Injection<'a>,
+    kind: Action,
     ready: &'a (dyn Fn(&State) -> Result<(), String> + Sync),
-    now: &'a (dyn Fn() -> u64 + Sync),
-    called_off: &'a (dyn Fn() -> bool + Sync),
     ready_limit: Duration,
     hit: Vec<Victim>,
-    asked: u64,
-    over: Instant,
     /// The fault was injected and is not yet confirmed to be over.
     on: bool,
 }
 
 impl fmt::Debug for ProgramFault<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ProgramFault")
-            .field("order", &self.order)
-            .finish_non_exhaustive()
+        write!(f, "ProgramFault({:?})", self.injection)
     }
 }
 
 impl<'a> ProgramFault<'a> {
-    /// Creates the fault for `order`. `ready` checks whether an instance is usable again, and says why not; `now` returns
-    /// nanoseconds since the trial began.
-    ///
-    /// # Errors
-    /// If the order is of another kind.
+    /// Creates the fault. `ready` checks whether an instance is usable again, and says why not.
     pub fn new(
         programs: &'a Programs,
-        order: Order,
+        kind: impl Into<Action>,
+        injection: Injection<'a>,
         ready: &'a (dyn Fn(&State) -> Result<(), String> + Sync),
-        now: &'a (dyn Fn() -> u64 + Sync),
-    ) -> Result<Self, FaultError> {
-        let kind = match order.kind.as_str() {
-            "kill" => Kind::Kill,
-            "pause" => Kind::Pause,
-            "memory" => Kind::Memory(u64::MAX),
-            "disk-full" => Kind::Disk(Harm::Full),
-            "disk-slow" => Kind::Disk(Harm::Slow(Duration::ZERO)),
-            "disk-fail" => Kind::Disk(Harm::Fail),
-            "power-loss" => Kind::PowerLoss,
-            other => {
-                return Err(FaultError(format!(
-                    "`{other}` cannot be done to a program; there are kill, pause, memory and faults of the disk"
-                )));
-            }
-        };
-        Ok(Self {
+    ) -> Self {
+        Self {
             programs,
-            order,
-            kind,
+            injection,
+            kind: kind.into(),
             ready,
-            now,
-            called_off: &|| false,
             ready_limit: READY,
             hit: Vec::new(),
-            asked: 0,
-            over: Instant::now(),
             on: false,
-        })
-    }
-
-    /// Sets the limit of a `memory` fault: bytes for all processes of a victim together.
-    pub fn with_at_most(self, bytes: u64) -> Self {
-        Self {
-            kind: Kind::Memory(bytes),
-            ..self
-        }
-    }
-
-    /// Sets the delay that a `disk-slow` fault adds to each sync.
-    pub fn with_delay(self, delay: Duration) -> Self {
-        Self {
-            kind: Kind::Disk(Harm::Slow(delay)),
-            ..self
         }
     }
 
     /// Sets how long a victim may take to be ready again.
     pub fn ready_within(self, ready_limit: Duration) -> Self {
         Self { ready_limit, ..self }
-    }
-
-    /// Ends the fault early once `called_off` returns true: killed or stopped instances are brought back at once, without waiting
-    /// until they are ready.
-    pub fn called_off_by(self, called_off: &'a (dyn Fn() -> bool + Sync)) -> Self {
-        Self { called_off, ..self }
     }
 
     /// Waits until `seen(before, now)` is true for every victim.
@@ -159,7 +133,7 @@ impl<'a> ProgramFault<'a> {
                             victim.label
                         )));
                     }
-                    None if !is_off && (self.called_off)() => {
+                    None if !is_off && self.injection.cx.is_cancelled() => {
                         is_off = true;
                         self.heal()?;
                     }
@@ -174,23 +148,23 @@ impl<'a> ProgramFault<'a> {
     fn is_back(&self) -> fn(&View, &View) -> bool {
         match self.kind {
             // These faults do not necessarily end the program.
-            Kind::Memory(_) | Kind::Disk(_) => |_, now| now.phase == Phase::Running,
-            Kind::Kill | Kind::Pause | Kind::PowerLoss => runs_again,
+            Action::Memory(_) | Action::Disk(_) => |_, now| now.phase == Phase::Running,
+            Action::Kill | Action::Pause | Action::PowerLoss => runs_again,
         }
     }
 
     /// Restarts or resumes the victims at once.
     fn heal(&self) -> Result<(), FaultError> {
-        let mut told = self
+        let mut results = self
             .hit
             .iter()
-            .map(|victim| self.programs.send(victim.index, message::Instruction::Heal));
-        told.try_for_each(|told| told.map_err(FaultError))
+            .map(|victim| self.programs.send(victim.index, Instruction::Heal));
+        results.try_for_each(|results| results.map_err(FaultError))
     }
 
     /// How much memory each victim used when it was killed for exceeding the limit.
     fn exceeded(&self, most: u64) -> Result<Vec<String>, FaultError> {
-        let limit = self.order.duration + EFFECT;
+        let limit = self.injection.duration + EFFECT;
         let seen = self.all("killed for its memory", limit, |before, now| {
             now.excesses > before.excesses && now.kills > before.kills
         });
@@ -203,14 +177,14 @@ impl<'a> ProgramFault<'a> {
             let holds: Vec<String> = holds.collect();
             FaultError(format!("{problem}; {} of {}", holds.join(", "), mebibytes(most)))
         })?;
-        let told = self.hit.iter().zip(&views).map(|(victim, view)| {
+        let results = self.hit.iter().zip(&views).map(|(victim, view)| {
             let (label, held) = (&victim.label, mebibytes(view.held));
             format!(
                 "`{label}` held {held}, more than {}, and was killed",
                 mebibytes(most)
             )
         });
-        Ok(told.collect())
+        Ok(results.collect())
     }
 
     /// Evidence that a killed victim is gone: the kernel shows none of its processes alive, and nothing listens on its port.
@@ -232,10 +206,44 @@ impl<'a> ProgramFault<'a> {
             _ => format!("all {} processes", victim.tree.len()),
         };
         let gone = format!("{processes} of `{label}` gone");
-        if self.kind == Kind::PowerLoss {
-            return Ok(format!("{gone}; {}", disk::power_lost(label, now)?));
+        if self.kind == Action::PowerLoss {
+            return Ok(format!("{gone}; {}", power_lost(label, now)?));
         }
         Ok(gone)
+    }
+}
+
+/// What a disk counted while it failed.
+fn disk_hits(harm: Harm, label: &str, now: &View) -> Result<String, FaultError> {
+    let (call, fate) = match harm {
+        Harm::Full => ("write", "refused for lack of space"),
+        Harm::Slow(_) => ("sync", "delayed"),
+        Harm::Fail => ("sync", "answered with an error"),
+    };
+    match now.disk_hits {
+        0 => Err(FaultError(format!(
+            "`{label}` did not {call} anything in its folder meanwhile, so it felt nothing"
+        ))),
+        hits => Ok(format!("{hits} {call}(s) of `{label}` were {fate}")),
+    }
+}
+
+/// What a disk lost in a power loss. Losing nothing is valid evidence too: the program synced all its writes.
+fn power_lost(label: &str, now: &View) -> Result<String, FaultError> {
+    match now.loss.clone().ok_or("it has no disk that can lose its power")? {
+        Err(error) => Err(FaultError(format!(
+            "the disk of `{label}` was not set back: {error}"
+        ))),
+        Ok(Loss { written: 0, .. }) => Err(FaultError(format!(
+            "`{label}` had written nothing to its folder, so this was only a kill"
+        ))),
+        Ok(Loss {
+            written,
+            bytes,
+            files,
+        }) => Ok(format!(
+            "of {written} bytes written, {bytes} in {files} file(s) were not synced and are lost"
+        )),
     }
 }
 
@@ -250,7 +258,7 @@ fn runs_again(before: &View, now: &View) -> bool {
 
 impl Fault for ProgramFault<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
-        let names = &self.order.aim.0;
+        let names = &self.injection.selector.among;
         let states = self.programs.states().into_iter().enumerate();
         let (mut there, others): (Vec<_>, Vec<_>) = states
             .filter(|(_, state)| names.contains(&state.program))
@@ -266,11 +274,12 @@ impl Fault for ProgramFault<'_> {
                     let ended = ended.as_deref().unwrap_or("no end is known");
                     format!("`{label}` cannot be hit, it is {}: {ended}", phase.name())
                 }
-                None => format!("there is no program `{}`", self.order.aim.name()),
+                None => format!("there is no program `{}`", self.injection.selector.name()),
             }));
         }
-        there.shuffle(&mut ChaCha8Rng::seed_from_u64(self.order.seed));
-        there.truncate(self.order.count.max(1));
+        there.shuffle(&mut ChaCha8Rng::seed_from_u64(self.injection.seed));
+        let candidates = there.len() + others.len();
+        there.truncate(self.injection.selector.pick.of(candidates).max(1));
         there.sort_by_key(|(index, _)| *index);
         let victim = |(index, state): (usize, State)| Victim {
             index,
@@ -284,35 +293,34 @@ impl Fault for ProgramFault<'_> {
     }
 
     fn inject(&mut self) -> Result<(), FaultError> {
-        let millis = self.order.duration.as_millis() as u64;
-        let order = match self.kind {
-            Kind::Kill => message::Instruction::Kill(millis),
-            Kind::Pause => message::Instruction::Pause(millis),
-            Kind::Memory(most) => message::Instruction::LimitMemory(most, millis),
-            Kind::Disk(harm) => message::Instruction::Disk(harm, millis),
-            Kind::PowerLoss => message::Instruction::PowerLoss(millis),
+        let millis = self.injection.duration.as_millis() as u64;
+        let instruction = match self.kind {
+            Action::Kill => Instruction::Kill(millis),
+            Action::Pause => Instruction::Pause(millis),
+            Action::Memory(most) => Instruction::LimitMemory(most, millis),
+            Action::Disk(harm) => Instruction::Disk(harm, millis),
+            Action::PowerLoss => Instruction::PowerLoss(millis),
         };
-        self.asked = (self.now)();
-        self.over = Instant::now() + self.order.duration;
+        self.injection.begin();
         self.on = true;
-        let mut told = self
+        let mut results = self
             .hit
             .iter()
-            .map(|victim| self.programs.send(victim.index, order));
-        told.try_for_each(|told| told.map_err(FaultError))
+            .map(|victim| self.programs.send(victim.index, instruction));
+        results.try_for_each(|results| results.map_err(FaultError))
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
         let evidence: Vec<String> = match self.kind {
-            Kind::Disk(harm) => {
+            Action::Disk(harm) => {
                 // The disk reports its counts only when it is healed.
-                let limit = self.order.duration + EFFECT;
+                let limit = self.injection.duration + EFFECT;
                 let views = self.all("healed", limit, |before, now| now.disk_heals > before.disk_heals)?;
                 let hit = self.hit.iter().zip(&views);
-                hit.map(|(victim, view)| disk::hits(harm, &victim.label, view))
+                hit.map(|(victim, view)| disk_hits(harm, &victim.label, view))
                     .collect::<Result<_, _>>()?
             }
-            Kind::Kill | Kind::PowerLoss => {
+            Action::Kill | Action::PowerLoss => {
                 let views = self.all("killed", EFFECT, |before, now| now.kills > before.kills)?;
                 let gone = self
                     .hit
@@ -321,34 +329,30 @@ impl Fault for ProgramFault<'_> {
                     .map(|(victim, view)| self.gone(victim, view));
                 gone.collect::<Result<_, _>>()?
             }
-            Kind::Pause => {
+            Action::Pause => {
                 let views = self.all("stopped", EFFECT, |before, now| now.pauses > before.pauses)?;
                 let stopped = self.hit.iter().zip(&views).map(|(victim, view)| {
                     format!("{} process(es) of `{}` stopped", view.stopped, victim.label)
                 });
                 stopped.collect()
             }
-            Kind::Memory(most) => {
-                let held = self.exceeded(most)?;
-                // The limit does nothing until it is reached.
-                self.asked = (self.now)();
-                held
+            Action::Memory(most) => {
+                // The limit does nothing until it is reached, so the effect dates from now.
+                let evidence = self.exceeded(most)?.join("; ");
+                let at = self.injection.cx.now();
+                return Ok(Effect { at, evidence });
             }
         };
-        // The effect came between injection and now. Taking the earlier time makes detection and recovery times upper bounds.
-        Ok(Effect {
-            at: self.asked,
-            evidence: evidence.join("; "),
-        })
+        Ok(self.injection.effect(evidence.join("; ")))
     }
 
     fn recover(&mut self) -> Result<(), FaultError> {
-        if matches!(self.kind, Kind::Memory(_)) {
+        if matches!(self.kind, Action::Memory(_)) {
             // The limit lasts until the end of the fault, so the program may be killed again.
-            tally_core::sleep_until(self.over, self.called_off);
+            self.injection.wait();
             self.heal()?;
         }
-        self.all("brought back", self.order.duration + EFFECT, self.is_back())
+        self.all("brought back", self.injection.duration + EFFECT, self.is_back())
             .map(|_| ())
     }
 
@@ -359,17 +363,17 @@ impl Fault for ProgramFault<'_> {
         for victim in &self.hit {
             let ready = |state: &State| (self.ready)(state);
             self.programs
-                .one_ready(victim.index, until, self.called_off, &ready)
+                .one_ready(victim.index, until, &|| self.injection.cx.is_cancelled(), &ready)
                 .map_err(|problem: NotReady| FaultError(problem.to_string()))?;
         }
-        let at = (self.now)();
+        let at = self.injection.cx.now();
         let back = self.hit.iter().map(|victim| {
             let now = self.programs.view(victim.index);
             let process = now.process.unwrap_or(0);
             let how = match self.kind {
-                Kind::Kill | Kind::Memory(_) | Kind::PowerLoss => "was started again",
-                Kind::Disk(_) if now.starts > victim.before.starts => "ended by itself, was started again",
-                Kind::Pause | Kind::Disk(_) => "goes on",
+                Action::Kill | Action::Memory(_) | Action::PowerLoss => "was started again",
+                Action::Disk(_) if now.starts > victim.before.starts => "ended by itself, was started again",
+                Action::Pause | Action::Disk(_) => "goes on",
             };
             format!("`{}` {how} as process {process} and is ready", victim.label)
         });

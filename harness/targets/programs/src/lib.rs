@@ -14,7 +14,7 @@ mod supervisor;
 
 pub use command::{CommandFault, Commands};
 pub use crash::Crash;
-pub use fault::ProgramFault;
+pub use fault::{Action, ProgramFault};
 pub use port::reserve_port;
 pub use program::{Program, StartError};
 pub use programs::{Left, NotReady, Phase, Programs, State};

@@ -1,11 +1,12 @@
 //! Which programs get a disk that can fail, and whether this machine can mount one. All others write to the real disk.
 
-use tally_config::{Experiment, Fault, FaultKind};
+use tally_config::{Experiment, Fault};
+use tally_core::{FaultAction as _, Primitive};
 use tally_trial::TrialError;
 
 fn faults(experiment: &Experiment) -> impl Iterator<Item = &Fault> {
     let all = experiment.faults.iter();
-    all.filter(|fault| matches!(fault.kind, FaultKind::Disk(_)))
+    all.filter(|fault| matches!(fault.kind.primitive(), Some(Primitive::Disk(_))))
 }
 
 pub(crate) fn may_be_hit(experiment: &Experiment, program: &str) -> bool {

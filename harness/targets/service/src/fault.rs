@@ -1,82 +1,157 @@
-//! Injects the planned faults into the service.
+//! The capabilities of a service: its programs and their disks, the proxies in front of them, and commands.
 
-mod command;
 mod network;
 
-use std::time::{Duration, Instant};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
 
-use tally_config::{Disk, FaultKind, Neighbour, Plan, PlannedFault};
-use tally_core::{Aim as _, BusyFault, Fault, FaultError, Order, Planned, Programs};
-use tally_history::FaultRecord;
-use tally_programs::{CommandFault, ProgramFault, State};
+use tally_config::{Plan, Service};
+use tally_core::{
+    Built, Capabilities, FaultAction as _, Injection, Injector, NetworkFault, Primitive, ProcessFault,
+};
+use tally_programs::{Action, CommandFault, Commands, ProgramFault, Programs, State};
+use tally_request::{Scope, Template};
+use tally_trial::TrialError;
 
-use crate::running::RunningService;
+use crate::probe::Probe;
+use crate::routes::ProxiedRoutes;
+use crate::running::{scope_of, word};
+use crate::runtime::Instance;
 
-pub(crate) use command::{commands, must_be_there};
-
-/// Plays every fault at its time; returns their ledgers.
-pub(crate) fn play(
-    running: &RunningService,
-    plan: &Plan,
-    start: Instant,
-    called_off: &(dyn Fn() -> bool + Sync),
-    tell: &(dyn Fn(&FaultRecord) + Sync),
-) -> Vec<FaultRecord> {
-    let planned: Vec<Planned> = plan.faults.iter().map(planned).collect();
-    let now = || start.elapsed().as_nanos() as u64;
-    let ready = |state: &State| running.probe().is_ready(state);
-    let make = |order: Order| -> Result<Box<dyn Fault + '_>, FaultError> {
-        let fault = plan
-            .faults
-            .iter()
-            .find(|fault| fault.name == order.name)
-            .ok_or("no such fault is planned")?;
-        if let Some(remote) = &running.remote {
-            return remote.fault(&fault.kind, order, &now, called_off);
-        }
-        if let Some((_, commands)) = running.commands.iter().find(|(name, _)| order.name == *name) {
-            let fault = CommandFault::new(commands, order, &running.logs, &now, called_off);
-            return Ok(Box::new(fault));
-        }
-        match &fault.kind {
-            FaultKind::Network(network) => Ok(Box::new(network::NetworkFault::new(
-                running, network, fault, order, &now, called_off,
-            )?)),
-            FaultKind::Neighbour(Neighbour::Busy(cores)) => Ok(Box::new(BusyFault::new(
-                order.aim.name(),
-                *cores,
-                order.duration,
-                &now,
-                called_off,
-            ))),
-            _ => {
-                let programs = running.programs.as_ref();
-                let programs = programs.ok_or("only programs that Tally starts can be hit")?;
-                let new =
-                    ProgramFault::new(programs, order, &ready, &now)?.ready_within(running.restart_limit);
-                let new = match &fault.kind {
-                    FaultKind::Neighbour(Neighbour::Memory(most)) => new.with_at_most(*most),
-                    FaultKind::Disk(Disk::Slow(delay)) => new.with_delay(*delay),
-                    _ => new,
-                };
-                Ok(Box::new(new.called_off_by(called_off)))
-            }
-        }
-    };
-    tally_core::run(&planned, start, called_off, &now, &make, tell)
+/// The parts of a running service that faults use.
+#[derive(Clone, Copy)]
+pub(crate) struct ServiceFaults<'a> {
+    pub(crate) programs: Option<&'a Programs>,
+    pub(crate) routes: &'a ProxiedRoutes,
+    /// See [`commands`].
+    pub(crate) commands: &'a [(String, Commands)],
+    /// Where the output of commands goes.
+    pub(crate) logs: &'a Path,
+    pub(crate) probe: &'a Probe,
+    /// How long a program may take to be ready after a fault.
+    pub(crate) restart_limit: Duration,
 }
 
-fn planned(fault: &PlannedFault) -> Planned {
-    Planned {
-        order: Order {
-            name: fault.name.clone(),
-            kind: fault.kind.name().to_owned(),
-            aim: Programs(fault.among.clone()),
-            count: fault.pick.of(fault.among.len()),
-            duration: Duration::from_nanos(fault.end - fault.start),
-            seed: fault.choice,
-        },
-        at: fault.start,
-        schedule: fault.schedule.clone(),
+impl<'a> ServiceFaults<'a> {
+    pub(crate) fn capabilities(self) -> Capabilities<'a> {
+        let service = Arc::new(self);
+        let mut capabilities = Capabilities {
+            // Without programs, a runtime such as Docker kills and pauses the service.
+            processes: Some(service.clone()),
+            network: Some(service.clone()),
+            commands: Some(service),
+            host: true,
+            ..Capabilities::default()
+        };
+        if let Some(programs) = self.programs {
+            let own = Arc::new(OwnPrograms {
+                programs,
+                is_ready: move |state: &State| self.probe.is_ready(state),
+                restart_limit: self.restart_limit,
+            });
+            capabilities.processes = Some(own.clone());
+            capabilities.disk = Some(own);
+        }
+        capabilities
     }
+
+    /// The fault made of the commands that were prepared for it.
+    fn prepared<'f>(&'f self, injection: Injection<'f>) -> Built<'f> {
+        let found = self.commands.iter().find(|(name, _)| name == injection.name);
+        let (_, commands) = found.ok_or_else(|| injection.unsupported())?;
+        Ok(Box::new(CommandFault::new(commands, injection, self.logs)))
+    }
+}
+
+impl Injector<tally_core::CommandFault> for ServiceFaults<'_> {
+    fn fault<'a>(&'a self, _: &tally_core::CommandFault, injection: Injection<'a>) -> Built<'a> {
+        self.prepared(injection)
+    }
+}
+
+impl Injector<ProcessFault> for ServiceFaults<'_> {
+    fn fault<'a>(&'a self, _: &ProcessFault, injection: Injection<'a>) -> Built<'a> {
+        self.prepared(injection)
+    }
+}
+
+impl Injector<NetworkFault> for ServiceFaults<'_> {
+    fn fault<'a>(&'a self, fault: &NetworkFault, injection: Injection<'a>) -> Built<'a> {
+        let fault = network::ProxyFault::new(self.routes, self.probe, fault.clone(), injection)?;
+        Ok(Box::new(fault))
+    }
+}
+
+/// The programs that Tally started. They take process faults and disk faults.
+struct OwnPrograms<'a, R> {
+    programs: &'a Programs,
+    is_ready: R,
+    restart_limit: Duration,
+}
+
+impl<F, R> Injector<F> for OwnPrograms<'_, R>
+where
+    F: Copy + Into<Action>,
+    R: Fn(&State) -> Result<(), String> + Send + Sync,
+{
+    fn fault<'a>(&'a self, fault: &F, injection: Injection<'a>) -> Built<'a> {
+        let fault = ProgramFault::new(self.programs, *fault, injection, &self.is_ready);
+        Ok(Box::new(fault.ready_within(self.restart_limit)))
+    }
+}
+
+/// The commands of every command-based fault, by fault name. Runs nothing, and reports commands that cannot be built.
+pub(crate) fn commands(
+    service: &Service,
+    instance: Option<&dyn Instance>,
+    plan: &Plan,
+    scope: &Scope,
+    scratch: &Path,
+) -> Result<Vec<(String, Commands)>, TrialError> {
+    let mut all = Vec::new();
+    for fault in &plan.faults {
+        let commands = match (fault.kind.primitive(), instance) {
+            (Some(Primitive::Process(process)), Some(instance)) => {
+                all.push((fault.name.clone(), instance.fault(process)?));
+                continue;
+            }
+            (Some(Primitive::Command(commands)), _) => commands,
+            _ => continue,
+        };
+        let program = fault.among.iter().find(|name| {
+            let mut programs = service.programs.iter();
+            programs.any(|program| program.name == **name)
+        });
+        let scope = match program {
+            Some(program) => scope_of(program, scope, scratch)?,
+            None => scope.clone(),
+        };
+        let words = |key: &str, templates: &[Template]| {
+            let place = format!("`{key}` of the fault `{}`", fault.name);
+            let words = templates.iter().map(|template| word(template, &scope, &place));
+            words.collect::<Result<Vec<_>, _>>()
+        };
+        let commands = Commands {
+            begin: words("do", &commands.begin)?,
+            undo: words("undo", &commands.undo)?,
+            proof: words("proof", &commands.proof)?,
+            proves: None,
+            environment: Vec::new(),
+            folder: (!service.folder.as_os_str().is_empty()).then(|| service.folder.clone()),
+        };
+        all.push((fault.name.clone(), commands));
+    }
+    Ok(all)
+}
+
+/// Refuses commands whose programs are not there.
+pub(crate) fn must_be_there(all: &[(String, Commands)]) -> Result<(), TrialError> {
+    for (name, commands) in all {
+        commands.check().map_err(|error| {
+            let help = "a fault's commands are looked for like those of programs";
+            TrialError::input(format!("fault `{name}`: {error}"), help)
+        })?;
+    }
+    Ok(())
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use tally_agents::AgentHosts;
-use tally_core::{Fault, Order};
+use tally_core::Capabilities;
 
 use tally_trial::TrialError;
 
@@ -28,16 +28,6 @@ pub trait RemoteTarget: Debug + Send + Sync {
         called_off: &dyn Fn() -> bool,
     ) -> Result<Box<dyn AgentHosts>, String>;
 
-    /// Creates the fault for `order`; `now` returns nanoseconds since the trial began. It ends early once `called_off` returns
-    /// true.
-    ///
-    /// # Errors
-    /// If there is no such fault.
-    fn fault<'a>(
-        &'a self,
-        kind: &tally_config::FaultKind,
-        order: Order,
-        now: &'a (dyn Fn() -> u64 + Sync),
-        called_off: &'a (dyn Fn() -> bool + Sync),
-    ) -> Result<Box<dyn Fault + 'a>, tally_core::FaultError>;
+    /// What it lets faults do.
+    fn capabilities(&self) -> Capabilities<'_>;
 }

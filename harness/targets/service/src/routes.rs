@@ -2,7 +2,8 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use tally_config::{FaultKind, LOAD, Plan, Service};
+use tally_config::{LOAD, Plan, Service};
+use tally_core::{FaultAction as _, Primitive};
 use tally_programs::reserve_port;
 use tally_proxy::{Proxy, Route};
 use tally_request::Scope;
@@ -37,8 +38,8 @@ impl ProxiedRoutes {
         scope: &Scope,
     ) -> Result<Self, TrialError> {
         let is_hurt = |from: &str, to: &str| {
-            plan.faults.iter().any(|fault| match &fault.kind {
-                FaultKind::Network(network) => network.may_hurt(from, to, &fault.among),
+            plan.faults.iter().any(|fault| match fault.kind.primitive() {
+                Some(Primitive::Network(network)) => network.may_affect(from, to, &fault.among),
                 _ => false,
             })
         };

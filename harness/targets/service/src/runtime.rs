@@ -2,7 +2,8 @@
 
 mod docker;
 
-use tally_config::{FaultKind, Managed, Runtime, Url};
+use tally_config::{Managed, Runtime, Url};
+use tally_core::ProcessFault;
 use tally_programs::Commands;
 use tally_trial::TrialError;
 
@@ -16,7 +17,7 @@ pub(crate) trait Instance {
 
     /// The commands that begin, end and prove a fault of a kind that the runtime lists. A process of its own runs them, so the fault
     /// ends even if Tally is killed. The proof must hold within 5 s and until the end; `undo` may take 10 s, and may be run twice.
-    fn fault(&self, kind: &FaultKind) -> Result<Commands, TrialError>;
+    fn fault(&self, fault: ProcessFault) -> Result<Commands, TrialError>;
 }
 
 /// Finds a service; `url` is that of the experiment, if it has one.

@@ -233,15 +233,23 @@ impl Trial<'_> {
         self.stage.before_faults(&|| self.flush(), &|| self.now());
         let called_off = || self.stage.is_ended();
         let tell = |fault: &FaultRecord| {
-            if let Some(problem) = &fault.problem {
-                let problem = &*tally_secrets::mask(problem);
-                tracing::warn!(fault = fault.name, problem, "a fault was not confirmed");
-            }
             self.stage.over(fault);
             // The read-back thread may have failed; that is reported at the end.
             let _ = healed.send(fault.clone());
         };
-        fault::play(self.running, self.plan, self.start, &called_off, &tell)
+        let running = self.running;
+        let own = fault::ServiceFaults {
+            programs: running.programs.as_ref(),
+            routes: &running.ways,
+            commands: &running.commands,
+            logs: &running.logs,
+            probe: running.probe(),
+            restart_limit: running.restart_limit,
+        };
+        let remote = running.remote.as_ref();
+        let on = remote.map_or_else(|| own.capabilities(), |remote| remote.capabilities());
+        let cx = tally_core::Silent(|| self.now(), called_off);
+        tally_core::run_faults(&self.plan.fault_specs(), &on, self.start, &cx, &tell)
     }
 
     /// After each of `faults`, reads back the latest acknowledged requests until the next fault begins or the load is `sent`. The

@@ -1,82 +1,167 @@
-//! Faults of the platform: their victims, their actions, and the evidence that they took effect.
+//! The capabilities of the platform, on this host and on a cluster.
 //!
-//! They last a given time and end even if the harness is gone, because the platform ends them itself. This side chooses the victims, orders
-//! the fault, and watches it.
+//! The platform ends each fault itself, so a fault ends even if the harness is gone. This side chooses the victims, requests the
+//! fault, and watches it.
 
+mod action;
 mod cluster;
 mod control_plane;
-mod ledger;
+mod impact;
 mod local;
 mod member;
-mod planned;
 mod victims;
 
+use std::any::Any;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use tally_core::{Built, Capabilities, DiskFault, Injection, Injector, NetworkFault, PodFault, ProcessFault};
 use tally_local::DiskOrClockFault;
-use tally_model::{FaultType, NodeId, Operation};
+use tally_model::{Observation, PlatformConfig};
 
-pub(crate) use cluster::{ClusterFault, ClusterField};
-pub(crate) use control_plane::ControlPlaneFault;
-pub use ledger::{Answered, explain};
-pub(crate) use local::{LocalFault, LocalField};
-pub(crate) use member::MemberFault;
-pub use member::{MessageFault, evidence, harm_to};
-pub use planned::order;
-pub use victims::{Victim, choose};
+pub use action::{Action, MessageFault, Signal};
+use cluster::{ClusterFault, ClusterMembers, PodAction};
+use control_plane::ControlPlaneFault;
+pub use impact::{Answered, explain};
+use local::{LocalFault, Supervisor};
+use member::MemberFault;
+pub use victims::{Selection, Victim, logged_role};
 
-/// An order for a fault of the platform.
-pub type Order = tally_core::Order<Aim>;
-/// An order with its start time.
-pub type Planned = tally_core::Planned<Aim>;
-
-/// The victims of a fault, and what happens to them.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Aim {
-    /// Their role.
-    pub role: FaultType,
-    /// Only in sets of this operation.
-    pub operation: Option<Operation>,
-    /// Only this member, whether it leads or not.
-    pub member: Option<NodeId>,
-    /// Only this role of the control plane, where its roles are pods of their own.
-    pub part: Option<String>,
-    /// What happens to them.
-    pub does: FaultAction,
+/// Where the platform runs.
+pub(crate) enum Site {
+    /// On this host, under the supervisor at this address.
+    Local(SocketAddr),
+    /// On a cluster.
+    Cluster(Arc<tally_cluster::Operator>),
 }
 
-/// What a fault does to its victims.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum FaultAction {
-    /// The fault's kind names the action: the victim's process, pod or machine is killed, paused or replaced.
-    AsNamed,
-    /// The victims' messages are disturbed or falsified.
-    Messages(MessageFault),
-    /// The disk or the clock of the control plane fails.
-    Ground(DiskOrClockFault),
-    /// A neighbour uses processors of their machine.
-    Neighbour {
-        /// What the ledger calls the machine.
-        machine: String,
-        /// Number of cores that it keeps busy.
-        cores: u32,
-    },
+/// The parts of a running platform that faults use.
+pub(crate) struct PlatformFaults<'a> {
+    pub(crate) site: Site,
+    pub(crate) gateway: SocketAddr,
+    pub(crate) config: &'a PlatformConfig,
+    /// The platform's observations so far, with wall-clock times.
+    pub(crate) observations: Box<dyn Fn() -> Vec<Observation> + Send + Sync + 'a>,
 }
 
-impl Aim {
-    /// What is wrong with the messages of the victims, if that is the fault.
-    pub const fn ill(&self) -> Option<&MessageFault> {
-        match &self.does {
-            FaultAction::Messages(ill) => Some(ill),
-            _ => None,
+impl<'w> PlatformFaults<'w> {
+    pub(crate) fn capabilities(self) -> Capabilities<'w> {
+        let platform = Arc::new(self);
+        Capabilities {
+            processes: Some(platform.clone()),
+            network: Some(platform.clone()),
+            disk: Some(platform.clone()),
+            pods: Some(platform.clone()),
+            commands: None,
+            host: matches!(platform.site, Site::Local(_)),
+            role: Some(logged_role),
+            plugin: Some(platform),
+        }
+    }
+
+    fn members<'a>(&'a self, action: Option<Action>, injection: Injection<'a>) -> Built<'a> {
+        let action = action.ok_or_else(|| injection.unsupported())?;
+        let victims = Selection::of(self.config, &injection)?;
+        let observations = &*self.observations;
+        match (action, &self.site) {
+            (Action::Signal(signal), Site::Local(supervisor)) => {
+                let supervisor = Supervisor::new(*supervisor, self.gateway)?;
+                Ok(Box::new(LocalFault::new(supervisor, signal, victims, injection)))
+            }
+            (Action::Signal(Signal::Kill), _) => self.pods(PodAction::Kill, injection),
+            (Action::Signal(Signal::Pause), _) => self.pods(PodAction::Pause, injection),
+            (Action::Signal(Signal::Corrupt), _) => Err("a worker on Kubernetes cannot be corrupted".into()),
+            (Action::Messages(fault), Site::Local(supervisor)) => {
+                let members = Supervisor::new(*supervisor, self.gateway)?;
+                Ok(Box::new(MemberFault::new(
+                    members,
+                    fault,
+                    victims,
+                    injection,
+                    observations,
+                )))
+            }
+            (Action::Messages(fault), Site::Cluster(operator)) => {
+                let members = ClusterMembers::new(operator, self.gateway);
+                Ok(Box::new(MemberFault::new(
+                    members,
+                    fault,
+                    victims,
+                    injection,
+                    observations,
+                )))
+            }
+        }
+    }
+
+    fn pods<'a>(&'a self, action: PodAction, injection: Injection<'a>) -> Built<'a> {
+        let Site::Cluster(operator) = &self.site else {
+            return Err(injection.unsupported());
+        };
+        let victims = Selection::of(self.config, &injection)?;
+        Ok(Box::new(ClusterFault::new(
+            operator,
+            self.gateway,
+            action,
+            victims,
+            injection,
+        )))
+    }
+
+    fn control_plane<'a>(&self, fault: DiskOrClockFault, injection: Injection<'a>) -> Built<'a> {
+        let Site::Local(supervisor) = self.site else {
+            return Err(injection.unsupported());
+        };
+        let supervisor = Supervisor::new(supervisor, self.gateway)?;
+        Ok(Box::new(ControlPlaneFault::new(supervisor, fault, injection)))
+    }
+}
+
+impl Injector<ProcessFault> for PlatformFaults<'_> {
+    fn fault<'a>(&'a self, fault: &ProcessFault, injection: Injection<'a>) -> Built<'a> {
+        self.members(Action::process(*fault), injection)
+    }
+}
+
+impl Injector<NetworkFault> for PlatformFaults<'_> {
+    fn fault<'a>(&'a self, fault: &NetworkFault, injection: Injection<'a>) -> Built<'a> {
+        self.members(Action::network(fault), injection)
+    }
+}
+
+impl Injector<PodFault> for PlatformFaults<'_> {
+    fn fault<'a>(&'a self, fault: &PodFault, injection: Injection<'a>) -> Built<'a> {
+        match fault {
+            PodFault::PodDelete => self.pods(PodAction::Delete, injection),
+            PodFault::NodeKill => self.pods(PodAction::KillNode, injection),
+            PodFault::Evict | PodFault::Rollout => Err(injection.unsupported()),
         }
     }
 }
 
-impl tally_core::Aim for Aim {
-    fn name(&self) -> String {
-        match &self.does {
-            FaultAction::Neighbour { machine, .. } => machine.clone(),
-            _ if matches!(self.member, Some(NodeId::Replica(..))) => "replica".to_owned(),
-            _ => tally_config::role_name(self.role).to_owned(),
+impl Injector<DiskFault> for PlatformFaults<'_> {
+    fn fault<'a>(&'a self, fault: &DiskFault, injection: Injection<'a>) -> Built<'a> {
+        let fault = match *fault {
+            DiskFault::Full => tally_local::DiskFault::Full,
+            DiskFault::Slow(delay) => tally_local::DiskFault::Slow(delay),
+            DiskFault::Fail => tally_local::DiskFault::Fail,
+            // The seed decides which writes survive the power loss.
+            DiskFault::PowerLoss(cache) => tally_local::DiskFault::PowerLoss {
+                cache,
+                seed: injection.seed,
+            },
+        };
+        self.control_plane(DiskOrClockFault::Disk(fault), injection)
+    }
+}
+
+impl Injector<dyn Any> for PlatformFaults<'_> {
+    fn fault<'a>(&'a self, fault: &dyn Any, injection: Injection<'a>) -> Built<'a> {
+        if let Some(tally_config::FaultKind::Clock(clock)) = fault.downcast_ref() {
+            return self.control_plane(DiskOrClockFault::Clock(clock.ahead), injection);
         }
+        let role = Selection::of(self.config, &injection)?.role;
+        let action = fault.downcast_ref().and_then(|how| Action::corrupt(how, role));
+        self.members(action, injection)
     }
 }

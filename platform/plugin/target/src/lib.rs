@@ -27,10 +27,7 @@ mod trial;
 mod world;
 
 pub use attached::attached;
-pub use fault::{
-    Aim, Answered, FaultAction, MessageFault, Order, Planned, Victim, choose, evidence, explain, harm_to,
-    order,
-};
+pub use fault::{Action, Answered, MessageFault, Selection, Signal, Victim, explain, logged_role};
 pub use ready::wait_until_ready;
 pub use rehearsal::{Rehearsed, rehearse};
 pub use system::Platform;

@@ -14,7 +14,7 @@ use tally_trial::{LaneReport, Memory, Stage, TrialError, TrialResult};
 
 use super::driver::{Listener, LoadDriver};
 use super::events::in_trial_time;
-use super::fault::{self, Order, Planned};
+use super::fault;
 use super::gateway::Answer;
 use super::lanes::Address;
 use super::missed::{Missed, Wakeups};
@@ -219,23 +219,10 @@ impl Playing<'_> {
         if self.is_ended() {
             return Vec::new();
         }
-        let planned: Vec<Planned> = self
-            .setup
-            .plan
-            .faults
-            .iter()
-            .map(|fault| fault::order(self.setup.platform, fault))
-            .collect();
-        let now = || self.now();
-        let world = self.setup.world;
-        let make = |order: Order| world.fault(order, &now);
-        let tell = |record: &FaultRecord| {
-            if let Some(problem) = &record.problem {
-                tracing::warn!(fault = record.name, problem, "a fault was not confirmed");
-            }
-            stage.over(record);
-        };
-        tally_core::run(&planned, self.zero.start, &|| self.is_ended(), &now, &make, &tell)
+        let on = self.setup.world.capabilities(self.setup.platform);
+        let cx = tally_core::Silent(|| self.now(), || self.is_ended());
+        let faults = self.setup.plan.fault_specs();
+        tally_core::run_faults(&faults, &on, self.zero.start, &cx, &|record| stage.over(record))
     }
 
     /// Waits until every accepted request is answered, or as long as [`DrainDeadline`] allows.

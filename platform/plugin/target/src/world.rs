@@ -8,19 +8,13 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use tally_agents::AgentHosts;
-use tally_core::{Fault, FaultError};
+use tally_core::Capabilities;
 use tally_history::HpaLine;
-use tally_model::{Observation, SetRecord};
-
-use crate::fault::Order;
-use crate::gateway::Client;
+use tally_model::{Observation, PlatformConfig};
 
 pub(crate) use cluster::Cluster;
 pub use local::Local;
 pub(crate) use local::{Owned, STORE};
-
-/// Timeout for reading the sets; long, because a busy machine is no reason to skip a fault.
-const ASK: Duration = Duration::from_secs(5);
 
 /// Resident bytes of the platform's processes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -59,15 +53,8 @@ pub trait World: Sync {
     fn hosts(&self, _agents: u32, _longest: Duration) -> Result<Box<dyn AgentHosts>, String> {
         Err("the platform runs on this machine: leave out --in-cluster".to_owned())
     }
-    /// The fault for an order; `now` returns nanoseconds since the start of the trial.
-    ///
-    /// # Errors
-    /// If this world does not support the fault.
-    fn fault<'a>(
-        &'a self,
-        order: Order,
-        now: &'a (dyn Fn() -> u64 + Sync),
-    ) -> Result<Box<dyn Fault + 'a>, FaultError>;
+    /// What it lets faults do.
+    fn capabilities<'a>(&'a self, config: &'a PlatformConfig) -> Capabilities<'a>;
 }
 
 /// A platform that was started for a trial and is stopped after it.
@@ -76,15 +63,4 @@ pub(crate) trait StartedPlatform {
     fn tend(&mut self) -> Option<String>;
     /// Stops it and removes what it made.
     fn stop(self: Box<Self>) -> Result<(), String>;
-}
-
-/// The newest record of every set that the gateway knows.
-pub(crate) fn current_sets(http: SocketAddr) -> Result<Vec<SetRecord>, FaultError> {
-    let reply = Client::new(http, ASK)
-        .get("/v1/sets")
-        .map_err(|error| FaultError(error.to_string()))?;
-    let records: Vec<SetRecord> =
-        serde_json::from_slice(&reply.body).map_err(|error| FaultError(error.to_string()))?;
-    let newest: std::collections::BTreeMap<_, _> = records.into_iter().map(|set| (set.id, set)).collect();
-    Ok(newest.into_values().collect())
 }

@@ -1,11 +1,11 @@
 //! `node-kill`: the machine of a pod is gone for a while, and everything on it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Node;
 use kube::Api;
-use tally_core::{Fault, FaultError, Order};
+use tally_core::{Fault, FaultError, Injection};
 use tally_history::{Effect, PodState};
 use tally_kubernetes::watch_named;
 
@@ -21,13 +21,9 @@ const HEALED: Duration = Duration::from_mins(5);
 /// The outage of one machine.
 pub(crate) struct NodeKill<'a> {
     deployed: &'a Deployed,
-    order: Order,
-    now: &'a (dyn Fn() -> u64 + Sync),
-    called_off: &'a (dyn Fn() -> bool + Sync),
+    injection: Injection<'a>,
     loss: Loss,
     outage: Option<Outage>,
-    asked: u64,
-    over: Instant,
 }
 
 /// What the workload loses with the machine.
@@ -41,21 +37,12 @@ struct Loss {
 }
 
 impl<'a> NodeKill<'a> {
-    pub(crate) fn new(
-        deployed: &'a Deployed,
-        order: Order,
-        now: &'a (dyn Fn() -> u64 + Sync),
-        called_off: &'a (dyn Fn() -> bool + Sync),
-    ) -> Self {
+    pub(crate) fn new(deployed: &'a Deployed, injection: Injection<'a>) -> Self {
         Self {
             deployed,
-            order,
-            now,
-            called_off,
+            injection,
             loss: Loss::default(),
             outage: None,
-            asked: 0,
-            over: Instant::now(),
         }
     }
 
@@ -150,9 +137,9 @@ fn replaced(now: &WorkloadState, loss: &Loss) -> Option<String> {
 
 impl Fault for NodeKill<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
-        let chosen = chosen(self.deployed, &self.order)?;
+        let chosen = chosen(self.deployed, self.injection.selector)?;
         let least = self.deployed.workload.min_ready;
-        let (machines, seed) = (&self.deployed.machines, self.order.seed);
+        let (machines, seed) = (&self.deployed.machines, self.injection.seed);
         self.loss = self
             .deployed
             .view
@@ -163,9 +150,8 @@ impl Fault for NodeKill<'_> {
     fn inject(&mut self) -> Result<(), FaultError> {
         let machine = &self.loss.machine;
         self.deployed.remember(self.undo())?;
-        self.asked = (self.now)();
-        self.over = Instant::now() + self.order.duration;
-        match Outage::begin(machine, self.order.duration) {
+        self.injection.begin();
+        match Outage::begin(machine, self.injection.duration) {
             Ok(outage) => self.outage = Some(outage),
             Err(problem) => {
                 self.forget();
@@ -179,18 +165,14 @@ impl Fault for NodeKill<'_> {
         let outage = self.outage.as_mut().ok_or("it was not begun")?;
         outage.gone()?;
         let Loss { machine, pods, .. } = &self.loss;
-        // The effect came between injection and now. Taking the earlier time makes recovery times upper bounds.
-        Ok(Effect {
-            at: self.asked,
-            evidence: format!(
-                "machine {machine} does not run, and had {} ready pod(s)",
-                pods.len()
-            ),
-        })
+        Ok(self.injection.effect(format!(
+            "machine {machine} does not run, and had {} ready pod(s)",
+            pods.len()
+        )))
     }
 
     fn recover(&mut self) -> Result<(), FaultError> {
-        tally_core::sleep_until(self.over, self.called_off);
+        self.injection.wait();
         self.end()
     }
 
@@ -202,10 +184,9 @@ impl Fault for NodeKill<'_> {
         let runtime = &self.deployed.server.runtime;
         let ready = runtime.block_on(async { tokio::time::timeout(HEALED, self.machine_ready()).await });
         ready.map_err(|_| FaultError(format!("machine {machine} was not ready within {HEALED:?}")))?;
-        Ok(Effect {
-            at: (self.now)(),
-            evidence: format!("machine {machine} is ready, and {evidence}"),
-        })
+        Ok(self
+            .injection
+            .recovery(format!("machine {machine} is ready, and {evidence}")))
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {

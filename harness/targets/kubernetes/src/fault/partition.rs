@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use tally_core::{Fault, FaultError, Order};
+use tally_core::{Fault, FaultError, Injection};
 use tally_history::{Effect, PodState};
 
 use super::pod_loss::{HEALED, api, chosen, victim};
@@ -16,38 +16,27 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// One pod that is cut off.
 pub(crate) struct Partition<'a> {
     deployed: &'a Deployed,
-    order: Order,
-    now: &'a (dyn Fn() -> u64 + Sync),
-    called_off: &'a (dyn Fn() -> bool + Sync),
+    injection: Injection<'a>,
     victim: PodState,
     cut: Option<Cut>,
-    asked: u64,
 }
 
 impl<'a> Partition<'a> {
-    pub(crate) fn new(
-        deployed: &'a Deployed,
-        order: Order,
-        now: &'a (dyn Fn() -> u64 + Sync),
-        called_off: &'a (dyn Fn() -> bool + Sync),
-    ) -> Self {
+    pub(crate) fn new(deployed: &'a Deployed, injection: Injection<'a>) -> Self {
         Self {
             deployed,
-            order,
-            now,
-            called_off,
+            injection,
             victim: PodState::default(),
             cut: None,
-            asked: 0,
         }
     }
 }
 
 impl Fault for Partition<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
-        let chosen = chosen(self.deployed, &self.order)?;
+        let chosen = chosen(self.deployed, self.injection.selector)?;
         let (view, least) = (&self.deployed.view, self.deployed.workload.min_ready);
-        self.victim = view.with(|now| victim(now, chosen.as_ref(), least, self.order.seed))?;
+        self.victim = view.with(|now| victim(now, chosen.as_ref(), least, self.injection.seed))?;
         Ok(self.victim.name.clone())
     }
 
@@ -57,7 +46,7 @@ impl Fault for Partition<'_> {
             .deployed
             .server
             .call(format!("get pod {name}"), api.get(name));
-        let pod = pod.map_err(|error| FaultError(error.to_string()))?;
+        let pod = pod.map_err(FaultError::of)?;
         if pod.metadata.uid.as_ref() != Some(&self.victim.uid) {
             return Err(FaultError(format!("pod {name} was replaced before the fault")));
         }
@@ -65,18 +54,18 @@ impl Fault for Partition<'_> {
         let (address, machine) = address
             .zip(self.victim.node.as_ref())
             .ok_or("the pod has no address")?;
-        self.asked = (self.now)();
-        self.cut = Some(Cut::begin(machine, address, self.order.duration)?);
+        self.injection.begin();
+        self.cut = Some(Cut::begin(machine, address, self.injection.duration)?);
         Ok(())
     }
 
     /// The packets are counted when the rules are removed, so this lasts as long as the fault.
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
-        let over = Instant::now() + self.order.duration;
+        let over = Instant::now() + self.injection.duration;
         // The address of a pod that is gone can be given to any other.
         let is_gone = |now: &WorkloadState| (!now.pods.contains_key(&self.victim.uid)).then_some(());
         while let Some(left) = over.checked_duration_since(Instant::now()) {
-            if (self.called_off)()
+            if self.injection.cx.is_cancelled()
                 || self
                     .deployed
                     .view
@@ -91,10 +80,9 @@ impl Fault for Partition<'_> {
             0 => Err(FaultError(format!(
                 "pod {name} had no traffic meanwhile, so nobody felt it"
             ))),
-            packets => Ok(Effect {
-                at: self.asked,
-                evidence: format!("{packets} packet(s) were dropped for pod {name}"),
-            }),
+            packets => Ok(self
+                .injection
+                .effect(format!("{packets} packet(s) were dropped for pod {name}"))),
         }
     }
 
@@ -109,10 +97,9 @@ impl Fault for Partition<'_> {
             None => Some("gone"),
         });
         let state = seen.ok_or_else(|| FaultError(format!("pod {name} was not ready within {HEALED:?}")))?;
-        Ok(Effect {
-            at: (self.now)(),
-            evidence: format!("the rules are removed, and pod {name} is {state}"),
-        })
+        Ok(self
+            .injection
+            .recovery(format!("the rules are removed, and pod {name} is {state}")))
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {

@@ -7,8 +7,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
 use kube::api::{DeleteParams, ListParams, PostParams, Preconditions};
 use serde_json::{Value, json};
-use tally_config::FaultKind;
-use tally_core::{Aim as _, Fault, FaultError, Order};
+use tally_core::{Fault, FaultError, Injection, Selector};
 use tally_history::{Effect, PodState};
 
 use crate::deployed::Deployed;
@@ -22,23 +21,22 @@ pub(crate) const HEALED: Duration = Duration::from_mins(2);
 /// The loss of one pod.
 pub(crate) struct PodLoss<'a> {
     deployed: &'a Deployed,
-    order: Order,
-    now: &'a (dyn Fn() -> u64 + Sync),
+    injection: Injection<'a>,
+    /// Whether the pod is evicted rather than deleted.
+    evicts: bool,
     victim: PodState,
     /// Uids of the pods before the fault; none of them can be a replacement.
     there: BTreeSet<String>,
-    asked: u64,
 }
 
 impl<'a> PodLoss<'a> {
-    pub(crate) fn new(deployed: &'a Deployed, order: Order, now: &'a (dyn Fn() -> u64 + Sync)) -> Self {
+    pub(crate) fn new(deployed: &'a Deployed, evicts: bool, injection: Injection<'a>) -> Self {
         Self {
             deployed,
-            order,
-            now,
+            injection,
+            evicts,
             victim: PodState::default(),
             there: BTreeSet::new(),
-            asked: 0,
         }
     }
 }
@@ -48,17 +46,20 @@ pub(crate) fn api(deployed: &Deployed) -> Api<Pod> {
     Api::namespaced(client, &deployed.workload.object.namespace)
 }
 
-/// Uids of the pods that the labels of an order choose; none if it is about any pod of the workload.
-pub(crate) fn chosen(deployed: &Deployed, order: &Order) -> Result<Option<BTreeSet<String>>, FaultError> {
-    let labels = order.aim.name();
+/// Uids of the pods that a selector matches; none if it stands for any pod of the workload.
+pub(crate) fn chosen(
+    deployed: &Deployed,
+    selector: &Selector,
+) -> Result<Option<BTreeSet<String>>, FaultError> {
+    let labels = selector.name();
     if labels == deployed.workload.object.to_string() {
         return Ok(None);
     }
-    let (api, list) = (api(deployed), ListParams::default().labels(&labels));
+    let (api, list) = (api(deployed), ListParams::default().labels(labels));
     let listed = deployed
         .server
         .call(format!("list pods with {labels}"), api.list(&list));
-    let listed = listed.map_err(|error| FaultError(error.to_string()))?;
+    let listed = listed.map_err(FaultError::of)?;
     let uids = listed.items.into_iter().filter_map(|pod| pod.metadata.uid);
     Ok(Some(uids.collect()))
 }
@@ -123,9 +124,9 @@ fn replaced(now: &WorkloadState, victim: &PodState, there: &BTreeSet<String>) ->
 
 impl Fault for PodLoss<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
-        let chosen = chosen(self.deployed, &self.order)?;
+        let chosen = chosen(self.deployed, self.injection.selector)?;
         let least = self.deployed.workload.min_ready;
-        let seed = self.order.seed;
+        let seed = self.injection.seed;
         self.victim = self
             .deployed
             .view
@@ -135,7 +136,7 @@ impl Fault for PodLoss<'_> {
 
     fn inject(&mut self) -> Result<(), FaultError> {
         self.there = self.deployed.view.with(|now| now.pods.keys().cloned().collect());
-        self.asked = (self.now)();
+        self.injection.begin();
         // By uid, so that a pod that was replaced meanwhile under the same name is left alone.
         let parameters = DeleteParams {
             preconditions: Some(Preconditions {
@@ -147,7 +148,7 @@ impl Fault for PodLoss<'_> {
         let api = api(self.deployed);
         let name = &self.victim.name;
         let server = &self.deployed.server;
-        if self.order.kind == FaultKind::Evict.name() {
+        if self.evicts {
             // Not kube's `evict`: it sends the options as `delete_options`, which the server ignores.
             let eviction = json!({ "metadata": { "name": name }, "deleteOptions": parameters });
             // A PodDisruptionBudget refuses with 429. A retry could evict the pod long after the fault was due.
@@ -156,20 +157,16 @@ impl Fault for PodLoss<'_> {
             let post = PostParams::default();
             let evict = api.create_subresource::<_, Value>("eviction", name, &post, &eviction);
             let evicted = server.call(format!("evict pod {name}"), evict);
-            return evicted.map(|_| ()).map_err(|error| FaultError(error.to_string()));
+            return evicted.map(|_| ()).map_err(FaultError::of);
         }
         let deleted = server.call(format!("delete pod {name}"), api.delete(name, &parameters));
-        deleted.map(|_| ()).map_err(|error| FaultError(error.to_string()))
+        deleted.map(|_| ()).map_err(FaultError::of)
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
         let seen = self.deployed.view.wait(EFFECT, |now| lost(now, &self.victim));
         let evidence = seen.ok_or_else(|| FaultError(format!("not seen within {EFFECT:?}")))?;
-        // The effect came between injection and now. Taking the earlier time makes recovery times upper bounds.
-        Ok(Effect {
-            at: self.asked,
-            evidence,
-        })
+        Ok(self.injection.effect(evidence))
     }
 
     fn recover(&mut self) -> Result<(), FaultError> {
@@ -178,16 +175,13 @@ impl Fault for PodLoss<'_> {
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
-        let limit = self.order.duration + HEALED;
+        let limit = self.injection.duration + HEALED;
         let seen = self
             .deployed
             .view
             .wait(limit, |now| replaced(now, &self.victim, &self.there));
         let evidence = seen.ok_or_else(|| FaultError(format!("no other pod was ready within {limit:?}")))?;
-        Ok(Effect {
-            at: (self.now)(),
-            evidence,
-        })
+        Ok(self.injection.recovery(evidence))
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {

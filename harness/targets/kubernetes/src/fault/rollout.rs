@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
-use tally_core::{Fault, FaultError, Order};
+use tally_core::{Fault, FaultError, Injection};
 use tally_history::Effect;
 
 use crate::deployed::Deployed;
@@ -19,21 +19,17 @@ const DONE: Duration = Duration::from_mins(10);
 /// A new generation of all pods.
 pub(crate) struct Rollout<'a> {
     deployed: &'a Deployed,
-    order: Order,
-    now: &'a (dyn Fn() -> u64 + Sync),
+    injection: Injection<'a>,
     /// Uids of the pods before the rollout.
     old_uids: BTreeSet<String>,
-    asked: u64,
 }
 
 impl<'a> Rollout<'a> {
-    pub(crate) fn new(deployed: &'a Deployed, order: Order, now: &'a (dyn Fn() -> u64 + Sync)) -> Self {
+    pub(crate) fn new(deployed: &'a Deployed, injection: Injection<'a>) -> Self {
         Self {
             deployed,
-            order,
-            now,
+            injection,
             old_uids: BTreeSet::new(),
-            asked: 0,
         }
     }
 }
@@ -88,7 +84,7 @@ impl Fault for Rollout<'_> {
     }
 
     fn inject(&mut self) -> Result<(), FaultError> {
-        self.asked = (self.now)();
+        self.injection.begin();
         let name = &self.deployed.workload.object;
         let server = &self.deployed.server;
         // Any new value makes the controller replace the pods; the key is kubectl's.
@@ -99,7 +95,7 @@ impl Fault for Rollout<'_> {
             format!("restart {name}"),
             api.patch(&name.name, &PatchParams::default(), &Patch::Merge(&change)),
         );
-        patched.map(|_| ()).map_err(|error| FaultError(error.to_string()))
+        patched.map(|_| ()).map_err(FaultError::of)
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
@@ -108,10 +104,7 @@ impl Fault for Rollout<'_> {
             .view
             .wait(EFFECT, |state| begun(state, &self.old_uids));
         let evidence = seen.ok_or_else(|| FaultError(format!("no new pod was seen within {EFFECT:?}")))?;
-        Ok(Effect {
-            at: self.asked,
-            evidence,
-        })
+        Ok(self.injection.effect(evidence))
     }
 
     fn recover(&mut self) -> Result<(), FaultError> {
@@ -120,16 +113,13 @@ impl Fault for Rollout<'_> {
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
-        let limit = self.order.duration + DONE;
+        let limit = self.injection.duration + DONE;
         let seen = self
             .deployed
             .view
             .wait(limit, |state| done(state, &self.old_uids));
         let evidence = seen.ok_or_else(|| FaultError(format!("old pods were left after {limit:?}")))?;
-        Ok(Effect {
-            at: (self.now)(),
-            evidence,
-        })
+        Ok(self.injection.recovery(evidence))
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {

@@ -5,12 +5,12 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use tally_core::{Fault as _, play};
+use tally_core::{Fault as _, Injection, Silent};
 use tally_history::FaultRecord;
 use tally_programs::{CommandFault, Commands};
 use tempfile::tempdir;
 
-use super::desk::{is_alive, numbers, order};
+use super::desk::{is_alive, numbers, one};
 use super::ends::let_start;
 
 const SHORT: Duration = Duration::from_millis(50);
@@ -32,10 +32,9 @@ fn commands(folder: &Path, begin: &str, undo: &str, proof: &str) -> Commands {
 }
 
 fn played(commands: &Commands, folder: &Path, duration: Duration, is_called_off: bool) -> FaultRecord {
-    let order = order("command", "store", 1, duration);
-    let called_off = || is_called_off;
-    let mut fault = CommandFault::new(commands, order.clone(), folder, &|| 7, &called_off);
-    play(&mut fault, &order, 0, &|| 7)
+    let (store, cx) = (one("store"), Silent(|| 7, || is_called_off));
+    let injection = Injection::new("crash", &store, duration, &cx);
+    injection.run(&mut CommandFault::new(commands, injection, folder))
 }
 
 /// There is a file while the fault lasts, and none before and after.
@@ -115,8 +114,9 @@ pub(crate) fn what_is_not_proven_is_told() {
 pub(crate) fn begin_one(folder: &Path) {
     let undo = "rm full; echo undone > told";
     let full = commands(folder, "echo x > full", undo, "test -e full");
-    let order = order("command", "store", 1, Duration::from_hours(1));
-    let mut fault = CommandFault::new(&full, order, folder, &|| 0, &|| false);
+    let (store, cx) = (one("store"), Silent(|| 0, || false));
+    let injection = Injection::new("crash", &store, Duration::from_hours(1), &cx);
+    let mut fault = CommandFault::new(&full, injection, folder);
     fault.set_up().unwrap();
     fault.inject().unwrap();
     fault.confirm_effect().unwrap();

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
-use tally_core::{Order, Programs as Aimed};
+use tally_core::{Pick, Selector};
 use tally_programs::{Program, Programs, State};
 
 /// Long enough for the slowest machine; only a test that fails waits for it.
@@ -22,16 +22,9 @@ pub(crate) fn is_there(program: &str, version: &str) -> bool {
         .is_ok_and(|answer| answer.status.success())
 }
 
-/// A fault on a program.
-pub(crate) fn order(kind: &str, name: &str, count: usize, duration: Duration) -> Order {
-    Order {
-        name: "crash".into(),
-        kind: kind.into(),
-        aim: Aimed(vec![name.into()]),
-        count,
-        duration,
-        seed: 1,
-    }
+/// Selects one instance of a program.
+pub(crate) fn one(name: &str) -> Selector {
+    Selector::among(vec![name.into()], Pick::One)
 }
 
 /// A shell that runs `script` in `folder`.

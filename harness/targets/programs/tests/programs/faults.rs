@@ -3,22 +3,27 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use tally_core::{Fault, Order, play};
+use tally_core::{Fault, Injection, Pick, ProcessFault, Selector, Silent};
 use tally_history::FaultRecord;
 use tally_programs::{Phase, Program, ProgramFault, Programs, State, reserve_port};
 use tempfile::tempdir;
 
-use super::desk::{LONG, fetch, is_alive, numbers, order, serves, shell, start, started};
+use super::desk::{LONG, fetch, is_alive, numbers, one, serves, shell, start, started};
 
-fn hit(
+fn kill(
     programs: &Programs,
-    order: &Order,
+    victims: &Selector,
     ready: &(dyn Fn(&State) -> Result<(), String> + Sync),
 ) -> FaultRecord {
     let begun = Instant::now();
-    let now = || begun.elapsed().as_nanos() as u64;
-    let mut fault = ProgramFault::new(programs, order.clone(), ready, &now).unwrap();
-    play(&mut fault, order, 0, &now)
+    let cx = Silent(|| begun.elapsed().as_nanos() as u64, || false);
+    let injection = Injection::new("kill", victims, SHORT, &cx);
+    injection.run(&mut ProgramFault::new(
+        programs,
+        ProcessFault::Kill,
+        injection,
+        ready,
+    ))
 }
 
 /// A server of files behind a shell, as `npm start` and many scripts have it.
@@ -44,7 +49,7 @@ pub(crate) fn a_wrapper_does_not_save_its_server() {
     programs.until_ready(LONG, &serves, &|| false).unwrap();
     let before = programs.states().remove(0);
     for restarts in 1..=3 {
-        let record = hit(&programs, &order("kill", "front", 1, SHORT), &serves);
+        let record = kill(&programs, &one("front"), &serves);
         assert_eq!(record.problem, None);
         assert_eq!((record.role.as_str(), record.target.as_str()), ("front", "front"));
         let effect = record.effective.unwrap();
@@ -75,8 +80,9 @@ pub(crate) fn a_paused_server_is_silent_until_it_is_resumed() {
     programs.until_ready(LONG, &serves, &|| false).unwrap();
     let process = programs.states()[0].process;
     // Longer than the test may take: it is the clean-up that ends it.
-    let order = order("pause", "front", 1, Duration::from_hours(1));
-    let mut fault = ProgramFault::new(&programs, order, &serves, &|| 0).unwrap();
+    let (front, cx) = (one("front"), Silent(|| 0, || false));
+    let injection = Injection::new("pause", &front, Duration::from_hours(1), &cx);
+    let mut fault = ProgramFault::new(&programs, ProcessFault::Pause, injection, &serves);
     fault.set_up().unwrap();
     fault.inject().unwrap();
     assert!(fault.confirm_effect().unwrap().evidence.contains("stopped"));
@@ -103,7 +109,7 @@ pub(crate) fn a_server_that_outlives_its_program_is_told() {
         ..shell("client", "sleep 1000", folder.path())
     };
     let programs = start(&[client], folder.path());
-    let record = hit(&programs, &order("kill", "client", 1, SHORT), &serves);
+    let record = kill(&programs, &one("client"), &serves);
     let problem = record.problem.unwrap();
     assert!(problem.contains("somebody still answers"), "{problem}");
     assert_eq!(record.effective, None);
@@ -126,7 +132,7 @@ pub(crate) fn whoever_leaves_the_session_dies_too() {
     assert!(family.len() == 3 && family.iter().all(|process| is_alive(*process)));
     std::fs::remove_file(folder.path().join("ready")).unwrap();
     let ready = |_: &State| numbers(folder.path()).map(|_| ());
-    let record = hit(&programs, &order("kill", "store", 1, SHORT), &ready);
+    let record = kill(&programs, &one("store"), &ready);
     assert_eq!(record.problem, None);
     assert!(!family.iter().any(|process| is_alive(*process)));
     let family = numbers(folder.path()).unwrap();
@@ -151,15 +157,16 @@ pub(crate) fn one_or_all_instances_are_hit() {
             .collect::<Vec<_>>()
     };
     let ready = |_: &State| Ok(());
-    let one = hit(&programs, &order("kill", "store", 1, SHORT), &ready);
-    assert_eq!(one.problem, None);
+    let first = kill(&programs, &one("store"), &ready);
+    assert_eq!(first.problem, None);
     assert_eq!(restarts().iter().sum::<u32>(), 1);
-    let again = hit(&programs, &order("kill", "store", 1, SHORT), &ready);
-    assert_eq!(one.target, again.target);
-    let all = hit(&programs, &order("kill", "store", usize::MAX, SHORT), &ready);
+    let again = kill(&programs, &one("store"), &ready);
+    assert_eq!(first.target, again.target);
+    let all = Selector::among(vec!["store".into()], Pick::All);
+    let all = kill(&programs, &all, &ready);
     assert_eq!(all.target, "store-0, store-1, store-2");
     assert_eq!(restarts().iter().sum::<u32>(), 5);
-    let none = hit(&programs, &order("kill", "absent", 1, SHORT), &ready);
+    let none = kill(&programs, &one("absent"), &ready);
     assert_eq!(none.problem.unwrap(), "there is no program `absent`");
     programs.stop().unwrap();
 }
@@ -168,10 +175,10 @@ pub(crate) fn one_or_all_instances_are_hit() {
 pub(crate) fn a_fault_that_is_called_off_ends_at_once() {
     let folder = tempdir().unwrap();
     let programs = start(&[shell("store", "exec sleep 1000", folder.path())], folder.path());
-    for kind in ["kill", "pause"] {
-        let order = order(kind, "store", 1, Duration::from_hours(1));
-        let fault = ProgramFault::new(&programs, order.clone(), &|_| Ok(()), &|| 0).unwrap();
-        let record = play(&mut fault.called_off_by(&|| true), &order, 0, &|| 0);
+    let (store, cx) = (one("store"), Silent(|| 0, || true));
+    for kind in [ProcessFault::Kill, ProcessFault::Pause] {
+        let injection = Injection::new("cancelled", &store, Duration::from_hours(1), &cx);
+        let record = injection.run(&mut ProgramFault::new(&programs, kind, injection, &|_| Ok(())));
         assert_eq!(record.problem, None);
         assert!(record.effective.is_some() && record.healed.is_some());
     }
@@ -186,7 +193,7 @@ pub(crate) fn who_does_not_come_back_is_told() {
         "if [ -e ready ]; then echo the lock is still there; exit 7; fi; echo $$ > ready; exec sleep 1000";
     let programs = started(script, folder.path());
     let ready = |_: &State| Err("no answer".to_owned());
-    let record = hit(&programs, &order("kill", "store", 1, SHORT), &ready);
+    let record = kill(&programs, &one("store"), &ready);
     assert!(record.effective.is_some() && record.healed.is_none());
     let problem = record.problem.unwrap();
     for expected in ["exit code 7", "the lock is still there"] {
@@ -206,12 +213,11 @@ pub(crate) fn a_greedy_program_is_killed_for_its_memory() {
         Phase::Running => Ok(()),
         other => Err(other.name().to_owned()),
     };
-    let order = order("memory", "store", 1, Duration::from_millis(100));
-    let begun = Instant::now();
-    let now = || begun.elapsed().as_nanos() as u64;
-    let limited = |most: u64| {
-        let fault = ProgramFault::new(&programs, order.clone(), &ready, &now).unwrap();
-        play(&mut fault.with_at_most(most), &order, 0, &now)
+    let (store, cx) = (one("store"), Silent(|| 0, || false));
+    let injection = Injection::new("memory", &store, Duration::from_millis(100), &cx);
+    let limited = |limit| {
+        let kind = ProcessFault::LimitMemory(limit);
+        injection.run(&mut ProgramFault::new(&programs, kind, injection, &ready))
     };
     let record = limited(32 << 20);
     assert_eq!(record.problem, None);

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use tally_core::{Injection, ProcessFault, Silent};
 use tally_programs::{Phase, Program, ProgramFault, reserve_port};
 use tempfile::tempdir;
 
-use super::desk::{LONG, fetch, order, serves, shell, start};
+use super::desk::{LONG, fetch, one, serves, shell, start};
 
 /// nginx workers keep serving when only their master is killed, and they overwrite their environment.
 pub(crate) fn workers_of_nginx_do_not_outlive_their_master() {
@@ -36,9 +37,14 @@ pub(crate) fn workers_of_nginx_do_not_outlive_their_master() {
     };
     let programs = start(&[nginx], folder.path());
     programs.until_ready(LONG, &serves, &|| false).unwrap();
-    let order = order("kill", "nginx", 1, Duration::from_millis(50));
-    let mut fault = ProgramFault::new(&programs, order.clone(), &serves, &|| 0).unwrap();
-    let record = tally_core::play(&mut fault, &order, 0, &|| 0);
+    let (nginx, cx) = (one("nginx"), Silent(|| 0, || false));
+    let injection = Injection::new("kill", &nginx, Duration::from_millis(50), &cx);
+    let record = injection.run(&mut ProgramFault::new(
+        &programs,
+        ProcessFault::Kill,
+        injection,
+        &serves,
+    ));
     assert_eq!(record.problem, None);
     assert_eq!(
         record.effective.unwrap().evidence,

@@ -7,13 +7,13 @@ use std::time::{Duration, Instant};
 use rand::SeedableRng as _;
 use rand::seq::SliceRandom as _;
 use rand_chacha::ChaCha8Rng;
-use tally_config::{LOAD, Network, NetworkFailure, PlannedFault};
-use tally_core::{Fault, FaultError, Order};
+use tally_config::LOAD;
+use tally_core::{Fault, FaultError, Injection, NetworkFailure, NetworkFault};
 use tally_history::Effect;
 use tally_proxy::{Direction, Harm, Proxy, Slow};
 
-use crate::routes::Way;
-use crate::running::RunningService;
+use crate::probe::Probe;
+use crate::routes::{ProxiedRoutes, Way};
 
 /// Interval for polling whether the trial was cancelled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -23,62 +23,46 @@ const KNOCK: Duration = Duration::from_secs(5);
 const READY: Duration = Duration::from_mins(1);
 
 /// A network fault. It lasts until it is healed here, or until this process and its proxy end.
-pub(super) struct NetworkFault<'a> {
-    running: &'a RunningService,
+pub(super) struct ProxyFault<'a> {
+    routes: &'a [Way],
+    probe: &'a Probe,
     proxy: &'a Proxy,
-    network: &'a Network,
-    among: &'a [String],
-    order: Order,
-    now: &'a (dyn Fn() -> u64 + Sync),
-    called_off: &'a (dyn Fn() -> bool + Sync),
+    network: NetworkFault,
+    injection: Injection<'a>,
     /// Indices of the affected routes.
     hit: Vec<usize>,
-    asked: u64,
-    until: Instant,
     is_on: bool,
 }
 
-impl<'a> NetworkFault<'a> {
+impl<'a> ProxyFault<'a> {
     pub(super) fn new(
-        running: &'a RunningService,
-        network: &'a Network,
-        fault: &'a PlannedFault,
-        order: Order,
-        now: &'a (dyn Fn() -> u64 + Sync),
-        called_off: &'a (dyn Fn() -> bool + Sync),
+        routes: &'a ProxiedRoutes,
+        probe: &'a Probe,
+        network: NetworkFault,
+        injection: Injection<'a>,
     ) -> Result<Self, FaultError> {
         Ok(Self {
-            proxy: running
-                .ways
-                .proxy
-                .as_ref()
-                .ok_or("no way leads through a proxy")?,
-            running,
+            proxy: routes.proxy.as_ref().ok_or("no route leads through a proxy")?,
+            routes: &routes.all,
+            probe,
             network,
-            among: &fault.among,
-            order,
-            now,
-            called_off,
+            injection,
             hit: Vec::new(),
-            asked: 0,
-            until: Instant::now(),
             is_on: false,
         })
     }
 
     fn ways(&self) -> impl Iterator<Item = (usize, &'a Way)> {
-        self.hit
-            .iter()
-            .map(|place| (*place, &self.running.ways.all[*place]))
+        self.hit.iter().map(|place| (*place, &self.routes[*place]))
     }
 
     fn harm(&self) -> Harm {
-        let direction = match self.network.way {
-            tally_config::Way::Both => Direction::Both,
-            tally_config::Way::There => Direction::There,
-            tally_config::Way::Back => Direction::Back,
+        let direction = match self.network.direction {
+            tally_core::Direction::Both => Direction::Both,
+            tally_core::Direction::Upstream => Direction::There,
+            tally_core::Direction::Downstream => Direction::Back,
         };
-        match self.network.does {
+        match self.network.failure {
             NetworkFailure::Slow {
                 delay,
                 jitter,
@@ -96,7 +80,7 @@ impl<'a> NetworkFault<'a> {
                 };
                 Harm::Slow(slow, direction)
             }
-            NetworkFailure::Silence => Harm::Silence(direction),
+            NetworkFailure::Blackhole => Harm::Silence(direction),
             NetworkFailure::Partition => Harm::Silence(Direction::Both),
             NetworkFailure::Refuse => Harm::Refuse,
             NetworkFailure::Reset => Harm::Reset,
@@ -110,11 +94,11 @@ impl<'a> NetworkFault<'a> {
         let (connections, bytes) = counts.fold((0, 0), |(connections, bytes), counts| {
             (connections + counts.connections, bytes + counts.bytes)
         });
-        let what = match self.network.does {
+        let what = match self.network.failure {
             NetworkFailure::Slow { .. } => {
                 format!("{bytes} bytes on {connections} connection(s) were held up")
             }
-            NetworkFailure::Silence | NetworkFailure::Partition => {
+            NetworkFailure::Blackhole | NetworkFailure::Partition => {
                 format!("{bytes} bytes on {connections} connection(s) were held back")
             }
             NetworkFailure::Refuse | NetworkFailure::Reset => {
@@ -162,7 +146,7 @@ impl<'a> NetworkFault<'a> {
             return Err(format!("nothing gets from {}", shown(way)));
         }
         if way.from == LOAD {
-            self.running.probe().ask()
+            self.probe.ask()
         } else {
             Ok(())
         }
@@ -178,14 +162,15 @@ fn shown(way: &Way) -> String {
     format!("{} to {}", caller(way), way.to)
 }
 
-impl Fault for NetworkFault<'_> {
+impl Fault for ProxyFault<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
-        let mut victims: Vec<&String> = self.among.iter().collect();
-        victims.shuffle(&mut ChaCha8Rng::seed_from_u64(self.order.seed));
-        victims.truncate(self.order.count);
+        let among = &self.injection.selector.among[..];
+        let mut victims: Vec<&String> = among.iter().collect();
+        victims.shuffle(&mut ChaCha8Rng::seed_from_u64(self.injection.seed));
+        victims.truncate(self.injection.selector.pick.of(among.len()));
         let is_hit = |name: &str| victims.iter().any(|victim| *victim == name);
-        let ways = self.running.ways.all.iter().enumerate();
-        let hit = ways.filter(|(_, way)| self.network.hurts(&way.from, &way.to, is_hit));
+        let ways = self.routes.iter().enumerate();
+        let hit = ways.filter(|(_, way)| self.network.affects(&way.from, &way.to, is_hit));
         self.hit = hit.map(|(place, _)| place).collect();
         if self.hit.is_empty() {
             let victims: Vec<&str> = victims.iter().map(|victim| victim.as_str()).collect();
@@ -194,7 +179,7 @@ impl Fault for NetworkFault<'_> {
                 victims.join(", ")
             )));
         }
-        let ways = self.ways().map(|(_, way)| match (is_hit(&way.to), self.among) {
+        let ways = self.ways().map(|(_, way)| match (is_hit(&way.to), among) {
             (false, _) => format!("to {}", way.to),
             (true, [_]) => format!("from {}", caller(way)),
             (true, _) => format!("{} from {}", way.to, caller(way)),
@@ -203,25 +188,24 @@ impl Fault for NetworkFault<'_> {
     }
 
     fn inject(&mut self) -> Result<(), FaultError> {
-        self.asked = (self.now)();
-        self.until = Instant::now() + self.order.duration;
+        self.injection.begin();
         self.is_on = true;
         let harm = self.harm();
         for place in &self.hit {
-            self.proxy.hurt(*place, harm, self.order.seed);
+            self.proxy.hurt(*place, harm, self.injection.seed);
         }
         Ok(())
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
-        let seen = if self.network.does == NetworkFailure::Refuse {
+        let seen = if self.network.failure == NetworkFailure::Refuse {
             self.is_refused()?
         } else {
             loop {
                 if let Some(seen) = self.counted() {
                     break format!("its first effect: {seen}");
                 }
-                if Instant::now() >= self.until || (self.called_off)() {
+                if self.injection.remaining().is_zero() || self.injection.cx.is_cancelled() {
                     return Err(FaultError::from(
                         "nothing on its way was late or lost while it lasted, so nobody felt it",
                     ));
@@ -232,15 +216,11 @@ impl Fault for NetworkFault<'_> {
                 }
             }
         };
-        // The effect came between injection and now. Taking the earlier time makes recovery times upper bounds.
-        Ok(Effect {
-            at: self.asked,
-            evidence: seen,
-        })
+        Ok(self.injection.effect(seen))
     }
 
     fn recover(&mut self) -> Result<(), FaultError> {
-        tally_core::sleep_until(self.until, self.called_off);
+        self.injection.wait();
         self.heal();
         Ok(())
     }
@@ -249,13 +229,13 @@ impl Fault for NetworkFault<'_> {
         let limit = Instant::now() + READY;
         for (place, way) in self.ways() {
             while let Err(why) = self.passes(place, way) {
-                if Instant::now() >= limit || (self.called_off)() {
+                if Instant::now() >= limit || self.injection.cx.is_cancelled() {
                     return Err(FaultError(why));
                 }
                 std::thread::sleep(POLL_INTERVAL);
             }
         }
-        let at = (self.now)();
+        let at = self.injection.cx.now();
         let longest = self
             .hit
             .iter()

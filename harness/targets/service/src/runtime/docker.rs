@@ -3,7 +3,8 @@
 use std::process::Command;
 
 use serde_json::Value;
-use tally_config::{FaultKind, Managed, Url};
+use tally_config::{Managed, Url};
+use tally_core::ProcessFault;
 use tally_programs::Commands;
 use tally_trial::TrialError;
 
@@ -95,14 +96,16 @@ impl Instance for Container {
             .to_vec()
     }
 
-    fn fault(&self, kind: &FaultKind) -> Result<Commands, TrialError> {
-        let (begin, undo, status) = match kind {
-            FaultKind::Kill => {
+    fn fault(&self, fault: ProcessFault) -> Result<Commands, TrialError> {
+        let (begin, undo, status) = match fault {
+            ProcessFault::Kill => {
                 self.must_come_back()?;
                 ("kill", "start", "exited")
             }
-            FaultKind::Pause => ("pause", "unpause", "paused"),
-            other => return Err(TrialError::Setup(format!("Docker has no `{}`", other.name()))),
+            ProcessFault::Pause => ("pause", "unpause", "paused"),
+            ProcessFault::LimitMemory(_) => {
+                return Err(TrialError::Setup("Docker has no `memory`".to_owned()));
+            }
         };
         // The id is the argument `$0`, never a part of the script.
         let id = self.inspected["Id"].as_str().unwrap_or_default();

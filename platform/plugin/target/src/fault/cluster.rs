@@ -6,23 +6,22 @@ mod place;
 mod reach;
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::process::Command;
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustix::process::Signal;
 use tally_cluster::{Operator, PodFact, SYSTEM, WORKERS};
-use tally_core::{Fault, FaultError, wait_until};
+use tally_core::{Fault, FaultError, Injection};
 use tally_history::Effect;
-use tally_model::{FaultType, SetRecord};
+use tally_model::FaultType;
 
-use super::Order;
 use super::local::process_state;
-use super::victims::{Victim, choose, replaced};
+use super::victims::{Selection, Victim, current_sets, replaced};
 use harm::{Process, is_down, kill, kill_machine, outlive};
 use place::{is_at, serves, successor, told_of};
 
-pub(crate) use reach::ClusterField;
+pub(super) use reach::ClusterMembers;
 
 /// How long an effect may take to be seen: a busy kubelet reports late, and one that is gone is noticed after 40 s.
 const EFFECT: Duration = Duration::from_mins(1);
@@ -31,7 +30,14 @@ const HEALED: Duration = Duration::from_mins(2);
 /// The roles of the control plane.
 const CONTROL: [&str; 5] = ["gateway", "scheduler", "fleet", "admin", "autoscaler"];
 
-type Sets = Box<dyn FnMut() -> Result<Vec<SetRecord>, FaultError> + Send>;
+/// What is done to the victims' pods.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PodAction {
+    Kill,
+    Pause,
+    Delete,
+    KillNode,
+}
 
 /// A victim: the pod before the fault, and its place in a set if it has one.
 #[derive(Debug)]
@@ -43,52 +49,41 @@ struct PodVictim {
 }
 
 /// A fault of any kind that Kubernetes can have.
-pub(crate) struct ClusterFault<'a> {
-    operator: Arc<Operator>,
-    sets: Sets,
-    order: Order,
-    now: &'a (dyn Fn() -> u64 + Sync),
+pub(super) struct ClusterFault<'a> {
+    operator: &'a Operator,
+    gateway: SocketAddr,
+    action: PodAction,
+    selection: Selection,
+    injection: Injection<'a>,
     hit: Vec<PodVictim>,
     /// Uids of the pods before the fault; none of them can be a replacement.
     there: BTreeSet<String>,
     machine: Option<String>,
-    asked: u64,
-    over: Option<Instant>,
-}
-
-impl std::fmt::Debug for ClusterFault<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ClusterFault")
-            .field("order", &self.order)
-            .finish_non_exhaustive()
-    }
 }
 
 impl<'a> ClusterFault<'a> {
-    /// A fault for `order`. `sets` asks the gateway for the newest set records; `now` returns nanoseconds since the start
-    /// of the trial.
-    pub(crate) fn new(
-        operator: Arc<Operator>,
-        sets: impl FnMut() -> Result<Vec<SetRecord>, FaultError> + Send + 'static,
-        order: Order,
-        now: &'a (dyn Fn() -> u64 + Sync),
+    pub(super) fn new(
+        operator: &'a Operator,
+        gateway: SocketAddr,
+        action: PodAction,
+        selection: Selection,
+        injection: Injection<'a>,
     ) -> Self {
         Self {
             operator,
-            sets: Box::new(sets),
-            order,
-            now,
+            gateway,
+            action,
+            selection,
+            injection,
             hit: Vec::new(),
             there: BTreeSet::new(),
             machine: None,
-            asked: 0,
-            over: None,
         }
     }
 
-    /// The pods of the control plane: only those of the ordered role, if there is one.
+    /// The pods of the control plane: only those of the selected role, if there is one.
     fn control_plane(&self) -> Result<Vec<PodVictim>, FaultError> {
-        let part = self.order.aim.part.as_deref();
+        let part = self.selection.part.as_deref();
         let wanted = |pod: &PodFact| match part {
             Some(part) => pod.component == part,
             None => CONTROL.contains(&pod.component.as_str()),
@@ -110,7 +105,7 @@ impl<'a> ClusterFault<'a> {
     }
 
     fn members(&mut self) -> Result<Vec<PodVictim>, FaultError> {
-        let victims = choose(&self.order, &(self.sets)()?)?;
+        let victims = self.selection.choose(&current_sets(self.gateway)?)?;
         let pods = self.operator.pods();
         // A Deployment's pod is not named after its place in a set, so the address is matched too.
         let is_it = |pod: &PodFact, victim: &Victim| pod.name == victim.pod || is_at(pod, &victim.address);
@@ -139,7 +134,7 @@ impl<'a> ClusterFault<'a> {
                     hit.pod.name
                 ))
             })?;
-            let seconds = self.order.duration.as_secs_f64();
+            let seconds = self.injection.duration.as_secs_f64();
             outlive(&format!("sleep {seconds}; {}", process.line(Signal::CONT)))?;
             process
                 .send(Signal::STOP)
@@ -166,16 +161,16 @@ impl<'a> ClusterFault<'a> {
     }
 
     fn healing_seen(&mut self) -> Result<Option<String>, FaultError> {
-        if self.order.kind == "pause" {
+        if self.action == PodAction::Pause {
             return Ok(self.pause_seen(true));
         }
         if let Some(machine) = &self.machine {
-            let machines = self.operator.machines().map_err(told)?;
+            let machines = self.operator.machines().map_err(FaultError::of)?;
             if !machines.iter().any(|one| one.name == *machine && one.ready) {
                 return Ok(None);
             }
         }
-        let sets = (self.sets)()?;
+        let sets = current_sets(self.gateway)?;
         let mut pods = self.operator.pods();
         let mut evidence = Vec::new();
         for hit in &self.hit {
@@ -196,10 +191,6 @@ impl<'a> ClusterFault<'a> {
     }
 }
 
-fn told(error: tally_cluster::Error) -> FaultError {
-    FaultError(error.to_string())
-}
-
 /// What the watch shows of a victim; none while it runs as before.
 fn lost(pods: &[PodFact], before: &PodFact) -> Option<String> {
     let now = pods
@@ -217,12 +208,12 @@ fn lost(pods: &[PodFact], before: &PodFact) -> Option<String> {
 
 impl Fault for ClusterFault<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
-        self.hit = if self.order.aim.role == FaultType::ControlPlane {
+        self.hit = if self.selection.role == FaultType::ControlPlane {
             self.control_plane()?
         } else {
             self.members()?
         };
-        if self.order.kind == "node-kill" {
+        if self.action == PodAction::KillNode {
             let host = self.hit.first().and_then(|hit| hit.pod.host.clone());
             self.machine = Some(host.ok_or("the victim is on no machine yet")?);
         }
@@ -235,54 +226,52 @@ impl Fault for ClusterFault<'_> {
 
     fn inject(&mut self) -> Result<(), FaultError> {
         self.there = self.operator.pods().into_iter().map(|pod| pod.uid).collect();
-        self.asked = (self.now)();
-        self.over = Some(Instant::now() + self.order.duration);
-        match (self.order.kind.as_str(), &self.machine) {
-            ("node-kill", Some(machine)) => kill_machine(machine, self.order.duration),
-            ("kill", _) => self.hit.iter().try_for_each(|hit| kill(&self.operator, &hit.pod)),
-            ("pause", _) => self.pause(),
-            ("pod-delete", _) => {
-                let mut pods = self.hit.iter().map(|hit| &hit.pod);
-                pods.try_for_each(|pod| self.operator.delete(pod, None).map_err(told))
+        self.injection.begin();
+        let mut pods = self.hit.iter().map(|hit| &hit.pod);
+        match self.action {
+            PodAction::Kill => pods.try_for_each(|pod| kill(self.operator, pod)),
+            PodAction::Pause => self.pause(),
+            PodAction::Delete => {
+                pods.try_for_each(|pod| self.operator.delete(pod, None).map_err(FaultError::of))
             }
-            (kind, _) => Err(FaultError(format!(
-                "{kind} is not there on Kubernetes yet: kill, pause, pod-delete and node-kill are"
-            ))),
+            PodAction::KillNode => {
+                let node = self.machine.as_ref().ok_or("it was not set up")?;
+                kill_machine(node, self.injection.duration)
+            }
         }
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
         let evidence = if let Some(machine) = self.machine.clone() {
             let down = || Ok(is_down(&machine).then(|| format!("machine {machine} does not run")));
-            wait_until(EFFECT, self.now, down)?.evidence
-        } else if self.order.kind == "pause" {
-            wait_until(EFFECT, self.now, || Ok(self.pause_seen(false)))?.evidence
+            self.injection.poll(EFFECT, down)?.evidence
+        } else if self.action == PodAction::Pause {
+            self.injection
+                .poll(EFFECT, || Ok(self.pause_seen(false)))?
+                .evidence
         } else {
             let all_lost = |pods: &[PodFact]| {
                 let each: Option<Vec<String>> = self.hit.iter().map(|hit| lost(pods, &hit.pod)).collect();
                 each.map(|each| each.join(", "))
             };
-            self.operator.wait(EFFECT, "the effect", all_lost).map_err(told)?
+            self.operator
+                .wait(EFFECT, "the effect", all_lost)
+                .map_err(FaultError::of)?
         };
-        // The effect came between injection and now. Taking the earlier time makes detection and recovery times upper bounds.
-        Ok(Effect {
-            at: self.asked,
-            evidence,
-        })
+        Ok(self.injection.effect(evidence))
     }
 
     fn recover(&mut self) -> Result<(), FaultError> {
         // The machine is started again at the end of the fault; the platform and the kubelet do the rest.
-        let ends_itself = self.machine.is_some() || self.order.kind == "pause";
-        if let (true, Some(over)) = (ends_itself, self.over) {
-            std::thread::sleep(over.saturating_duration_since(Instant::now()));
+        if matches!(self.action, PodAction::KillNode | PodAction::Pause) {
+            std::thread::sleep(self.injection.remaining());
         }
         Ok(())
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
-        let now = self.now;
-        wait_until(self.order.duration + HEALED, &|| now(), || self.healing_seen())
+        self.injection
+            .poll(self.injection.duration + HEALED, || self.healing_seen())
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {

@@ -1,15 +1,14 @@
 //! Faults of the control plane's disk and clock. The control plane injects them itself and reports their effect.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use tally_core::{Fault, FaultError, wait_until};
+use tally_core::{Fault, FaultError, Injection};
 use tally_history::Effect;
 use tally_local::{DiskFault, DiskOrClockFault, Vitals};
 use tally_model::PodPhase;
 
-use super::Order;
-use super::local::LocalField;
-use super::victims::SetSource;
+use super::local::Supervisor;
+use super::member::Members as _;
 
 /// How long the effect of a restart may take to be seen.
 const EFFECT: Duration = Duration::from_secs(10);
@@ -19,48 +18,28 @@ const HEALED: Duration = Duration::from_secs(30);
 const EXACT: i64 = 500;
 
 /// A fault of the disk or the clock of the control plane.
-pub(crate) struct ControlPlaneFault<'a> {
-    field: LocalField,
-    order: Order,
+pub(super) struct ControlPlaneFault<'a> {
+    supervisor: Supervisor,
+    injection: Injection<'a>,
     fault: DiskOrClockFault,
-    now: &'a (dyn Fn() -> u64 + Sync),
     /// The control plane's state before the fault.
     before: Vitals,
     process: u32,
-    asked: u64,
-    over: Instant,
-}
-
-impl std::fmt::Debug for ControlPlaneFault<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ControlPlaneFault")
-            .field("order", &self.order)
-            .finish_non_exhaustive()
-    }
 }
 
 impl<'a> ControlPlaneFault<'a> {
-    /// Creates the fault for `order`; `now` returns nanoseconds since the trial began.
-    pub(crate) fn new(
-        field: LocalField,
-        order: Order,
-        fault: DiskOrClockFault,
-        now: &'a (dyn Fn() -> u64 + Sync),
-    ) -> Self {
+    pub(super) fn new(supervisor: Supervisor, fault: DiskOrClockFault, injection: Injection<'a>) -> Self {
         Self {
-            field,
-            order,
+            supervisor,
+            injection,
             fault,
-            now,
             before: Vitals::default(),
             process: 0,
-            asked: 0,
-            over: Instant::now(),
         }
     }
 
     fn effect_seen(&mut self) -> Result<Option<String>, FaultError> {
-        let vitals = self.field.status()?.vitals;
+        let vitals = self.supervisor.status()?.vitals;
         let before = &self.before;
         let (count, what) = match self.fault {
             DiskOrClockFault::Disk(DiskFault::Full) => (
@@ -88,8 +67,8 @@ impl<'a> ControlPlaneFault<'a> {
                 let is_wrong = (vitals.clock_millis - ahead).abs() < EXACT;
                 let seconds = vitals.clock_millis as f64 / 1e3;
                 let side = if seconds < 0.0 { "behind" } else { "ahead" };
-                let told = format!("its clock is {:.0} s {side}", seconds.abs());
-                (u64::from(is_wrong), told)
+                let evidence = format!("its clock is {:.0} s {side}", seconds.abs());
+                (u64::from(is_wrong), evidence)
             }
         };
         if count == 0 {
@@ -99,11 +78,11 @@ impl<'a> ControlPlaneFault<'a> {
     }
 
     fn healing_seen(&mut self) -> Result<Option<String>, FaultError> {
-        let status = self.field.status()?;
+        let status = self.supervisor.status()?;
         let pod = &status.control_plane.pod;
         let process = pod.process.unwrap_or(0);
         // A gateway that returns its sets has read its store.
-        if pod.phase != PodPhase::Running || self.field.sets().is_err() {
+        if pod.phase != PodPhase::Running || self.supervisor.sets().is_err() {
             return Ok(None);
         }
         Ok(match self.fault {
@@ -120,47 +99,44 @@ impl<'a> ControlPlaneFault<'a> {
 
 impl Fault for ControlPlaneFault<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
-        self.before = self.field.status()?.vitals;
+        self.before = self.supervisor.status()?.vitals;
         Ok("control-plane".to_owned())
     }
 
     fn inject(&mut self) -> Result<(), FaultError> {
-        self.asked = (self.now)();
-        self.process = self
-            .field
-            .inject_disk_or_clock(&self.order.kind, self.fault, self.order.duration)?;
-        self.over = Instant::now() + self.order.duration;
+        self.injection.begin();
+        let Injection { kind, duration, .. } = self.injection;
+        let process = self
+            .supervisor
+            .operator
+            .inject_disk_or_clock(kind, self.fault, duration);
+        self.process = process.map_err(FaultError::of)?;
+        self.injection.extend();
         Ok(())
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
         let limit = match self.fault {
             DiskOrClockFault::Disk(DiskFault::PowerLoss { cache, .. }) => cache + EFFECT,
-            DiskOrClockFault::Disk(_) => self.order.duration,
+            DiskOrClockFault::Disk(_) => self.injection.duration,
             DiskOrClockFault::Clock(_) => EFFECT,
         };
-        let now = self.now;
-        let seen = wait_until(limit, &|| now(), || self.effect_seen())?;
-        // The effect came between injection and now. Taking the earlier time makes detection and recovery times upper bounds.
-        Ok(Effect {
-            at: self.asked,
-            ..seen
-        })
+        let seen = self.injection.poll(limit, || self.effect_seen())?;
+        Ok(self.injection.effect(seen.evidence))
     }
 
     fn recover(&mut self) -> Result<(), FaultError> {
-        std::thread::sleep(self.over.saturating_duration_since(Instant::now()));
+        std::thread::sleep(self.injection.remaining());
         Ok(())
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
-        let now = self.now;
-        wait_until(HEALED, &|| now(), || self.healing_seen())
+        self.injection.poll(HEALED, || self.healing_seen())
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {
         // The supervisor ends it, also if this process is gone.
-        std::thread::sleep(self.over.saturating_duration_since(Instant::now()));
+        std::thread::sleep(self.injection.remaining());
         Ok(())
     }
 }

@@ -1,132 +1,97 @@
-//! Kill, pause and corruption of processes on this machine, through the supervisor.
+//! Kill, pause and corruption of processes on this host, through the supervisor.
 
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use tally_core::{Fault, FaultError, wait_until};
+use tally_core::{Fault, FaultError, Injection};
 use tally_history::Effect;
-use tally_local::{DiskOrClockFault, HarmCount, MachineStatus, MemberHarm, Operator, OperatorError};
+use tally_local::{HarmCount, MachineStatus, MemberHarm, Operator, OperatorError};
 use tally_model::{FaultType, NodeId, PodPhase, SetRecord};
 
-use super::Order;
+use super::action::Signal;
 use super::member::Members;
-use super::victims::{SetSource, Victim, choose, replaced};
+use super::victims::{Selection, Victim, current_sets, replaced};
 
 /// How long an effect may take to be seen.
 const EFFECT: Duration = Duration::from_secs(3);
 /// How long after its end a fault may take to be healed.
 const HEALED: Duration = Duration::from_secs(30);
 
-/// The processes of the local world, as targets of faults.
-pub(crate) struct LocalField {
-    operator: Operator,
-    sets: Box<dyn FnMut() -> Result<Vec<SetRecord>, FaultError> + Send>,
+/// A connection to the supervisor of a platform on this host.
+pub(super) struct Supervisor {
+    pub(super) operator: Operator,
+    gateway: SocketAddr,
 }
 
-impl std::fmt::Debug for LocalField {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("LocalField").finish_non_exhaustive()
-    }
-}
-
-impl LocalField {
-    /// Over the supervisor at `supervisor`; `sets` asks the gateway for the newest set records.
-    ///
-    /// # Errors
-    /// If there is no way to talk to the supervisor.
-    pub(crate) fn new(
-        supervisor: SocketAddr,
-        sets: impl FnMut() -> Result<Vec<SetRecord>, FaultError> + Send + 'static,
-    ) -> Result<Self, FaultError> {
-        let operator = Operator::new(supervisor).map_err(|error| FaultError(error.to_string()))?;
-        Ok(Self {
-            operator,
-            sets: Box::new(sets),
-        })
+impl Supervisor {
+    pub(super) fn new(supervisor: SocketAddr, gateway: SocketAddr) -> Result<Self, FaultError> {
+        let operator = Operator::new(supervisor).map_err(FaultError::of)?;
+        Ok(Self { operator, gateway })
     }
 
-    /// Makes the disk or the clock of the control plane fail; returns its process.
-    pub(crate) fn inject_disk_or_clock(
-        &mut self,
-        kind: &str,
-        fault: DiskOrClockFault,
-        duration: Duration,
-    ) -> Result<u32, FaultError> {
-        let shaken = self.operator.inject_disk_or_clock(kind, fault, duration);
-        shaken.map_err(|error| FaultError(error.to_string()))
-    }
-
-    pub(crate) fn status(&mut self) -> Result<MachineStatus, FaultError> {
-        self.operator
-            .status()
-            .map_err(|error| FaultError(error.to_string()))
+    pub(super) fn status(&mut self) -> Result<MachineStatus, FaultError> {
+        self.operator.status().map_err(FaultError::of)
     }
 }
 
-impl SetSource for LocalField {
+impl Members for Supervisor {
     fn sets(&mut self) -> Result<Vec<SetRecord>, FaultError> {
-        (self.sets)()
+        current_sets(self.gateway)
     }
-}
 
-impl Members for LocalField {
     fn harm(&mut self, victim: &Victim, harms: Vec<MemberHarm>) -> Result<Vec<HarmCount>, FaultError> {
-        let told = self.operator.harm(&victim.pod, harms);
-        told.map_err(|error| FaultError(error.to_string()))
+        self.operator.harm(&victim.pod, harms).map_err(FaultError::of)
     }
 }
 
-/// A kill or a pause.
-pub(crate) struct LocalFault<'a> {
-    field: LocalField,
-    order: Order,
-    now: &'a (dyn Fn() -> u64 + Sync),
+/// A signal to the processes of the victims.
+pub(super) struct LocalFault<'a> {
+    supervisor: Supervisor,
+    signal: Signal,
+    selection: Selection,
+    injection: Injection<'a>,
+    /// The victims with their process ids.
     hit: Vec<(Victim, u32)>,
-    asked: u64,
-    over: Option<Instant>,
-}
-
-impl std::fmt::Debug for LocalFault<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("LocalFault")
-            .field("order", &self.order)
-            .finish_non_exhaustive()
-    }
+    /// Whether the supervisor has accepted the fault.
+    is_on: bool,
 }
 
 impl<'a> LocalFault<'a> {
-    /// Creates the fault for `order`; `now` returns nanoseconds since the trial began.
-    pub(crate) fn new(field: LocalField, order: Order, now: &'a (dyn Fn() -> u64 + Sync)) -> Self {
+    pub(super) const fn new(
+        supervisor: Supervisor,
+        signal: Signal,
+        selection: Selection,
+        injection: Injection<'a>,
+    ) -> Self {
         Self {
-            field,
-            order,
-            now,
+            supervisor,
+            signal,
+            selection,
+            injection,
             hit: Vec::new(),
-            asked: 0,
-            over: None,
+            is_on: false,
         }
     }
 
-    /// Polls until `seen` returns evidence.
-    fn wait_until(
-        &mut self,
-        limit: Duration,
-        mut seen: impl FnMut(&mut Self) -> Result<Option<String>, FaultError>,
-    ) -> Result<Effect, FaultError> {
-        let now = self.now;
-        wait_until(limit, &|| now(), || seen(self))
+    /// What the supervisor calls the fault.
+    const fn name(&self) -> &'static str {
+        match self.signal {
+            Signal::Kill => "kill",
+            Signal::Pause => "pause",
+            Signal::Corrupt => "corrupt",
+        }
     }
 
     fn effect_seen(&mut self) -> Result<Option<String>, FaultError> {
         let mut evidence = Vec::new();
-        if self.order.kind == "corrupt" {
+        if self.signal == Signal::Corrupt {
             // The supervisor confirmed it when the process reported it; the process may have been replaced since.
             let named = |(victim, process): &(Victim, u32)| {
                 format!("process {process} of {} said that it lies", victim.pod)
             };
             return Ok(Some(self.hit.iter().map(named).collect::<Vec<_>>().join(", ")));
         }
-        if self.order.kind == "pause" {
+        if self.signal == Signal::Pause {
             for (victim, process) in &self.hit {
                 if process_state(*process) != Some('T') {
                     return Ok(None);
@@ -135,7 +100,7 @@ impl<'a> LocalFault<'a> {
             }
             return Ok(Some(evidence.join(", ")));
         }
-        let status = self.field.status()?;
+        let status = self.supervisor.status()?;
         for (victim, process) in &self.hit {
             match how_ended(&status, victim, *process) {
                 Some(ended) => {
@@ -148,19 +113,19 @@ impl<'a> LocalFault<'a> {
     }
 
     fn healing_seen(&mut self) -> Result<Option<String>, FaultError> {
-        if self.order.kind != "kill" {
+        if self.signal != Signal::Kill {
             return Ok(self.resumed());
         }
-        let status = self.field.status()?;
+        let status = self.supervisor.status()?;
         let control = |(victim, _): &(Victim, u32)| victim.node == NodeId::Control;
         if self.hit.iter().any(control) {
             let (pod, old) = (&status.control_plane.pod, self.hit[0].1);
             let back = pod.phase == PodPhase::Running && pod.process != Some(old);
             // A gateway that returns its sets has read its store.
-            return Ok((back && self.field.sets().is_ok())
+            return Ok((back && self.supervisor.sets().is_ok())
                 .then(|| format!("process {} serves in its place", pod.process.unwrap_or(0))));
         }
-        let sets = self.field.sets()?;
+        let sets = self.supervisor.sets()?;
         let mut evidence = Vec::new();
         for (victim, _) in &self.hit {
             match replaced(&sets, victim) {
@@ -195,12 +160,14 @@ impl<'a> LocalFault<'a> {
 
 impl Fault for LocalFault<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
-        let sets = if self.order.aim.role == FaultType::ControlPlane {
+        let sets = if self.selection.role == FaultType::ControlPlane {
             Vec::new()
         } else {
-            self.field.sets()?
+            self.supervisor.sets()?
         };
-        self.hit = choose(&self.order, &sets)?
+        self.hit = self
+            .selection
+            .choose(&sets)?
             .into_iter()
             .map(|victim| (victim, 0))
             .collect();
@@ -216,14 +183,14 @@ impl Fault for LocalFault<'_> {
     }
 
     fn inject(&mut self) -> Result<(), FaultError> {
-        self.asked = (self.now)();
+        self.injection.begin();
         let mut hit = Vec::new();
-        let mut refused = None;
+        let (name, mut refused) = (self.name(), None);
         for (victim, _) in std::mem::take(&mut self.hit) {
             match self
-                .field
+                .supervisor
                 .operator
-                .inject(&self.order.kind, &victim.pod, self.order.duration)
+                .inject(name, &victim.pod, self.injection.duration)
             {
                 Ok(process) => hit.push((victim, process)),
                 // While a set's members are killed one by one, the platform may already remove the remaining ones.
@@ -235,48 +202,43 @@ impl Fault for LocalFault<'_> {
         if let Some(problem) = refused.filter(|_| self.hit.is_empty()) {
             return Err(problem);
         }
-        self.over = Some(Instant::now() + self.order.duration);
+        self.injection.extend();
+        self.is_on = true;
         Ok(())
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
-        // The signal is delivered during the call, so the effect lies between request and answer. Using the earlier time
-        // makes the times to detect and to recover upper bounds.
-        let seen = self.wait_until(EFFECT, Self::effect_seen)?;
-        Ok(Effect {
-            at: self.asked,
-            ..seen
-        })
+        let seen = self.injection.poll(EFFECT, || self.effect_seen())?;
+        Ok(self.injection.effect(seen.evidence))
     }
 
     fn recover(&mut self) -> Result<(), FaultError> {
         // The supervisor ends it; the platform may have recovered before.
-        if self.order.kind != "kill"
-            && let Some(over) = self.over
-        {
-            std::thread::sleep(over.saturating_duration_since(Instant::now()));
+        if self.signal != Signal::Kill {
+            std::thread::sleep(self.injection.remaining());
         }
         Ok(())
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
-        self.wait_until(self.order.duration + HEALED, Self::healing_seen)
+        self.injection
+            .poll(self.injection.duration + HEALED, || self.healing_seen())
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {
         let mine: Vec<String> = self
             .hit
             .iter()
-            .map(|(victim, _)| format!("{} {}", self.order.kind, victim.pod))
+            .map(|(victim, _)| format!("{} {}", self.name(), victim.pod))
             .collect();
-        if let Some(over) = self.over {
-            std::thread::sleep(over.saturating_duration_since(Instant::now()));
+        if self.is_on {
+            std::thread::sleep(self.injection.remaining());
         }
-        let left = |fault: &mut Self| {
-            let on = fault.field.status()?.faults;
-            Ok((!on.iter().any(|fault| mine.contains(fault))).then(String::new))
-        };
-        self.wait_until(EFFECT, left).map(|_| ())
+        let gone = self.injection.poll(EFFECT, || {
+            let active = self.supervisor.status()?.faults;
+            Ok((!active.iter().any(|fault| mine.contains(fault))).then(String::new))
+        });
+        gone.map(drop)
     }
 }
 

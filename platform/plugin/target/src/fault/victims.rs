@@ -1,12 +1,20 @@
 //! Chooses victims among the platform's members, and finds their replacements.
 
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
 use rand::SeedableRng;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
-use tally_core::FaultError;
-use tally_model::{FaultType, MemberRole, NodeId, Operation, SetRecord, SetState};
+use serde::Deserialize;
+use tally_core::{FaultError, Injection, Pick, Selector};
+use tally_model::{FaultType, MemberRole, NodeId, Operation, PlatformConfig, SetRecord, SetState};
 
-use super::Order;
+use crate::gateway::Client;
+
+/// Timeout for reading the sets; long, because a busy host is no reason to skip a fault.
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// One victim.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,77 +31,147 @@ pub struct Victim {
     pub newest: u32,
 }
 
-/// The environment in which faults are injected; lists the sets that victims are chosen from.
-pub(crate) trait SetSource {
-    /// The sets as they are now.
-    ///
-    /// # Errors
-    /// If the sets cannot be read.
-    fn sets(&mut self) -> Result<Vec<SetRecord>, FaultError>;
+/// The newest record of every set that the gateway knows.
+pub(super) fn current_sets(gateway: SocketAddr) -> Result<Vec<SetRecord>, FaultError> {
+    let reply = Client::new(gateway, TIMEOUT)
+        .get("/v1/sets")
+        .map_err(FaultError::of)?;
+    let records: Vec<SetRecord> = serde_json::from_slice(&reply.body).map_err(FaultError::of)?;
+    let newest: BTreeMap<_, _> = records.into_iter().map(|set| (set.id, set)).collect();
+    Ok(newest.into_values().collect())
 }
 
-/// Chooses the victims of an order: members of that role in ready sets, those of one set before those of another, in an order given by
-/// the seed.
-///
-/// # Errors
-/// If there is no such member.
-pub fn choose(order: &Order, sets: &[SetRecord]) -> Result<Vec<Victim>, FaultError> {
-    let wanted = order.aim.operation;
-    let role = match order.aim.role {
-        FaultType::ControlPlane => {
-            let pod = "control-plane".to_owned();
-            return Ok(vec![Victim {
-                node: NodeId::Control,
-                incarnation: 0,
-                pod,
-                address: String::new(),
-                newest: 0,
-            }]);
+/// The members that a fault hits.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct Selection {
+    /// Their role.
+    pub role: FaultType,
+    /// Only in sets of this operation.
+    operation: Option<Operation>,
+    /// Only this member, whether it leads or not.
+    member: Option<NodeId>,
+    /// Only this role of the control plane, where its roles are pods of their own.
+    pub(super) part: Option<String>,
+    /// The maximum number of victims.
+    #[serde(skip)]
+    count: usize,
+    #[serde(skip)]
+    seed: u64,
+}
+
+/// What the fault log calls the victims of a selector.
+pub fn logged_role(selector: &Selector) -> String {
+    match Selection::read(selector) {
+        Ok(_) if selector.program.is_some() => selector.name(),
+        Ok(Selection {
+            member: Some(NodeId::Replica(..)),
+            ..
+        }) => "replica",
+        Ok(selection) => tally_config::role_name(selection.role),
+        Err(_) => "",
+    }
+    .to_owned()
+}
+
+impl Selection {
+    fn read(selector: &Selector) -> Result<Self, FaultError> {
+        Self::deserialize(&selector.plugin).map_err(FaultError::of)
+    }
+
+    /// The victims of an injection: no more than the platform must tolerate, unless the file asks for more.
+    ///
+    /// # Errors
+    /// If its selector is not one of the platform's.
+    pub fn of(platform: &PlatformConfig, injection: &Injection<'_>) -> Result<Self, FaultError> {
+        let sets = platform.bounds.max as usize * 4;
+        let count = match injection.selector.pick {
+            Pick::One => 1,
+            Pick::Minority => usize::from(platform.faulty()).max(1).min(sets),
+            Pick::Majority => Pick::Majority.of(platform.replicas.into()),
+            Pick::All => sets * usize::from(platform.replicas).max(1),
+        };
+        Ok(Self {
+            count,
+            seed: injection.seed,
+            ..Self::read(injection.selector)?
+        })
+    }
+
+    /// Selects `count` members of a role.
+    #[cfg(test)]
+    pub(super) const fn with_role(role: FaultType, count: usize) -> Self {
+        Self {
+            role,
+            operation: None,
+            member: None,
+            part: None,
+            count,
+            seed: 3,
         }
-        FaultType::Worker => MemberRole::Worker,
-        FaultType::Leader => MemberRole::Leader,
-        FaultType::Follower => MemberRole::Follower,
-    };
-    let mut random = ChaCha8Rng::seed_from_u64(order.seed);
-    let mut ready: Vec<&SetRecord> = sets
-        .iter()
-        .filter(|set| set.state == SetState::Ready)
-        .filter(|set| wanted.is_none_or(|operation| operation == set.id.operation))
-        .collect();
-    ready.sort_by_key(|set| set.id);
-    ready.shuffle(&mut random);
-    let mut victims = Vec::new();
-    for set in ready {
-        let mut members: Vec<_> = set
-            .members()
-            .filter(|member| match order.aim.member {
-                Some(named) => member.node == named,
-                None => set.role_of(member.node) == Some(role),
-            })
+    }
+
+    /// Chooses members of the role in ready sets, those of one set before those of another, in an order given by the seed.
+    ///
+    /// # Errors
+    /// If there is no such member.
+    pub fn choose(&self, sets: &[SetRecord]) -> Result<Vec<Victim>, FaultError> {
+        let wanted = self.operation;
+        let role = match self.role {
+            FaultType::ControlPlane => {
+                let pod = "control-plane".to_owned();
+                return Ok(vec![Victim {
+                    node: NodeId::Control,
+                    incarnation: 0,
+                    pod,
+                    address: String::new(),
+                    newest: 0,
+                }]);
+            }
+            FaultType::Worker => MemberRole::Worker,
+            FaultType::Leader => MemberRole::Leader,
+            FaultType::Follower => MemberRole::Follower,
+        };
+        let mut random = ChaCha8Rng::seed_from_u64(self.seed);
+        let mut ready: Vec<&SetRecord> = sets
+            .iter()
+            .filter(|set| set.state == SetState::Ready)
+            .filter(|set| wanted.is_none_or(|operation| operation == set.id.operation))
             .collect();
-        members.shuffle(&mut random);
-        for member in members.into_iter().take(order.count - victims.len()) {
-            let name = member.node.to_string().replace('/', "-");
-            victims.push(Victim {
-                node: member.node,
-                incarnation: member.incarnation,
-                pod: format!("{name}-{}", member.incarnation),
-                address: member.address.clone(),
-                newest: newest(set.id.operation, sets),
-            });
+        ready.sort_by_key(|set| set.id);
+        ready.shuffle(&mut random);
+        let mut victims = Vec::new();
+        for set in ready {
+            let mut members: Vec<_> = set
+                .members()
+                .filter(|member| match self.member {
+                    Some(named) => member.node == named,
+                    None => set.role_of(member.node) == Some(role),
+                })
+                .collect();
+            members.shuffle(&mut random);
+            for member in members.into_iter().take(self.count - victims.len()) {
+                let name = member.node.to_string().replace('/', "-");
+                victims.push(Victim {
+                    node: member.node,
+                    incarnation: member.incarnation,
+                    pod: format!("{name}-{}", member.incarnation),
+                    address: member.address.clone(),
+                    newest: newest(set.id.operation, sets),
+                });
+            }
+            if victims.len() == self.count {
+                break;
+            }
         }
-        if victims.len() == order.count {
-            break;
+        if victims.is_empty() {
+            if let Some(named) = self.member {
+                return Err(FaultError(format!("{named} is in no ready set")));
+            }
+            let of = wanted.map_or(String::new(), |operation| format!(" of operation {operation}"));
+            return Err(FaultError(format!("no ready set{of} has a {}", role.name())));
         }
+        Ok(victims)
     }
-    if victims.is_empty() {
-        if let Some(named) = order.aim.member {
-            return Err(FaultError(format!("{named} is in no ready set")));
-        }
-        let of = wanted.map_or(String::new(), |operation| format!(" of operation {operation}"));
-        return Err(FaultError(format!("no ready set{of} has a {}", role.name())));
-    }
-    Ok(victims)
 }
 
 /// The highest number of a set of that operation.
@@ -128,11 +206,8 @@ pub(super) fn replaced(sets: &[SetRecord], victim: &Victim) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use tally_model::{Epoch, Instant, Member, Operation, SetId};
 
-    use super::super::{Aim, FaultAction};
     use super::*;
 
     fn set(number: u32, state: SetState) -> SetRecord {
@@ -159,37 +234,20 @@ mod tests {
         }
     }
 
-    fn order(role: FaultType, count: usize) -> Order {
-        Order {
-            name: "f".into(),
-            kind: "kill".into(),
-            aim: Aim {
-                role,
-                operation: None,
-                member: None,
-                part: None,
-                does: FaultAction::AsNamed,
-            },
-            count,
-            duration: Duration::from_secs(1),
-            seed: 3,
-        }
-    }
-
-    /// A leader order hits the leader, a follower order never does.
+    /// `role = "leader"` hits the leader, `role = "follower"` never does.
     #[test]
     fn victims_have_the_role_that_was_asked_for() {
         let sets = [set(0, SetState::Ready)];
-        let leader = choose(&order(FaultType::Leader, 1), &sets).unwrap();
+        let leader = Selection::with_role(FaultType::Leader, 1).choose(&sets).unwrap();
         assert_eq!(leader[0].node, NodeId::Replica(sets[0].id, 1));
         assert_eq!(leader[0].pod, "add-0-replica-1-2");
         for seed in 0..50 {
-            let order = Order {
+            let followers = Selection {
                 seed,
-                ..order(FaultType::Follower, 1)
+                ..Selection::with_role(FaultType::Follower, 1)
             };
             assert_ne!(
-                choose(&order, &sets).unwrap()[0].node,
+                followers.choose(&sets).unwrap()[0].node,
                 NodeId::Replica(sets[0].id, 1)
             );
         }
@@ -199,17 +257,19 @@ mod tests {
     #[test]
     fn a_member_is_hit_by_its_name() {
         let sets = [set(0, SetState::Ready), set(1, SetState::Ready)];
-        let mut named = order(FaultType::Follower, 1);
-        named.aim.member = "add-1/replica-1".parse().ok();
-        assert_eq!(choose(&named, &sets).unwrap()[0].pod, "add-1-replica-1-2");
-        assert!(choose(&named, &sets[..1]).is_err());
+        let mut named = Selection::with_role(FaultType::Follower, 1);
+        named.member = "add-1/replica-1".parse().ok();
+        assert_eq!(named.choose(&sets).unwrap()[0].pod, "add-1-replica-1-2");
+        assert!(named.choose(&sets[..1]).is_err());
     }
 
     /// Followers are taken from one set while it has any left, so that they form a minority of that set.
     #[test]
     fn a_minority_is_of_one_set() {
         let sets = [set(0, SetState::Ready), set(1, SetState::Ready)];
-        let chosen = choose(&order(FaultType::Follower, 2), &sets).unwrap();
+        let chosen = Selection::with_role(FaultType::Follower, 2)
+            .choose(&sets)
+            .unwrap();
         assert_eq!(chosen.len(), 2);
         assert_ne!(chosen[0].node, chosen[1].node);
         assert_eq!(chosen[0].node.set(), chosen[1].node.set());
@@ -223,11 +283,18 @@ mod tests {
             set(1, SetState::Ready),
             set(2, SetState::Ready),
         ];
-        let chosen = choose(&order(FaultType::Worker, 2), &sets).unwrap();
-        assert_eq!(chosen, choose(&order(FaultType::Worker, 2), &sets).unwrap());
+        let chosen = Selection::with_role(FaultType::Worker, 2).choose(&sets).unwrap();
+        assert_eq!(
+            chosen,
+            Selection::with_role(FaultType::Worker, 2).choose(&sets).unwrap()
+        );
         assert_eq!(chosen.len(), 2);
         assert!(chosen.iter().all(|victim| victim.node.set() != Some(sets[0].id)));
-        assert!(choose(&order(FaultType::Worker, 1), &sets[..1]).is_err());
+        assert!(
+            Selection::with_role(FaultType::Worker, 1)
+                .choose(&sets[..1])
+                .is_err()
+        );
     }
 
     /// A set that lost more members than it tolerates is drained and replaced by one with another number; its last record
@@ -236,7 +303,10 @@ mod tests {
     fn a_set_in_the_place_of_the_lost_one_is_a_replacement() {
         let ready = [set(0, SetState::Ready)];
         let there = [set(0, SetState::Ready), set(1, SetState::Draining)];
-        let victim = choose(&order(FaultType::Worker, 1), &there).unwrap().remove(0);
+        let victim = Selection::with_role(FaultType::Worker, 1)
+            .choose(&there)
+            .unwrap()
+            .remove(0);
         assert_eq!(replaced(&ready, &victim), None);
         assert_eq!(replaced(&[set(0, SetState::Draining)], &victim), None);
         let starting = [set(0, SetState::Draining), set(2, SetState::Starting)];

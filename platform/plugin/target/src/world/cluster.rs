@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use tally_agents::{AgentHosts, attach, wall};
 use tally_cluster::{Agents, LOAD, LiveFact, Operator, Platform, SYSTEM};
-use tally_core::{Fault, FaultError};
+use tally_core::Capabilities;
 use tally_history::HpaLine;
-use tally_model::{Observation, Step};
+use tally_model::{Observation, PlatformConfig, Step};
 
-use super::{Sizes, StartedPlatform, World, current_sets, hpa};
-use crate::fault::{ClusterFault, ClusterField, FaultAction, MemberFault, Order};
+use super::{Sizes, StartedPlatform, World, hpa};
+use crate::fault::{PlatformFaults, Site};
 
 /// A platform whose pods an operator watches.
 #[derive(Debug)]
@@ -79,24 +79,14 @@ impl World for Cluster {
         Ok(Box::new(Jobs { context, agents }))
     }
 
-    fn fault<'a>(
-        &'a self,
-        order: Order,
-        now: &'a (dyn Fn() -> u64 + Sync),
-    ) -> Result<Box<dyn Fault + 'a>, FaultError> {
-        let http = self.http;
-        let operator = Arc::clone(&self.operator);
-        let sets = move || current_sets(http);
-        Ok(match order.aim.does.clone() {
-            FaultAction::Messages(ill) => Box::new(MemberFault::new(
-                ClusterField::new(operator, sets),
-                order,
-                ill,
-                now,
-                || self.observations(),
-            )),
-            _ => Box::new(ClusterFault::new(operator, sets, order, now)),
-        })
+    fn capabilities<'a>(&'a self, config: &'a PlatformConfig) -> Capabilities<'a> {
+        let faults = PlatformFaults {
+            site: Site::Cluster(Arc::clone(&self.operator)),
+            gateway: self.http,
+            config,
+            observations: Box::new(|| self.observations()),
+        };
+        faults.capabilities()
     }
 }
 

@@ -3,13 +3,13 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use tally_core::{BusyFault, Fault, FaultError};
+use tally_core::Capabilities;
 use tally_local::{Operator, Platform, State};
-use tally_model::{Observation, PodPhase};
+use tally_model::{Observation, PlatformConfig, PodPhase};
 use tally_supervisor::Process;
 
-use super::{Sizes, StartedPlatform, World, current_sets};
-use crate::fault::{ControlPlaneFault, FaultAction, LocalFault, LocalField, MemberFault, Order};
+use super::{Sizes, StartedPlatform, World};
+use crate::fault::{PlatformFaults, Site};
 
 /// The files of the platform's store in its folder.
 pub(crate) const STORE: [&str; 2] = ["tally.redb", "tally.redb-wal"];
@@ -53,23 +53,14 @@ impl World for Local {
         Box::new(move || operator.as_mut().and_then(sizes))
     }
 
-    fn fault<'a>(
-        &'a self,
-        order: Order,
-        now: &'a (dyn Fn() -> u64 + Sync),
-    ) -> Result<Box<dyn Fault + 'a>, FaultError> {
-        let http = self.0.http;
-        let field = LocalField::new(self.0.supervisor, move || current_sets(http))?;
-        Ok(match order.aim.does.clone() {
-            FaultAction::AsNamed => Box::new(LocalFault::new(field, order, now)),
-            FaultAction::Messages(ill) => {
-                Box::new(MemberFault::new(field, order, ill, now, || self.observations()))
-            }
-            FaultAction::Ground(fault) => Box::new(ControlPlaneFault::new(field, order, fault, now)),
-            FaultAction::Neighbour { machine, cores } => {
-                Box::new(BusyFault::new(machine, cores, order.duration, now, &|| false))
-            }
-        })
+    fn capabilities<'a>(&'a self, config: &'a PlatformConfig) -> Capabilities<'a> {
+        let faults = PlatformFaults {
+            site: Site::Local(self.0.supervisor),
+            gateway: self.0.http,
+            config,
+            observations: Box::new(|| self.observations()),
+        };
+        faults.capabilities()
     }
 }
 

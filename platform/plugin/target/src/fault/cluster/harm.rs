@@ -9,8 +9,6 @@ use rustix::process::{Pid, Signal, kill_process};
 use tally_cluster::{Operator, PodFact};
 use tally_core::FaultError;
 
-use super::told;
-
 /// The process of a container, found by the container's name among this machine's control groups: on kind the cluster's
 /// machines are containers here.
 fn process_of(container: &str) -> Option<Pid> {
@@ -31,7 +29,7 @@ pub(super) fn kill(operator: &Operator, pod: &PodFact) -> Result<(), FaultError>
     if reached {
         return Ok(());
     }
-    operator.delete(pod, Some(0)).map_err(told)
+    operator.delete(pod, Some(0)).map_err(FaultError::of)
 }
 
 /// The process of a pod's container on this machine. It belongs to another user, so only the administrator can signal it

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
+use std::net::SocketAddr;
 use std::process::{Child, Command, Stdio};
-use std::sync::Arc;
 
 use tally_cluster::{Operator, PodFact, WORKERS};
 use tally_core::FaultError;
@@ -11,8 +11,7 @@ use tally_local::{HarmCount, MemberHarm, harm_member};
 use tally_model::SetRecord;
 
 use super::super::member::Members;
-use super::super::victims::{SetSource, Victim};
-use super::Sets;
+use super::super::victims::{Victim, current_sets};
 use super::place::is_at;
 
 /// Where a member serves gRPC in its pod (deploy/base/config).
@@ -71,40 +70,28 @@ fn forwarded(line: &str) -> Option<&str> {
     Some(address)
 }
 
-/// The members of a platform on a cluster, as targets of faults that they do to themselves.
-pub(crate) struct ClusterField {
-    operator: Arc<Operator>,
-    sets: Sets,
+/// The members of a platform on a cluster, for faults that they inject themselves.
+pub(in crate::fault) struct ClusterMembers<'a> {
+    operator: &'a Operator,
+    gateway: SocketAddr,
     tunnels: BTreeMap<String, Tunnel>,
 }
 
-impl std::fmt::Debug for ClusterField {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ClusterField").finish_non_exhaustive()
-    }
-}
-
-impl ClusterField {
-    /// `sets` asks the gateway for the newest set records.
-    pub(crate) fn new(
-        operator: Arc<Operator>,
-        sets: impl FnMut() -> Result<Vec<SetRecord>, FaultError> + Send + 'static,
-    ) -> Self {
+impl<'a> ClusterMembers<'a> {
+    pub(in crate::fault) const fn new(operator: &'a Operator, gateway: SocketAddr) -> Self {
         Self {
             operator,
-            sets: Box::new(sets),
+            gateway,
             tunnels: BTreeMap::new(),
         }
     }
 }
 
-impl SetSource for ClusterField {
+impl Members for ClusterMembers<'_> {
     fn sets(&mut self) -> Result<Vec<SetRecord>, FaultError> {
-        (self.sets)()
+        current_sets(self.gateway)
     }
-}
 
-impl Members for ClusterField {
     fn harm(&mut self, victim: &Victim, harms: Vec<MemberHarm>) -> Result<Vec<HarmCount>, FaultError> {
         let pods = self.operator.pods();
         let is_it = |pod: &&PodFact| {

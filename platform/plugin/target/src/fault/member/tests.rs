@@ -2,11 +2,12 @@
 
 use std::collections::VecDeque;
 
+use tally_core::{Selector, Silent};
 use tally_model::{
     Epoch, FaultType, Instant as Moment, Member, NodeId, Operation, SetId, SetRecord, SetState,
 };
+use tally_roles::lies::Lie;
 
-use super::super::{Aim, FaultAction};
 use super::*;
 
 const SET: SetId = SetId {
@@ -18,7 +19,7 @@ const FIRST: NodeId = NodeId::Replica(SET, 1);
 /// A set whose followers report these numbers of false messages, one per request, and are gone after the last.
 struct Scripted([VecDeque<u64>; 2]);
 
-impl SetSource for Scripted {
+impl Members for Scripted {
     fn sets(&mut self) -> Result<Vec<SetRecord>, FaultError> {
         let member = |node| Member {
             node,
@@ -41,9 +42,7 @@ impl SetSource for Scripted {
             ready: None,
         }])
     }
-}
 
-impl Members for Scripted {
     fn harm(&mut self, victim: &Victim, _: Vec<MemberHarm>) -> Result<Vec<HarmCount>, FaultError> {
         let counts = &mut self.0[usize::from(victim.node != FIRST)];
         let hurt = counts
@@ -61,24 +60,10 @@ impl Members for Scripted {
 
 /// Injects a lie and confirms it. The platform raised a fault about `node` for each of `raised`, `seconds` after the injection.
 fn confirm(counts: [&[u64]; 2], raised: &[(NodeId, i64, &str)]) -> Result<String, FaultError> {
-    let order = Order {
-        name: "wrong".into(),
-        kind: "corrupt".into(),
-        aim: Aim {
-            role: FaultType::Follower,
-            operation: None,
-            member: None,
-            part: None,
-            does: FaultAction::AsNamed,
-        },
-        count: 2,
-        duration: Duration::from_millis(if raised.is_empty() && !counts[1].is_empty() {
-            600_000
-        } else {
-            1
-        }),
-        seed: 3,
-    };
+    let waits = raised.is_empty() && !counts[1].is_empty();
+    let duration = Duration::from_millis(if waits { 600_000 } else { 1 });
+    let (selector, cx) = (Selector::default(), Silent(|| 0, || false));
+    let injection = Injection::new("wrong", &selector, duration, &cx);
     let observations = || {
         let one = |(node, seconds, note): &(NodeId, i64, &str)| {
             let at = wall_clock().saturating_add_signed(seconds * 1_000_000_000);
@@ -88,7 +73,11 @@ fn confirm(counts: [&[u64]; 2], raised: &[(NodeId, i64, &str)]) -> Result<String
         raised.iter().map(one).collect()
     };
     let members = Scripted(counts.map(|counts| counts.iter().copied().collect()));
-    let mut fault = MemberFault::new(members, order, MessageFault::Lie(Lie::Wrong), &|| 0, observations);
+    let (lie, followers) = (
+        MessageFault::Lie(Lie::Wrong),
+        Selection::with_role(FaultType::Follower, 2),
+    );
+    let mut fault = MemberFault::new(members, lie, followers, injection, &observations);
     fault.set_up()?;
     fault.inject()?;
     Ok(fault.confirm_effect()?.evidence)
@@ -98,7 +87,7 @@ const ACCUSED: &str = "type III by add-1/worker: answered otherwise than f+1 oth
 
 #[test]
 fn a_liar_that_is_replaced_at_its_first_lie_is_confirmed_by_its_accuser() {
-    // In the second case it is gone even before it has acknowledged the order.
+    // In the second case it is gone even before it has acknowledged the request.
     for counts in [&[0][..], &[]] {
         let evidence = confirm([counts, &[]], &[(FIRST, 1, ACCUSED)]).unwrap();
         assert!(

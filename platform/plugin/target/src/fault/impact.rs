@@ -3,7 +3,7 @@
 use tally_history::{Effect, FaultRecord};
 use tally_model::{NodeId, Observation, SetId, Step};
 
-/// An answered request, as far as a ledger needs it.
+/// An answered request, as far as the fault log needs it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answered {
     /// When it was due.

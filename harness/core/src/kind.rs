@@ -1,0 +1,152 @@
+//! A kind of fault together with the values of its keys.
+
+use std::any::Any;
+use std::fmt;
+use std::sync::Arc;
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::Value;
+
+use crate::capability::{Built, Capabilities, Capability};
+use crate::injection::Injection;
+use crate::primitive::Primitive;
+
+/// What the parser, the schema and the help know of a kind of fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KindInfo {
+    /// The value of `kind` in experiment files.
+    pub name: &'static str,
+    /// The name that it was first released with. Files may still use it, and the fault log always does.
+    pub stored_name: &'static str,
+    /// The capability that it needs.
+    pub needs: Capability,
+    /// What it does.
+    pub help: &'static str,
+}
+
+impl KindInfo {
+    /// A kind that has only ever had one name.
+    pub const fn new(name: &'static str, needs: Capability, help: &'static str) -> Self {
+        Self {
+            name,
+            stored_name: name,
+            needs,
+            help,
+        }
+    }
+
+    /// Sets the name that it was first released with.
+    pub const fn released_as(self, stored_name: &'static str) -> Self {
+        Self { stored_name, ..self }
+    }
+}
+
+/// What a kind of fault does.
+pub trait FaultAction: Any + Send + Sync {
+    /// Which kind this is.
+    fn info(&self) -> KindInfo;
+
+    /// The basic fault that the target must be prepared for, if any.
+    fn primitive(&self) -> Option<Primitive> {
+        None
+    }
+
+    /// Builds the fault; by default its [`primitive`](Self::primitive).
+    ///
+    /// # Errors
+    /// If the deployment cannot inject it.
+    fn build<'a>(&self, on: &'a Capabilities<'_>, injection: Injection<'a>) -> Built<'a> {
+        let primitive = self.primitive().ok_or_else(|| injection.unsupported())?;
+        on.primitive(&primitive, injection)
+    }
+
+    /// The values of its keys, for `tally explain`; may be empty.
+    fn details(&self) -> String {
+        String::new()
+    }
+
+    /// Whether it only slows work down, without interrupting any.
+    fn only_delays(&self) -> bool {
+        false
+    }
+
+    /// Why its effect can never be confirmed, if that is known beforehand; follows the fault's name in a sentence.
+    fn unprovable(&self) -> Option<&'static str> {
+        None
+    }
+}
+
+/// A [`FaultAction`] and its stored form. Only the stored form is serialized, compared and printed. After deserialization
+/// it cannot be injected until the registry of kinds has restored its action.
+#[derive(Clone)]
+pub struct FaultKind {
+    stored: Value,
+    action: Arc<dyn FaultAction>,
+}
+
+impl FaultKind {
+    /// Pairs an action with its stored form.
+    pub fn new(action: impl FaultAction, stored: Value) -> Self {
+        let action = Arc::new(action);
+        Self { stored, action }
+    }
+
+    /// Its form in `plan.json` and `resolved.json`.
+    pub const fn stored(&self) -> &Value {
+        &self.stored
+    }
+
+    /// The name used in files.
+    pub fn name(&self) -> &'static str {
+        self.info().name
+    }
+
+    /// Its action, if that is a `T`.
+    pub fn downcast<T: FaultAction>(&self) -> Option<&T> {
+        let action: &dyn Any = &*self.action;
+        action.downcast_ref()
+    }
+}
+
+impl std::ops::Deref for FaultKind {
+    type Target = dyn FaultAction;
+
+    fn deref(&self) -> &Self::Target {
+        &*self.action
+    }
+}
+
+impl fmt::Debug for FaultKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(&self.stored, f)
+    }
+}
+
+impl PartialEq for FaultKind {
+    fn eq(&self, other: &Self) -> bool {
+        self.stored == other.stored
+    }
+}
+
+impl Eq for FaultKind {}
+
+impl Serialize for FaultKind {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.stored.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for FaultKind {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Value::deserialize(deserializer).map(|stored| Self::new(Unknown, stored))
+    }
+}
+
+/// The action of a kind that was only deserialized.
+struct Unknown;
+
+impl FaultAction for Unknown {
+    fn info(&self) -> KindInfo {
+        KindInfo::new("unknown", Capability::Plugin("unknown"), "")
+    }
+}

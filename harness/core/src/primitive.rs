@@ -1,0 +1,167 @@
+//! The arguments of the capabilities: the basic faults that a target can be asked to inject.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tally_request::Template;
+
+/// A basic fault. A target prepares for those of a plan before it starts: with proxies, FUSE disks or permissions.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Primitive {
+    /// Of processes.
+    Process(ProcessFault),
+    /// Of the network.
+    Network(NetworkFault),
+    /// Of a disk.
+    Disk(DiskFault),
+    /// Of Kubernetes pods.
+    Pod(PodFault),
+    /// Made of the user's commands.
+    Command(CommandFault),
+}
+
+/// A fault of the victims' processes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProcessFault {
+    /// SIGKILL, and a restart or a replacement.
+    Kill,
+    /// SIGSTOP, and SIGCONT at the end.
+    Pause,
+    /// A victim that uses more than this many bytes of memory is killed.
+    LimitMemory(u64),
+}
+
+/// A fault of the victims' network.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NetworkFault {
+    /// What happens to the traffic.
+    #[serde(rename = "does")]
+    pub failure: NetworkFailure,
+    /// Which traffic is affected.
+    #[serde(default, rename = "way")]
+    pub direction: Direction,
+    /// Only connections that this program opens.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub from: Option<String>,
+}
+
+/// What a network fault does to traffic.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum NetworkFailure {
+    /// Traffic is delayed.
+    Slow {
+        /// How much longer a round trip takes.
+        delay: Duration,
+        /// The largest deviation from `delay`.
+        jitter: Duration,
+        /// Bytes per second.
+        bandwidth: Option<u64>,
+        /// Lost packets or messages per million.
+        loss: u32,
+        /// Duplicated messages per million.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        duplicate: u32,
+        /// Reordered messages per million.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        reorder: u32,
+    },
+    /// Nothing arrives until the fault ends.
+    #[serde(rename = "silence")]
+    Blackhole,
+    /// Like `Blackhole`, and the victims' own connections to others are cut too.
+    Partition,
+    /// Connections are refused, as if nothing were listening.
+    Refuse,
+    /// Connections are reset.
+    Reset,
+    /// Connections are closed only on the victims' side.
+    HalfOpen,
+}
+
+const fn is_zero(share: &u32) -> bool {
+    *share == 0
+}
+
+/// The direction of the affected traffic.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Direction {
+    /// Both directions.
+    #[default]
+    #[serde(rename = "both")]
+    Both,
+    /// Traffic to the victim.
+    #[serde(rename = "there")]
+    Upstream,
+    /// Traffic from the victim.
+    #[serde(rename = "back")]
+    Downstream,
+}
+
+impl NetworkFault {
+    /// Cuts the victims off from everybody else.
+    pub const PARTITION: Self = Self {
+        failure: NetworkFailure::Partition,
+        direction: Direction::Both,
+        from: None,
+    };
+
+    /// Whether the fault affects connections from the client `from` to the server `to`.
+    pub fn affects(&self, from: &str, to: &str, is_victim: impl Fn(&str) -> bool) -> bool {
+        let is_chosen = |name: &str| self.from.as_ref().is_none_or(|from| from == name);
+        match self.failure {
+            // Programs on the same side of a partition can still reach each other.
+            NetworkFailure::Partition => {
+                is_victim(from) != is_victim(to) && (is_chosen(from) || is_chosen(to))
+            }
+            _ => is_victim(to) && is_chosen(from),
+        }
+    }
+
+    /// Whether the fault can affect connections from `from` to `to` if some of `among` are victims.
+    pub fn may_affect(&self, from: &str, to: &str, among: &[String]) -> bool {
+        among.iter().any(|one| self.affects(from, to, |name| name == one))
+    }
+}
+
+/// A fault of the victims' disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum DiskFault {
+    /// No write succeeds.
+    Full,
+    /// Every sync is delayed by this long.
+    Slow(Duration),
+    /// No sync succeeds.
+    Fail,
+    /// Unsynced data is lost, and so is data synced within this time before the power loss.
+    PowerLoss(Duration),
+}
+
+/// A fault that Kubernetes carries out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum PodFault {
+    /// The pod is deleted.
+    PodDelete,
+    /// The pod is evicted.
+    Evict,
+    /// All pods are replaced in turn.
+    Rollout,
+    /// The pod's node is killed.
+    NodeKill,
+}
+
+/// The commands of a user-defined fault, each a program and its arguments.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CommandFault {
+    /// Injects the fault.
+    #[serde(rename = "do")]
+    pub begin: Vec<Template>,
+    /// Ends the fault; may be empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub undo: Vec<Template>,
+    /// Confirms the fault's effect; may be empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub proof: Vec<Template>,
+}

@@ -1,0 +1,190 @@
+//! What a fault does to members of the platform, in every world: as processes, as pods and in virtual time.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use tally_core::{Direction, FaultKind, NetworkFailure, NetworkFault, Primitive, ProcessFault};
+use tally_model::FaultType;
+use tally_roles::lies::Lie;
+use tally_substrate::{Count, Flow, Harm, LinkConditions, NetworkFailure as Link};
+
+use super::victims::Victim;
+
+/// Delay of a message that is to be reordered: longer than members need to agree.
+const HOLD: Duration = Duration::from_millis(20);
+/// How late a slow liar is, in milliseconds: its set decides several times meanwhile.
+const LATE: u32 = 250;
+/// Bit mask of the members that talk to the twin of an equivocating replica: every second replica, but not the worker.
+const HALF: u16 = 0x2aaa;
+
+/// What a fault does to its victims.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Action {
+    /// Their processes are signalled.
+    Signal(Signal),
+    /// Their messages are disturbed or falsified.
+    Messages(MessageFault),
+}
+
+/// What a signal does to a process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Signal {
+    /// It ends.
+    Kill,
+    /// It stops until the fault is over.
+    Pause,
+    /// A worker computes wrong results until the fault is over.
+    Corrupt,
+}
+
+/// What is wrong with the messages of a member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MessageFault {
+    /// A network fault disturbs their delivery.
+    Network {
+        /// What happens to the messages.
+        harm: Harm,
+        /// Whether the victims still reach each other.
+        is_partition: bool,
+    },
+    /// The member lies.
+    Lie(Lie),
+}
+
+impl Action {
+    /// What a fault of `kind` does to members with `role`; none if it does not act on members.
+    pub fn of(kind: &FaultKind, role: FaultType) -> Option<Self> {
+        match kind.primitive() {
+            Some(Primitive::Process(fault)) => Self::process(fault),
+            Some(Primitive::Network(fault)) => Self::network(&fault),
+            _ => Self::corrupt(kind.downcast()?, role),
+        }
+    }
+
+    pub(super) const fn process(fault: ProcessFault) -> Option<Self> {
+        match fault {
+            ProcessFault::Kill => Some(Self::Signal(Signal::Kill)),
+            ProcessFault::Pause => Some(Self::Signal(Signal::Pause)),
+            ProcessFault::LimitMemory(_) => None,
+        }
+    }
+
+    pub(super) fn network(fault: &NetworkFault) -> Option<Self> {
+        let does = match fault.failure {
+            NetworkFailure::Slow {
+                delay,
+                jitter,
+                loss,
+                duplicate,
+                reorder,
+                bandwidth: _,
+            } => {
+                // The delay is that of a round trip: half of it in each direction, or all of it in the only affected one.
+                let share = if fault.direction == Direction::Both { 2 } else { 1 };
+                Link::Rough(LinkConditions {
+                    delay: delay.saturating_sub(jitter) / share,
+                    jitter: jitter * 2 / share,
+                    drop: loss,
+                    duplicate,
+                    reorder,
+                    hold: HOLD,
+                })
+            }
+            NetworkFailure::Blackhole | NetworkFailure::Partition => Link::Held,
+            NetworkFailure::Refuse | NetworkFailure::Reset | NetworkFailure::HalfOpen => return None,
+        };
+        let flow = match fault.direction {
+            Direction::Both => Flow::Both,
+            Direction::Upstream => Flow::Inward,
+            Direction::Downstream => Flow::Outward,
+        };
+        let spared = BTreeSet::new();
+        Some(Self::Messages(MessageFault::Network {
+            harm: Harm { flow, does, spared },
+            is_partition: fault.failure == NetworkFailure::Partition,
+        }))
+    }
+
+    pub(super) fn corrupt(how: &tally_config::FaultKind, role: FaultType) -> Option<Self> {
+        use tally_config::{FaultKind as K, Lie as Corrupt};
+        Some(Self::Messages(MessageFault::Lie(match how {
+            // A worker needs no lie: a signal makes it compute wrong results.
+            K::Corrupt if role == FaultType::Worker => return Some(Self::Signal(Signal::Corrupt)),
+            K::Corrupt => Lie::Wrong,
+            K::Lie(Corrupt::Equivocate) => Lie::Twin(HALF),
+            K::Lie(Corrupt::Replay) => Lie::Replay,
+            K::Lie(Corrupt::Forge) => Lie::Forge,
+            K::Lie(Corrupt::Mute) => Lie::Mute,
+            K::Lie(Corrupt::Slow) => Lie::Slow(LATE),
+            K::Lie(Corrupt::Withhold) => Lie::Withhold,
+            K::Lie(Corrupt::Flood) => Lie::Flood,
+            _ => return None,
+        })))
+    }
+}
+
+impl MessageFault {
+    /// Lets the `victims` of a partition still reach each other.
+    pub fn spare(&mut self, victims: &[Victim]) {
+        if let Self::Network {
+            harm,
+            is_partition: true,
+        } = self
+        {
+            harm.spared = victims.iter().map(|victim| victim.node).collect();
+        }
+    }
+
+    /// Describes the fault's effect for the fault log.
+    pub fn evidence(&self, count: Count) -> String {
+        let what = match self {
+            Self::Network { harm, .. } => match harm.does {
+                Link::Held => "held back",
+                Link::Rough(_) => "late, lost or doubled",
+            },
+            Self::Lie(Lie::Mute | Lie::Withhold) => "not said",
+            Self::Lie(Lie::Slow(_)) => "said late",
+            Self::Lie(_) => "false",
+        };
+        format!("{} of {} messages were {what}", count.hurt, count.seen)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A round trip is longer by the delay, give or take the jitter, however many directions are affected.
+    #[test]
+    fn a_delay_is_that_of_a_round_trip() {
+        let ms = Duration::from_millis;
+        for (direction, directions) in [
+            (Direction::Both, 2),
+            (Direction::Upstream, 1),
+            (Direction::Downstream, 1),
+        ] {
+            let failure = NetworkFailure::Slow {
+                delay: ms(100),
+                jitter: ms(20),
+                bandwidth: None,
+                loss: 0,
+                duplicate: 0,
+                reorder: 0,
+            };
+            let action = Action::network(&NetworkFault {
+                failure,
+                direction,
+                from: None,
+            });
+            let Some(Action::Messages(MessageFault::Network { harm, .. })) = action else {
+                panic!("{action:?}");
+            };
+            let Link::Rough(conditions) = harm.does else {
+                panic!("{harm:?}");
+            };
+            let least = conditions.delay * directions;
+            let most = least + conditions.jitter * directions;
+            assert_eq!((least, most), (ms(80), ms(120)), "{direction:?}");
+        }
+    }
+}
