@@ -64,7 +64,7 @@ fn play(count: u64, rate: u64, target: std::net::SocketAddr) -> Result<(), Failu
     let run = RunWriter::create(root.path(), "million", start, &experiment, &plan, environment)?;
     say("plan.json");
     let begun = Instant::now();
-    let played = tally::rehearse(plan, target, run.trial(1)?)?;
+    let played = tally_platform_target::rehearse(plan, target, run.trial(1)?)?;
     println!("{played:?} in {:.1} s", begun.elapsed().as_secs_f64());
     say("trial");
     let trial = RunReader::open(root.path(), "latest")?.trials()?.remove(0);

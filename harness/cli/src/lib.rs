@@ -1,63 +1,62 @@
-//! The tally command line: one binary for the platform and the harness.
+//! The `tally` program: the harness, with the platform plugged in if the feature `platform` is on.
 //!
-//! `args/` has the flags and `commands/` a file per command; `tally_runner` plays experiments.
+//! This is the only crate that names both.
 
-mod args;
-mod built;
-mod commands;
+#[cfg(feature = "platform")]
+mod platform;
 
 use std::process::ExitCode;
 
-pub use built::build;
+#[cfg(feature = "platform")]
+pub use platform::{is_role, run_experiment};
 pub use tally_agents::AGENTS_MAX;
+use tally_commands::CommandPlugin;
+use tally_history::Build;
 pub use tally_output::Exit;
-use tally_output::refuse;
-#[doc(hidden)]
-pub use tally_platform_target::{Rehearsed, rehearse};
-pub use tally_runner::Played;
+use tally_runner::Registry;
+pub use tally_runner::run::Finished;
 
-/// Messages make many small allocations; with the C library's allocator these took a tenth of the processor time of
-/// consensus.
+/// Messages make many small allocations; with the C library's allocator these took a tenth of the CPU time of consensus.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+#[cfg(feature = "platform")]
+const COMMANDS: Option<&dyn CommandPlugin> = Some(&platform::COMMANDS);
+#[cfg(not(feature = "platform"))]
+const COMMANDS: Option<&dyn CommandPlugin> = None;
+
+/// What this build is made of.
+pub fn registry() -> Registry {
+    let registry = Registry::default();
+    #[cfg(feature = "platform")]
+    let registry = platform::plug_into(registry);
+    registry
+}
+
+/// The compiler and the commit that this binary was built from.
+pub fn build() -> Build {
+    Build {
+        rustc: option_env!("TALLY_BUILD_RUSTC"),
+        commit: option_env!("TALLY_BUILD_COMMIT"),
+        modified: option_env!("TALLY_BUILD_MODIFIED").map(|modified| modified == "true"),
+    }
+}
+
+fn install() {
+    build().register();
+    registry().install();
+}
+
 /// Runs the command line of this process.
-///
-/// A program that calls this first can be started as any role of the platform (`serve ROLE`): the supervisor starts the
-/// roles from its own executable.
 pub fn main() -> ExitCode {
-    build().register();
-    let exit = match args::read(std::env::args_os()) {
-        // The panic was already printed; only the exit code is left to set.
-        Ok(cli) => std::panic::catch_unwind(|| commands::dispatch(cli)).unwrap_or(Exit::Bug),
-        Err(error) => refuse(&error),
-    };
-    tally_output::with_write_errors(exit).into()
+    install();
+    tally_commands::main(COMMANDS).into()
 }
 
-/// Runs an experiment inside another program, such as a benchmark; see [`tally_runner::run_experiment`].
-///
-/// # Errors
-/// Everything that is wrong with the experiment.
-pub fn run_experiment(
-    source: &str,
-    runs_dir: &std::path::Path,
-) -> Result<Played, Vec<tally_base::Diagnostic>> {
-    build().register();
-    tally_runner::run_experiment(source, runs_dir)
-}
-
-/// Reads a command line without running it, so that the manual's commands can be tested.
+/// Parses a command line without running it, so that the manual's commands can be tested.
 ///
 /// # Errors
 /// The program would refuse these arguments.
 pub fn check_arguments(words: &[String]) -> Result<(), clap::Error> {
-    args::read(words.iter().map(Into::into)).map(drop)
-}
-
-/// True if this process was started as a role of the platform; then [`main`] must be called.
-pub fn is_role() -> bool {
-    std::env::args_os()
-        .nth(1)
-        .is_some_and(|argument| argument == "serve")
+    tally_commands::parse(words.iter().map(Into::into), COMMANDS).map(drop)
 }

@@ -2,13 +2,25 @@
 
 use std::path::Path;
 
+use clap::Args;
 use serde_json::{Value, json};
 use tally_checkers::{AuditLimit, CheckReport, Options, Safety};
 use tally_history::{Document, HistoryError, RunReader, RunStatus, told_changed};
 
-use crate::args::{Check, Global};
+use crate::global::Global;
 use tally_output::{Exit, Output};
 use tally_runner::run::{check_options, is_only_owed, is_unsafe_in_part, plan_of};
+
+/// The flags of `tally check`.
+#[derive(Debug, Args)]
+pub(crate) struct Check {
+    /// Runs: `latest`, `burst/latest`, a path, or an id.
+    #[arg(default_value = "latest")]
+    pub(crate) runs: Vec<String>,
+    /// Verify every certificate, however many there are.
+    #[arg(long)]
+    pub(crate) audit_all: bool,
+}
 
 /// Checks every trial of every run again.
 pub(crate) fn run(args: &Check, global: &Global, output: &Output) -> Exit {

@@ -8,10 +8,14 @@ use tally_output::{Exit, Output};
 use tally_runner::run::Finished;
 
 /// A finished experiment with its name.
-pub(super) struct Entry {
-    pub(super) name: String,
-    pub(super) seconds: f64,
-    pub(super) finished: Finished,
+#[derive(Debug)]
+pub struct Entry {
+    /// The name of the experiment.
+    pub name: String,
+    /// How long it took.
+    pub seconds: f64,
+    /// Its result.
+    pub finished: Finished,
 }
 
 impl Entry {
@@ -29,7 +33,7 @@ impl Entry {
     }
 
     /// `PASS   burst   5 of 5 expectations held   runs/burst/.../report.html`.
-    pub(super) fn line(&self) -> String {
+    pub fn line(&self) -> String {
         let Finished {
             exit,
             directory,

@@ -1,13 +1,39 @@
 //! `tally compare [A B...]`: stored runs side by side.
 
-use crate::args::{Compare, Global, Summary};
+use std::path::PathBuf;
+
+use crate::global::Global;
+use clap::{Args, ValueEnum};
 use tally_output::{Exit, Output};
 use tally_runner::comparison::{Form, gather, present};
+
+/// The flags of `tally compare`.
+#[derive(Debug, Args)]
+pub(crate) struct Compare {
+    /// Runs or comparisons: `latest`, `burst/latest`, a path, or an id, with `LABEL=` before it if you like. The first arm is what
+    /// the others are compared with; runs with one label, or with the same settings, are trials of one arm. Without any, the newest
+    /// comparison, or the last two runs of the same experiment.
+    #[arg(value_name = "RUN")]
+    pub(crate) runs: Vec<String>,
+    /// Write page, text and JSON here instead of into a new directory of comparisons.
+    #[arg(long, value_name = "DIR")]
+    pub(crate) into: Option<PathBuf>,
+    /// Print this instead of the text.
+    #[arg(long, value_enum)]
+    pub(crate) format: Option<Summary>,
+}
+
+/// What a comparison is printed as.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Summary {
+    /// For a pull request, or the summary of a CI job.
+    Markdown,
+}
 
 /// Compares runs and comparisons that are stored.
 pub(crate) fn run(args: &Compare, global: &Global, output: &Output) -> Exit {
     let newest = if args.runs.is_empty() {
-        match super::latest::to_compare(&global.runs_dir) {
+        match crate::latest::to_compare(&global.runs_dir) {
             Ok(newest) => newest,
             Err(problem) => {
                 let help = "`tally run FILE --against ARM` plays two arms side by side; `tally compare old=RUN new=RUN` takes any runs";

@@ -2,32 +2,67 @@
 
 use std::net::TcpListener;
 use std::os::unix::net::UnixStream;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use clap::Args;
 use serde::Serialize;
 
-use crate::args::Global;
+use crate::global::Global;
 use tally_output::{Exit, Output};
+
+/// The flags of `tally doctor`.
+#[derive(Debug, Args)]
+#[command(group = clap::ArgGroup::new("cluster").multiple(true))]
+pub struct Doctor {
+    /// An experiment with a workload on Kubernetes: check that you have every right that it needs there.
+    #[arg(value_name = "EXPERIMENT", group = "cluster")]
+    pub(crate) file: Option<PathBuf>,
+    /// Check your rights on a cluster. Without an experiment: those for testing any Deployment of a namespace.
+    #[arg(long, value_parser = ["kube"], group = "cluster")]
+    pub(crate) target: Option<String>,
+    /// A context of the kubeconfig [default: the current one].
+    #[arg(long, value_name = "NAME", requires = "target", conflicts_with = "file")]
+    pub(crate) context: Option<String>,
+    /// The namespace [default: that of the context].
+    #[arg(
+        short,
+        long,
+        value_name = "NAME",
+        requires = "target",
+        conflicts_with = "file"
+    )]
+    pub(crate) namespace: Option<String>,
+    /// Also check the rights that `tally run --in-cluster` needs.
+    #[arg(long, requires = "cluster")]
+    pub(crate) in_cluster: bool,
+}
 
 /// The result of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-enum State {
+pub enum State {
+    /// It works.
     Ok,
     /// Tally works without it, with limitations.
     Limited,
-    /// The local world does not work without it.
+    /// Local runs do not work without it.
     Missing,
 }
 
+/// One check of this machine.
 #[derive(Debug, Serialize)]
-struct Finding {
-    check: &'static str,
-    state: State,
-    found: String,
-    needed_for: &'static str,
-    fix: &'static str,
+pub struct Finding {
+    /// What was checked.
+    pub check: &'static str,
+    /// Whether it works.
+    pub state: State,
+    /// What was found.
+    pub found: String,
+    /// What depends on it.
+    pub needed_for: &'static str,
+    /// The remedy, if it does not work.
+    pub fix: &'static str,
 }
 
 const KUBERNETES: &str = "Kubernetes";
@@ -50,9 +85,16 @@ fn faults(works: &dyn Fn(&str) -> bool) -> Vec<(&'static str, Option<&'static st
     tally_config::fault_kinds().map(fault).collect()
 }
 
-/// Checks this machine and reports what is missing.
-pub(crate) fn run(global: &Global, output: &Output) -> Exit {
-    let findings = [
+/// Checks this machine, or the permissions on a cluster, and reports what is missing. `extra` makes a plug-in's checks.
+pub fn run(args: &Doctor, extra: &dyn Fn() -> Vec<Finding>, global: &Global, output: &Output) -> Exit {
+    if let Some(file) = &args.file {
+        return crate::workload::rights(file, args.in_cluster, output);
+    }
+    if args.target.is_some() {
+        let (context, namespace) = (args.context.as_deref(), args.namespace.as_deref());
+        return crate::workload::rights_in_namespace(context, namespace, args.in_cluster, output);
+    }
+    let mut findings = vec![
         processors(),
         load(),
         files(),
@@ -62,10 +104,9 @@ pub(crate) fn run(global: &Global, output: &Output) -> Exit {
         realtime(),
         disk(&global.runs_dir),
         fuse(),
-        leftovers(),
         cluster_tools(),
-        pod_image(),
     ];
+    findings.extend(extra());
     for finding in &findings {
         let mark = match finding.state {
             State::Ok => "ok      ",
@@ -238,17 +279,6 @@ fn fuse() -> Finding {
     }
 }
 
-fn leftovers() -> Finding {
-    let orphans = super::status::processes().len();
-    Finding {
-        check: "left-over processes",
-        state: if orphans == 0 { State::Ok } else { State::Limited },
-        found: orphans.to_string(),
-        needed_for: "a quiet machine",
-        fix: "tally status --leaks names them; tally down stops a platform that `up` started",
-    }
-}
-
 /// The programs that `--target kind` needs, and whether they are installed. Other targets do not need them.
 const CLUSTER_NEEDS: [(&str, fn() -> bool); 4] = [
     ("docker", || is_on_path("docker")),
@@ -267,21 +297,6 @@ fn cluster_tools() -> Finding {
         found,
         needed_for: "--target kind and kube",
         fix: "`tally up --target kind` as root on Debian installs and starts them; elsewhere see docs.docker.com, kind.sigs.k8s.io and kubernetes.io/docs/tasks/tools",
-    }
-}
-
-fn pod_image() -> Finding {
-    let (state, found) = if crate::built::BUNDLE.has_roles {
-        (State::Ok, "this binary can run in pods")
-    } else {
-        (State::Limited, "built without feature `cluster`")
-    };
-    Finding {
-        check: "image of the platform",
-        state,
-        found: found.to_owned(),
-        needed_for: "--target kind outside a checkout",
-        fix: tally_platform_target::deploy::INSTALL_WITH_ROLES,
     }
 }
 

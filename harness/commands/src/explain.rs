@@ -3,15 +3,23 @@
 use std::path::Path;
 use std::sync::LazyLock;
 
+use clap::Args;
 use serde_json::json;
 use tally_config::Meaning;
-use tally_expression::Operand;
 use tally_workloads::{CATALOG, catalog_entry};
 
-use super::source;
-use super::validate::load;
-use crate::args::Explain;
+use crate::source;
+use crate::validate::load;
 use tally_output::{Exit, Output};
+
+/// The flags of `tally explain`.
+#[derive(Debug, Args)]
+pub(crate) struct Explain {
+    /// An experiment, or any name in one: a policy, a protocol, a fault, a pattern, a metric, a key, an error code. Also a verdict or its
+    /// exit code: `unsafe`, `4`, `exit codes`.
+    #[arg(value_name = "NAME")]
+    pub(crate) what: Vec<String>,
+}
 
 /// Where names begin in lists.
 const COLUMN: usize = 18;
@@ -19,9 +27,6 @@ const COLUMN: usize = 18;
 /// Prints the explanation. A name such as `burst` can be both a word of experiments and an experiment; then both are
 /// explained.
 pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
-    if let Some(expression) = &args.expr {
-        return explain_expression(expression, output);
-    }
     if args.what.is_empty() {
         return everything(output);
     }
@@ -77,7 +82,7 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
 fn of_glossary(what: &str) -> Option<Meaning> {
     /// The glossary with its link targets removed.
     static TEXT: LazyLock<String> = LazyLock::new(|| {
-        let mut parts = include_str!("../../../../docs/reference/glossary.md").split("](");
+        let mut parts = include_str!("../../../docs/reference/glossary.md").split("](");
         let first = parts.next();
         let rest = parts.map(|part| part.split_once(')').map_or(part, |(_, rest)| rest));
         first.into_iter().chain(rest).collect::<String>().replace('[', "")
@@ -183,50 +188,6 @@ fn instead(what: &str) -> String {
     let names = names.chain(Exit::ALL.into_iter().map(Exit::name));
     match tally_config::did_you_mean(what, names) {
         Some(near) => format!("did you mean `{near}`? `tally explain` lists all names"),
-        None => "`tally explain` lists all names; --expr '1+2' explains an expression".to_owned(),
+        None => "`tally explain` lists all names".to_owned(),
     }
-}
-
-fn explain_expression(text: &str, output: &Output) -> Exit {
-    let expression = match tally_expression::parse(text) {
-        Ok(expression) => expression,
-        Err(error) => {
-            output.diagnostics("expression", text, &error.diagnostics);
-            return Exit::BadInput;
-        }
-    };
-    let remarks = tally_expression::lint(&expression);
-    if !output.is_json() {
-        output.diagnostics("expression", text, &remarks);
-    }
-    let dag = expression.dag();
-    let operand = |operand: &Operand| match operand {
-        Operand::Literal(value) => value.clone(),
-        Operand::Task { index, negated } => format!("{}f{}", if *negated { "-" } else { "" }, index + 1),
-    };
-    for task in &dag.tasks {
-        let (left, right) = (operand(&task.left), operand(&task.right));
-        let level = task.level;
-        output.line(&format!(
-            "f{} = {left} {} {right}    level {level}",
-            task.index + 1,
-            task.operation.symbol()
-        ));
-    }
-    let answer = expression.evaluate();
-    output.line(&format!("answer = {} = {answer}", operand(&dag.root)));
-    let levels = dag.tasks.iter().map(|task| task.level).max().unwrap_or(0);
-    output.line(&format!("{} task(s) in {levels} level(s)", dag.tasks.len()));
-    let tasks: Vec<_> = dag
-        .tasks
-        .iter()
-        .map(|task| {
-            json!({
-                "index": task.index, "operation": task.operation, "left": operand(&task.left),
-                "right": operand(&task.right), "level": task.level,
-            })
-        })
-        .collect();
-    output.document(&json!({ "tasks": tasks, "answer": answer, "remarks": remarks }));
-    Exit::Pass
 }

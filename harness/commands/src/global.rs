@@ -10,10 +10,10 @@ const HEADING: &str = "Global options";
 
 /// Options of every command. They have no effect on a command that records, colours or shows nothing.
 #[derive(Clone, Debug, Args)]
-pub(crate) struct Global {
+pub struct Global {
     /// Work as if started in this directory.
     #[arg(short = 'C', long = "dir", global = true, value_name = "DIR", help_heading = HEADING)]
-    pub(crate) dir: Option<PathBuf>,
+    pub dir: Option<PathBuf>,
     /// Where runs are recorded.
     #[arg(
         long,
@@ -23,30 +23,30 @@ pub(crate) struct Global {
         env = "TALLY_RUNS_DIR",
         help_heading = HEADING
     )]
-    pub(crate) runs_dir: PathBuf,
+    pub runs_dir: PathBuf,
     /// Print results only, and of each experiment one line.
     #[arg(short, long, global = true, help_heading = HEADING)]
-    pub(crate) quiet: bool,
+    pub quiet: bool,
     /// Log more; twice for everything.
     #[arg(short, long, global = true, action = ArgAction::Count, help_heading = HEADING)]
-    pub(crate) verbose: u8,
+    pub verbose: u8,
     /// When to use colour.
     #[arg(long, global = true, value_enum, default_value_t = Color::Auto, value_name = "WHEN", help_heading = HEADING)]
-    pub(crate) color: Color,
+    pub color: Color,
     /// How to show progress on standard error; with json all of it is one object per line.
     #[arg(long, global = true, value_enum, default_value_t = ProgressForm::Auto, value_name = "HOW", help_heading = HEADING)]
-    pub(crate) progress: ProgressForm,
+    pub progress: ProgressForm,
     /// Print exactly one JSON document on standard output.
     #[arg(long, global = true, help_heading = HEADING)]
-    pub(crate) json: bool,
+    pub json: bool,
     /// Print help; `tally help COMMAND` says more.
     #[arg(short = 'h', long = "help", global = true, action = ArgAction::HelpShort, help_heading = HEADING)]
-    pub(crate) help: Option<bool>,
+    pub help: Option<bool>,
 }
 
 impl Global {
     /// The options that decide how output is printed.
-    pub(crate) const fn style(&self) -> Style {
+    pub const fn style(&self) -> Style {
         Style {
             json: self.json,
             quiet: self.quiet,

@@ -1,12 +1,19 @@
 //! `tally hpa-cases FILE`.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use clap::Args;
 use serde_json::json;
 use tally_autoscale::hpa::cases::{Evaluated, Problem, evaluate};
 
-use crate::args::HpaCases;
 use tally_output::{Exit, Output};
+
+/// The flags of `tally hpa-cases`.
+#[derive(Debug, Args)]
+pub(crate) struct HpaCases {
+    /// A JSON array of rows.
+    pub(crate) file: PathBuf,
+}
 
 /// The maximum file size in bytes; a row takes a few hundred.
 const MAX_FILE_BYTES: u64 = 16 << 20;

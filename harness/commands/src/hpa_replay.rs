@@ -1,17 +1,47 @@
 //! `tally hpa-replay RUN...`: replays the live autoscalers of stored runs through the current model, or with other settings.
 
+use std::path::PathBuf;
+
+use clap::Args;
 use serde_json::{Value, json};
 use tally_history::{RunReader, TrialReader, WorkloadLine};
 use tally_output::{Exit, Output};
-use tally_reports::{Agreement, LiveAutoscaler, grid};
+use tally_reports::grid;
 use tally_runner::hpa_settings::{Alternatives, Settings, WhatIf, try_settings};
-use tally_runner::live_hpa::against_model;
 
-use crate::args::{Global, HpaReplay};
+use crate::global::Global;
+
+/// The flags of `tally hpa-replay`.
+#[derive(Debug, Args)]
+pub struct HpaReplay {
+    /// Runs of a workload, or of an arm such as hpa-queue: `latest`, `burst/latest`, a path, or an id.
+    #[arg(default_value = "latest")]
+    pub(crate) runs: Vec<String>,
+    /// Another HorizontalPodAutoscaler to try on the load of the runs, which are of a workload. May be repeated.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) manifest: Vec<PathBuf>,
+    /// Also try each autoscaler with a controller that looks this often, in seconds. Kubernetes looks every 15.
+    #[arg(long, value_name = "SECONDS", value_parser = seconds)]
+    pub(crate) sync_period: Option<u64>,
+    /// Also try these policies, with the recorded bounds and target.
+    #[arg(long, value_name = "NAME,...", value_delimiter = ',', value_parser = ["kalman", "keda", "kpa"])]
+    pub(crate) policy: Vec<String>,
+}
+
+fn seconds(text: &str) -> Result<u64, &'static str> {
+    let seconds = text.strip_suffix('s').unwrap_or(text).parse().ok();
+    seconds
+        .filter(|seconds| (1..=3_600).contains(seconds))
+        .ok_or("write 1s to 3600s")
+}
+
+/// Replays the autoscalers that a plug-in recorded in a trial; none if there were none. The flag says that other settings were
+/// asked for.
+pub type ReplayTrial = fn(&RunReader, &TrialReader, bool, &Output) -> Result<Option<Value>, String>;
 
 /// Prints every reconcile of every live autoscaler. A difference from the model is a finding about the model, not a failure of
 /// the run, so it does not change the exit code.
-pub(crate) fn run(args: &HpaReplay, global: &Global, output: &Output) -> Exit {
+pub fn run(args: &HpaReplay, plugin: ReplayTrial, global: &Global, output: &Output) -> Exit {
     let others = match args
         .manifest
         .iter()
@@ -36,7 +66,7 @@ pub(crate) fn run(args: &HpaReplay, global: &Global, output: &Output) -> Exit {
     for wanted in &args.runs {
         let found = RunReader::open(&global.runs_dir, wanted)
             .map_err(|error| error.to_string())
-            .and_then(|run| one(&run, &others, output));
+            .and_then(|run| one(&run, &others, plugin, output));
         match found {
             Ok(told) => runs.push(told),
             Err(problem) => {
@@ -62,12 +92,17 @@ fn settings(file: &std::path::Path) -> Result<Settings, (String, String)> {
     Ok(Settings { name, spec })
 }
 
-fn one(run: &RunReader, others: &Alternatives, output: &Output) -> Result<Value, String> {
+fn one(
+    run: &RunReader,
+    others: &Alternatives,
+    plugin: ReplayTrial,
+    output: &Output,
+) -> Result<Value, String> {
     let mut trials = Vec::new();
     for trial in run.trials().map_err(|error| error.to_string())? {
         let lines = trial.workload().map_err(|error| error.to_string())?.0;
         let told = if lines.is_empty() {
-            of_platform(run, &trial, others, output)?
+            plugin(run, &trial, *others != Alternatives::default(), output)?
         } else {
             Some(of_workload(run, &trial, &lines, others, output)?)
         };
@@ -77,38 +112,6 @@ fn one(run: &RunReader, others: &Alternatives, output: &Output) -> Result<Value,
         return Err(format!("{} has no record of a live autoscaler", run.id()));
     }
     Ok(json!({ "run": run.id(), "trials": trials }))
-}
-
-/// The autoscalers of Tally's own platform in one trial; none if it had none.
-fn of_platform(
-    run: &RunReader,
-    trial: &TrialReader,
-    others: &Alternatives,
-    output: &Output,
-) -> Result<Option<Value>, String> {
-    let lines = trial.autoscalers().map_err(|error| error.to_string())?.0;
-    let autoscalers = against_model(&lines);
-    if autoscalers.is_empty() {
-        return Ok(None);
-    }
-    if *others != Alternatives::default() {
-        return Err(format!(
-            "--manifest, --policy and --sync-period are for runs of a workload, and {} is of Tally's own platform",
-            run.id()
-        ));
-    }
-    for line in tally_reports::hpa_text(&autoscalers) {
-        output.line(&line);
-    }
-    output.line(&format!(
-        "{} trial {}: {}",
-        run.id(),
-        trial.number(),
-        total(&autoscalers)
-    ));
-    Ok(Some(
-        json!({ "trial": trial.number(), "autoscalers": autoscalers }),
-    ))
 }
 
 /// What other settings would have done with the load of one trial.
@@ -158,13 +161,4 @@ fn rows(tried: &WhatIf) -> Vec<Vec<String>> {
         ]
     }));
     rows
-}
-
-fn total(autoscalers: &[LiveAutoscaler]) -> String {
-    let Agreement {
-        alike,
-        differently,
-        unknown,
-    } = autoscalers.iter().map(LiveAutoscaler::agreement).sum();
-    format!("{alike} look(s) decided alike, {differently} differently, {unknown} unknown")
 }

@@ -5,15 +5,65 @@ mod secrets;
 mod written;
 
 use std::fmt::Write as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use clap::Args;
 use serde_json::json;
 use tally_tables::{Table, TableError};
 use tally_workloads::{Recorded, TracePart, read_trace};
 
-use crate::args::Import;
 use tally_output::{Exit, Output};
+
+/// The flags of `tally import`.
+#[derive(Debug, Args)]
+pub(crate) struct Import {
+    /// A HAR file, a file of curl commands, or a trace of invocations; `-` reads requests from standard input.
+    #[arg(value_name = "FILE")]
+    pub(crate) file: PathBuf,
+    /// Trace: table of execution times of the functions.
+    pub(crate) durations: Option<PathBuf>,
+    /// Requests per time.
+    #[arg(
+        long,
+        value_name = "RATE",
+        default_value = "10/s",
+        help_heading = "Requests (HAR, curl)"
+    )]
+    pub(crate) rate: String,
+    /// How long the load lasts.
+    #[arg(
+        long = "for",
+        value_name = "TIME",
+        default_value = "30s",
+        help_heading = "Requests (HAR, curl)"
+    )]
+    pub(crate) length: String,
+    /// Import only requests to this host [default: the host of the first request].
+    #[arg(long, value_name = "HOST", help_heading = "Requests (HAR, curl)")]
+    pub(crate) host: Option<String>,
+    /// Write the secrets of the file there, as lines for a shell that only you can read.
+    #[arg(long, value_name = "FILE", help_heading = "Requests (HAR, curl)")]
+    pub(crate) secrets: Option<PathBuf>,
+    /// Import only this function: FUNCTION or APP/FUNCTION [default: all together].
+    #[arg(long, help_heading = "Trace")]
+    pub(crate) function: Option<String>,
+    /// First minute.
+    #[arg(long, default_value_t = 0, help_heading = "Trace")]
+    pub(crate) from: usize,
+    /// How many minutes.
+    #[arg(long, default_value_t = 60, help_heading = "Trace")]
+    pub(crate) minutes: usize,
+    /// By what counts are multiplied.
+    #[arg(long, default_value_t = 1.0, help_heading = "Trace")]
+    pub(crate) scale: f64,
+    /// Seconds in which a minute is played.
+    #[arg(long, default_value_t = 60.0, help_heading = "Trace")]
+    pub(crate) bucket: f64,
+    /// Write there instead of to standard output.
+    #[arg(long)]
+    pub(crate) out: Option<PathBuf>,
+}
 
 /// The bounds of `bucket`, the seconds in which one minute of the trace is played.
 const BUCKET: std::ops::RangeInclusive<f64> = 0.01..=86_400.0;

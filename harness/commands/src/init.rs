@@ -1,14 +1,34 @@
-//! `tally init [DIR]`: writes an experiment file to start from, or the platform's manifests.
+//! `tally init [DIR]`: writes an experiment file to start from.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use clap::Args;
 use serde_json::json;
 use tally_workloads::CATALOG;
 
-use super::source;
-use crate::args::Init;
-use crate::built::BUNDLE;
+use crate::source;
 use tally_output::{Exit, Output};
+
+/// The flags of `tally init`.
+#[derive(Debug, Args)]
+pub(crate) struct Init {
+    /// Where to write; created if missing.
+    // Not `dir`: an argument of that name is the global `--dir`.
+    #[arg(value_name = "DIR", default_value = ".")]
+    pub(crate) place: PathBuf,
+    /// Which template; all of them if none is named.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) template: Option<String>,
+    /// Begin with an experiment of the catalog instead, such as `burst`.
+    #[arg(long, value_name = "NAME", conflicts_with = "template")]
+    pub(crate) from: Option<String>,
+    /// List the templates and the catalog.
+    #[arg(long)]
+    pub(crate) list: bool,
+    /// Overwrite files that exist.
+    #[arg(long)]
+    pub(crate) force: bool,
+}
 
 /// A CI job that runs every experiment of the folder.
 const CI: &str = "\
@@ -30,9 +50,6 @@ pub(crate) fn run(args: &Init, output: &Output) -> Exit {
     if args.list {
         return list(output);
     }
-    if let Some(dir) = &args.deploy {
-        return write_deploy(dir, args.force, output);
-    }
     let Some(chosen) = chosen(args, output) else {
         return Exit::BadInput;
     };
@@ -44,28 +61,6 @@ pub(crate) fn run(args: &Init, output: &Output) -> Exit {
     files.push((SCHEMA.to_owned(), schema + "\n"));
     files.push(("ci.sh".to_owned(), CI.to_owned()));
     write_all(&args.place, &files, args.force, output)
-}
-
-/// Writes the copy of deploy/ that this binary carries.
-fn write_deploy(dir: &Path, force: bool, output: &Output) -> Exit {
-    let names: Vec<&str> = BUNDLE.files.iter().map(|(name, _)| *name).collect();
-    if let Some(existing) = names.iter().find(|name| !force && dir.join(name).exists()) {
-        let what = format!("{} exists already", dir.join(existing).display());
-        output.error(&what, Some("use --force to overwrite"));
-        return Exit::BadInput;
-    }
-    let dir_name = dir.display();
-    if let Err(error) = BUNDLE.write(dir) {
-        output.error(&format!("{dir_name} cannot be written: {error}"), None);
-        return Exit::Environment;
-    }
-    output.line(&format!("wrote {} files to {dir_name}", names.len()));
-    output.document(&json!({ "written": names }));
-    output.note(&format!(
-        "next: read {}; with TALLY_DEPLOY_DIR={dir_name}, tally applies these manifests",
-        dir.join("README.md").display()
-    ));
-    Exit::Pass
 }
 
 /// A name and a text.

@@ -1,16 +1,22 @@
 //! `tally manual FOLDER`.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use clap::CommandFactory;
+use clap::Args;
 use serde_json::json;
 
-use crate::args::{Cli, Manual};
 use tally_output::{Exit, Output};
 
+/// The flags of `tally manual`.
+#[derive(Debug, Args)]
+pub(crate) struct Manual {
+    /// Where to write; created if missing.
+    pub(crate) folder: PathBuf,
+}
+
 /// Writes a page for `tally` and one for each command.
-pub(crate) fn run(args: &Manual, output: &Output) -> Exit {
-    match write(&args.folder) {
+pub(crate) fn run(args: &Manual, cli: clap::Command, output: &Output) -> Exit {
+    match write(cli, &args.folder) {
         Ok(()) if output.is_json() => output.document(&json!({ "folder": args.folder })),
         Ok(()) => output.line(&format!(
             "written; read: man {}",
@@ -27,7 +33,7 @@ pub(crate) fn run(args: &Manual, output: &Output) -> Exit {
     Exit::Pass
 }
 
-fn write(folder: &Path) -> std::io::Result<()> {
+fn write(cli: clap::Command, folder: &Path) -> std::io::Result<()> {
     std::fs::create_dir_all(folder)?;
-    clap_mangen::generate_to(Cli::command(), folder)
+    clap_mangen::generate_to(cli, folder)
 }

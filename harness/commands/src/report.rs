@@ -1,11 +1,37 @@
 //! `tally report RUN...`: writes the reports of stored runs again with the current program.
 
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum};
 use serde_json::json;
 use tally_history::{Analysis, Document, RunReader};
 use tally_reports::{MeasuredRun, RunReport, Warning, markdown, openmetrics};
 
-use crate::args::{Format, Global, Report};
+use crate::global::Global;
 use tally_output::{Exit, Output};
+
+/// The flags of `tally report`.
+#[derive(Debug, Args)]
+pub(crate) struct Report {
+    /// Runs: `latest`, `burst/latest`, a path, or an id.
+    #[arg(default_value = "latest")]
+    pub(crate) runs: Vec<String>,
+    /// Write the HTML page here instead of into the run.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) html: Option<PathBuf>,
+    /// Print this instead of the text and the page.
+    #[arg(long, value_enum, conflicts_with = "html")]
+    pub(crate) format: Option<Format>,
+}
+
+/// What a report is printed as.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Format {
+    /// For a pull request, or the summary of a CI job.
+    Markdown,
+    /// For Prometheus: requests by outcome, latency and lag as histograms.
+    Openmetrics,
+}
 
 /// How runs are named.
 const NAMES: &str =

@@ -1,82 +1,122 @@
 //! `tally run EXPERIMENT...`.
 
-use std::path::Path;
+mod against;
+
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use clap::Args;
 use serde_json::json;
 use tally_config::Experiment;
 
-use super::changes::changes;
-use super::closing::{Entry, table, write_junit};
-use super::fit::must_fit;
-use super::validate::load;
-use crate::args::{Global, Run};
+use crate::closing::{Entry, table, write_junit};
+use crate::global::Global;
+use crate::validate::load;
 use tally_agents::{AGENTS_MAX, Agents};
 use tally_output::{Exit, Output};
-use tally_platform_target::Target;
-use tally_runner::run::{Interrupt, Settings, play};
+use tally_runner::comparison::{Arm, ArmError, ComparisonPlan};
+use tally_runner::run::{Interrupt, Settings, execute, sets};
+
+/// The flags of `tally run`.
+#[derive(Clone, Debug, Args)]
+pub struct Run {
+    /// Experiments: files, or names of the catalog such as `burst`.
+    #[arg(required = true, value_name = "EXPERIMENT")]
+    pub(crate) files: Vec<PathBuf>,
+    /// Seed of everything random, in place of the file's.
+    #[arg(long)]
+    pub(crate) seed: Option<u64>,
+    /// Compare with these arms, such as `hpa,fixed-4`; `tally help run` says what there is.
+    ///
+    /// Plays the experiment also on these arms, side by side with its own settings: names of scalers, `whole`, which splits no expression,
+    /// changes of the platform such as `protocol=none`, or `sim`, the same in virtual time; `+` joins several. On a cluster also `hpa-cpu`,
+    /// `hpa-queue` and `kubelet`. The first is what the others are compared with.
+    #[arg(long, value_name = "ARM,...", value_delimiter = ',')]
+    pub(crate) against: Vec<String>,
+    /// Play the file's own settings alone, not the arms of its [compare].
+    #[arg(long, conflicts_with = "against")]
+    pub(crate) no_compare: bool,
+    /// Number of trials (of every arm), in place of the file's.
+    #[arg(long)]
+    pub(crate) trials: Option<u32>,
+    /// Change a value of the file: `--set platform.replicas=7`.
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    pub(crate) set: Vec<String>,
+    /// Only validate the experiment, expand the plan and print the timeline.
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Send the load from N processes, each with an equal share of the plan.
+    #[arg(long, value_name = "N")]
+    pub(crate) agents: Option<u32>,
+    /// Send the load from Jobs on the cluster: one, or as many as --agents says.
+    #[arg(long, help_heading = "On a cluster")]
+    pub(crate) in_cluster: bool,
+    /// Keep the data directories of the programs even if the run passes.
+    #[arg(long, conflicts_with = "dry_run")]
+    pub(crate) keep_data: bool,
+    /// Stop after the first experiment that does not pass.
+    #[arg(long)]
+    pub(crate) fail_fast: bool,
+    /// Write the verdicts as JUnit XML, for CI systems; of a comparison one suite per arm.
+    #[arg(long, value_name = "FILE", conflicts_with = "dry_run")]
+    pub(crate) junit: Option<PathBuf>,
+}
+
+/// A problem and its remedy.
+pub type Refusal = (String, String);
+
+/// What a plug-in decides in `tally run`, from the flags that it added.
+pub trait RunPlugin {
+    /// Why an experiment cannot run with these flags. It is asked about every experiment, also those of a service.
+    fn refusals(&self, experiment: &Experiment, agents: Option<Agents>, output: &Output) -> Vec<Refusal>;
+
+    /// The arms of a comparison of the plug-in's experiment `own`: those in `names`, and unless `is_complete` the file's own
+    /// settings. The flag says that the `[live]` table applies to all of them.
+    ///
+    /// # Errors
+    /// Everything that is wrong with the names.
+    fn arms(
+        &self,
+        names: &[String],
+        is_complete: bool,
+        own: &Experiment,
+        output: &Output,
+    ) -> Result<(Vec<Arm>, bool), Vec<ArmError>>;
+
+    /// Prepares what all trials share, and sets the launcher in `settings`.
+    ///
+    /// # Errors
+    /// The exit code; the problem has been printed.
+    fn prepare(&self, settings: &mut Settings, output: &Output) -> Result<(), Exit>;
+
+    /// Called after the last trial.
+    fn finish(&self, output: &Output);
+}
 
 /// Runs every experiment, in order.
-pub(crate) fn run(args: &Run, global: &Global, output: &Output) -> Exit {
-    let Some(target) = Target::from_name(&args.target) else {
-        let help = "there are `local`, `sim`, `kind` and `kube`";
-        output.error(&format!("target `{}` is not there", args.target), Some(help));
-        return Exit::BadInput;
-    };
+pub fn run(args: &Run, plugin: Option<&dyn RunPlugin>, global: &Global, output: &Output) -> Exit {
     let Some(overrides) = overrides(args, output) else {
         return Exit::BadInput;
     };
-    // All files are read before the first is played, so that an error in the last is reported at once.
-    let mut experiments = Vec::new();
-    let mut exit = Exit::Pass;
-    for file in &args.files {
-        match load(file, &overrides, output) {
-            Ok(loaded) => experiments.push(loaded),
-            Err(worse) => exit = exit.worse(worse),
-        }
-    }
-    let read = experiments.iter().map(|(_, experiment)| experiment);
-    if let Err(worse) = must_fit(read, target, true, output) {
-        exit = exit.worse(worse);
-    }
-    let agents = agents(args, target, &experiments).unwrap_or_else(|(problem, help)| {
-        output.error(&problem, Some(help));
-        exit = exit.worse(Exit::BadInput);
-        None
+    let agents = (args.agents.is_some() || args.in_cluster).then(|| Agents {
+        count: args.agents.unwrap_or(1),
+        in_cluster: args.in_cluster,
     });
-    if args.attach && experiments.iter().any(|(_, one)| one.service.is_some()) {
-        output.error(
-            "--attach is for Tally's platform, and a file tests a service of your own",
-            Some("leave it out"),
-        );
-        exit = exit.worse(Exit::BadInput);
-    }
-    let compares = match compares(args, &experiments) {
-        Ok(compares) => compares,
-        Err((problem, help)) => {
-            output.error(problem, Some(help));
-            exit = exit.worse(Exit::BadInput);
-            false
+    let (experiments, comparisons) = match read(args, &overrides, agents, plugin, output) {
+        Ok(read) => read,
+        Err(exit) => {
+            // Otherwise the file of an earlier run could be taken for this one's result.
+            let refused = |file: &PathBuf| Entry::refused(&file.display().to_string());
+            let entries: Vec<Entry> = args.files.iter().map(refused).collect();
+            let written = args
+                .junit
+                .as_deref()
+                .map(|file| write_junit(file, &entries, output));
+            return exit.worse(written.unwrap_or(Exit::Pass));
         }
     };
-    for (_, experiment) in experiments.iter().filter(|(_, one)| !one.policies.is_empty()) {
-        let policy = experiment.platform.scaler;
-        output.note(&format!(
-            "{}: `{policy}` drives; the `policies` of [platform] are compared by `tally sim`",
-            experiment.name
-        ));
-    }
-    if exit != Exit::Pass {
-        // Otherwise the file of an earlier run could be taken for this one's result.
-        let refused = |file: &std::path::PathBuf| Entry::refused(&file.display().to_string());
-        if let Some(junit) = &args.junit {
-            let entries: Vec<Entry> = args.files.iter().map(refused).collect();
-            exit = exit.worse(write_junit(junit, &entries, output));
-        }
-        return exit;
-    }
-    if compares {
-        return super::against::run(args, agents, &overrides, global, output);
+    if args.dry_run && !comparisons.is_empty() {
+        return against::explain(&comparisons, output);
     }
     if args.dry_run {
         for (_, experiment) in &experiments {
@@ -86,65 +126,98 @@ pub(crate) fn run(args: &Run, global: &Global, output: &Output) -> Exit {
         return Exit::Pass;
     }
     let mut settings = Settings {
-        attach: args.attach,
         keep_data: args.keep_data,
-        target,
         agents,
-        changes: changes(args, &overrides),
+        changes: sets(&overrides),
         ..Settings::new(&global.runs_dir)
     };
-    if matches!(target, Target::Kind | Target::Kube)
-        && let Err(exit) = super::on_cluster::prepare(args, &mut settings, output)
-    {
+    if let Some(Err(exit)) = plugin.map(|plugin| plugin.prepare(&mut settings, output)) {
         return exit;
     }
-    let exit = play_all(
-        &experiments,
-        &settings,
-        args.fail_fast,
-        args.junit.as_deref(),
-        output,
-    );
-    super::on_cluster::after_run(&settings, output);
+    let exit = if comparisons.is_empty() {
+        run_all(
+            &experiments,
+            &settings,
+            args.fail_fast,
+            args.junit.as_deref(),
+            output,
+        )
+    } else {
+        against::run(&comparisons, &settings, args, output)
+    };
+    if let Some(plugin) = plugin {
+        plugin.finish(output);
+    }
     exit
 }
 
-/// The agents that the flags ask for; none if this process sends the load.
-fn agents(
+/// Reads and checks all files and their arms before the first one runs, so that an error in the last is reported at once.
+fn read(
     args: &Run,
-    target: Target,
-    experiments: &[(String, Experiment)],
-) -> Result<Option<Agents>, (String, &'static str)> {
-    let (count, in_cluster) = (args.agents.unwrap_or(1), args.in_cluster);
-    if args.agents.is_none() && !in_cluster {
-        return Ok(None);
+    overrides: &[(String, String)],
+    agents: Option<Agents>,
+    plugin: Option<&dyn RunPlugin>,
+    output: &Output,
+) -> Result<(Vec<(String, Experiment)>, Vec<ComparisonPlan>), Exit> {
+    let mut experiments = Vec::new();
+    let mut exit = Exit::Pass;
+    for file in &args.files {
+        match load(file, overrides, output) {
+            Ok(loaded) => experiments.push(loaded),
+            Err(worse) => exit = exit.worse(worse),
+        }
     }
-    if !(1..=AGENTS_MAX).contains(&count) {
-        return Err((
-            format!("--agents {count}: there can be 1 to {AGENTS_MAX}"),
-            "a single agent sends tens of thousands of requests a second",
+    let mut refusals: Vec<Refusal> = agents
+        .and_then(|agents| refuse_agents(agents, &experiments))
+        .into_iter()
+        .collect();
+    for (_, experiment) in &experiments {
+        refusals.extend(
+            plugin
+                .into_iter()
+                .flat_map(|plugin| plugin.refusals(experiment, agents, output)),
+        );
+    }
+    let compares = compares(args, &experiments).unwrap_or_else(|(problem, help)| {
+        refusals.push((problem.to_owned(), help.to_owned()));
+        false
+    });
+    refusals.dedup();
+    for (problem, help) in &refusals {
+        output.error(problem, Some(help));
+        exit = exit.worse(Exit::BadInput);
+    }
+    if exit != Exit::Pass {
+        return Err(exit);
+    }
+    let files = args.files.iter().filter(|_| compares);
+    let comparisons = files.map(|file| against::plan(file, args, overrides, plugin, output));
+    Ok((experiments, comparisons.collect::<Result<_, _>>()?))
+}
+
+/// Why these agents cannot send the load.
+fn refuse_agents(agents: Agents, experiments: &[(String, Experiment)]) -> Option<Refusal> {
+    if !(1..=AGENTS_MAX).contains(&agents.count) {
+        return Some((
+            format!("--agents {}: there can be 1 to {AGENTS_MAX}", agents.count),
+            "a single agent sends tens of thousands of requests a second".to_owned(),
         ));
     }
-    if target == Target::Sim {
-        return Err((
-            "agents send to a platform that really runs, and the target is `sim`".to_owned(),
-            "leave out --agents and --in-cluster, or choose --target local or kind",
-        ));
-    }
-    let is_here = |one: &Experiment| match &one.service {
-        Some(service) => service.workload.is_none(),
-        None => target == Target::Local,
+    let is_local = |one: &&Experiment| {
+        one.service
+            .as_ref()
+            .is_some_and(|service| service.workload.is_none())
     };
-    match experiments.iter().find(|(_, one)| in_cluster && is_here(one)) {
-        Some((_, one)) => Err((
-            format!(
-                "--in-cluster needs a cluster, and `{}` is not played on one",
-                one.name
-            ),
-            "name a `workload`, or add --target kind for the platform; --agents N alone sends from N processes of this machine",
-        )),
-        None => Ok(Some(Agents { count, in_cluster })),
-    }
+    let local = experiments.iter().map(|(_, one)| one).find(is_local);
+    local.filter(|_| agents.in_cluster).map(needs_a_cluster)
+}
+
+/// The refusal of `--in-cluster` for an experiment that runs on this machine.
+pub fn needs_a_cluster(experiment: &Experiment) -> Refusal {
+    (
+        format!("--in-cluster needs a cluster, and `{}` does not run on one", experiment.name),
+        "name a `workload`, or add --target kind for the platform; --agents N alone sends from N processes of this machine".to_owned(),
+    )
 }
 
 /// Whether to compare arms, by a flag or because the files ask for it.
@@ -164,7 +237,7 @@ fn compares(args: &Run, experiments: &[(String, Experiment)]) -> Result<bool, (&
 
 /// Plays experiments one after the other; the exit code is that of the worst. `junit` has only those that were played
 /// before an interruption.
-pub(crate) fn play_all(
+pub fn run_all(
     experiments: &[(String, Experiment)],
     settings: &Settings,
     fail_fast: bool,
@@ -176,7 +249,7 @@ pub(crate) fn play_all(
     let mut entries: Vec<Entry> = Vec::new();
     for (source, experiment) in experiments {
         let started = Instant::now();
-        let finished = play(source, experiment, settings, interrupt, output);
+        let finished = execute(source, experiment, settings, interrupt, output);
         exit = exit.worse(finished.exit);
         let entry = Entry {
             name: experiment.name.clone(),
@@ -212,7 +285,7 @@ pub(crate) fn play_all(
 }
 
 /// Prints the summary of a finished experiment.
-pub(crate) fn show(finished: &tally_runner::run::Finished, output: &Output) {
+pub fn show(finished: &tally_runner::run::Finished, output: &Output) {
     if let Some(report) = &finished.report {
         output.line(&tally_reports::text(report, 110, output.is_colored()));
     }
@@ -232,7 +305,7 @@ fn overrides(args: &Run, output: &Output) -> Option<Vec<(String, String)>> {
 }
 
 /// The keys and values of `--set`. Prints an error and returns none if a pair has no `=`.
-pub(crate) fn pairs(set: &[String], output: &Output) -> Option<Vec<(String, String)>> {
+pub fn pairs(set: &[String], output: &Output) -> Option<Vec<(String, String)>> {
     let mut pairs = Vec::new();
     for pair in set {
         let Some((key, value)) = pair.split_once('=') else {
@@ -248,7 +321,7 @@ pub(crate) fn pairs(set: &[String], output: &Output) -> Option<Vec<(String, Stri
 }
 
 /// Explains an experiment without its `[compare]`, which flags may have overridden.
-pub(super) fn explain_one_arm(experiment: &Experiment) -> String {
+fn explain_one_arm(experiment: &Experiment) -> String {
     let mut alone = experiment.clone();
     alone.compare = None;
     tally_config::explain(&alone)

@@ -2,13 +2,21 @@
 
 use std::path::{Path, PathBuf};
 
+use clap::Args;
 use serde_json::json;
 use tally_base::Diagnostic;
 use tally_config::{Experiment, Service};
 
-use super::source::{self, Source};
-use crate::args::Validate;
+use crate::source::{self, Source};
 use tally_output::{Exit, Output};
+
+/// The flags of `tally validate`.
+#[derive(Debug, Args)]
+pub(crate) struct Validate {
+    /// Experiments: files, or names of the catalog.
+    #[arg(required = true, value_name = "EXPERIMENT")]
+    pub(crate) files: Vec<PathBuf>,
+}
 
 /// Checks every file and reports all of its problems.
 pub(crate) fn run(args: &Validate, output: &Output) -> Exit {
@@ -92,11 +100,17 @@ pub(super) fn with_contents(service: &mut Service, output: &Output) -> Result<()
 type Loaded = Result<(String, Experiment), Exit>;
 
 /// Reads and parses an experiment, a file or one of the catalog, with overrides; problems are printed.
-pub(crate) fn load(file: &Path, overrides: &[(String, String)], output: &Output) -> Loaded {
+///
+/// # Errors
+/// The exit code, if it cannot be used.
+pub fn load(file: &Path, overrides: &[(String, String)], output: &Output) -> Loaded {
     load_by(tally_config::parse_with, file, overrides, output)
 }
 
 /// Like [`load`], with the file's changes for comparisons with a live autoscaler.
+///
+/// # Errors
+/// As [`load`].
 pub(crate) fn load_live(file: &Path, overrides: &[(String, String)], output: &Output) -> Loaded {
     load_by(tally_config::parse_live, file, overrides, output)
 }

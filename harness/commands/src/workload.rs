@@ -8,8 +8,7 @@ use tally_core::FaultAction as _;
 use tally_kubernetes_target::{Right, TrialError};
 use tally_output::{Exit, Output};
 
-use super::validate::load;
-use crate::args::Doctor;
+use crate::validate::load;
 
 /// Reads an experiment, which must test a workload, as it stands and with the changes of each arm.
 fn read(file: &Path, output: &Output) -> Result<Vec<Experiment>, Exit> {
@@ -60,12 +59,13 @@ pub(super) fn rights(file: &Path, in_cluster: bool, output: &Output) -> Exit {
 }
 
 /// Like `rights`, but without an experiment, for any Deployment of a namespace.
-pub(super) fn rights_in_namespace(args: &Doctor, output: &Output) -> Exit {
-    match tally_kubernetes_target::rights_in_namespace(
-        args.context.as_deref(),
-        args.namespace.as_deref(),
-        args.in_cluster,
-    ) {
+pub(super) fn rights_in_namespace(
+    context: Option<&str>,
+    namespace: Option<&str>,
+    in_cluster: bool,
+    output: &Output,
+) -> Exit {
+    match tally_kubernetes_target::rights_in_namespace(context, namespace, in_cluster) {
         Ok((context, rights)) => {
             output.note(&format!("your rights on {context}:"));
             print(
@@ -112,7 +112,7 @@ pub(super) fn check(experiment: &Experiment, in_cluster: bool, output: &Output) 
 }
 
 /// Puts back what a killed run of the experiment left changed, in any of its arms.
-pub(super) fn put_back(file: &Path, output: &Output) -> Exit {
+pub fn put_back(file: &Path, output: &Output) -> Exit {
     let arms = match read(file, output) {
         Ok(arms) => arms,
         Err(exit) => return exit,

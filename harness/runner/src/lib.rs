@@ -1,16 +1,11 @@
-//! Plays experiments: starts a platform or a service, loads it, injects faults, records, checks and judges.
+//! Runs experiments: launches the target of each trial, judges its history, and writes the report.
 //!
-//! `run/` plays one experiment, `simulate/` in virtual time, `comparison/` the same one on several arms,
-//! `evaluation/` the comparisons of the platform with Kubernetes.
+//! `run/` runs one experiment, and `comparison/` the same one on several arms.
 
 pub mod comparison;
-mod embed;
-pub mod evaluation;
 pub mod hpa_settings;
 pub mod live_hpa;
 mod registry;
 pub mod run;
-pub mod simulate;
 
-pub use embed::{Played, run_experiment};
 pub use registry::{Registry, registry};

@@ -1,4 +1,4 @@
-//! Plays an experiment: its trials one after the other, each judged, and a report at the end.
+//! Runs an experiment: its trials in turn, a verdict for each, and a report at the end.
 
 mod assess;
 mod broken;
@@ -8,23 +8,24 @@ mod experiment;
 mod facts;
 mod interrupt;
 mod judge;
+mod launcher;
 mod nagle;
 mod outcome;
 mod repeat;
 mod repro;
 mod sentence;
 mod settings;
-mod simulated;
-mod stage;
+mod trial;
 #[cfg(test)]
 mod verdicts;
 mod watch;
 
 pub use checking::{check_options, is_unsafe_in_part, plan_of};
 pub use conclusion::Finished;
-pub use experiment::play;
+pub use experiment::execute;
 pub use interrupt::Interrupt;
 pub use judge::is_only_owed;
+pub use launcher::{Launch, Launcher, Services};
 pub use outcome::{check_line, violations};
 pub use repeat::{seed, with_seed};
 pub use repro::sets;

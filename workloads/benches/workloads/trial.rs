@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use tally::{Exit, Played};
+use tally::{Exit, Finished};
 use tally_reports::TrialReport;
 
 use crate::metric::Metric;
@@ -56,7 +56,7 @@ pub(crate) fn play(source: &str, runs: &Path) -> Result<Trial, Problem> {
 }
 
 /// Checks the answers first: speed does not count if one was lost.
-fn judge(played: &Played, seconds: &Seconds) -> Result<Trial, Problem> {
+fn judge(played: &Finished, seconds: &Seconds) -> Result<Trial, Problem> {
     let place = played
         .directory
         .as_ref()

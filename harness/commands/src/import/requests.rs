@@ -12,8 +12,7 @@ use tally_request::body_text;
 use tally_request::import::{Imported, Recorded, curl, har, is_curl, is_har, unsupported_format};
 use tally_tables::{TableError, too_large};
 
-use super::{secrets, written};
-use crate::args::Import;
+use super::{Import, secrets, written};
 
 /// The largest HAR file; it may hold every response of a long recording.
 const MAX_HAR_BYTES: u64 = 1 << 30;

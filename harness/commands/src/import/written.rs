@@ -7,9 +7,9 @@ use tally_request::Template;
 use tally_request::import::{ConnectionOptions, Recorded};
 use toml::{Table, Value};
 
-use crate::args::Import;
-use crate::commands::load::MOST_REDIRECTS;
-use crate::commands::writing::{USUAL, Wrong, connect_to, file, table, text};
+use super::Import;
+use crate::load::MOST_REDIRECTS;
+use crate::writing::{USUAL, Wrong, connect_to, file, table, text};
 
 /// A header.
 type Pair = (String, Template);

@@ -4,59 +4,21 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 use tally_config::{Experiment, Plan};
-use tally_model::Protocol;
 use tally_reports::{Comparison, JunitFound, JunitSuite};
 
-use super::changes::changes;
-use super::closing::{Entry, write_junit, write_suites};
-use super::validate::{load, load_live};
-use crate::args::{Global, Run};
-use tally_agents::Agents;
+use super::{Run, RunPlugin};
+use crate::closing::write_suites;
+use crate::validate::{load, load_live};
 use tally_output::{Exit, Output};
-use tally_platform_target::Target;
-use tally_runner::comparison::{Arm, Contest, conclude, play_all};
+use tally_runner::comparison::{Arm, ComparisonPlan, conclude, run_comparison};
 use tally_runner::run::{Interrupt, Settings, seed};
 
-/// Plays every file on every arm. `overrides` are those of the whole run.
-pub(super) fn run(
-    args: &Run,
-    agents: Option<Agents>,
-    overrides: &[(String, String)],
-    global: &Global,
-    output: &Output,
-) -> Exit {
-    let contests = match contests(args, overrides, output) {
-        Ok(contests) => contests,
-        Err(exit) => {
-            // Otherwise the file of an earlier run could be taken for this one's result.
-            let refused = |file: &std::path::PathBuf| Entry::refused(&file.display().to_string());
-            let entries: Vec<Entry> = args.files.iter().map(refused).collect();
-            let written = args
-                .junit
-                .as_deref()
-                .map(|file| write_junit(file, &entries, output));
-            return exit.worse(written.unwrap_or(Exit::Pass));
-        }
-    };
-    if args.dry_run {
-        return explain(&contests, output);
-    }
-    let mut settings = Settings {
-        target: Target::from_name(&args.target).unwrap_or(Target::Local),
-        agents,
-        keep_data: args.keep_data,
-        changes: changes(args, overrides),
-        ..Settings::new(&global.runs_dir)
-    };
-    if matches!(settings.target, Target::Kind | Target::Kube)
-        && let Err(exit) = super::on_cluster::prepare(args, &mut settings, output)
-    {
-        return exit;
-    }
+/// Runs every file on every arm.
+pub(super) fn run(plans: &[ComparisonPlan], settings: &Settings, args: &Run, output: &Output) -> Exit {
     let interrupt = Interrupt::listen();
     let (mut exit, mut compared) = (Exit::Pass, Vec::new());
-    for contest in &contests {
-        let one = compare(contest, &settings, args.fail_fast, interrupt, output);
+    for plan in plans {
+        let one = compare(plan, settings, args.fail_fast, interrupt, output);
         output.line(&format!(
             "{}  exit {}  (a difference between arms does not change the verdict)",
             one.exit.word(),
@@ -68,7 +30,6 @@ pub(super) fn run(
             break;
         }
     }
-    super::on_cluster::after_run(&settings, output);
     if let Some(file) = &args.junit {
         let suites: Vec<JunitSuite<'_>> = compared.iter().flat_map(Compared::suites).collect();
         exit = exit.worse(write_suites(file, &suites, output));
@@ -114,67 +75,64 @@ impl Compared {
 
 /// Plays one file on every arm and compares them.
 fn compare(
-    contest: &Contest,
+    plan: &ComparisonPlan,
     settings: &Settings,
     fail_fast: bool,
     interrupt: Interrupt,
     output: &Output,
 ) -> Compared {
     let started = Instant::now();
-    let contested = play_all(contest, settings, fail_fast, interrupt, output);
-    let (exit, comparison) = match &contested.directory {
+    let result = run_comparison(plan, settings, fail_fast, interrupt, output);
+    let (exit, comparison) = match &result.directory {
         Some(directory) => conclude(&settings.runs_dir, directory, output),
         None => (Exit::Environment, None),
     };
-    let name = contest.first().map_or("", |first| first.name.as_str());
+    let name = plan.first().map_or("", |first| first.name.as_str());
     Compared {
-        names: contest
+        names: plan
             .arms
             .iter()
             .map(|arm| format!("{name}: {}", arm.label))
             .collect(),
         // Too few trials to compare need no extra message if the trials have said why.
-        exit: if contested.exit == Exit::Pass {
+        exit: if result.exit == Exit::Pass {
             exit
         } else {
-            contested.exit
+            result.exit
         },
         seconds: started.elapsed().as_secs_f64(),
-        directory: contested.directory,
+        directory: result.directory,
         comparison,
     }
 }
 
-/// Reads every file on every arm, before anything runs.
-fn contests(args: &Run, overrides: &[(String, String)], output: &Output) -> Result<Vec<Contest>, Exit> {
-    if args.attach {
-        let help = "leave out --attach: every trial of every arm gets a platform of its own";
-        output.error("a comparison needs a platform for each arm", Some(help));
-        return Err(Exit::BadInput);
-    }
-    let files = args.files.iter();
-    files.map(|file| contest(file, args, overrides, output)).collect()
-}
-
 /// Reads the experiment once per arm and pair, so that all problems are reported before anything runs.
-fn contest(
+pub(super) fn plan(
     file: &std::path::Path,
     args: &Run,
     overrides: &[(String, String)],
+    plugin: Option<&dyn RunPlugin>,
     output: &Output,
-) -> Result<Contest, Exit> {
+) -> Result<ComparisonPlan, Exit> {
     let (mut source, mut own) = load(file, overrides, output)?;
     let of_file = own.compare.as_ref().map(|compare| compare.arms.as_slice());
     let list = of_file.filter(|_| args.against.is_empty());
     let is_complete = list.is_some_and(|arms| arms.len() > 1);
-    let arms = Arm::parse_all(list.unwrap_or(&args.against), &args.target, &own);
-    let arms = &arms.map_err(|problems| {
+    let names = list.unwrap_or(&args.against);
+    let arms = match plugin.filter(|_| own.service.is_none()) {
+        Some(plugin) => plugin.arms(names, is_complete, &own, output),
+        None => Arm::parse_all(names, &own, &|text| Arm::of_service(text, &own)).map(|mut arms| {
+            // Two named programs are compared with each other; a single one with the program of the file.
+            arms.extend((arms.len() < 2).then(|| Arm::own("file".to_owned())));
+            (arms, false)
+        }),
+    };
+    let (arms, is_live) = arms.map_err(|problems| {
         for problem in problems {
             output.error(&problem.message, Some(&problem.help));
         }
         Exit::BadInput
     })?;
-    let is_live = arms.iter().any(Arm::is_live);
     let load = if is_live { load_live } else { load };
     if is_live {
         let alone = own;
@@ -182,16 +140,10 @@ fn contest(
         if own != alone {
             let file = file.display();
             output.note(&format!(
-                "an arm is a live HorizontalPodAutoscaler, so what [live] of {file} says holds for every arm"
+                "an arm is a live HorizontalPodAutoscaler, so [live] of {file} applies to every arm"
             ));
         }
     }
-    let arms = if is_complete {
-        arms.clone()
-    } else {
-        with_own(arms, &own)
-    };
-    let arms = on_equal_terms(arms, &own, output);
     let mut experiments = Vec::new();
     for arm in &arms {
         let mut pairs = Vec::new();
@@ -218,7 +170,7 @@ fn contest(
     must_be_fair(&arms, &experiments, output)?;
     let mut starts = Vec::new();
     for (arm, pairs) in arms.iter().zip(&experiments).filter(|_| !args.dry_run) {
-        let pods = super::workload::check(&pairs[0], args.in_cluster, output)
+        let pods = crate::workload::check(&pairs[0], args.in_cluster, output)
             .inspect_err(|_| output.note(&format!("that was arm `{}`", arm.label)))?;
         starts.extend(pods.map(|pods| (&arm.label, pods)));
     }
@@ -232,7 +184,7 @@ fn contest(
         );
         return Err(Exit::BadInput);
     }
-    Ok(Contest {
+    Ok(ComparisonPlan {
         source,
         arms,
         experiments,
@@ -276,59 +228,27 @@ fn must_ask_the_same(arms: &[Arm], experiments: &[Vec<Experiment>], output: &Out
     Err(Exit::BadInput)
 }
 
-/// The named arms, followed by the file's own settings if they are not among them.
-fn with_own(arms: &[Arm], own: &Experiment) -> Vec<Arm> {
-    let mut all = arms.to_vec();
-    if own.service.is_some() {
-        // Two named programs are compared with each other; a single one with the program of the file.
-        all.extend((all.len() < 2).then(|| Arm::own("file".to_owned())));
-        return all;
-    }
-    let scaler = serde_json::to_value(own.platform.scaler).unwrap_or_default();
-    let own = Arm::own(tally_reports::scaler_name(&scaler));
-    if all.iter().all(|arm| arm.label != own.label) {
-        all.push(own);
-    }
-    all
-}
-
-/// Makes arms comparable. `kubelet` keeps as many pods as the fixed policy beside it. Baselines are plain pods without
-/// replicas, so beside them other arms have replicas only if they ask for them; otherwise the comparison would measure the
-/// cost of replication.
-fn on_equal_terms(arms: Vec<Arm>, own: &Experiment, output: &Output) -> Vec<Arm> {
-    let keeping = |arm: Arm| arm.keeping(own.platform.scaler);
-    let arms: Vec<Arm> = arms.into_iter().map(keeping).collect();
-    let plain = arms.iter().find_map(Arm::plain);
-    let Some(reason) = plain.filter(|_| own.platform.protocol != Protocol::None) else {
-        return arms;
-    };
-    output.note(&format!(
-        "{reason}, so no arm has any here; an arm such as `threshold+protocol=pbft` does"
-    ));
-    arms.into_iter().map(Arm::without_replicas).collect()
-}
-
-fn explain(contests: &[Contest], output: &Output) -> Exit {
+pub(super) fn explain(plans: &[ComparisonPlan], output: &Output) -> Exit {
     let mut documents = Vec::new();
-    for contest in contests {
-        let Some(first) = contest.experiments.first().and_then(|pairs| pairs.first()) else {
+    for plan in plans {
+        let Some(first) = plan.experiments.first().and_then(|pairs| pairs.first()) else {
             continue;
         };
-        output.line(&super::run::explain_one_arm(first));
-        let labels: Vec<&str> = contest.arms.iter().map(|arm| arm.label.as_str()).collect();
+        output.line(&super::explain_one_arm(first));
+        let labels: Vec<&str> = plan.arms.iter().map(|arm| arm.label.as_str()).collect();
         output.line(&format!(
             "Played on {} arms: {}, in this order:",
             labels.len(),
             labels.join(", ")
         ));
         let mut order = Vec::new();
-        for turn in contest.turns() {
-            let seed = contest.experiments[turn.arm][turn.pair as usize - 1].seed;
+        for slot in plan.slots() {
+            let seed = plan.experiments[slot.arm][slot.pair as usize - 1].seed;
             output.line(&format!(
                 "  trial {}, seed {seed}: {}",
-                turn.pair, labels[turn.arm]
+                slot.pair, labels[slot.arm]
             ));
-            order.push(json!({ "arm": labels[turn.arm], "trial": turn.pair, "seed": seed }));
+            order.push(json!({ "arm": labels[slot.arm], "trial": slot.pair, "seed": seed }));
         }
         documents.push(json!({ "name": first.name, "arms": labels, "order": order }));
     }

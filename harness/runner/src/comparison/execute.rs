@@ -4,17 +4,15 @@ use std::path::PathBuf;
 
 use tally_config::Experiment;
 use tally_history::{ArmRecord, ComparisonStart, ComparisonWriter, PlayedTrial, RunStatus};
-use tally_platform_target::Target;
-use tally_platform_target::deploy::Arm as Objects;
 
 use super::arm::Arm;
-use super::order::{Turn, turns};
-use crate::run::{Interrupt, Settings, play, sets};
+use super::order::{Slot, slots};
+use crate::run::{Interrupt, Settings, execute, sets};
 use tally_output::{Exit, Output};
 
 /// An experiment and its arms, read and checked.
 #[derive(Debug)]
-pub struct Contest {
+pub struct ComparisonPlan {
     /// The text of the file.
     pub source: String,
     /// The arms; the others are compared with the first.
@@ -23,7 +21,7 @@ pub struct Contest {
     pub experiments: Vec<Vec<Experiment>>,
 }
 
-impl Contest {
+impl ComparisonPlan {
     /// The experiment of the first arm in the first pair.
     pub fn first(&self) -> Option<&Experiment> {
         self.experiments.first()?.first()
@@ -34,21 +32,21 @@ impl Contest {
     }
 
     /// The trials in the order in which they are played.
-    pub fn turns(&self) -> Vec<Turn> {
+    pub fn slots(&self) -> Vec<Slot> {
         let order = self.first().and_then(|first| first.compare.as_ref());
         let order = order.map(|compare| compare.order).unwrap_or_default();
         let seed = self.first().map_or(0, |first| first.seed);
-        turns(self.arms.len(), self.pairs(), order, seed)
+        slots(self.arms.len(), self.pairs(), order, seed)
     }
 
-    fn experiment(&self, turn: Turn) -> Option<&Experiment> {
-        self.experiments.get(turn.arm)?.get(turn.pair as usize - 1)
+    fn experiment(&self, slot: Slot) -> Option<&Experiment> {
+        self.experiments.get(slot.arm)?.get(slot.pair as usize - 1)
     }
 }
 
 /// What was played.
 #[derive(Debug)]
-pub struct Contested {
+pub struct ComparisonRun {
     /// The worst exit code of all trials.
     pub exit: Exit,
     /// The comparison's directory; none if it could not be made.
@@ -56,16 +54,16 @@ pub struct Contested {
 }
 
 /// Plays all trials, until the user interrupts or (with `fail_fast`) one does not pass.
-pub fn play_all(
-    contest: &Contest,
+pub fn run_comparison(
+    plan: &ComparisonPlan,
     settings: &Settings,
     fail_fast: bool,
     interrupt: Interrupt,
     output: &Output,
-) -> Contested {
-    play_rest(
-        create(contest, settings),
-        contest,
+) -> ComparisonRun {
+    run_rest(
+        create(plan, settings),
+        plan,
         settings,
         fail_fast,
         interrupt,
@@ -74,52 +72,52 @@ pub fn play_all(
 }
 
 /// Plays the trials that the writer's record lacks.
-pub(super) fn play_rest(
+pub(super) fn run_rest(
     writer: Result<ComparisonWriter, String>,
-    contest: &Contest,
+    plan: &ComparisonPlan,
     settings: &Settings,
     fail_fast: bool,
     interrupt: Interrupt,
     output: &Output,
-) -> Contested {
+) -> ComparisonRun {
     let mut writer = match writer {
         Ok(writer) => writer,
         Err(problem) => {
             output.error(&problem, Some("choose another place with --runs-dir"));
-            return Contested {
+            return ComparisonRun {
                 exit: Exit::Environment,
                 directory: None,
             };
         }
     };
-    let turns = contest.turns();
+    let slots = plan.slots();
     let earlier = writer.record().trials.clone();
     let mut exit = earlier.iter().map(exit_of).fold(Exit::Pass, Exit::worse);
-    for (index, turn) in turns.iter().enumerate() {
+    for (index, slot) in slots.iter().enumerate() {
         if earlier
             .iter()
-            .any(|trial| (trial.arm, trial.pair) == (turn.arm, turn.pair))
+            .any(|trial| (trial.arm, trial.pair) == (slot.arm, slot.pair))
         {
             continue;
         }
-        let Some(experiment) = contest.experiment(*turn) else {
+        let Some(experiment) = plan.experiment(*slot) else {
             continue;
         };
-        let label = &contest.arms[turn.arm].label;
+        let label = &plan.arms[slot.arm].label;
         output.progress().step(&format!(
             "run {} of {}: arm {label}, trial {} of {}, seed {}",
             index + 1,
-            turns.len(),
-            turn.pair,
-            contest.pairs(),
+            slots.len(),
+            slot.pair,
+            plan.pairs(),
             experiment.seed
         ));
-        let settings = of_turn(contest, *turn, settings, writer.arm(turn.arm));
-        let finished = play(&contest.source, experiment, &settings, interrupt, output);
+        let settings = of_arm(&plan.arms[slot.arm], settings, writer.arm(slot.arm));
+        let finished = execute(&plan.source, experiment, &settings, interrupt, output);
         exit = exit.worse(finished.exit);
         let written = writer.played(PlayedTrial {
-            arm: turn.arm,
-            pair: turn.pair,
+            arm: slot.arm,
+            pair: slot.pair,
             seed: experiment.seed,
             run: finished.directory,
             exit_code: finished.exit.code(),
@@ -137,9 +135,9 @@ pub(super) fn play_rest(
         }
         // An arm that cannot start in the first pair would not start in later ones either.
         let is_played = finished.report.is_some_and(|report| !report.trials.is_empty());
-        if turn.pair == 1 && !is_played && matches!(finished.exit, Exit::BadInput | Exit::Setup) {
+        if slot.pair == 1 && !is_played && matches!(finished.exit, Exit::BadInput | Exit::Setup) {
             output.note(&format!(
-                "arm {label} cannot be played, so the other trials are left out"
+                "arm {label} cannot run, so the remaining trials are skipped"
             ));
             break;
         }
@@ -155,7 +153,7 @@ pub(super) fn play_rest(
         );
         exit = exit.worse(Exit::Environment);
     }
-    Contested {
+    ComparisonRun {
         exit,
         directory: Some(writer.directory().to_owned()),
     }
@@ -168,60 +166,41 @@ pub(super) fn exit_of(trial: &PlayedTrial) -> Exit {
         .unwrap_or(Exit::Bug)
 }
 
-/// The settings of one trial: those of the comparison, with its arm's folder and, on a cluster, the objects of the arm.
-fn of_turn(contest: &Contest, turn: Turn, settings: &Settings, runs_dir: PathBuf) -> Settings {
-    let target = target(contest, turn, settings);
+/// The settings of one trial: those of the comparison, with the folder, changes and launcher of its arm.
+fn of_arm(arm: &Arm, settings: &Settings, runs_dir: PathBuf) -> Settings {
+    let plugin = settings.plugin.as_ref();
+    let own = plugin.and_then(|plugin| plugin.for_arm(&arm.label, arm.is_simulated));
     Settings {
         runs_dir,
-        changes: changes(contest, turn, settings),
-        target,
-        cluster: settings
-            .cluster
-            .as_ref()
-            .filter(|_| target != Target::Sim)
-            .map(|(target, _)| {
-                let label = &contest.arms[turn.arm].label;
-                (target.clone(), Objects::of_label(label))
-            }),
+        changes: [settings.changes.clone(), sets(&arm.changes)].concat(),
+        agents: settings.agents.filter(|_| !arm.is_simulated),
+        plugin: own.or_else(|| plugin.cloned()),
         ..settings.clone()
     }
 }
 
-/// The changes for all arms, followed by those for this arm.
-fn changes(contest: &Contest, turn: Turn, settings: &Settings) -> Vec<String> {
-    let own = sets(&contest.arms[turn.arm].changes);
-    settings.changes.iter().cloned().chain(own).collect()
-}
-
-/// Where one trial is played.
-fn target(contest: &Contest, turn: Turn, settings: &Settings) -> Target {
-    if contest.arms[turn.arm].is_simulated {
-        Target::Sim
-    } else {
-        settings.target
-    }
-}
-
-pub(super) fn arm_records(contest: &Contest) -> Vec<ArmRecord> {
+pub(super) fn arm_records(plan: &ComparisonPlan) -> Vec<ArmRecord> {
     let mut arms: Vec<ArmRecord> = Vec::new();
-    for arm in &contest.arms {
+    for arm in &plan.arms {
         let record = arm.record(&arms);
         arms.push(record);
     }
     arms
 }
 
-pub(super) fn create(contest: &Contest, settings: &Settings) -> Result<ComparisonWriter, String> {
-    for experiment in contest.experiments.iter().filter_map(|trials| trials.first()) {
+pub(super) fn create(plan: &ComparisonPlan, settings: &Settings) -> Result<ComparisonWriter, String> {
+    for experiment in plan.experiments.iter().filter_map(|trials| trials.first()) {
         tally_service::register_secrets(experiment, &settings.runs_dir);
     }
-    let arms = arm_records(contest);
+    let arms = arm_records(plan);
     let start = ComparisonStart {
-        name: contest.first().map_or("", |first| first.name.as_str()),
-        target: settings.target.name(),
+        name: plan.first().map_or("", |first| first.name.as_str()),
+        target: plan
+            .first()
+            .map_or("", |first| settings.launcher(first).location(first)),
         command: &settings.command,
-        experiment: contest.source.as_bytes(),
-        pairs: contest.pairs(),
+        experiment: plan.source.as_bytes(),
+        pairs: plan.pairs(),
         arms: &arms,
     };
     ComparisonWriter::create(&settings.runs_dir, start).map_err(|error| error.to_string())

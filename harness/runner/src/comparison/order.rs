@@ -5,7 +5,7 @@ use tally_workloads::Stream;
 
 /// One trial to be played.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Turn {
+pub struct Slot {
     /// Which arm, from 0.
     pub arm: usize,
     /// Which pair, from 1.
@@ -17,16 +17,16 @@ pub struct Turn {
 /// So only chance decides which of two equal arms is hit by background load on the machine, however long that lasts and however
 /// it grows. The confidence intervals assume nothing more. A fixed pattern such as ABBA gives two consecutive trials to one arm,
 /// and with them the same background load. `seed` decides the order.
-pub(crate) fn turns(arms: usize, pairs: u32, order: CompareOrder, seed: u64) -> Vec<Turn> {
+pub(crate) fn slots(arms: usize, pairs: u32, order: CompareOrder, seed: u64) -> Vec<Slot> {
     match order {
         CompareOrder::Blocked => (0..arms)
-            .flat_map(|arm| (1..=pairs).map(move |pair| Turn { arm, pair }))
+            .flat_map(|arm| (1..=pairs).map(move |pair| Slot { arm, pair }))
             .collect(),
         CompareOrder::Interleaved => {
             let mut stream = Stream::new(seed, "comparison", "order");
             let mut round = |pair| {
                 let order = shuffled(arms, &mut stream).into_iter();
-                order.map(move |arm| Turn { arm, pair })
+                order.map(move |arm| Slot { arm, pair })
             };
             (1..=pairs).flat_map(&mut round).collect()
         }
@@ -49,18 +49,18 @@ mod tests {
     /// Every pair has every arm once, and which of two begins is as likely to change from one pair to the next as to stay.
     #[test]
     fn every_pair_has_an_order_of_its_own() {
-        let of = |seed| turns(3, 5, CompareOrder::Interleaved, seed);
+        let of = |seed| slots(3, 5, CompareOrder::Interleaved, seed);
         let one = of(42);
         assert_eq!(one.len(), 15);
         assert_eq!(one, of(42));
         for (number, pair) in one.chunks(3).enumerate() {
-            let mut sorted: Vec<usize> = pair.iter().map(|turn| turn.arm).collect();
+            let mut sorted: Vec<usize> = pair.iter().map(|slot| slot.arm).collect();
             sorted.sort_unstable();
             assert_eq!(sorted, [0, 1, 2], "pair {number}");
         }
         let changes = |seed: &u64| {
-            let turns = turns(2, 2, CompareOrder::Interleaved, *seed);
-            turns[0].arm != turns[2].arm
+            let slots = slots(2, 2, CompareOrder::Interleaved, *seed);
+            slots[0].arm != slots[2].arm
         };
         let changes = (0..1_000).filter(changes).count();
         assert!((450..=550).contains(&changes), "{changes} of 1,000 change");
@@ -69,9 +69,9 @@ mod tests {
     /// Blocked: all trials of one arm, then those of the next.
     #[test]
     fn blocked_plays_arm_after_arm() {
-        let shown: Vec<(usize, u32)> = turns(2, 2, CompareOrder::Blocked, 1)
+        let shown: Vec<(usize, u32)> = slots(2, 2, CompareOrder::Blocked, 1)
             .iter()
-            .map(|turn| (turn.arm, turn.pair))
+            .map(|slot| (slot.arm, slot.pair))
             .collect();
         assert_eq!(shown, [(0, 1), (0, 2), (1, 1), (1, 2)]);
     }

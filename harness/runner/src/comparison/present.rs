@@ -9,7 +9,7 @@ use super::gather::{Gathered, Missing, gather};
 use tally_output::{Exit, Output};
 
 /// The files of a comparison.
-pub(crate) const PAGE: &str = "comparison.html";
+pub const PAGE: &str = "comparison.html";
 
 /// How a comparison is printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,10 +74,7 @@ fn link_runs(arms: &mut [Contestant], directory: &Path) {
 }
 
 /// Like [`conclude`], but prints nothing, and fails unless every trial can be read.
-pub(crate) fn write_comparison(
-    root: &Path,
-    directory: &Path,
-) -> Result<(Comparison, Vec<Contestant>), String> {
+pub fn write_comparison(root: &Path, directory: &Path) -> Result<(Comparison, Vec<Contestant>), String> {
     let describe = |missing: &[Missing]| {
         let all = missing
             .iter()
@@ -106,7 +103,7 @@ fn write(comparison: &Comparison, arms: &[Contestant], directory: &Path) -> Resu
 }
 
 /// The relative link from a folder to a file; none if the file does not exist.
-pub(crate) fn link(from: &Path, file: &Path) -> Option<String> {
+pub fn link(from: &Path, file: &Path) -> Option<String> {
     let (from, file) = (from.canonicalize().ok()?, file.canonicalize().ok()?);
     let shared = from.components().zip(file.components());
     let shared = shared.take_while(|(one, other)| one == other).count();

@@ -6,14 +6,14 @@ use tally_history::{ComparisonReader, ComparisonWriter, Document, PlayedTrial, R
 use tally_output::{Exit, Output};
 use tally_reports::RunReport;
 
-use super::play::{Contest, Contested, arm_records, create, exit_of, play_rest};
+use super::execute::{ComparisonPlan, ComparisonRun, arm_records, create, exit_of, run_rest};
 use crate::run::{Interrupt, Settings};
 
-/// The newest comparison below `root`, if it has the same file and arms as `contest`.
-fn stored(contest: &Contest, root: &Path) -> Option<ComparisonReader> {
-    let found = ComparisonReader::open(root, &format!("{}/latest", contest.first()?.name)).ok()??;
+/// The newest comparison below `root`, if it has the same file and arms as `plan`.
+fn stored(plan: &ComparisonPlan, root: &Path) -> Option<ComparisonReader> {
+    let found = ComparisonReader::open(root, &format!("{}/latest", plan.first()?.name)).ok()??;
     let source = std::fs::read(found.directory().join("experiment.toml")).ok()?;
-    (source == contest.source.as_bytes() && found.record().arms == arm_records(contest)).then_some(found)
+    (source == plan.source.as_bytes() && found.record().arms == arm_records(plan)).then_some(found)
 }
 
 /// The trials that ran to their end. One that failed or was inconclusive stays: repeating it would select for good results.
@@ -36,23 +36,23 @@ fn finished(stored: &ComparisonReader) -> Vec<PlayedTrial> {
         .collect()
 }
 
-/// How many trials of `contest` are finished below `root`.
-pub(crate) fn finished_trials(contest: &Contest, root: &Path) -> usize {
-    let all = stored(contest, root)
+/// How many trials of `plan` are finished below `root`.
+pub fn finished_trials(plan: &ComparisonPlan, root: &Path) -> usize {
+    let all = stored(plan, root)
         .map(|stored| finished(&stored))
         .unwrap_or_default();
-    all.iter().filter(|trial| trial.pair <= contest.pairs()).count()
+    all.iter().filter(|trial| trial.pair <= plan.pairs()).count()
 }
 
 /// Plays the trials that are not finished yet.
-pub(crate) fn resume_all(
-    contest: &Contest,
+pub fn resume_all(
+    plan: &ComparisonPlan,
     settings: &Settings,
     interrupt: Interrupt,
     output: &Output,
-) -> Contested {
-    let writer = match stored(contest, &settings.runs_dir) {
-        None => create(contest, settings),
+) -> ComparisonRun {
+    let writer = match stored(plan, &settings.runs_dir) {
+        None => create(plan, settings),
         Some(stored) if stored.record().status == RunStatus::Running => Err(format!(
             "process {} is still writing {}",
             stored.record().writer.0,
@@ -60,8 +60,8 @@ pub(crate) fn resume_all(
         )),
         Some(stored) => {
             let kept = finished(&stored);
-            ComparisonWriter::resume(stored, kept, contest.pairs()).map_err(|error| error.to_string())
+            ComparisonWriter::resume(stored, kept, plan.pairs()).map_err(|error| error.to_string())
         }
     };
-    play_rest(writer, contest, settings, false, interrupt, output)
+    run_rest(writer, plan, settings, false, interrupt, output)
 }

@@ -6,7 +6,7 @@ use tally_history::{Counts, Environment};
 use tally_reports::{ComparedRun, Comparison, Contestant, Verdict};
 use tally_workloads::Stream;
 
-use super::order::turns;
+use super::order::slots;
 
 /// Comparisons of each kind.
 const ROUNDS: u64 = 400;
@@ -89,7 +89,7 @@ fn played(pair: u32, slowness: Slowness, environment: &Environment) -> ComparedR
 
 /// Whether a comparison of equal arms says anything but that no difference is shown, and whether it says `worse`.
 fn said(arms: usize, pairs: u32, seed: u64, environment: &Environment) -> [bool; 2] {
-    let order = turns(arms, pairs, CompareOrder::Interleaved, seed);
+    let order = slots(arms, pairs, CompareOrder::Interleaved, seed);
     let machine = busy(order.len(), &mut Stream::new(seed, "machine", "busy"));
     let mut contestants: Vec<Contestant> = (0..arms)
         .map(|arm| Contestant {
@@ -97,10 +97,10 @@ fn said(arms: usize, pairs: u32, seed: u64, environment: &Environment) -> [bool;
             runs: Vec::new(),
         })
         .collect();
-    for (turn, slowness) in order.iter().zip(machine) {
-        contestants[turn.arm]
+    for (slot, slowness) in order.iter().zip(machine) {
+        contestants[slot.arm]
             .runs
-            .push(played(turn.pair, slowness, environment));
+            .push(played(slot.pair, slowness, environment));
     }
     let comparison = Comparison::of(&contestants, true).unwrap();
     let differences = comparison.numbers.iter().flat_map(|number| &number.differences);

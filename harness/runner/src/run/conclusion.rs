@@ -25,7 +25,7 @@ pub(super) struct Judgement {
 }
 
 /// All trials.
-pub(super) struct Played {
+pub(super) struct Trials {
     /// The trials that finished.
     pub(super) judgements: Vec<Judgement>,
     /// The numbers of the others, and why they did not.
@@ -41,19 +41,19 @@ pub(super) fn conclude(
     experiment: &Experiment,
     plan: &Plan,
     run: RunWriter,
-    played: Played,
+    results: Trials,
     settings: &Settings,
     output: &Output,
 ) -> Finished {
-    let exit = played.exit;
+    let exit = results.exit;
     let directory = run.directory().to_owned();
-    let checks: Vec<&CheckReport> = played
+    let checks: Vec<&CheckReport> = results
         .judgements
         .iter()
         .map(|judgement| &judgement.check)
         .collect();
     let written = run.write_json(Document::Check, &checks);
-    let report = masked(assemble(experiment, plan, &run, played, settings));
+    let report = masked(assemble(experiment, plan, &run, results, settings));
     let text = tally_reports::text(&report, 110, false);
     let page = tally_reports::html(&report);
     let written = written
@@ -110,19 +110,19 @@ fn assemble(
     experiment: &Experiment,
     plan: &Plan,
     run: &RunWriter,
-    played: Played,
+    results: Trials,
     settings: &Settings,
 ) -> RunReport {
-    let exit = played.exit;
+    let exit = results.exit;
     let problem = |(number, problem): &(u32, String)| Warning {
         code: "not-played".into(),
         text: format!("trial {number} has no result: {problem}"),
         remedy: String::new(),
     };
-    let mut warnings: Vec<Warning> = played.problems.iter().map(problem).collect();
+    let mut warnings: Vec<Warning> = results.problems.iter().map(problem).collect();
     let mut trials = Vec::new();
     let mut expectations: Vec<tally_reports::ExpectationLine> = Vec::new();
-    for judgement in played.judgements {
+    for judgement in results.judgements {
         for (text, remedy) in judgement.warnings {
             let text = format!("trial {}: {text}", judgement.report.number);
             warnings.push(Warning {
@@ -161,7 +161,7 @@ fn assemble(
         title: experiment.title.clone(),
         run_id: run.id(),
         seed: experiment.seed,
-        target: settings.target_of(experiment).into(),
+        target: settings.launcher(experiment).location(experiment).into(),
         plan: plan.fingerprint.clone(),
         verdict: exit.word().to_owned(),
         exit_code: exit.code(),
@@ -170,7 +170,7 @@ fn assemble(
         trials,
         warnings,
         environment,
-        data: played.data,
+        data: results.data,
         next,
         repro: repro::command(run.directory()),
     }

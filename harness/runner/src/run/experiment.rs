@@ -1,22 +1,20 @@
-//! Plays one experiment from its file to its verdict: run directory, trials, checks, expectations, report.
+//! Runs one experiment from its file to its verdict: run directory, trials, checks, expectations, report.
 
 use std::sync::Arc;
 
 use tally_config::{COPIES, Experiment, Plan};
 use tally_history::{Document, Environment, RunStart, RunWriter, keep_data};
-use tally_platform_target::attached;
-use tally_trial::TrialError;
 
-use super::conclusion::{Finished, Played, conclude};
+use super::conclusion::{Finished, Trials, conclude};
 use super::interrupt::Interrupt;
 use super::repeat::of_trial;
 use super::repro;
 use super::settings::Settings;
-use super::stage::Turn;
+use super::trial::TrialRun;
 use tally_output::{Exit, Output};
 
-/// Plays every trial and writes a run directory with the verdict.
-pub fn play(
+/// Runs every trial and writes a run directory with the verdict.
+pub fn execute(
     source: &str,
     experiment: &Experiment,
     settings: &Settings,
@@ -24,9 +22,7 @@ pub fn play(
     output: &Output,
 ) -> Finished {
     // Checked before the run folder is created, or a refused run would become the latest one.
-    if settings.attach
-        && let Err(TrialError::Refused(problem)) = attached(&experiment.platform)
-    {
+    if let Err(problem) = settings.launcher(experiment).check(experiment) {
         output.error(&problem, None);
         return Finished::nothing(Exit::BadInput);
     }
@@ -63,7 +59,7 @@ pub fn play(
         } else {
             Arc::new(Plan::expand(&own))
         };
-        let turn = Turn {
+        let trial_run = TrialRun {
             experiment: &own,
             plan: &plan,
             run: &run,
@@ -71,7 +67,7 @@ pub fn play(
             interrupt,
             number,
         };
-        match turn.trial(&mut progress) {
+        match trial_run.trial(&mut progress) {
             Ok(judgement) => {
                 exit = exit.worse(judgement.exit);
                 judgements.push(judgement);
@@ -92,13 +88,13 @@ pub fn play(
         }
     }
     drop(progress);
-    let played = Played {
+    let results = Trials {
         judgements,
         problems,
         data,
         exit,
     };
-    conclude(experiment, &plan, run, played, settings, output)
+    conclude(experiment, &plan, run, results, settings, output)
 }
 
 fn create(
@@ -110,7 +106,7 @@ fn create(
     let start = RunStart {
         seed: experiment.seed,
         plan: &plan.fingerprint,
-        target: settings.target_of(experiment),
+        target: settings.launcher(experiment).location(experiment),
         command: &settings.command,
         experiment: source.as_bytes(),
     };

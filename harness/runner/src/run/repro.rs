@@ -1,11 +1,9 @@
-//! Writes `repro.sh`, which plays the stored experiment again with the same flags, from any folder.
+//! Writes `repro.sh`, which runs the stored experiment again with the same flags, from any folder.
 
 use std::path::Path;
 
 use tally_agents::Agents;
 use tally_config::{Experiment, Service};
-use tally_platform_target::Target;
-use tally_simulated::Costs;
 
 use super::outcome::shell_line;
 use super::settings::Settings;
@@ -21,15 +19,10 @@ pub fn sets<'a>(pairs: impl IntoIterator<Item = &'a (String, String)>) -> Vec<St
 
 /// The script of run `id`.
 pub(super) fn script(id: &str, plan: &str, experiment: &Experiment, settings: &Settings) -> String {
-    let target = settings.target.name();
+    let launcher = settings.launcher(experiment);
+    let target = launcher.location(experiment);
     let mut flags = settings.changes.clone();
-    // In virtual time, a flag of `sim` may have set the start delay, which `run` does not have.
-    let start = settings.costs.pod_start;
-    if experiment.platform.scaling.start_delay.is_none() && start != Costs::default().pod_start {
-        let delay = format!("platform.start-delay={}ms", start.as_millis());
-        flags.extend(["--set".to_owned(), delay]);
-    }
-    flags.extend(["--target".to_owned(), target.to_owned()]);
+    flags.extend(launcher.flags(experiment));
     flags.extend(["--seed".to_owned(), experiment.seed.to_string()]);
     flags.extend(["--trials".to_owned(), experiment.trials.max(1).to_string()]);
     flags.extend(experiment.compare.is_some().then(|| "--no-compare".to_owned()));
@@ -39,9 +32,7 @@ pub(super) fn script(id: &str, plan: &str, experiment: &Experiment, settings: &S
             .iter()
             .flat_map(|service| sets(&places(service))),
     );
-    if settings.target != Target::Sim {
-        flags.extend(settings.agents.into_iter().flat_map(Agents::flags));
-    }
+    flags.extend(settings.agents.into_iter().flat_map(Agents::flags));
     // Masked before they are quoted, because a placeholder has spaces.
     let flags: Vec<String> = flags
         .iter()
@@ -49,7 +40,7 @@ pub(super) fn script(id: &str, plan: &str, experiment: &Experiment, settings: &S
         .collect();
     format!(
         "#!/bin/sh\n\
-         # Plays {id} again: seed {}, plan {plan}, target {target}.\n\
+         # Repeats {id}: seed {}, plan {plan}, target {target}.\n\
          # It takes the experiment that is stored beside it, records beside this run, and adds the flags it is given.\n\
          run=$(CDPATH='' cd -- \"$(dirname -- \"$0\")\" && pwd -P) || exit\n\
          tally={}\n\
@@ -91,7 +82,7 @@ pub(super) fn command(directory: &Path) -> String {
     shell_line(&["sh".to_owned(), script])
 }
 
-/// The path of this program, if it is `tally`; benchmarks play experiments too.
+/// The path of this program, if it is `tally`; benchmarks run experiments too.
 fn program() -> String {
     let own = std::env::current_exe().ok();
     let own = own.filter(|path| path.file_name().is_some_and(|name| name == "tally"));

@@ -1,4 +1,4 @@
-//! Prepares, plays and judges one trial, whatever is tested.
+//! Runs and judges one trial.
 
 use std::path::Path;
 use std::sync::mpsc::Receiver;
@@ -7,19 +7,18 @@ use std::sync::{Arc, Mutex, PoisonError};
 use tally_config::{Experiment, Plan};
 use tally_history::{FaultRecord, HistoryError, RunWriter, remove_data};
 use tally_output::{Exit, Progress};
-use tally_platform_target::{Platform, Target};
-use tally_trial::{Ended, Stage, System, Trial, TrialError, TrialResult};
+use tally_trial::{Ended, Stage, Trial, TrialError, TrialResult};
 
 use super::assess::assess;
 use super::broken::{Failure, exit_of, with_cleanup, with_record};
 use super::conclusion::Judgement;
 use super::interrupt::Interrupt;
+use super::launcher::Launch;
 use super::settings::Settings;
-use super::simulated::Simulated;
 use super::watch::Watch;
 
-/// One trial of an experiment, about to be played.
-pub(super) struct Turn<'a> {
+/// One trial of an experiment, about to run.
+pub(super) struct TrialRun<'a> {
     pub(super) experiment: &'a Experiment,
     pub(super) plan: &'a Arc<Plan>,
     pub(super) run: &'a RunWriter,
@@ -28,8 +27,8 @@ pub(super) struct Turn<'a> {
     pub(super) number: u32,
 }
 
-impl Turn<'_> {
-    /// Plays the trial and judges it.
+impl TrialRun<'_> {
+    /// Runs the trial and judges it.
     pub(super) fn trial(&self, progress: &mut Progress) -> Result<Judgement, Failure> {
         let trial = Trial {
             number: self.number,
@@ -39,13 +38,20 @@ impl Turn<'_> {
         };
         let directory = self.run.trial_directory(self.number);
         let watch = Watch::new(self.experiment, self.plan, &directory);
-        let player = Player {
+        let hooks = Hooks {
             interrupt: self.interrupt,
             watch: &watch,
             progress: Mutex::new(progress),
         };
-        let Ended { played, mut left } = self.system(&watch).play(&trial, &player);
-        let stage: &dyn Stage = &player;
+        let launch = Launch {
+            experiment: self.experiment,
+            agents: self.settings.agents,
+            interrupt: self.interrupt,
+            watch: &watch,
+        };
+        let target = self.settings.launcher(self.experiment).target(launch);
+        let Ended { played, mut left } = target.play(&trial, &hooks);
+        let stage: &dyn Stage = &hooks;
         if let Some(stop) = watch.stop() {
             stage.event(&stop.sentence());
         }
@@ -71,27 +77,6 @@ impl Turn<'_> {
             _ => progress.failed(&text),
         });
         Ok(judgement)
-    }
-
-    /// What is tested. To add another system, name it here.
-    fn system<'a>(&'a self, watch: &'a Watch<'a>) -> Box<dyn System + 'a> {
-        let settings = self.settings;
-        match &self.experiment.service {
-            Some(service) if service.workload.is_some() => {
-                Box::new(tally_kubernetes_target::Workload(service, settings.agents))
-            }
-            Some(service) => Box::new(tally_service::Local(service, settings.agents)),
-            None if settings.target == Target::Sim => Box::new(Simulated {
-                costs: settings.costs,
-                interrupt: self.interrupt,
-                watch,
-            }),
-            None => Box::new(Platform {
-                attach: settings.attach,
-                agents: settings.agents,
-                cluster: settings.cluster.clone(),
-            }),
-        }
     }
 
     fn assess(
@@ -129,13 +114,13 @@ impl Turn<'_> {
 }
 
 /// Connects a trial with progress, `abort` and interrupts.
-struct Player<'a> {
+struct Hooks<'a> {
     interrupt: Interrupt,
     watch: &'a Watch<'a>,
     progress: Mutex<&'a mut Progress>,
 }
 
-impl Stage for Player<'_> {
+impl Stage for Hooks<'_> {
     fn is_ended(&self) -> bool {
         self.interrupt.is_set() || self.watch.stop().is_some()
     }

@@ -36,7 +36,7 @@ pub(crate) fn run(args: &Calc, output: &Output) -> Exit {
         .read()
         .ok()
         .flatten()
-        .filter(|state| super::up::is_alive(state.supervisor));
+        .filter(|state| crate::up::is_alive(state.supervisor));
     let (state, own) = match running {
         Some(state) => (state, None),
         None => match start(output) {

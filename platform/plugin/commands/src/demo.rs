@@ -6,10 +6,13 @@ use serde_json::json;
 use tally_history::{CertificateLine, FrameDecoder, FrameReader, RunReader, parse_line, split_lines};
 use tally_workloads::catalog_entry;
 
-use super::closing::Entry;
-use crate::args::{Demo, Global};
+use crate::args::Demo;
+use crate::launcher::Platform;
+use tally_commands::Entry;
+use tally_commands::Global;
 use tally_output::{Exit, Output};
-use tally_runner::run::{Interrupt, Settings, play};
+use tally_platform_target::Target;
+use tally_runner::run::{Interrupt, execute};
 
 /// Runs the demo experiment.
 pub(crate) fn run(args: &Demo, global: &Global, output: &Output) -> Exit {
@@ -28,10 +31,10 @@ pub(crate) fn run(args: &Demo, global: &Global, output: &Output) -> Exit {
         }
     };
     output.note("tally demo: a platform of real processes, a burst, dependent expressions, two kills, every answer checked");
-    let settings = Settings::new(&global.runs_dir);
+    let settings = Platform::at(Target::Local).settings(&global.runs_dir);
     let started = Instant::now();
     let entry = Entry {
-        finished: play(text, &experiment, &settings, Interrupt::listen(), output),
+        finished: execute(text, &experiment, &settings, Interrupt::listen(), output),
         name: experiment.name.clone(),
         seconds: started.elapsed().as_secs_f64(),
     };
@@ -39,7 +42,7 @@ pub(crate) fn run(args: &Demo, global: &Global, output: &Output) -> Exit {
     if output.is_quiet() {
         output.line(&entry.line());
     } else {
-        super::run::show(finished, output);
+        tally_commands::run::show(finished, output);
         if let Some(text) = finished.directory.as_deref().and_then(certified_answer) {
             output.line(&text);
         }
@@ -61,7 +64,7 @@ fn certified_answer(directory: &std::path::Path) -> Option<String> {
     let first = split_lines(decoder.text(&frame, &path).ok()?).next()?;
     let answer: CertificateLine = parse_line(first, &frame, &path).ok()?;
     let task = answer.tasks.last()?;
-    let bytes = super::calc::unhex(task.certificate.as_deref()?)?;
+    let bytes = crate::calc::unhex(task.certificate.as_deref()?)?;
     let certificate = tally_consensus::Certificate::decode(&bytes).ok()?;
     let voters: Vec<String> = certificate
         .votes

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 use tally_local::{Operator, StateFile};
 
-use super::status::{remedy, unreadable};
-use super::up::is_alive;
 use crate::args::Down;
+use crate::status::{remedy, unreadable};
+use crate::up::is_alive;
 use tally_output::{Exit, Output};
 
 /// How long the platform may take to stop.
@@ -16,9 +16,6 @@ const STOP: Duration = Duration::from_secs(15);
 
 /// Stops the daemon and removes its files.
 pub(crate) fn run(args: &Down, output: &Output) -> Exit {
-    if args.target != "local" {
-        return super::on_cluster::down(args, output);
-    }
     let file = StateFile::locate();
     let state = match file.read() {
         Ok(Some(state)) => state,
@@ -65,8 +62,8 @@ fn forget(file: &StateFile, args: &Down, output: &Output) -> Exit {
     if data.exists() && !args.dry_run {
         // The canonical path, which is how the kernel reports open files.
         let folder = data.canonicalize().unwrap_or_else(|_| data.clone());
-        let mut members = super::status::members().into_iter();
-        if members.any(|member| super::status::uses(member.id, &folder)) {
+        let mut members = crate::status::members().into_iter();
+        if members.any(|member| crate::status::uses(member.id, &folder)) {
             let help = "`tally status --leaks` names it; end it, then come back";
             output.error(
                 &format!("a platform without a state file may still use {}", data.display()),
@@ -102,7 +99,7 @@ fn stop(state: &tally_local::State) -> Result<(), String> {
     let mut operator = Operator::new(state.supervisor).map_err(|error| error.to_string())?;
     operator.shutdown().map_err(|error| error.to_string())?;
     let until = Instant::now() + STOP;
-    while is_alive(state.supervisor) || super::status::is_running(state.process) {
+    while is_alive(state.supervisor) || crate::status::is_running(state.process) {
         if Instant::now() > until {
             return Err(format!(
                 "the supervisor (process {}) does not stop",

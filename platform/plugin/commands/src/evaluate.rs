@@ -1,16 +1,20 @@
 //! `tally evaluate`: the platform beside its Kubernetes baselines, as one report.
 
+use crate::evaluation::{Remaining, Schedule, TOPICS, Topic, roughly, write};
 use serde_json::{Value, json};
 use tally_output::{Exit, Output};
 use tally_platform_target::Target;
+use tally_platform_target::deploy::{Arm, Bundle};
 use tally_reports::{Evaluation, evaluation_summary};
-use tally_runner::evaluation::{Remaining, Schedule, TOPICS, Topic, roughly, write};
 use tally_runner::run::{Interrupt, Settings};
 
-use crate::args::{Evaluate, Global};
+use crate::args::Evaluate;
+use crate::launcher::Platform;
+use crate::on_cluster::{explain_removal, install_for_runs};
+use tally_commands::Global;
 
 /// Runs the trials that are still missing, then writes the report.
-pub(crate) fn run(args: &Evaluate, global: &Global, output: &Output) -> Exit {
+pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Output) -> Exit {
     let target = Target::from_name(&args.target).unwrap_or(Target::Sim);
     let wanted = |topic: &&Topic| args.only.is_empty() || args.only.iter().any(|name| name == topic.name);
     let topics: Vec<&Topic> = TOPICS.iter().filter(wanted).collect();
@@ -37,20 +41,24 @@ pub(crate) fn run(args: &Evaluate, global: &Global, output: &Output) -> Exit {
         );
         return Exit::Environment;
     }
-    let mut settings = Settings {
-        target,
-        changes: super::changes::of_cluster(&args.cluster),
-        ..Settings::new(&global.runs_dir)
+    let is_needed = target != Target::Sim && remaining.iter().any(|left| left.done < left.trials);
+    let installed = is_needed.then(|| install_for_runs(bundle, &args.target, &args.cluster, output));
+    let cluster = match installed.transpose() {
+        Ok(cluster) => cluster,
+        Err(exit) => return exit,
     };
-    if target != Target::Sim
-        && remaining.iter().any(|left| left.done < left.trials)
-        && let Err(exit) =
-            super::on_cluster::install_for_runs(&args.target, &args.cluster, &mut settings, output)
-    {
-        return exit;
-    }
+    let platform = Platform {
+        cluster: cluster.clone().map(|cluster| (cluster, Arm::Own)),
+        ..Platform::at(target)
+    };
+    let settings = Settings {
+        changes: args.cluster.flags(),
+        ..platform.settings(&global.runs_dir)
+    };
     let (exit, sections) = schedule.run(&settings, into, Interrupt::listen(), output);
-    super::on_cluster::after_run(&settings, output);
+    if let Some(cluster) = &cluster {
+        explain_removal(cluster, output);
+    }
     let Some(sections) = sections else {
         output.note("No report was written. The same command continues with the trials that are missing.");
         output.document(&json!({ "exit_code": exit.code(), "page": null }));

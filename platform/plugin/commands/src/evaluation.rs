@@ -13,9 +13,9 @@ use tally_output::{Exit, Output};
 use tally_platform_target::Target;
 use tally_reports::{Evaluation, EvaluationSection, evaluation_html, evaluation_markdown};
 
-use crate::comparison::{Contest, PAGE, finished_trials, link, resume_all, write_comparison};
-use crate::run::{Interrupt, Settings};
-pub use topics::{TOPICS, Topic};
+use tally_runner::comparison::{ComparisonPlan, PAGE, finished_trials, link, resume_all, write_comparison};
+use tally_runner::run::{Interrupt, Settings};
+pub(crate) use topics::{TOPICS, Topic};
 
 /// A rough allowance for starting and stopping the pods of one trial.
 const POD_START: Duration = Duration::from_secs(45);
@@ -24,16 +24,16 @@ const SIMULATION_SPEED: u32 = 10;
 
 /// The comparisons of an evaluation, ready to run.
 #[derive(Debug)]
-pub struct Schedule {
+pub(crate) struct Schedule {
     target: Target,
     /// Where the trials are recorded.
     root: PathBuf,
-    contests: Vec<(&'static Topic, Contest)>,
+    plans: Vec<(&'static Topic, ComparisonPlan)>,
 }
 
 /// What is left of one topic.
 #[derive(Debug)]
-pub struct Remaining {
+pub(crate) struct Remaining {
     /// The topic's name.
     pub topic: &'static str,
     /// The labels of its arms, the baseline first.
@@ -51,31 +51,31 @@ impl Schedule {
     ///
     /// # Errors
     /// If the number of trials is not valid in an experiment.
-    pub fn new(
+    pub(crate) fn new(
         topics: &[&'static Topic],
         target: Target,
         trials: u32,
         runs_dir: &Path,
     ) -> Result<Self, String> {
-        let contest = |topic: &&'static Topic| Ok((*topic, topic.contest(target == Target::Sim, trials)?));
+        let plan = |topic: &&'static Topic| Ok((*topic, topic.plan(target == Target::Sim, trials)?));
         Ok(Self {
             target,
             root: runs_dir.join(format!("evaluation-{}", target.name())),
-            contests: topics.iter().map(contest).collect::<Result<_, String>>()?,
+            plans: topics.iter().map(plan).collect::<Result<_, String>>()?,
         })
     }
 
     /// Where the trials are recorded.
-    pub fn root(&self) -> &Path {
+    pub(crate) fn root(&self) -> &Path {
         &self.root
     }
 
     /// What is left to run.
-    pub fn remaining(&self) -> Vec<Remaining> {
-        let one = |(topic, contest): &(&'static Topic, Contest)| {
-            let trials = contest.turns().len();
-            let done = finished_trials(contest, &self.root);
-            let load = contest
+    pub(crate) fn remaining(&self) -> Vec<Remaining> {
+        let one = |(topic, plan): &(&'static Topic, ComparisonPlan)| {
+            let trials = plan.slots().len();
+            let done = finished_trials(plan, &self.root);
+            let load = plan
                 .first()
                 .map_or(Duration::ZERO, |first| first.phases.warmup + first.phases.measure);
             let each = if self.target == Target::Sim {
@@ -85,17 +85,17 @@ impl Schedule {
             };
             Remaining {
                 topic: topic.name,
-                arms: contest.arms.iter().map(|arm| arm.label.clone()).collect(),
+                arms: plan.arms.iter().map(|arm| arm.label.clone()).collect(),
                 trials,
                 done,
                 time: each * (trials - done) as u32,
             }
         };
-        self.contests.iter().map(one).collect()
+        self.plans.iter().map(one).collect()
     }
 
     /// Runs the missing trials and compares the arms. There is no evaluation unless every topic has all its trials.
-    pub fn run(
+    pub(crate) fn run(
         &self,
         settings: &Settings,
         into: &Path,
@@ -109,7 +109,7 @@ impl Schedule {
         let estimates: Vec<Duration> = self.remaining().iter().map(|left| left.time).collect();
         let started = Instant::now();
         let (mut exit, mut sections) = (Exit::Pass, Vec::new());
-        for (index, (topic, contest)) in self.contests.iter().enumerate() {
+        for (index, (topic, plan)) in self.plans.iter().enumerate() {
             let (past, future) = estimates.split_at(index);
             let (past, future) = (past.iter().sum::<Duration>(), future.iter().sum::<Duration>());
             // The topics so far show how far off the estimate is on this machine.
@@ -125,10 +125,10 @@ impl Schedule {
                     roughly(future.mul_f64(pace))
                 ));
             }
-            let contested = resume_all(contest, &settings, interrupt, output);
-            exit = exit.worse(contested.exit);
-            let is_whole = finished_trials(contest, &self.root) == contest.turns().len();
-            let Some(directory) = contested.directory.filter(|_| is_whole && !interrupt.is_set()) else {
+            let result = resume_all(plan, &settings, interrupt, output);
+            exit = exit.worse(result.exit);
+            let is_whole = finished_trials(plan, &self.root) == plan.slots().len();
+            let Some(directory) = result.directory.filter(|_| is_whole && !interrupt.is_set()) else {
                 return (exit.worse(Exit::Inconclusive), None);
             };
             match write_comparison(&self.root, &directory) {
@@ -153,7 +153,7 @@ impl Schedule {
 }
 
 /// `about 25 min`.
-pub fn roughly(time: Duration) -> String {
+pub(crate) fn roughly(time: Duration) -> String {
     match time.as_secs().div_ceil(60) {
         minutes @ 0..60 => format!("about {} min", minutes.max(1)),
         minutes => format!("about {} h {} min", minutes / 60, minutes % 60),
@@ -164,7 +164,7 @@ pub fn roughly(time: Duration) -> String {
 ///
 /// # Errors
 /// If a file cannot be written.
-pub fn write(evaluation: &Evaluation, into: &Path) -> Result<PathBuf, String> {
+pub(crate) fn write(evaluation: &Evaluation, into: &Path) -> Result<PathBuf, String> {
     const REPORT: &str = "evaluation.html";
     let mut files = evaluation_markdown(evaluation).map_err(|error| error.to_string())?;
     files.push((

@@ -11,17 +11,17 @@ use tally_platform_target::{Target, own_policy};
 /// What has no effect, and what to do about it.
 type Idle = (String, String);
 
-/// Refuses experiments that need something the target does not have, and `[compare]` in commands that do not compare.
-pub(super) fn must_fit<'a>(
+/// Refuses experiments that `tally sim` cannot run as they are written.
+pub(crate) fn in_virtual_time<'a>(
     experiments: impl IntoIterator<Item = &'a Experiment>,
-    target: Target,
-    compares: bool,
     output: &Output,
 ) -> Result<(), Exit> {
     let mut fits = Ok(());
     for experiment in experiments {
-        let compare = (!compares).then(|| comparison(experiment)).flatten();
-        for (problem, help) in compare.into_iter().chain(idle(experiment, target)) {
+        for (problem, help) in comparison(experiment)
+            .into_iter()
+            .chain(idle(experiment, Target::Sim))
+        {
             output.error(&format!("{}: {problem}", experiment.name), Some(&help));
             fits = Err(Exit::BadInput);
         }
@@ -40,7 +40,8 @@ fn comparison(experiment: &Experiment) -> Option<Idle> {
     ))
 }
 
-fn idle(experiment: &Experiment, target: Target) -> Vec<Idle> {
+/// The settings and faults of an experiment that have no effect on `target`.
+pub(crate) fn idle(experiment: &Experiment, target: Target) -> Vec<Idle> {
     let mut idle = Vec::new();
     if let Some(workload) = experiment
         .service

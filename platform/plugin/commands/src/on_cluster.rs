@@ -3,20 +3,18 @@
 use serde_json::json;
 use tally_cluster::{LOAD, Operator, PodFact, SYSTEM, WORKERS};
 
-use crate::args::{ClusterArgs, Down, Run, Status, Up};
-use crate::built::BUNDLE;
+use crate::args::{ClusterArgs, Down, Status, Up};
 use tally_output::{Exit, Output};
-use tally_platform_target::deploy::{self, Arm, ClusterTarget, Deploy, Flags, install, start};
-use tally_runner::run::Settings;
+use tally_platform_target::deploy::{self, Arm, Bundle, ClusterTarget, Deploy, Flags, install, start};
 
 /// The cluster that the flags select, or the exit code after an error.
-pub(crate) fn target(name: &str, args: &ClusterArgs, output: &Output) -> Result<ClusterTarget, Exit> {
+fn target(bundle: Bundle, name: &str, args: &ClusterArgs, output: &Output) -> Result<ClusterTarget, Exit> {
     let flags = Flags {
         context: args.context.clone(),
         gateway: args.gateway,
         any_context: args.any_context,
     };
-    match deploy::resolve(name, &flags, BUNDLE) {
+    match deploy::resolve(name, &flags, bundle) {
         Ok(Some(target)) => Ok(target),
         Ok(None) => {
             let help = "there are local, kind and kube; `tally run` also has sim";
@@ -31,12 +29,12 @@ pub(crate) fn target(name: &str, args: &ClusterArgs, output: &Output) -> Result<
 }
 
 /// Makes or reuses the cluster, applies deploy/, and waits until the platform answers.
-pub(super) fn up(args: &Up, output: &Output) -> Exit {
-    let target = match target(&args.target, &args.cluster, output) {
+pub(super) fn up(bundle: Bundle, args: &Up, output: &Output) -> Exit {
+    let target = match target(bundle, &args.target, &args.cluster, output) {
         Ok(target) => target,
         Err(exit) => return exit,
     };
-    let platform = match super::up::configured(args, output) {
+    let platform = match crate::up::configured(args, output) {
         Ok(platform) => platform,
         Err(exit) => return exit,
     };
@@ -69,27 +67,14 @@ pub(super) fn up(args: &Up, output: &Output) -> Exit {
     }
 }
 
-/// Makes the cluster and the platform's objects ready for the runs of `tally run`.
-pub(super) fn prepare(args: &Run, settings: &mut Settings, output: &Output) -> Result<(), Exit> {
-    if args.attach {
-        let help = "a trial starts the roles with its own configuration; leave --attach out";
-        output.error(
-            &format!("--attach does not go with --target {}", args.target),
-            Some(help),
-        );
-        return Err(Exit::BadInput);
-    }
-    install_for_runs(&args.target, &args.cluster, settings, output)
-}
-
-/// The same for any command that runs experiments.
-pub(super) fn install_for_runs(
+/// Prepares the cluster and the platform's objects for running experiments.
+pub(crate) fn install_for_runs(
+    bundle: Bundle,
     name: &str,
     cluster: &ClusterArgs,
-    settings: &mut Settings,
     output: &Output,
-) -> Result<(), Exit> {
-    let target = target(name, cluster, output)?;
+) -> Result<ClusterTarget, Exit> {
+    let target = target(bundle, name, cluster, output)?;
     must_have_image(&target, false, output)?;
     let mut progress = output.progress();
     let installed = install(&target, false, true, &mut progress);
@@ -99,8 +84,7 @@ pub(super) fn install_for_runs(
         explain_removal(&target, output);
         return Err(exit);
     }
-    settings.cluster = Some((target, Arm::Own));
-    Ok(())
+    Ok(target)
 }
 
 /// Refuses, before anything is created, if there is no way to make the pods' image.
@@ -116,14 +100,8 @@ fn must_have_image(target: &ClusterTarget, anew: bool, output: &Output) -> Resul
     Err(Exit::Environment)
 }
 
-/// After a run on a cluster, says how to remove what stays there.
-pub(super) fn after_run(settings: &Settings, output: &Output) {
-    if let Some((target, _)) = &settings.cluster {
-        explain_removal(target, output);
-    }
-}
-
-fn explain_removal(target: &ClusterTarget, output: &Output) {
+/// Says how to remove what stays on the cluster.
+pub(crate) fn explain_removal(target: &ClusterTarget, output: &Output) {
     let context = &target.context;
     let Some(name) = &target.kind else {
         return output.note(&format!(
@@ -143,8 +121,8 @@ fn explain_removal(target: &ClusterTarget, output: &Output) {
 }
 
 /// Removes all of Tally's objects, and the cluster itself if asked to.
-pub(super) fn down(args: &Down, output: &Output) -> Exit {
-    let target = match target(&args.target, &args.cluster, output) {
+pub(super) fn down(bundle: Bundle, args: &Down, output: &Output) -> Exit {
+    let target = match target(bundle, &args.target, &args.cluster, output) {
         Ok(target) => target,
         Err(exit) => return exit,
     };
@@ -179,8 +157,8 @@ pub(super) fn down(args: &Down, output: &Output) -> Exit {
 }
 
 /// Shows the platform's pods, or with `--leaks` all of Tally's objects on the cluster.
-pub(super) fn status(args: &Status, output: &Output) -> Exit {
-    let target = match target(&args.target, &args.cluster, output) {
+pub(super) fn status(bundle: Bundle, args: &Status, output: &Output) -> Exit {
+    let target = match target(bundle, &args.target, &args.cluster, output) {
         Ok(target) => target,
         Err(exit) => return exit,
     };

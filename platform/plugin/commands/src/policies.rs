@@ -13,9 +13,9 @@ use tally_reports::{
 };
 use tally_simulated::Costs;
 
+use crate::simulate::{Played, Task, on_threads};
 use tally_output::{Exit, Output, Progress};
 use tally_runner::run::Interrupt;
-use tally_runner::simulate::{Played, Task, on_threads};
 
 /// The page of a comparison of policies.
 const PAGE: &str = "policies.html";

@@ -9,11 +9,12 @@ use tally_history::{Environment, HistoryError, RunReader, RunStart, RunWriter};
 use tally_simulated::Costs;
 use tally_simulated::swarm::{self, Draw};
 
-use super::sim::{KNOWN, protocols};
-use crate::args::{Global, Replay};
+use crate::args::Replay;
+use crate::sim::{KNOWN, protocols};
+use crate::simulate::{Facts, Setup, play};
+use tally_commands::Global;
 use tally_output::{Exit, Output};
 use tally_runner::run::{Watch, plan_of, with_seed};
-use tally_runner::simulate::{Facts, Setup, play};
 use tally_trial::tag_of;
 
 /// What was played, its trace, and the expected trace.

@@ -1,5 +1,6 @@
 //! `tally serve ROLE`: one process of the platform.
 
+use tally_commands::serve;
 use tally_local::{serve_control_plane, serve_node, serve_supervisor};
 use tally_sqs_server::ServerConfig;
 
@@ -16,7 +17,11 @@ pub(crate) fn run(args: &Serve) -> Exit {
             Some(_) => tally_service::work(assignment, harness),
             None => tally_platform_target::agents::work(assignment, harness),
         }),
-        Role::Keeper => tally_programs::serve().map_err(|error| error.to_string()),
+        Role::Keeper => {
+            return serve::run(&serve::Serve {
+                role: serve::Role::Keeper,
+            });
+        }
         Role::Queue => serve_queue(&args.queue).map_err(|error| error.to_string()),
         // A pod gets its settings from environment variables, a child process of the supervisor from a line on standard
         // input.

@@ -7,16 +7,18 @@ use tally_config::Experiment;
 use tally_model::Protocol;
 use tally_simulated::Costs;
 
-use super::fit::must_fit;
-use super::policies::{self, SimulationOptions};
-use super::run::{pairs, play_all};
-use super::sweep::PolicyChoice;
-use super::validate::load;
-use crate::args::{Global, Sim};
+use crate::args::Sim;
+use crate::fit;
+use crate::launcher::Platform;
+use crate::policies::{self, SimulationOptions};
+use crate::simulate::{Swarm, all_twins, swarm};
+use crate::sweep::PolicyChoice;
+use tally_commands::Global;
+use tally_commands::load;
+use tally_commands::run::{pairs, run_all};
 use tally_output::{Exit, Output};
 use tally_platform_target::Target;
 use tally_runner::run::{Settings, sets};
-use tally_runner::simulate::{Swarm, all_twins, swarm};
 
 /// Seeds of a swarm if nobody says how many.
 const SEEDS: u64 = 100;
@@ -34,7 +36,7 @@ pub(crate) fn run(args: &Sim, global: &Global, output: &Output) -> Exit {
             );
             return Exit::BadInput;
         };
-        tally_runner::simulate::plant(mutant);
+        crate::simulate::plant(mutant);
     }
     let jobs = args.jobs.unwrap_or_else(cores);
     let (exit, document) = if let Some(rounds) = args.twins {
@@ -121,7 +123,7 @@ fn experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
         return exit;
     }
     let all = read.iter().flat_map(|(_, loaded)| loaded);
-    if let Err(exit) = must_fit(all.map(|(_, one)| one), Target::Sim, false, output) {
+    if let Err(exit) = fit::in_virtual_time(all.map(|(_, one)| one), output) {
         return exit;
     }
     let of_seeds = |loaded: &[(String, Experiment)]| loaded.iter().map(|(_, one)| one.clone()).collect();
@@ -144,17 +146,19 @@ fn experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
     }
     let experiments: Vec<_> = read.into_iter().flat_map(|(_, loaded)| loaded).collect();
     let settings = Settings {
-        target: Target::Sim,
-        costs,
         changes: sets(&set),
-        ..Settings::new(&global.runs_dir)
+        ..Platform {
+            costs,
+            ..Platform::at(Target::Sim)
+        }
+        .settings(&global.runs_dir)
     };
     if args.jobs.is_some() {
         let help = "leave it out: files are played one after the other; swarms and comparisons of policies have threads";
         output.error("--jobs has no effect here", Some(help));
         return Exit::BadInput;
     }
-    play_all(&experiments, &settings, false, None, output)
+    run_all(&experiments, &settings, false, None, output)
 }
 
 fn cores() -> usize {

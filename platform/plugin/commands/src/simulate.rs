@@ -7,14 +7,16 @@ mod fault;
 mod record;
 mod start;
 mod swarm;
+mod system;
 mod threads;
 mod timeline;
 mod trial;
 
-pub use arm::{Played, Task};
-pub use facts::Facts;
+pub(crate) use arm::{Played, Task};
+pub(crate) use facts::Facts;
 #[cfg(feature = "mutants")]
-pub use swarm::plant;
-pub use swarm::{Swarm, all_twins, swarm};
-pub use threads::on_threads;
-pub use trial::{Setup, play};
+pub(crate) use swarm::plant;
+pub(crate) use swarm::{Swarm, all_twins, swarm};
+pub(crate) use system::Simulated;
+pub(crate) use threads::on_threads;
+pub(crate) use trial::{Setup, play};

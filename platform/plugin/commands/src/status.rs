@@ -16,9 +16,6 @@ const ASK: std::time::Duration = std::time::Duration::from_secs(2);
 
 /// Shows the platform that `up` started; with `--leaks`, every process of Tally whose owner is gone.
 pub(crate) fn run(args: &Status, output: &Output) -> Exit {
-    if args.target != "local" {
-        return super::on_cluster::status(args, output);
-    }
     if args.leaks {
         return leaks(output);
     }

@@ -7,8 +7,8 @@ use tally_config::Experiment;
 use tally_model::{PlatformConfig, Scaler, Scaling};
 use tally_platform_target::own_policy;
 
-use super::policies::{Case, Contest};
 use crate::args::Sim;
+use crate::policies::{Case, Contest};
 use tally_output::{Exit, Output};
 
 /// Values of an experiment that are changed, as for `--set`.

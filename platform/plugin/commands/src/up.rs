@@ -8,18 +8,15 @@ use serde_json::json;
 use tally_local::{Error, MadeWith, Operator, Options, Platform, State, StateFile};
 use tally_model::{PlatformConfig, Protocol, Suite};
 
-use super::status::{remedy, unreadable};
-use super::validate::load;
 use crate::args::Up;
+use crate::status::{remedy, unreadable};
+use tally_commands::load;
 use tally_output::{Exit, Output, Progress};
 use tally_platform_target::{Local, wait_until_ready};
 
 /// Starts the supervisor as a daemon and waits until the platform answers. If the last platform crashed and had the same
 /// settings, the new one continues with its files.
 pub(crate) fn run(args: &Up, output: &Output) -> Exit {
-    if args.target != "local" {
-        return super::on_cluster::up(args, output);
-    }
     let file = StateFile::locate();
     match file.read() {
         Ok(Some(state)) if is_alive(state.supervisor) => {

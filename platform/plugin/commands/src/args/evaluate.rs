@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
+use crate::evaluation::TOPICS;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
-use tally_runner::evaluation::TOPICS;
 
-use super::ClusterArgs;
+use super::platform::ClusterArgs;
 
 #[derive(Debug, Args)]
 pub(crate) struct Evaluate {

@@ -31,6 +31,39 @@ pub(crate) struct ClusterArgs {
     pub(crate) any_context: bool,
 }
 
+impl ClusterArgs {
+    /// These flags as they would be typed.
+    pub(crate) fn flags(&self) -> Vec<String> {
+        let context = self.context.clone().map(|name| ["--context".to_owned(), name]);
+        let gateway = self
+            .gateway
+            .map(|address| ["--gateway".to_owned(), address.to_string()]);
+        let any = self.any_context.then(|| "--any-context".to_owned());
+        context.into_iter().chain(gateway).flatten().chain(any).collect()
+    }
+}
+
+/// The flags that the platform adds to `tally run`.
+#[derive(Debug, Args)]
+#[group(skip)]
+pub(crate) struct RunFlags {
+    /// Where the platform runs: `local`, `sim` (virtual time), `kind` (a cluster on this machine), `kube` (any cluster).
+    #[arg(long, default_value = "local")]
+    pub(crate) target: String,
+    /// Use the platform that `tally up EXPERIMENT` started.
+    #[arg(long)]
+    pub(crate) attach: bool,
+    #[command(flatten)]
+    pub(crate) cluster: ClusterArgs,
+}
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct Demo {
+    /// Seed of everything random.
+    #[arg(long)]
+    pub(crate) seed: Option<u64>,
+}
+
 #[derive(Debug, Args)]
 #[command(after_help = TWO)]
 pub(crate) struct Up {

@@ -2,14 +2,14 @@
 
 use tally_workloads::catalog_entry;
 
-use crate::comparison::{Arm, Contest};
-use crate::run::seed;
+use tally_runner::comparison::{Arm, ComparisonPlan};
+use tally_runner::run::seed;
 
 type Changes = &'static [(&'static str, &'static str)];
 
 /// One comparison of the evaluation.
 #[derive(Debug)]
-pub struct Topic {
+pub(crate) struct Topic {
     /// Its name on the command line.
     pub name: &'static str,
     pub(super) title: &'static str,
@@ -59,7 +59,7 @@ const WHOLE: Baseline = Baseline {
 };
 
 /// All topics, in reading order.
-pub const TOPICS: &[Topic] = &[
+pub(crate) const TOPICS: &[Topic] = &[
     Topic {
         name: "burst",
         title: "Bursts",
@@ -154,7 +154,7 @@ impl Topic {
     }
 
     /// The experiment of every arm and pair, with the longer phases of its `[live]` table.
-    pub(super) fn contest(&self, is_simulated: bool, trials: u32) -> Result<Contest, String> {
+    pub(super) fn plan(&self, is_simulated: bool, trials: u32) -> Result<ComparisonPlan, String> {
         let entry =
             catalog_entry(self.experiment).ok_or(format!("no `{}` in the catalog", self.experiment))?;
         let parse = |changes: &[(String, String)]| {
@@ -186,7 +186,7 @@ impl Topic {
             };
             (0..trials).map(one).collect()
         };
-        Ok(Contest {
+        Ok(ComparisonPlan {
             source: entry.source.to_owned(),
             experiments: arms.iter().map(pairs).collect::<Result<_, String>>()?,
             arms,
@@ -205,10 +205,10 @@ mod tests {
     #[test]
     fn the_arms_of_every_topic_are_comparable_on_both_targets() {
         for (topic, is_simulated) in TOPICS.iter().flat_map(|topic| [(topic, false), (topic, true)]) {
-            let contest = topic.contest(is_simulated, 1).unwrap();
-            let first = || contest.experiments.iter().map(|pairs| &pairs[0]);
+            let plan = topic.plan(is_simulated, 1).unwrap();
+            let first = || plan.experiments.iter().map(|pairs| &pairs[0]);
             let settings: Vec<_> = first().map(|one| serde_json::to_value(one).unwrap()).collect();
-            let labelled = contest.arms.iter().zip(&settings);
+            let labelled = plan.arms.iter().zip(&settings);
             let arms: Vec<_> = labelled
                 .map(|(arm, one)| (arm.label.as_str(), vec![one]))
                 .collect();

@@ -28,7 +28,7 @@ const PATH: Duration = Duration::from_millis(10);
 
 /// A plan with its expected outcomes.
 #[derive(Debug)]
-pub struct Task {
+pub(crate) struct Task {
     plan: Arc<Plan>,
     /// One for each request of the plan itself.
     expected: Vec<Outcome>,
@@ -36,7 +36,7 @@ pub struct Task {
 
 /// The result of playing one policy.
 #[derive(Debug)]
-pub struct Played {
+pub(crate) struct Played {
     /// Of all layers that had tasks.
     pub scores: Scores,
     /// The number of ready sets in all layers over time, since the start of the plan.
@@ -63,7 +63,7 @@ pub struct Played {
 
 impl Task {
     /// Evaluates every request of the plan with the checker's own evaluator.
-    pub fn new(plan: Plan) -> Self {
+    pub(crate) fn new(plan: Plan) -> Self {
         let expected = plan.shots.iter().map(|shot| evaluate(shot.expression));
         Self {
             expected: expected.collect(),
@@ -81,7 +81,7 @@ impl Task {
     ///
     /// # Errors
     /// The platform did not start, or its configuration cannot be simulated.
-    pub fn play(&self, platform: &PlatformConfig, costs: Costs) -> Result<Played, String> {
+    pub(crate) fn play(&self, platform: &PlatformConfig, costs: Costs) -> Result<Played, String> {
         let started = Instant::now();
         let plan = &self.plan;
         // Certificates are not used here, so real signatures are not computed; their cost in virtual time stays.

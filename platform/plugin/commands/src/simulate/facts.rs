@@ -7,7 +7,7 @@ use tally_simulated::Costs;
 
 /// Data about the simulation itself: `simulation.json` of a trial.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Facts {
+pub(crate) struct Facts {
     /// Fingerprint of everything that happened.
     pub trace: String,
     /// Virtual seconds.
@@ -38,7 +38,7 @@ fn usual_start() -> Duration {
 
 impl Facts {
     /// A one-line summary.
-    pub fn line(&self) -> String {
+    pub(crate) fn line(&self) -> String {
         format!(
             "simulated {:.1} s in {:.2} s ({:.0} times real time); {} events, {:.2} million per CPU-second; trace {}",
             self.simulated,

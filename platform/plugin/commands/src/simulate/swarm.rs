@@ -21,7 +21,7 @@ const SOMETIMES: u64 = 10;
 
 /// What to play.
 #[derive(Clone, Debug)]
-pub struct Swarm {
+pub(crate) struct Swarm {
     /// The first seed.
     pub first: u64,
     /// How many, from there on.
@@ -79,7 +79,7 @@ static PLANTED: std::sync::OnceLock<tally_consensus::mutant::Mutant> = std::sync
 
 /// Plants a bug in all that is simulated from now on.
 #[cfg(feature = "mutants")]
-pub fn plant(mutant: tally_consensus::mutant::Mutant) {
+pub(crate) fn plant(mutant: tally_consensus::mutant::Mutant) {
     PLANTED.get_or_init(|| mutant);
 }
 
@@ -90,7 +90,7 @@ pub(super) fn infect() {
 }
 
 /// Plays a swarm to its verdict.
-pub fn swarm(swarm: &Swarm, output: &Output) -> (Exit, Value) {
+pub(crate) fn swarm(swarm: &Swarm, output: &Output) -> (Exit, Value) {
     let mut progress = output.progress();
     progress.step(&format!(
         "swarm: {} seed(s) from {} on {} core(s)",
@@ -236,7 +236,7 @@ fn again(which: &str, trace: &str) -> String {
 }
 
 /// Plays every scenario of twins.
-pub fn all_twins(rounds: u32, jobs: usize, output: &Output) -> (Exit, Value) {
+pub(crate) fn all_twins(rounds: u32, jobs: usize, output: &Output) -> (Exit, Value) {
     let mut progress = output.progress();
     let all = twins::scenarios(rounds);
     progress.step(&format!("twins: {all} scenario(s) of {rounds} round(s)"));

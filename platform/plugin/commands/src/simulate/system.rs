@@ -3,15 +3,15 @@
 use tally_simulated::Costs;
 use tally_trial::{Ended, Stage, System, Trial, TrialError, TrialResult};
 
-use super::interrupt::Interrupt;
-use super::watch::Watch;
-use crate::simulate;
+use tally_runner::run::{Interrupt, Watch};
+
+use super::trial::{Setup, play};
 
 /// Tally's own platform in virtual time.
-pub(super) struct Simulated<'a> {
-    pub(super) costs: Costs,
-    pub(super) interrupt: Interrupt,
-    pub(super) watch: &'a Watch<'a>,
+pub(crate) struct Simulated<'a> {
+    pub(crate) costs: Costs,
+    pub(crate) interrupt: Interrupt,
+    pub(crate) watch: &'a Watch<'a>,
 }
 
 impl System for Simulated<'_> {
@@ -27,7 +27,7 @@ impl Simulated<'_> {
     fn played(&self, trial: &Trial<'_>, stage: &dyn Stage) -> Result<TrialResult, TrialError> {
         let writer = trial.record()?;
         let platform = &trial.experiment.platform;
-        let setup = simulate::Setup {
+        let setup = Setup {
             number: trial.number,
             plan: trial.plan,
             platform,
@@ -43,7 +43,7 @@ impl Simulated<'_> {
         let mut setup = Some(setup);
         stage.progress(&mut |progress| {
             if let (Some(setup), Some(writer)) = (setup.take(), writer.take()) {
-                played = simulate::play(setup, writer, progress);
+                played = play(setup, writer, progress);
             }
         });
         let (faults, facts) = played?;

@@ -6,7 +6,7 @@ use std::sync::mpsc::channel;
 
 /// Calls `play` for every number below `count` on several threads. `heed` gets the results on this thread, as they are
 /// finished. If it breaks, no new calls begin, but it still gets the results of running ones.
-pub fn on_threads<R: Send>(
+pub(crate) fn on_threads<R: Send>(
     threads: usize,
     count: u64,
     play: impl Fn(u64) -> R + Sync,

@@ -18,8 +18,8 @@ use super::fault::Fault;
 use super::record::{TrialStart, operation, read};
 use super::start::{come_up, options};
 use super::timeline::{load_of, timeline};
-use crate::run::Watch;
 use tally_output::Progress;
+use tally_runner::run::Watch;
 
 /// The time between two samples; longer in a long trial, which would have too many.
 const SAMPLE: Duration = Duration::from_millis(200);
@@ -36,7 +36,7 @@ const POLL_INTERVAL: u64 = 1_000_000_000;
 const LOOKS: u64 = 50;
 
 /// What a trial is made of.
-pub struct Setup<'a> {
+pub(crate) struct Setup<'a> {
     /// The trial's number, from 1.
     pub number: u32,
     /// What is sent, and when.
@@ -70,7 +70,7 @@ impl std::fmt::Debug for Setup<'_> {
 ///
 /// # Errors
 /// If they cannot be written, or the platform did not start.
-pub fn play(
+pub(crate) fn play(
     setup: Setup<'_>,
     writer: TrialWriter,
     progress: &mut Progress,

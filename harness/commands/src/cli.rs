@@ -1,0 +1,172 @@
+//! The list of commands: parses a command line and runs the command that it names.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use clap::error::ErrorKind;
+use clap::{ArgMatches, Args, FromArgMatches, Subcommand};
+use tally_output::{Exit, Output};
+
+use crate::global::Global;
+use crate::unused_flags::{self, Rule};
+use crate::{
+    check, compare, completions, doctor, explain, hpa_cases, hpa_replay, import, init, latest, load, manual,
+    report, run, schema, serve, validate, workload,
+};
+
+/// What a plug-in adds to the command line.
+pub trait CommandPlugin {
+    /// Adds commands, and flags of existing ones.
+    fn extend(&self, cli: clap::Command) -> clap::Command;
+
+    /// When its flags have no effect.
+    fn rules(&self) -> &'static [Rule];
+
+    /// Runs the command in `matches`; none leaves it to the harness.
+    ///
+    /// # Errors
+    /// If `matches` is not of the command line that [`CommandPlugin::extend`] returned.
+    fn run(
+        &self,
+        matches: &ArgMatches,
+        global: &Global,
+        output: &Output,
+    ) -> Result<Option<Exit>, clap::Error>;
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Load an HTTP or gRPC service and check its responses: `tally load http://127.0.0.1:8080 --rate 200/s --for 30s`.
+    Load(Box<load::Load>),
+    /// Run experiments: load, faults, expectations, verdict, report.
+    Run(run::Run),
+    /// Write an experiment file, its schema and a CI snippet to start from.
+    Init(init::Init),
+    /// Create an experiment file from a HAR file, from curl commands, or from an Azure Functions trace (2019 or 2021).
+    Import(import::Import),
+    /// Check experiment files without running anything.
+    Validate(validate::Validate),
+    /// Explain what an experiment will do, or what a name means; without an argument, list all names.
+    Explain(explain::Explain),
+    /// Render stored runs again.
+    Report(report::Report),
+    /// Compare stored runs, arm against arm, with confidence intervals over their trials.
+    Compare(compare::Compare),
+    /// Check stored histories again, against the plan of their run.
+    Check(check::Check),
+    /// Check this machine: what works, what is missing and how to get it.
+    Doctor(doctor::Doctor),
+    /// Restore the Kubernetes workload that a killed run left changed.
+    Down {
+        /// The experiment of that run.
+        #[arg(value_name = "EXPERIMENT")]
+        file: PathBuf,
+    },
+    /// Replay the metrics of stored runs through the model of the HPA, with the recorded settings or with others.
+    HpaReplay(hpa_replay::HpaReplay),
+    /// Compare the model of the HPA with a table of cases.
+    HpaCases(hpa_cases::HpaCases),
+    /// Print the JSON schema of experiment files, for editors.
+    Schema,
+    /// Print a shell completion script.
+    Completions(completions::Completions),
+    /// Write a man page for each command into a directory such as ~/.local/share/man/man1.
+    Manual(manual::Manual),
+    /// Run a helper process (started by other commands, not by hand).
+    #[command(hide = true)]
+    Serve(serve::Serve),
+}
+
+fn definition(plugin: Option<&dyn CommandPlugin>) -> clap::Command {
+    let cli = Command::augment_subcommands(Global::augment_args(clap::Command::new("tally")))
+        .about("Load a service, inject faults, check every response and get a verdict")
+        .long_about(None)
+        .version(env!("CARGO_PKG_VERSION"))
+        .after_help(tally_output::table())
+        .max_term_width(110)
+        .disable_help_flag(true)
+        .subcommand_required(true)
+        .arg_required_else_help(true);
+    match plugin {
+        Some(plugin) => plugin.extend(cli),
+        None => cli,
+    }
+}
+
+/// Parses a command line, whose first word is the program's name.
+///
+/// # Errors
+/// Invalid arguments, and flags that have no effect beside the others. Also a request for help, whose text is to be printed.
+pub fn parse(
+    words: impl IntoIterator<Item = OsString>,
+    plugin: Option<&dyn CommandPlugin>,
+) -> Result<ArgMatches, clap::Error> {
+    let mut cli = definition(plugin);
+    let matches = cli.try_get_matches_from_mut(words)?;
+    match unused_flags::find(&matches, &cli, plugin.map_or(&[], CommandPlugin::rules)) {
+        Some(problem) => Err(cli.error(ErrorKind::ArgumentConflict, problem)),
+        None => Ok(matches),
+    }
+}
+
+/// Runs the command line of this process.
+pub fn main(plugin: Option<&dyn CommandPlugin>) -> Exit {
+    let run = || {
+        let matches = parse(std::env::args_os(), plugin)?;
+        let global = Global::from_arg_matches(&matches)?;
+        let output = Output::new(global.style());
+        let exit = dispatch(&matches, plugin, &global, &output)?;
+        output.finish(exit);
+        Ok(exit)
+    };
+    // A panic has been printed already; only the exit code is left to set.
+    let exit = std::panic::catch_unwind(std::panic::AssertUnwindSafe(run)).unwrap_or(Ok(Exit::Bug));
+    tally_output::with_write_errors(exit.unwrap_or_else(|error| tally_output::refuse(&error)))
+}
+
+fn dispatch(
+    matches: &ArgMatches,
+    plugin: Option<&dyn CommandPlugin>,
+    global: &Global,
+    output: &Output,
+) -> Result<Exit, clap::Error> {
+    if let Some(dir) = &global.dir
+        && let Err(error) = std::env::set_current_dir(dir)
+    {
+        output.error(&format!("cannot work in {}: {error}", dir.display()), None);
+        return Ok(Exit::BadInput);
+    }
+    if let Some(plugin) = plugin
+        && let Some(exit) = plugin.run(matches, global, output)?
+    {
+        return Ok(exit);
+    }
+    Ok(match Command::from_arg_matches(matches)? {
+        Command::Load(args) => load::run(&args, global, output),
+        Command::Run(args) => run::run(&args, None, global, output),
+        Command::Init(args) => init::run(&args, output),
+        Command::Import(args) => import::run(&args, output),
+        Command::Validate(args) => validate::run(&args, output),
+        Command::Explain(args) => explain::run(&args, output),
+        Command::Report(mut args) => {
+            args.runs = latest::runs(&global.runs_dir, &args.runs, output);
+            report::run(&args, global, output)
+        }
+        Command::Compare(mut args) => {
+            args.runs = latest::compared(&global.runs_dir, &args.runs, output);
+            compare::run(&args, global, output)
+        }
+        Command::Check(mut args) => {
+            args.runs = latest::runs(&global.runs_dir, &args.runs, output);
+            check::run(&args, global, output)
+        }
+        Command::Doctor(args) => doctor::run(&args, &Vec::new, global, output),
+        Command::Down { file } => workload::put_back(&file, output),
+        Command::HpaReplay(args) => hpa_replay::run(&args, |_, _, _, _| Ok(None), global, output),
+        Command::HpaCases(args) => hpa_cases::run(&args, output),
+        Command::Schema => schema::run(output),
+        Command::Completions(args) => completions::run(&args, definition(plugin), output),
+        Command::Manual(args) => manual::run(&args, definition(plugin), output),
+        Command::Serve(args) => serve::run(&args),
+    })
+}

@@ -1,0 +1,37 @@
+//! `tally serve ROLE`: the helper processes that a run starts from this executable.
+
+use clap::{Args, ValueEnum};
+use tally_output::Exit;
+
+/// The flags of `tally serve`.
+#[derive(Debug, Args)]
+pub struct Serve {
+    /// Which role.
+    #[arg(value_enum)]
+    pub role: Role,
+}
+
+/// The helper processes of the harness.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Role {
+    /// Sends a share of an experiment's load, for `tally run --agents`.
+    Agent,
+    /// Starts a program of an experiment, and stops it with all its children when Tally exits.
+    Keeper,
+}
+
+/// Runs the role until it is told to stop.
+pub fn run(args: &Serve) -> Exit {
+    tally_log::init("warn", tally_log::Format::Plain);
+    let result = match args.role {
+        Role::Agent => tally_agents::serve(tally_service::work),
+        Role::Keeper => tally_programs::serve().map_err(|error| error.to_string()),
+    };
+    result.map_or_else(
+        |error| {
+            tracing::error!(role = ?args.role, "{error}");
+            Exit::Setup
+        },
+        |()| Exit::Pass,
+    )
+}

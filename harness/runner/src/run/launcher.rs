@@ -1,0 +1,74 @@
+//! Chooses the target that runs an experiment.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use tally_agents::Agents;
+use tally_config::Experiment;
+use tally_trial::System;
+
+use super::interrupt::Interrupt;
+use super::watch::Watch;
+
+/// Provides the targets of one kind of experiment. The harness has [`Services`]; a plug-in brings its own.
+pub trait Launcher: Debug + Send + Sync {
+    /// Where the experiment runs, as its record says: `local`, `kube`.
+    fn location(&self, experiment: &Experiment) -> &'static str;
+
+    /// Refuses an experiment before its run folder is created.
+    ///
+    /// # Errors
+    /// Why it cannot run here.
+    fn check(&self, _experiment: &Experiment) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// The target of one trial.
+    fn target<'a>(&'a self, launch: Launch<'a>) -> Box<dyn System + 'a>;
+
+    /// The flags of `tally run` that select this launcher again.
+    fn flags(&self, _experiment: &Experiment) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// The launcher for one arm of a comparison, if it differs.
+    fn for_arm(&self, _label: &str, _is_simulated: bool) -> Option<Arc<dyn Launcher>> {
+        None
+    }
+}
+
+/// What a launcher gets for one trial.
+#[derive(Clone, Copy, Debug)]
+pub struct Launch<'a> {
+    /// The experiment, with the seed of this trial.
+    pub experiment: &'a Experiment,
+    /// The load agents; none if this process sends.
+    pub agents: Option<Agents>,
+    /// Whether the user has interrupted the run.
+    pub interrupt: Interrupt,
+    /// Evaluates `abort` and `before` expectations, for a target that keeps its own time.
+    pub watch: &'a Watch<'a>,
+}
+
+/// Launches the targets that `[target]` describes.
+#[derive(Clone, Copy, Debug)]
+pub struct Services;
+
+impl Launcher for Services {
+    fn location(&self, experiment: &Experiment) -> &'static str {
+        match &experiment.service {
+            Some(service) if service.workload.is_some() => "kube",
+            _ => "local",
+        }
+    }
+
+    fn target<'a>(&'a self, launch: Launch<'a>) -> Box<dyn System + 'a> {
+        match &launch.experiment.service {
+            Some(service) if service.workload.is_some() => {
+                Box::new(tally_kubernetes_target::Workload(service, launch.agents))
+            }
+            Some(service) => Box::new(tally_service::Local(service, launch.agents)),
+            None => unreachable!("only a plug-in reads a file without [target], and it has a launcher"),
+        }
+    }
+}

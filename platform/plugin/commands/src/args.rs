@@ -1,0 +1,13 @@
+//! The flags of the platform's commands.
+
+mod evaluate;
+mod platform;
+mod serve;
+mod sim;
+mod unused;
+
+pub(crate) use evaluate::Evaluate;
+pub(crate) use platform::{Calc, ClusterArgs, Demo, Down, RunFlags, Status, Up};
+pub(crate) use serve::{QueueArgs, Role, Serve};
+pub(crate) use sim::{Replay, Sim};
+pub(crate) use unused::RULES;

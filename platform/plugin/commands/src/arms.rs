@@ -1,0 +1,285 @@
+//! The arms of a comparison on the platform: `--against hpa,protocol=none`.
+
+use tally_config::Experiment;
+use tally_model::{Protocol, Scaler};
+use tally_output::Output;
+use tally_platform_target::Target;
+use tally_runner::comparison::{Arm, ArmError};
+
+/// A named baseline that is not a scaler.
+struct Baseline {
+    name: &'static str,
+    /// Values of the experiment that it changes, as for `--set`. Baselines are plain pods.
+    changes: &'static [(&'static str, &'static str)],
+    /// For arms that need a cluster: which objects they use, and what to use instead elsewhere.
+    cluster: Option<(&'static str, &'static str)>,
+    /// The reason why other arms have no replicas unless they ask for them; none if they may have them.
+    plain: Option<&'static str>,
+}
+
+const HPA: (&str, &str) = (
+    "a live HorizontalPodAutoscaler",
+    "or compare with `hpa`, its model",
+);
+const HPA_IS_PLAIN: &str = "the pods of a live HorizontalPodAutoscaler have no replicas";
+const PLAIN_PODS: (&str, &str) = ("platform.protocol", "none");
+/// Plain pods that a live autoscaler scales. The platform's own policy is only recorded.
+const LIVE: &[(&str, &str)] = &[PLAIN_PODS, ("platform.scaler", "fixed-1")];
+
+const BASELINES: [Baseline; 4] = [
+    Baseline {
+        name: "hpa-cpu",
+        changes: LIVE,
+        cluster: Some(HPA),
+        plain: Some(HPA_IS_PLAIN),
+    },
+    Baseline {
+        name: "hpa-queue",
+        changes: LIVE,
+        cluster: Some(HPA),
+        plain: Some(HPA_IS_PLAIN),
+    },
+    Baseline {
+        name: "kubelet",
+        changes: LIVE,
+        cluster: Some((
+            "recovery by the kubelet's restarts",
+            "nothing stands in for it here",
+        )),
+        plain: None,
+    },
+    Baseline {
+        name: "whole",
+        changes: &[PLAIN_PODS, ("platform.dispatch", "whole")],
+        cluster: None,
+        plain: Some("one worker computes a whole expression, without replicas"),
+    },
+];
+
+/// `hpa` changes the scaler, `whole` and other baselines change several values, `protocol=none` changes that value,
+/// `sim` plays the arm in virtual time, and `+` joins several. The values are checked later, with the experiment.
+pub(crate) fn parse(text: &str, target: &str) -> Result<Arm, ArmError> {
+    let label = text.trim().to_owned();
+    if label.is_empty() || label.chars().count() > Arm::MAX_LABEL {
+        let help = format!(
+            "write names of 1 to {} characters, separated by commas: `--against hpa,fixed-4`",
+            Arm::MAX_LABEL
+        );
+        return Err(ArmError::new(
+            format!("`{}` is not an arm", label.escape_debug()),
+            help,
+        ));
+    }
+    let (mut changes, mut is_simulated) = (Vec::new(), false);
+    for part in label.split('+').map(str::trim) {
+        if let Some(baseline) = baseline(part) {
+            baseline.must_fit(target)?;
+            let changed = baseline.changes.iter();
+            changes.extend(changed.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
+            continue;
+        }
+        if part == Target::Sim.name() {
+            is_simulated = true;
+            continue;
+        }
+        changes.push(match part.split_once('=') {
+            Some((key, value)) => (format!("platform.{}", key.trim()), value.trim().to_owned()),
+            None => ("platform.scaler".to_owned(), part.to_owned()),
+        });
+    }
+    Ok(Arm {
+        label,
+        changes,
+        is_simulated,
+    })
+}
+
+/// Removes replicas, unless the arm itarm names a protocol.
+fn without_replicas(mut arm: Arm) -> Arm {
+    let (key, value) = PLAIN_PODS;
+    if arm.changes.iter().all(|(changed, _)| changed != key) {
+        arm.changes.push((key.to_owned(), value.to_owned()));
+    }
+    arm
+}
+
+/// Gives the `kubelet` arm as many pods as the fixed policy of the experiment.
+fn keeping(mut arm: Arm, own: Scaler) -> Arm {
+    let is_kept = arm.label.split('+').any(|part| part.trim() == "kubelet");
+    if is_kept && matches!(own, Scaler::Fixed(_)) {
+        let scaler = arm.changes.iter_mut().filter(|(key, _)| key == LIVE[1].0);
+        scaler.for_each(|(_, value)| *value = own.to_string());
+    }
+    arm
+}
+
+/// The reason why other arms have no replicas, if this arm is a baseline of plain pods.
+fn plain(arm: &Arm) -> Option<&'static str> {
+    let parts = arm.label.split('+').map(str::trim);
+    parts.filter_map(baseline).find_map(|baseline| baseline.plain)
+}
+
+/// Whether a live HorizontalPodAutoscaler scales it.
+pub(crate) fn is_live(arm: &Arm) -> bool {
+    let mut baselines = arm.label.split('+').map(str::trim).filter_map(baseline);
+    baselines.any(|baseline| baseline.cluster == Some(HPA))
+}
+
+fn baseline(name: &str) -> Option<&'static Baseline> {
+    BASELINES.iter().find(|baseline| baseline.name == name)
+}
+
+impl Baseline {
+    /// Rejects an arm that cannot run on `target`.
+    fn must_fit(&self, target: &str) -> Result<(), ArmError> {
+        match self.cluster {
+            Some((what, instead)) if !matches!(target, "kind" | "kube") => Err(ArmError::new(
+                format!(
+                    "arm `{}` is {what} and needs a cluster; the target is `{target}`",
+                    self.name
+                ),
+                format!("run it with `--target kind`, {instead}"),
+            )),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Adds the file's own settings, named after their scaler, unless they are among the arms.
+pub(crate) fn with_own(mut arms: Vec<Arm>, own: &Experiment) -> Vec<Arm> {
+    let scaler = serde_json::to_value(own.platform.scaler).unwrap_or_default();
+    let own = Arm::own(tally_reports::scaler_name(&scaler));
+    if arms.iter().all(|arm| arm.label != own.label) {
+        arms.push(own);
+    }
+    arms
+}
+
+/// Makes arms comparable. `kubelet` keeps as many pods as the fixed policy beside it. Baselines are plain pods without
+/// replicas, so beside them other arms have replicas only if they ask for them; otherwise the comparison would measure the
+/// cost of replication.
+pub(crate) fn on_equal_terms(arms: Vec<Arm>, own: &Experiment, output: &Output) -> Vec<Arm> {
+    let keep = |arm| keeping(arm, own.platform.scaler);
+    let arms: Vec<Arm> = arms.into_iter().map(keep).collect();
+    let reason = arms.iter().find_map(plain);
+    let Some(reason) = reason.filter(|_| own.platform.protocol != Protocol::None) else {
+        return arms;
+    };
+    output.note(&format!(
+        "{reason}, so no arm has any here; an arm such as `threshold+protocol=pbft` does"
+    ));
+    arms.into_iter().map(without_replicas).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// An experiment with more lines.
+    fn with(lines: &str) -> Experiment {
+        let text = format!(
+            "version = 1\nname = \"x\"\ntrials = 6\nphases = {{ measure = \"9s\", drain = \"60s\" }}\n{lines}\n"
+        );
+        tally_config::parse(&text).unwrap_or_else(|problems| panic!("{problems:#?}"))
+    }
+
+    const PLATFORM: &str =
+        "[[load]]\nname = \"l\"\npattern = \"constant\"\nrate = \"9/s\"\nexpr = { kind = \"flat\" }";
+
+    fn parse(list: &str, target: &str) -> Result<Vec<Arm>, Vec<String>> {
+        let list: Vec<String> = list.split(',').map(str::to_owned).collect();
+        let words = |problems: Vec<ArmError>| problems.into_iter().map(|problem| problem.message).collect();
+        Arm::parse_all(&list, &with(PLATFORM), &|text| super::parse(text, target)).map_err(words)
+    }
+
+    /// A name changes the scaler, `key=value` that key, and `+` joins several changes.
+    #[test]
+    fn an_arm_is_a_change_of_the_experiment() {
+        let arms = parse("hpa,protocol=none, fixed-4+replicas=7", "local").unwrap();
+        let shown: Vec<String> = arms
+            .iter()
+            .map(|arm| {
+                let changes = arm.changes.iter().map(|(key, value)| format!("{key}={value}"));
+                format!("{}: {}", arm.label, changes.collect::<Vec<_>>().join(" "))
+            })
+            .collect();
+        assert_eq!(
+            shown,
+            [
+                "hpa: platform.scaler=hpa",
+                "protocol=none: platform.protocol=none",
+                "fixed-4+replicas=7: platform.scaler=fixed-4 platform.replicas=7",
+            ]
+        );
+    }
+
+    /// Arms that need a cluster are rejected without one, with the reason, and all problems are reported at once.
+    #[test]
+    fn every_problem_is_reported_at_once() {
+        let problems = parse("hpa-cpu,,hpa,hpa,kubelet", "local").unwrap_err();
+        assert_eq!(
+            problems,
+            [
+                "arm `hpa-cpu` is a live HorizontalPodAutoscaler and needs a cluster; the target is `local`",
+                "`` is not an arm",
+                "arm `hpa` is named twice",
+                "arm `kubelet` is recovery by the kubelet's restarts and needs a cluster; the target is `local`",
+            ]
+        );
+        assert!(parse("hpa-cpu,hpa-queue", "kind").is_ok());
+        let many: Vec<String> = (1..=21).map(|n| format!("fixed-{n}")).collect();
+        assert!(parse(&many.join(","), "local").is_err());
+    }
+
+    /// Whole expressions need no cluster, and can be joined with a scaler or with virtual time.
+    #[test]
+    fn whole_expressions_are_an_arm_everywhere() {
+        for target in ["local", "kind", "kube", "sim"] {
+            let arms = parse("whole,kalman+whole,sim+whole", target).unwrap();
+            let shown: Vec<String> = arms[0].changes.iter().map(|(k, v)| format!("{k}={v}")).collect();
+            assert_eq!(shown, ["platform.protocol=none", "platform.dispatch=whole"]);
+            assert!(arms.iter().all(|arm| arm.changes.ends_with(&arms[0].changes)));
+            assert!(arms[2].is_simulated);
+        }
+    }
+
+    /// Beside baselines of plain pods, only arms that name a protocol have replicas.
+    #[test]
+    fn an_arm_keeps_the_protocol_that_it_names() {
+        let arms = parse("hpa-queue,kalman,kalman+protocol=vote", "kind").unwrap();
+        let plain: Vec<bool> = arms.iter().map(|arm| plain(arm).is_some()).collect();
+        assert_eq!(plain, [true, false, false]);
+        let plain = |list: &str| {
+            parse(list, "kind")
+                .unwrap()
+                .iter()
+                .all(|arm| super::plain(arm).is_some())
+        };
+        assert!(plain("hpa-cpu,whole,kalman + whole"));
+        assert!(!plain("kubelet"), "what it is compared with may have replicas");
+        let protocol = |arm: Arm| {
+            let changes = without_replicas(arm).changes;
+            let protocols = changes.into_iter().filter(|(key, _)| key == "platform.protocol");
+            protocols.map(|(_, value)| value).collect::<Vec<_>>()
+        };
+        let protocols: Vec<_> = arms.into_iter().map(protocol).collect();
+        assert_eq!(protocols, [["none"], ["none"], ["vote"]]);
+    }
+
+    /// The `kubelet` arm has as many pods as the policy beside it, if that is a fixed number.
+    #[test]
+    fn the_kubelet_keeps_as_many_as_the_policy_beside_it() {
+        let scaler = |own| {
+            let kubelet = keeping(parse("kubelet", "kind").unwrap().remove(0), own);
+            let scalers = kubelet
+                .changes
+                .into_iter()
+                .filter(|(key, _)| key == "platform.scaler");
+            scalers.map(|(_, value)| value).collect::<Vec<_>>()
+        };
+        assert_eq!(scaler(Scaler::Fixed(2)), ["fixed-2"]);
+        assert_eq!(scaler(Scaler::Threshold), ["fixed-1"]);
+        let other = parse("hpa", "kind").unwrap().remove(0);
+        assert_eq!(keeping(other.clone(), Scaler::Fixed(2)), other);
+    }
+}

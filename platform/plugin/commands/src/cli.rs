@@ -1,0 +1,132 @@
+//! The list of the platform's commands, and of the flags that it adds to those of the harness.
+
+use std::path::PathBuf;
+
+use clap::{Arg, ArgMatches, Args, FromArgMatches, Subcommand, value_parser};
+use tally_commands::unused_flags::Rule;
+use tally_commands::{CommandPlugin, Global};
+use tally_output::{Exit, Output};
+use tally_platform_target::deploy::Bundle;
+
+use crate::args::{Calc, Demo, Down, Evaluate, RULES, Replay, RunFlags, Serve, Sim, Status, Up};
+use crate::{
+    calc, demo, doctor, down, evaluate, explain, hpa_replay, init, on_cluster, replay, run, serve, sim,
+    status, up,
+};
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Start the reference platform, load it, kill parts of it, check every answer and write a report. Needs nothing else installed.
+    Demo(Demo),
+    /// Start the platform and leave it running.
+    ///
+    /// If the last platform crashed, the new one continues with the requests that it had accepted, provided that
+    /// --protocol, --suite and --replicas are the same.
+    Up(Up),
+    /// Show the state of the running platform.
+    Status(Status),
+    /// Compute one expression on the platform.
+    Calc(Calc),
+    /// Run the platform's experiments in virtual time: in one process, and repeatable event by event.
+    Sim(Sim),
+    /// Run a simulated trial or a seed again, event by event, and compare it with the record.
+    Replay(Replay),
+    /// Compare the platform with Kubernetes under bursts, dependent expressions, scaling and faults, and write one report.
+    ///
+    /// Prints an estimate of its duration first. After an interruption, the same command continues with the missing trials.
+    Evaluate(Evaluate),
+}
+
+/// The platform's part of the command line.
+#[derive(Clone, Copy, Debug)]
+pub struct PlatformCommands {
+    /// The copy of deploy/ that the binary carries.
+    pub bundle: Bundle,
+}
+
+impl CommandPlugin for PlatformCommands {
+    fn extend(&self, cli: clap::Command) -> clap::Command {
+        let expr = Arg::new("expr")
+            .long("expr")
+            .value_name("EXPR")
+            .allow_hyphen_values(true)
+            .help("Show how the platform splits an expression into tasks");
+        let deploy = Arg::new("deploy")
+            .long("deploy")
+            .value_name("DIR")
+            .value_parser(value_parser!(PathBuf))
+            .conflicts_with_all(["place", "template", "from"])
+            .help("Write the platform's Kubernetes manifests and scripts to DIR instead, to adapt them for EKS or another cluster");
+        let down = Down::augment_args(clap::Command::new("down"))
+            .about("Stop the platform that `up` started and remove its data, or restore the workload of a killed run");
+        let serve = Serve::augment_args(clap::Command::new("serve"))
+            .about("Run a role of the platform or a helper process (started by other commands, not by hand)")
+            .hide(true);
+        let run = |run: clap::Command| {
+            let about = run.get_about().cloned().unwrap_or_default();
+            RunFlags::augment_args(run).about(about).long_about(None)
+        };
+        Command::augment_subcommands(cli)
+            .mut_subcommand("run", run)
+            .mut_subcommand("explain", |explain| explain.arg(expr))
+            .mut_subcommand("init", |init| init.arg(deploy))
+            .mut_subcommand("down", |own| down.display_order(own.get_display_order()))
+            .mut_subcommand("serve", |_| serve)
+    }
+
+    fn rules(&self) -> &'static [Rule] {
+        RULES
+    }
+
+    fn run(
+        &self,
+        matches: &ArgMatches,
+        global: &Global,
+        output: &Output,
+    ) -> Result<Option<Exit>, clap::Error> {
+        let bundle = self.bundle;
+        let Some((name, flags)) = matches.subcommand() else {
+            return Ok(None);
+        };
+        Ok(Some(match name {
+            "run" => run::run(bundle, &read(flags)?, &read(flags)?, global, output),
+            "doctor" => {
+                tally_commands::doctor::run(&read(flags)?, &|| doctor::findings(bundle), global, output)
+            }
+            "hpa-replay" => {
+                tally_commands::hpa_replay::run(&read(flags)?, hpa_replay::replay, global, output)
+            }
+            "serve" => serve::run(&read(flags)?),
+            "explain" => {
+                return Ok(flags
+                    .get_one::<String>("expr")
+                    .map(|text| explain::run(text, output)));
+            }
+            "init" => {
+                let write = |dir: &PathBuf| init::write_deploy(bundle, dir, flags.get_flag("force"), output);
+                return Ok(flags.get_one("deploy").map(write));
+            }
+            "down" => match read(flags)? {
+                Down { file: Some(file), .. } => tally_commands::put_back(&file, output),
+                args if args.target == "local" => down::run(&args, output),
+                args => on_cluster::down(bundle, &args, output),
+            },
+            _ if !Command::has_subcommand(name) => return Ok(None),
+            _ => match read(matches)? {
+                Command::Demo(args) => demo::run(&args, global, output),
+                Command::Up(args) if args.target == "local" => up::run(&args, output),
+                Command::Up(args) => on_cluster::up(bundle, &args, output),
+                Command::Status(args) if args.target == "local" => status::run(&args, output),
+                Command::Status(args) => on_cluster::status(bundle, &args, output),
+                Command::Calc(args) => calc::run(&args, output),
+                Command::Sim(args) => sim::run(&args, global, output),
+                Command::Replay(args) => replay::run(&args, global, output),
+                Command::Evaluate(args) => evaluate::run(bundle, &args, global, output),
+            },
+        }))
+    }
+}
+
+fn read<T: FromArgMatches>(matches: &ArgMatches) -> Result<T, clap::Error> {
+    T::from_arg_matches(matches)
+}

@@ -1,0 +1,34 @@
+//! What `tally doctor` checks for the platform.
+
+use tally_commands::doctor::{Finding, State};
+use tally_platform_target::deploy::Bundle;
+
+pub(crate) fn findings(bundle: Bundle) -> Vec<Finding> {
+    vec![leftovers(), pod_image(bundle)]
+}
+
+fn leftovers() -> Finding {
+    let orphans = crate::status::processes().len();
+    Finding {
+        check: "left-over processes",
+        state: if orphans == 0 { State::Ok } else { State::Limited },
+        found: orphans.to_string(),
+        needed_for: "a quiet machine",
+        fix: "tally status --leaks names them; tally down stops a platform that `up` started",
+    }
+}
+
+fn pod_image(bundle: Bundle) -> Finding {
+    let (state, found) = if bundle.has_roles {
+        (State::Ok, "this binary can run in pods")
+    } else {
+        (State::Limited, "built without feature `cluster`")
+    };
+    Finding {
+        check: "image of the platform",
+        state,
+        found: found.to_owned(),
+        needed_for: "--target kind outside a checkout",
+        fix: tally_platform_target::deploy::INSTALL_WITH_ROLES,
+    }
+}

@@ -1,0 +1,50 @@
+//! `tally explain --expr EXPR`.
+
+use serde_json::json;
+use tally_expression::Operand;
+use tally_output::{Exit, Output};
+
+/// Prints the tasks into which an expression is split.
+pub(crate) fn run(text: &str, output: &Output) -> Exit {
+    let expression = match tally_expression::parse(text) {
+        Ok(expression) => expression,
+        Err(error) => {
+            output.diagnostics("expression", text, &error.diagnostics);
+            return Exit::BadInput;
+        }
+    };
+    let remarks = tally_expression::lint(&expression);
+    if !output.is_json() {
+        output.diagnostics("expression", text, &remarks);
+    }
+    let dag = expression.dag();
+    let operand = |operand: &Operand| match operand {
+        Operand::Literal(value) => value.clone(),
+        Operand::Task { index, negated } => format!("{}f{}", if *negated { "-" } else { "" }, index + 1),
+    };
+    for task in &dag.tasks {
+        let (left, right) = (operand(&task.left), operand(&task.right));
+        let level = task.level;
+        output.line(&format!(
+            "f{} = {left} {} {right}    level {level}",
+            task.index + 1,
+            task.operation.symbol()
+        ));
+    }
+    let answer = expression.evaluate();
+    output.line(&format!("answer = {} = {answer}", operand(&dag.root)));
+    let levels = dag.tasks.iter().map(|task| task.level).max().unwrap_or(0);
+    output.line(&format!("{} task(s) in {levels} level(s)", dag.tasks.len()));
+    let tasks: Vec<_> = dag
+        .tasks
+        .iter()
+        .map(|task| {
+            json!({
+                "index": task.index, "operation": task.operation, "left": operand(&task.left),
+                "right": operand(&task.right), "level": task.level,
+            })
+        })
+        .collect();
+    output.document(&json!({ "tasks": tasks, "answer": answer, "remarks": remarks }));
+    Exit::Pass
+}

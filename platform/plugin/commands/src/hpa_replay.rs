@@ -1,0 +1,48 @@
+//! `tally hpa-replay` of a run on the platform.
+
+use serde_json::{Value, json};
+use tally_history::{RunReader, TrialReader};
+use tally_output::Output;
+use tally_reports::{Agreement, LiveAutoscaler};
+use tally_runner::live_hpa::against_model;
+
+/// The autoscalers of Tally's own platform in one trial; none if it had none.
+pub(crate) fn replay(
+    run: &RunReader,
+    trial: &TrialReader,
+    has_alternatives: bool,
+    output: &Output,
+) -> Result<Option<Value>, String> {
+    let lines = trial.autoscalers().map_err(|error| error.to_string())?.0;
+    let autoscalers = against_model(&lines);
+    if autoscalers.is_empty() {
+        return Ok(None);
+    }
+    if has_alternatives {
+        return Err(format!(
+            "--manifest, --policy and --sync-period are for runs of a workload, and {} is of Tally's own platform",
+            run.id()
+        ));
+    }
+    for line in tally_reports::hpa_text(&autoscalers) {
+        output.line(&line);
+    }
+    output.line(&format!(
+        "{} trial {}: {}",
+        run.id(),
+        trial.number(),
+        total(&autoscalers)
+    ));
+    Ok(Some(
+        json!({ "trial": trial.number(), "autoscalers": autoscalers }),
+    ))
+}
+
+fn total(autoscalers: &[LiveAutoscaler]) -> String {
+    let Agreement {
+        alike,
+        differently,
+        unknown,
+    } = autoscalers.iter().map(LiveAutoscaler::agreement).sum();
+    format!("{alike} look(s) decided alike, {differently} differently, {unknown} unknown")
+}

@@ -1,0 +1,95 @@
+//! Launches the platform for a trial: as processes, as pods, or in virtual time.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use tally_config::Experiment;
+use tally_platform_target::deploy::{Arm, ClusterTarget};
+use tally_platform_target::{Target, attached};
+use tally_runner::run::{Launch, Launcher, Settings};
+use tally_simulated::Costs;
+use tally_trial::{System, TrialError};
+
+use crate::simulate::Simulated;
+
+/// Where and how the platform runs.
+#[derive(Clone, Debug)]
+pub(crate) struct Platform {
+    pub(crate) target: Target,
+    /// Use the platform that `up` started.
+    pub(crate) attach: bool,
+    /// What things cost in virtual time.
+    pub(crate) costs: Costs,
+    /// The cluster of `kind` and `kube`, and the objects that run the workers there.
+    pub(crate) cluster: Option<(ClusterTarget, Arm)>,
+}
+
+impl Platform {
+    pub(crate) fn at(target: Target) -> Self {
+        Self {
+            target,
+            attach: false,
+            costs: Costs::default(),
+            cluster: None,
+        }
+    }
+
+    /// Default settings with this launcher.
+    pub(crate) fn settings(self, runs_dir: &Path) -> Settings {
+        Settings {
+            plugin: Some(Arc::new(self)),
+            ..Settings::new(runs_dir)
+        }
+    }
+}
+
+impl Launcher for Platform {
+    fn location(&self, _: &Experiment) -> &'static str {
+        self.target.name()
+    }
+
+    fn check(&self, experiment: &Experiment) -> Result<(), String> {
+        match self.attach.then(|| attached(&experiment.platform)) {
+            Some(Err(TrialError::Refused(problem))) => Err(problem),
+            _ => Ok(()),
+        }
+    }
+
+    fn target<'a>(&'a self, launch: Launch<'a>) -> Box<dyn System + 'a> {
+        if self.target == Target::Sim {
+            return Box::new(Simulated {
+                costs: self.costs,
+                interrupt: launch.interrupt,
+                watch: launch.watch,
+            });
+        }
+        Box::new(tally_platform_target::Platform {
+            attach: self.attach,
+            agents: launch.agents,
+            cluster: self.cluster.clone(),
+        })
+    }
+
+    fn flags(&self, experiment: &Experiment) -> Vec<String> {
+        let mut flags = Vec::new();
+        // `tally sim --start-delay` has no counterpart among the flags of `run`.
+        let start = self.costs.pod_start;
+        if experiment.platform.scaling.start_delay.is_none() && start != Costs::default().pod_start {
+            flags.extend([
+                "--set".to_owned(),
+                format!("platform.start-delay={}ms", start.as_millis()),
+            ]);
+        }
+        flags.extend(["--target".to_owned(), self.target.name().to_owned()]);
+        flags
+    }
+
+    fn for_arm(&self, label: &str, is_simulated: bool) -> Option<Arc<dyn Launcher>> {
+        let cluster = self.cluster.clone().filter(|_| !is_simulated);
+        Some(Arc::new(Self {
+            target: if is_simulated { Target::Sim } else { self.target },
+            cluster: cluster.map(|(cluster, _)| (cluster, Arm::of_label(label))),
+            ..self.clone()
+        }))
+    }
+}

@@ -1,0 +1,123 @@
+//! What the platform adds to `tally run`: `--target`, `--attach`, and its arms.
+
+use std::cell::OnceCell;
+use std::sync::Arc;
+
+use tally_agents::Agents;
+use tally_commands::Global;
+use tally_commands::run::{Refusal, Run, RunPlugin, needs_a_cluster};
+use tally_config::Experiment;
+use tally_output::{Exit, Output};
+use tally_platform_target::Target;
+use tally_platform_target::deploy::{self, Bundle, ClusterTarget};
+use tally_runner::comparison::{Arm, ArmError};
+use tally_runner::run::Settings;
+
+use crate::args::RunFlags;
+use crate::launcher::Platform;
+use crate::on_cluster::{explain_removal, install_for_runs};
+use crate::{arms, fit};
+
+pub(crate) fn run(bundle: Bundle, args: &Run, flags: &RunFlags, global: &Global, output: &Output) -> Exit {
+    let Some(target) = Target::from_name(&flags.target) else {
+        let help = "there are `local`, `sim`, `kind` and `kube`";
+        output.error(&format!("unknown target `{}`", flags.target), Some(help));
+        return Exit::BadInput;
+    };
+    let plugin = PlatformRun {
+        bundle,
+        flags,
+        target,
+        cluster: OnceCell::new(),
+    };
+    tally_commands::run::run(args, Some(&plugin), global, output)
+}
+
+struct PlatformRun<'a> {
+    bundle: Bundle,
+    flags: &'a RunFlags,
+    target: Target,
+    cluster: OnceCell<ClusterTarget>,
+}
+
+impl RunPlugin for PlatformRun<'_> {
+    fn refusals(&self, experiment: &Experiment, agents: Option<Agents>, output: &Output) -> Vec<Refusal> {
+        let name = &experiment.name;
+        let named = |(problem, help)| (format!("{name}: {problem}"), help);
+        let mut all: Vec<Refusal> = fit::idle(experiment, self.target)
+            .into_iter()
+            .map(named)
+            .collect();
+        let is_service = experiment.service.is_some();
+        match (agents, self.target) {
+            (Some(_), Target::Sim) => all.push((
+                "agents send real requests, and the target is `sim`".to_owned(),
+                "remove --agents and --in-cluster, or use --target local or kind".to_owned(),
+            )),
+            (Some(agents), Target::Local) if agents.in_cluster && !is_service => {
+                all.push(needs_a_cluster(experiment));
+            }
+            _ => {}
+        }
+        if self.flags.attach && is_service {
+            let problem = "--attach is for Tally's platform, and a file tests a service of your own";
+            all.push((problem.to_owned(), "leave it out".to_owned()));
+        }
+        if !experiment.policies.is_empty() {
+            let policy = experiment.platform.scaler;
+            output.note(&format!(
+                "{name}: `{policy}` drives; the `policies` of [platform] are compared by `tally sim`"
+            ));
+        }
+        all
+    }
+
+    fn arms(
+        &self,
+        names: &[String],
+        is_complete: bool,
+        own: &Experiment,
+        output: &Output,
+    ) -> Result<(Vec<Arm>, bool), Vec<ArmError>> {
+        if self.flags.attach {
+            return Err(vec![ArmError::new(
+                "a comparison needs a platform for each arm".to_owned(),
+                "leave out --attach: every trial of every arm gets a platform of its own".to_owned(),
+            )]);
+        }
+        let named = Arm::parse_all(names, own, &|text| arms::parse(text, self.target.name()))?;
+        let is_live = named.iter().any(arms::is_live);
+        let all = if is_complete {
+            named
+        } else {
+            arms::with_own(named, own)
+        };
+        Ok((arms::on_equal_terms(all, own, output), is_live))
+    }
+
+    fn prepare(&self, settings: &mut Settings, output: &Output) -> Result<(), Exit> {
+        let RunFlags {
+            target,
+            attach,
+            cluster,
+        } = self.flags;
+        let mut platform = Platform {
+            attach: *attach,
+            ..Platform::at(self.target)
+        };
+        if matches!(self.target, Target::Kind | Target::Kube) {
+            let installed = install_for_runs(self.bundle, target, cluster, output)?;
+            platform.cluster = Some((self.cluster.get_or_init(|| installed).clone(), deploy::Arm::Own));
+        }
+        settings.changes.extend(cluster.flags());
+        settings.changes.extend(attach.then(|| "--attach".to_owned()));
+        settings.plugin = Some(Arc::new(platform));
+        Ok(())
+    }
+
+    fn finish(&self, output: &Output) {
+        if let Some(cluster) = self.cluster.get() {
+            explain_removal(cluster, output);
+        }
+    }
+}
