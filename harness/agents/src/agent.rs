@@ -6,87 +6,87 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use std::sync::{Mutex, PoisonError};
 
 use tally_config::Plan;
-use tally_trial::LaneReport;
+use tally_core::{Context, Silent};
 
-use crate::message::{Assignment, Data, Frame, Note, Order};
+use crate::message::{Assignment, Data, Frame, Instruction, LaneReport, Status};
 use crate::outbox::Outbox;
-use crate::{TrialStart, wall};
+use crate::trial_start::{TrialStart, wall};
 
 /// The error message for when the harness has closed the pipe.
-const ALONE: &str = "the harness is gone";
-/// Capacity of the order channel; the harness sends only one order at a time.
-const ORDERS: usize = 16;
+const DISCONNECTED: &str = "the harness is gone";
+/// Capacity of the channel for instructions; the harness sends one at a time.
+const INSTRUCTIONS: usize = 16;
 
-/// Follows the orders of the harness at the other end of the standard streams until the harness closes them. `work` sends
+/// Follows the instructions of the harness at the other end of the standard streams until the harness closes them. `work` sends
 /// the load.
 ///
 /// # Errors
-/// The problem that stopped it; the harness gets the same text.
+/// The error that stopped it; the harness gets the same text.
 pub fn serve(work: impl FnOnce(Assignment, &Harness) -> Result<(), String>) -> Result<(), String> {
-    let orders = listen();
-    // Nothing is written before the first order, because the harness attaches to a pod's standard output only later.
-    let Ok(first) = orders.recv() else {
-        return Err(ALONE.into());
+    let instructions = listen();
+    // Nothing is written before the first instruction, because the harness attaches to a pod's standard output only later.
+    let Ok(first) = instructions.recv() else {
+        return Err(DISCONNECTED.into());
     };
     let outbox = Outbox::new(std::io::stdout());
     let harness = Harness {
-        orders: Mutex::new(orders),
+        instructions: Mutex::new(instructions),
         outbox,
     };
     let worked = match first {
-        Order::Assign(assignment) => work(*assignment, &harness),
-        _ => Err("the first order is not an assignment".into()),
+        Instruction::Assign(assignment) => work(*assignment, &harness),
+        _ => Err("the first instruction is not an assignment".into()),
     };
-    let Harness { orders, outbox } = harness;
-    let orders = orders.into_inner().unwrap_or_else(PoisonError::into_inner);
-    if let Err(trouble) = &worked {
-        outbox.note(Note::Trouble(trouble.clone()));
+    let Harness { instructions, outbox } = harness;
+    let instructions = instructions.into_inner().unwrap_or_else(PoisonError::into_inner);
+    if let Err(error) = &worked {
+        outbox.status(Status::Error(error.clone()));
     }
     outbox.close();
     // Waits until the harness has read everything: the output may pass through other processes, which drop it when this one
     // ends.
-    while let Ok(order) = orders.recv() {
-        if matches!(order, Order::Dismiss) {
+    while let Ok(instruction) = instructions.recv() {
+        if matches!(instruction, Instruction::Dismiss) {
             break;
         }
     }
     worked
 }
 
-/// Reads orders from standard input into a channel, which closes at end of input.
-fn listen() -> Receiver<Order> {
-    let (heard, orders) = sync_channel(ORDERS);
+/// Reads instructions from standard input into a channel, which closes at end of input.
+fn listen() -> Receiver<Instruction> {
+    let (received, instructions) = sync_channel(INSTRUCTIONS);
     std::thread::spawn(move || {
         for line in BufReader::new(std::io::stdin()).lines() {
             let Ok(line) = line else { return };
-            let order = match serde_json::from_str(&line) {
-                Ok(order) => order,
+            let instruction = match serde_json::from_str(&line) {
+                Ok(instruction) => instruction,
                 // The error's text is not logged, because it may quote a secret.
                 Err(error) => {
                     return tracing::error!(
                         column = error.column(),
-                        "an order cannot be read: is the harness of another version?"
+                        "an instruction cannot be parsed: is the harness of another version?"
                     );
                 }
             };
-            if heard.send(order).is_err() {
+            if received.send(instruction).is_err() {
                 return;
             }
         }
     });
-    orders
+    instructions
 }
 
 /// The harness, as an agent sees it.
 #[derive(Debug)]
 pub struct Harness {
-    orders: Mutex<Receiver<Order>>,
+    instructions: Mutex<Receiver<Instruction>>,
     outbox: Outbox,
 }
 
 impl Harness {
-    fn next(&self) -> Option<Order> {
-        self.orders
+    fn next(&self) -> Option<Instruction> {
+        self.instructions
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .recv()
@@ -96,53 +96,60 @@ impl Harness {
     /// Reports that the agent is ready for `plan`, and waits for the start time; none if the trial was cancelled.
     ///
     /// # Errors
-    /// If the harness is gone, or its order came too late.
+    /// If the harness is gone, or its instruction came too late.
     pub fn start(&self, plan: &Plan) -> Result<Option<TrialStart>, String> {
-        self.outbox.note(Note::Ready(plan.hash()));
+        self.outbox.status(Status::Ready(plan.hash()));
         loop {
-            match self.next().ok_or(ALONE)? {
-                Order::Clock => self.outbox.note(Note::Clock(wall())),
-                Order::Start(at) => {
+            match self.next().ok_or(DISCONNECTED)? {
+                Instruction::Clock => self.outbox.status(Status::Clock(wall())),
+                Instruction::Start(at) => {
                     return Ok(Some(
-                        TrialStart::at(at).ok_or("the order to start came after the start")?,
+                        TrialStart::at(at).ok_or("the start time had passed when it arrived")?,
                     ));
                 }
-                Order::Stop | Order::Finish | Order::Dismiss => return Ok(None),
-                Order::Assign(_) => return Err("a second assignment".into()),
+                Instruction::Stop | Instruction::Finish | Instruction::Dismiss => return Ok(None),
+                Instruction::Assign(_) => return Err("a second assignment".into()),
             }
         }
     }
 
-    /// Follows orders until the harness sends `Finish` or disconnects. Sets `stop` when no more requests are to be sent.
-    pub fn obey(&self, stop: &AtomicBool) {
-        while let Some(order) = self.next() {
-            match order {
-                Order::Stop => stop.store(true, Ordering::Release),
-                Order::Finish | Order::Dismiss => break,
-                Order::Assign(_) | Order::Clock | Order::Start(_) => {}
+    /// Runs `send` on another thread and reports its result. Returns when the harness finishes the trial or disconnects;
+    /// that, or an instruction to stop, cancels `send`.
+    ///
+    /// # Errors
+    /// If `send` panics.
+    pub fn run<E: ToString>(
+        &self,
+        start: TrialStart,
+        send: impl FnOnce(&dyn Context) -> Result<Vec<LaneReport>, E> + Send,
+    ) -> Result<(), String> {
+        let stop = AtomicBool::new(false);
+        let cx = Silent(|| start.elapsed(), || stop.load(Ordering::Acquire));
+        std::thread::scope(|scope| {
+            let sending = scope.spawn(|| match send(&cx) {
+                Ok(lanes) => {
+                    for LaneReport { open, report, .. } in lanes {
+                        let report = Box::new(report);
+                        self.outbox.status(Status::Lane { open, report });
+                    }
+                    self.outbox.status(Status::Sent);
+                }
+                Err(error) => self.outbox.status(Status::Error(error.to_string())),
+            });
+            while let Some(instruction) = self.next() {
+                match instruction {
+                    Instruction::Stop => stop.store(true, Ordering::Release),
+                    Instruction::Finish | Instruction::Dismiss => break,
+                    Instruction::Assign(_) | Instruction::Clock | Instruction::Start(_) => {}
+                }
             }
-        }
-        stop.store(true, Ordering::Release);
+            stop.store(true, Ordering::Release);
+            sending.join().map_err(|_| "a sending thread panicked".into())
+        })
     }
 
     /// Reports the result of a request to the harness.
-    pub fn tell(&self, data: Data) {
-        self.outbox.tell(&Frame::Data(data));
-    }
-
-    /// Reports that all requests were sent, or the problem that prevented it. The harness waits for this message.
-    pub fn sent(&self, lanes: Result<Vec<LaneReport>, tally_trial::TrialError>) {
-        match lanes {
-            Ok(lanes) => {
-                for LaneReport { open, report, .. } in lanes {
-                    self.outbox.note(Note::Lane {
-                        open,
-                        report: Box::new(report),
-                    });
-                }
-                self.outbox.note(Note::Sent);
-            }
-            Err(problem) => self.outbox.note(Note::Trouble(problem.to_string())),
-        }
+    pub fn emit(&self, data: Data) {
+        self.outbox.emit(&Frame::Data(data));
     }
 }

@@ -1,222 +1,32 @@
 //! All agents of a trial: started together, and read until each has reported everything.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Condvar, Mutex, PoisonError};
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tally_clients::LAG_FLOOR;
-use tally_config::{Experiment, Plan};
-use tally_trial::{LaneReport, Stage};
+use tally_config::Plan;
+use tally_core::Context;
 
-use super::hosts::{AgentHosts, ChildProcesses};
-use super::member::Member;
-use super::message::{Assignment, Data, Frame, Note, Order};
-use crate::{Agents, TrialStart, wall};
+use crate::hosts::AgentHosts;
+use crate::message::{Assignment, Data, Frame, Instruction, LaneReport, Status};
+use crate::process::AgentProcess;
+use crate::trial_start::{TrialStart, wall};
 
-/// The time between the order to start and the start: the order must arrive, and the agent must connect.
+/// The time between the instruction to start and the start: it must arrive, and the agent must connect.
 const LEAD: Duration = Duration::from_secs(1);
-/// How often flags are polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How often each agent's clock is queried; the reply with the shortest round trip is used.
-const CLOCKS: u32 = 5;
+const CLOCK_SAMPLES: u32 = 5;
 
-/// The most time that a trial takes besides its phases: the start of agents, and the wait for answers at the end.
-const BEYOND: Duration = Duration::from_mins(15);
-
-/// The settings that all agents of a trial share; see [`Assignment`].
-#[derive(Debug)]
-pub struct Brief<'a> {
-    /// The experiment to run.
-    pub experiment: &'a Experiment,
-    /// The plan that every agent must derive from the experiment.
-    pub plan: &'a Plan,
-    /// The address at which the harness reaches the system under test.
-    pub address: std::net::SocketAddr,
-    /// Identifies the run.
-    pub tag: &'a str,
-    /// The trial number, from 1.
-    pub trial: u32,
-    /// Extra settings for this kind of system under test.
-    pub details: serde_json::Value,
-}
-
-impl Agents {
-    /// Starts the agents. On a cluster, `jobs` creates their pods, which may run for the given time.
-    ///
-    /// # Errors
-    /// The first agent that is not ready, and why.
-    pub fn gather(
-        self,
-        brief: &Brief<'_>,
-        jobs: impl FnOnce(Duration) -> Result<Box<dyn AgentHosts>, String>,
-        stage: &dyn Stage,
-    ) -> Result<AgentGroup, String> {
-        let (hosts, place): (Box<dyn AgentHosts>, _) = if self.in_cluster {
-            stage.step(&format!("starting {} agent(s) in the cluster", self.count));
-            (
-                jobs(brief.plan.phases.total().saturating_add(BEYOND))?,
-                "in the cluster",
-            )
-        } else {
-            (
-                Box::new(ChildProcesses { agents: self.count }),
-                "beside this process",
-            )
-        };
-        let group = AgentGroup::gather(hosts, brief)?;
-        stage.step(&format!("{} agent(s) ready, {place}", group.count()));
-        Ok(group)
-    }
-}
-
-/// Agents that have their assignment and wait for the start.
+/// The agents of one trial.
 pub struct AgentGroup {
-    members: Vec<Member>,
-    clock_uncertainty: u64,
+    agents: Vec<AgentProcess>,
     hosts: Box<dyn AgentHosts>,
-}
-
-impl std::fmt::Debug for AgentGroup {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_list()
-            .entries(self.members.iter().map(|member| &member.name))
-            .finish()
-    }
-}
-
-impl AgentGroup {
-    /// Starts all agents, and returns when they have the same plan and their clocks agree.
-    ///
-    /// # Errors
-    /// The first agent that fails, and why.
-    fn gather(hosts: Box<dyn AgentHosts>, brief: &Brief<'_>) -> Result<Self, String> {
-        let mut group = Self {
-            members: Vec::new(),
-            clock_uncertainty: 0,
-            hosts,
-        };
-        match group.prepare(brief) {
-            Ok(()) => Ok(group),
-            Err(problem) => {
-                // The first problem is the one to report. `tally status --leaks` shows what could not be removed.
-                let _ = group.disband();
-                Err(problem)
-            }
-        }
-    }
-
-    fn prepare(&mut self, brief: &Brief<'_>) -> Result<(), String> {
-        let mut commands = self.hosts.commands()?;
-        let of = commands.len() as u32;
-        for (index, (name, command)) in commands.iter_mut().enumerate() {
-            let member = Member::start(format!("agent {index} ({name})"), command)?;
-            let assignment = Assignment {
-                experiment: brief.experiment.clone(),
-                index: index as u32,
-                of,
-                address: self.hosts.address().unwrap_or(brief.address),
-                details: brief.details.clone(),
-                tag: brief.tag.to_owned(),
-                trial: brief.trial,
-            };
-            named(&member, member.order(&Order::Assign(Box::new(assignment))))?;
-            self.members.push(member);
-        }
-        let hash = brief.plan.hash();
-        for member in &self.members {
-            match named(member, member.next())? {
-                Frame::Note(Note::Ready(theirs)) if theirs == hash => {}
-                Frame::Note(Note::Ready(_)) => {
-                    return Err(format!(
-                        "{} drew another plan from the same seed: its program is another one; bring this one to it (`tally up`, deploy/image.sh)",
-                        member.name
-                    ));
-                }
-                other => return Err(unexpected(member, &other)),
-            }
-            self.clock_uncertainty = self.clock_uncertainty.max(clock(member)?);
-        }
-        Ok(())
-    }
-
-    /// By how many nanoseconds an agent's clock may differ from the harness's.
-    pub const fn clock_uncertainty(&self) -> u64 {
-        self.clock_uncertainty
-    }
-
-    /// The number of agents.
-    pub fn count(&self) -> u32 {
-        self.members.len() as u32
-    }
-
-    /// Sets the time of the start and sends it to all agents.
-    ///
-    /// # Errors
-    /// If the order cannot be sent to an agent.
-    pub fn begin(&self) -> Result<Playing<'_>, String> {
-        let zero = TrialStart::after(LEAD);
-        for member in &self.members {
-            named(member, member.order(&Order::Start(zero.wall)))?;
-        }
-        let states = self.members.iter().map(|_| State::default()).collect();
-        Ok(Playing {
-            group: self,
-            zero,
-            states: Mutex::new(states),
-            changed: Condvar::new(),
-        })
-    }
-
-    /// Ends every agent and removes its process or pod.
-    ///
-    /// # Errors
-    /// If something could not be removed.
-    pub fn disband(self) -> Result<(), String> {
-        drop(self.members);
-        self.hosts.leave()
-    }
-}
-
-fn named<T>(member: &Member, result: Result<T, String>) -> Result<T, String> {
-    result.map_err(|problem| format!("{}: {problem}", member.name))
-}
-
-fn unexpected(member: &Member, frame: &Frame) -> String {
-    match frame {
-        Frame::Note(Note::Trouble(trouble)) => format!("{}: {trouble}", member.name),
-        other => format!("{}: said out of turn: {other:?}", member.name),
-    }
-}
-
-/// Agents start by their own wall clocks, so these must agree with the harness's to within the time at which a request
-/// counts as late. Returns the most that the two can differ, in nanoseconds.
-fn clock(member: &Member) -> Result<u64, String> {
-    let mut best: Option<(u64, i128)> = None;
-    for _ in 0..CLOCKS {
-        let asked = wall();
-        named(member, member.order(&Order::Clock))?;
-        let theirs = match named(member, member.next())? {
-            Frame::Note(Note::Clock(theirs)) => theirs,
-            other => return Err(unexpected(member, &other)),
-        };
-        let way = wall().saturating_sub(asked);
-        let off = i128::from(theirs) - i128::from(asked + way / 2);
-        if best.is_none_or(|(shortest, _)| way < shortest) {
-            best = Some((way, off));
-        }
-    }
-    // The error is at most half of the round trip.
-    let off = best.map_or(0, |(way, off)| {
-        off.unsigned_abs().saturating_sub(u128::from(way / 2))
-    });
-    if off > LAG_FLOOR.as_nanos() {
-        return Err(format!(
-            "{}: its clock differs from the harness's by at least {:.1} ms: synchronise the clocks of the machines (chrony, NTP)",
-            member.name,
-            off as f64 / 1e6
-        ));
-    }
-    Ok(best.map_or(0, |(way, off)| off.unsigned_abs() as u64 + way.div_ceil(2)))
+    clock_uncertainty: u64,
+    /// In the order of `agents`.
+    states: Mutex<Vec<State>>,
+    changed: Condvar,
 }
 
 #[derive(Debug, Default)]
@@ -228,137 +38,233 @@ struct State {
 }
 
 /// Receives an agent's data, and returns whether it could be parsed.
-type Listener<'a> = dyn Fn(&Data) -> bool + Sync + 'a;
+type OnData<'a> = dyn Fn(&Data) -> bool + Sync + 'a;
 
-/// A group of agents during a trial.
-#[derive(Debug)]
-pub struct Playing<'a> {
-    group: &'a AgentGroup,
-    zero: TrialStart,
-    states: Mutex<Vec<State>>,
-    changed: Condvar,
+impl std::fmt::Debug for AgentGroup {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let names = self.agents.iter().map(|agent| &agent.name);
+        f.debug_list().entries(names).finish()
+    }
 }
 
-impl Playing<'_> {
-    fn change(&self, index: usize, act: impl FnOnce(&mut State)) {
-        let mut states = self.states.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(state) = states.get_mut(index) {
-            act(state);
+impl AgentGroup {
+    /// A group whose agents are not started yet. It must be stopped even if [`AgentGroup::connect`] fails.
+    pub fn on(hosts: Box<dyn AgentHosts>) -> Self {
+        Self {
+            agents: Vec::new(),
+            hosts,
+            clock_uncertainty: 0,
+            states: Mutex::default(),
+            changed: Condvar::new(),
         }
-        drop(states);
+    }
+
+    /// Starts all agents, each with its share of `assignment`. Returns when they have derived `plan` and their clocks agree.
+    ///
+    /// # Errors
+    /// The first agent that fails, and why.
+    pub fn connect(&mut self, mut assignment: Assignment, plan: &Plan) -> Result<(), String> {
+        if let Some(address) = self.hosts.address() {
+            (assignment.address, assignment.others) = (address, Vec::new());
+        }
+        for (index, (name, mut command)) in (0..).zip(self.hosts.commands()?) {
+            let agent = AgentProcess::start(format!("agent {index} ({name})"), &mut command)?;
+            assignment.index = index;
+            let assign = Instruction::Assign(Box::new(assignment.clone()));
+            named(&agent, agent.send(&assign))?;
+            self.add(agent);
+        }
+        let hash = plan.hash();
+        for agent in &self.agents {
+            match named(agent, agent.next())? {
+                Frame::Status(Status::Ready(theirs)) if theirs == hash => {}
+                Frame::Status(Status::Ready(_)) => {
+                    return Err(format!(
+                        "{} derived a different plan from the same seed, so it runs another build of Tally: deploy this one (`tally up`, deploy/image.sh)",
+                        agent.name
+                    ));
+                }
+                other => return Err(unexpected(agent, &other)),
+            }
+            self.clock_uncertainty = self.clock_uncertainty.max(compare_clocks(agent)?);
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, agent: AgentProcess) {
+        self.agents.push(agent);
+        self.states().push(State::default());
+    }
+
+    /// By how many nanoseconds an agent's clock may differ from the harness's.
+    pub const fn clock_uncertainty(&self) -> u64 {
+        self.clock_uncertainty
+    }
+
+    /// Chooses the start time and sends it to all agents.
+    ///
+    /// # Errors
+    /// If an agent cannot be reached.
+    pub fn start(&self) -> Result<TrialStart, String> {
+        let start = TrialStart::after(LEAD);
+        for agent in &self.agents {
+            named(agent, agent.send(&Instruction::Start(start.wall)))?;
+        }
+        Ok(start)
+    }
+
+    /// Passes the agents' data to `on_data` until `done` is set, and then what remains.
+    pub fn receive(&self, on_data: &OnData<'_>, done: &AtomicBool) {
+        std::thread::scope(|scope| {
+            for (index, agent) in self.agents.iter().enumerate() {
+                scope.spawn(move || self.receive_from(index, agent, on_data));
+            }
+            while !done.load(Ordering::Acquire) {
+                std::thread::sleep(POLL_INTERVAL);
+            }
+            self.broadcast(&Instruction::Finish);
+        });
+    }
+
+    /// Waits until every agent has sent its share or is lost, and stops them if the trial is cancelled.
+    /// [`AgentGroup::receive`] must run meanwhile.
+    pub fn wait(&self, cx: &dyn Context) -> Vec<LaneReport> {
+        let mut is_stopped = false;
+        loop {
+            let is_sending = |states: &mut Vec<State>| !states.iter().all(|state| state.settled);
+            let waited = self
+                .changed
+                .wait_timeout_while(self.states(), POLL_INTERVAL, is_sending);
+            let (mut states, timeout) = waited.unwrap_or_else(PoisonError::into_inner);
+            if !timeout.timed_out() {
+                let reports = states.iter_mut().map(|state| std::mem::take(&mut state.reports));
+                return reports.flatten().collect();
+            }
+            drop(states);
+            if !is_stopped && cx.is_cancelled() {
+                is_stopped = true;
+                self.broadcast(&Instruction::Stop);
+            }
+        }
+    }
+
+    /// The agents whose reports are incomplete, each with the reason.
+    pub fn lost(&self) -> Vec<String> {
+        let states = self.states();
+        let all = self.agents.iter().zip(states.iter());
+        all.filter_map(|(agent, state)| Some(format!("{}: {}", agent.name, state.lost.as_ref()?)))
+            .collect()
+    }
+
+    /// Stops every agent and removes its process or pod.
+    ///
+    /// # Errors
+    /// If something could not be removed.
+    pub fn stop(self) -> Result<(), String> {
+        drop(self.agents);
+        self.hosts.remove()
+    }
+
+    fn states(&self) -> MutexGuard<'_, Vec<State>> {
+        self.states.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn update(&self, index: usize, change: impl FnOnce(&mut State)) {
+        change(&mut self.states()[index]);
         self.changed.notify_all();
     }
 
-    fn lose(&self, index: usize, reason: String) {
+    fn mark_lost(&self, index: usize, reason: String) {
         tracing::warn!(agent = index, reason, "an agent is lost");
-        self.change(index, |state| {
+        self.update(index, |state| {
             state.settled = true;
             state.lost.get_or_insert(reason);
         });
     }
 
-    /// Passes on the messages of one agent until it is finished or lost.
-    fn listen(&self, index: usize, member: &Member, told: &Listener<'_>) {
+    /// Handles the messages of one agent until it is finished or lost.
+    fn receive_from(&self, index: usize, agent: &AgentProcess, on_data: &OnData<'_>) {
         loop {
-            match member.next() {
+            match agent.next() {
                 Ok(Frame::Data(data)) => {
-                    if !told(&data) {
-                        self.lose(index, "what it told cannot be read".into());
+                    if !on_data(&data) {
+                        self.mark_lost(index, "it sent a result that cannot be parsed".into());
                     }
                 }
-                Ok(Frame::Note(note)) => match note {
-                    Note::Lane { open, report } => self.change(index, |state| {
+                Ok(Frame::Status(status)) => match status {
+                    Status::Lane { open, report } => self.update(index, |state| {
                         let (agent, report) = (Some(index as u32), *report);
                         state.reports.push(LaneReport { agent, open, report });
                     }),
-                    Note::Sent => self.change(index, |state| state.settled = true),
-                    Note::Trouble(trouble) => self.lose(index, trouble),
-                    Note::Done { held, .. } => return self.done(index, member, held),
-                    Note::Ready(_) | Note::Clock(_) | Note::Alive => {}
+                    Status::Sent => self.update(index, |state| state.settled = true),
+                    Status::Error(error) => self.mark_lost(index, error),
+                    Status::Done { held, .. } => return self.dismiss(index, agent, held),
+                    Status::Ready(_) | Status::Clock(_) | Status::Alive => {}
                 },
-                Err(reason) => return self.lose(index, reason),
+                Err(reason) => return self.mark_lost(index, reason),
             }
         }
     }
 
-    fn done(&self, index: usize, member: &Member, held: u64) {
+    fn dismiss(&self, index: usize, agent: &AgentProcess, held: u64) {
         if u128::from(held) > LAG_FLOOR.as_nanos() {
-            self.lose(
-                index,
-                format!(
-                    "what it had to tell could not leave for {:.1} ms, so it may have stamped answers late",
-                    held as f64 / 1e6
-                ),
-            );
+            let blocked = held as f64 / 1e6;
+            let reason = format!("its output was blocked for {blocked:.1} ms, so its timestamps may be late");
+            self.mark_lost(index, reason);
         }
-        // The error is ignored: an agent that has already exited need not be dismissed.
-        let _ = member.order(&Order::Dismiss);
-        self.change(index, |state| {
-            if !state.settled {
-                state.settled = true;
-                state
-                    .lost
-                    .get_or_insert("it ended before it had sent everything".into());
+        // An agent that has already exited need not be dismissed.
+        let _ = agent.send(&Instruction::Dismiss);
+        self.update(index, |state| {
+            if !std::mem::replace(&mut state.settled, true) {
+                state.lost = Some("it exited before it had sent all requests".into());
             }
         });
     }
 
-    fn order_all(&self, order: &Order) {
-        for member in &self.group.members {
+    fn broadcast(&self, instruction: &Instruction) {
+        for agent in &self.agents {
             // An agent that cannot be reached is lost; the thread that reads its output notices that.
-            let _ = member.order(order);
+            let _ = agent.send(instruction);
         }
     }
+}
 
-    /// When the trial begins.
-    pub const fn zero(&self) -> TrialStart {
-        self.zero
-    }
+fn named<T>(agent: &AgentProcess, result: Result<T, String>) -> Result<T, String> {
+    result.map_err(|error| format!("{}: {error}", agent.name))
+}
 
-    /// Waits until every agent has sent its share, or is lost.
-    pub fn reports(&self) -> Vec<LaneReport> {
-        let states = self.states.lock().unwrap_or_else(PoisonError::into_inner);
-        let waiting = |states: &mut Vec<State>| !states.iter().all(|state| state.settled);
-        let settled = self.changed.wait_while(states, waiting);
-        let mut states = settled.unwrap_or_else(PoisonError::into_inner);
-        states
-            .iter_mut()
-            .flat_map(|state| std::mem::take(&mut state.reports))
-            .collect()
+fn unexpected(agent: &AgentProcess, frame: &Frame) -> String {
+    match frame {
+        Frame::Status(Status::Error(error)) => format!("{}: {error}", agent.name),
+        other => format!("{}: unexpected message: {other:?}", agent.name),
     }
+}
 
-    /// Passes the agents' data to `told` until `over` is set, then drains what remains.
-    pub fn hear(&self, told: &Listener<'_>, over: &AtomicBool) {
-        std::thread::scope(|scope| {
-            for (index, member) in self.group.members.iter().enumerate() {
-                scope.spawn(move || self.listen(index, member, told));
-            }
-            while !over.load(Ordering::Acquire) {
-                std::thread::sleep(POLL_INTERVAL);
-            }
-            self.order_all(&Order::Finish);
-        });
+/// Agents start by their own wall clocks, so these must agree with the harness's to within the time at which a request
+/// counts as late. Returns the most that the two can differ, in nanoseconds.
+fn compare_clocks(agent: &AgentProcess) -> Result<u64, String> {
+    let mut best = (u64::MAX, 0);
+    for _ in 0..CLOCK_SAMPLES {
+        let sent = wall();
+        named(agent, agent.send(&Instruction::Clock))?;
+        let theirs = match named(agent, agent.next())? {
+            Frame::Status(Status::Clock(theirs)) => theirs,
+            other => return Err(unexpected(agent, &other)),
+        };
+        let round_trip = wall().saturating_sub(sent);
+        best = best.min((round_trip, theirs.abs_diff(sent + round_trip / 2)));
     }
-
-    /// Orders the agents to stop sending once `interrupted` returns true. Returns after that, or when `over` is set.
-    pub fn end(&self, interrupted: &dyn Fn() -> bool, over: &AtomicBool) {
-        while !interrupted() {
-            if over.load(Ordering::Acquire) {
-                return;
-            }
-            std::thread::sleep(POLL_INTERVAL);
-        }
-        self.order_all(&Order::Stop);
+    // The error is at most half of the round trip.
+    let (round_trip, offset) = best;
+    let at_least = offset.saturating_sub(round_trip / 2);
+    if u128::from(at_least) > LAG_FLOOR.as_nanos() {
+        return Err(format!(
+            "{}: its clock differs from the harness's by at least {:.1} ms: synchronise the clocks (chrony, NTP)",
+            agent.name,
+            at_least as f64 / 1e6
+        ));
     }
-
-    /// The agents whose reports are incomplete, each with the reason.
-    pub fn lost(&self) -> Vec<String> {
-        let states = self.states.lock().unwrap_or_else(PoisonError::into_inner);
-        let named = self.group.members.iter().zip(states.iter());
-        named
-            .filter_map(|(member, state)| Some(format!("{}: {}", member.name, state.lost.as_ref()?)))
-            .collect()
-    }
+    Ok(offset + round_trip.div_ceil(2))
 }
 
 #[cfg(test)]

@@ -17,28 +17,26 @@ pub trait AgentHosts: Send + Sync {
     ///
     /// # Errors
     /// Names what could not be removed.
-    fn leave(self: Box<Self>) -> Result<(), String>;
+    fn remove(self: Box<Self>) -> Result<(), String>;
 }
 
-/// Runs agents as child processes of this process.
+/// Runs this many agents as child processes of this process.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ChildProcesses {
-    pub agents: u32,
-}
+pub struct ChildProcesses(pub u32);
 
 impl AgentHosts for ChildProcesses {
     fn commands(&self) -> Result<Vec<(String, Command)>, String> {
         let program =
             std::env::current_exe().map_err(|error| format!("cannot find this program: {error}"))?;
-        let seat = |_| {
+        let spawn = |_| {
             let mut command = Command::new(&program);
             command.args(["serve", "agent"]);
             ("a child process".to_owned(), command)
         };
-        Ok((0..self.agents).map(seat).collect())
+        Ok((0..self.0).map(spawn).collect())
     }
 
-    fn leave(self: Box<Self>) -> Result<(), String> {
+    fn remove(self: Box<Self>) -> Result<(), String> {
         Ok(())
     }
 }

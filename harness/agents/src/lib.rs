@@ -1,26 +1,26 @@
 //! Agents: processes that each send a share of the plan and report everything to the harness as it happens.
 //!
 //! ```text
-//! harness  --orders, one line of JSON each-->  standard input of `tally serve agent`
-//!          <--frames: what was sent, heard--   its standard output
+//! harness  --instructions, one line of JSON each-->  standard input of `tally serve agent`
+//!          <--frames: results and status----------   its standard output
 //! ```
 //!
 //! The pipes lead to a child process on this machine, or to a pod through the Kubernetes API. Reports of agents go into the
 //! same recorder as the harness's own requests, so such a run is recorded like any other. All agents follow the plan from a
-//! common start time; answers do not change what they send.
+//! common start time; responses do not change what they send.
 
 mod agent;
 mod group;
 mod hosts;
-mod member;
 mod message;
 mod outbox;
+mod process;
 mod trial_start;
 
 pub use agent::{Harness, serve};
-pub use group::{AgentGroup, Brief, Playing};
-pub use hosts::{AgentHosts, attach};
-pub use message::{Assignment, Data};
+pub use group::AgentGroup;
+pub use hosts::{AgentHosts, ChildProcesses, attach};
+pub use message::{Assignment, Data, LaneReport};
 pub use trial_start::{TrialStart, wall};
 
 /// The agents that send the load in place of the harness.

@@ -11,7 +11,7 @@ use tally_config::{Experiment, Share};
 const BODY_MAX: usize = 64 << 20;
 
 /// What an agent has to do.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Assignment {
     /// Every agent makes the plan from this; hashes show whether the plans are equal.
     pub experiment: Experiment,
@@ -21,6 +21,9 @@ pub struct Assignment {
     pub of: u32,
     /// The address at which the agent reaches the system under test.
     pub address: std::net::SocketAddr,
+    /// Its further endpoints.
+    #[serde(default)]
+    pub others: Vec<std::net::SocketAddr>,
     /// Names the run in the ids of requests.
     pub tag: String,
     /// The trial number, from 1.
@@ -43,8 +46,8 @@ impl Assignment {
 /// A message from the harness to an agent.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Order {
-    /// The agent's assignment; always the first order.
+pub(crate) enum Instruction {
+    /// The agent's assignment; always the first instruction.
     Assign(Box<Assignment>),
     /// Report the current wall-clock time.
     Clock,
@@ -52,7 +55,7 @@ pub(crate) enum Order {
     Start(u64),
     /// Send nothing more.
     Stop,
-    /// The harness waits for no more answers: report what remains and finish.
+    /// The harness waits for no more responses: report what remains and finish.
     Finish,
     /// The harness has read all reports; the agent may exit.
     Dismiss,
@@ -61,7 +64,7 @@ pub(crate) enum Order {
 /// A message from an agent to the harness.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Frame {
-    Note(Note),
+    Status(Status),
     Data(Data),
 }
 
@@ -74,10 +77,21 @@ pub struct Data {
     pub body: Vec<u8>,
 }
 
-/// A control message: anything other than a request or an answer.
+/// The report of one run of the load generator.
+#[derive(Debug)]
+pub struct LaneReport {
+    /// The agent that ran it; none for this process.
+    pub agent: Option<u32>,
+    /// Whether its requests had fixed due times.
+    pub open: bool,
+    /// See [`tally_clients::Report`].
+    pub report: tally_clients::Report,
+}
+
+/// A control message: anything other than the result of a request.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Note {
+pub(crate) enum Status {
     /// Ready to start; has the [`tally_config::Plan::hash`] of the agent's plan.
     Ready(String),
     /// The wall clock, in nanoseconds since 1970.
@@ -93,7 +107,8 @@ pub(crate) enum Note {
     /// All lanes have been sent.
     Sent,
     /// The agent cannot continue, for this reason.
-    Trouble(String),
+    #[serde(rename = "trouble")]
+    Error(String),
     /// The last frame: the number of frames before it, and the BLAKE3 hash of all their bytes.
     Done { frames: u64, hash: String, held: u64 },
 }
@@ -103,7 +118,7 @@ impl Frame {
     pub(crate) fn bytes(&self) -> Vec<u8> {
         // Our own types always serialise: all keys of their maps are strings.
         let (kind, body) = match self {
-            Self::Note(note) => (0, &serde_json::to_vec(note).unwrap_or_default()),
+            Self::Status(note) => (0, &serde_json::to_vec(note).unwrap_or_default()),
             Self::Data(data) => (data.kind, &data.body),
         };
         let mut bytes = Vec::with_capacity(5 + body.len());
@@ -128,17 +143,17 @@ impl Frame {
             _ => return Err(io::ErrorKind::UnexpectedEof.into()),
         };
         if kind > 3 || length > BODY_MAX {
-            return Err(invalid("what it says is no frame"));
+            return Err(invalid("the output is not a frame"));
         }
         bytes.resize(5 + length, 0);
         from.read_exact(&mut bytes[5..])?;
-        let frame = Self::read(kind, &bytes[5..]).ok_or_else(|| invalid("a frame cannot be read"))?;
+        let frame = Self::read(kind, &bytes[5..]).ok_or_else(|| invalid("a frame cannot be parsed"))?;
         Ok(Some((frame, bytes)))
     }
 
     fn read(kind: u8, body: &[u8]) -> Option<Self> {
         match kind {
-            0 => serde_json::from_slice(body).ok().map(Self::Note),
+            0 => serde_json::from_slice(body).ok().map(Self::Status),
             _ => Some(Self::Data(Data {
                 kind,
                 body: body.to_vec(),
@@ -190,10 +205,10 @@ mod tests {
             for part in parts {
                 let report = Report { lag: part, malformed_reason: Some("no status line".into()), ..Report::default() };
                 let report = Box::new(report);
-                let told = Frame::Note(Note::Lane { open: true, report });
-                let (heard, _) = Frame::next(&mut Cursor::new(told.bytes())).unwrap().unwrap();
-                prop_assert_eq!(&heard, &told);
-                let Frame::Note(Note::Lane { report, .. }) = heard else { panic!("{heard:?}") };
+                let sent = Frame::Status(Status::Lane { open: true, report });
+                let (received, _) = Frame::next(&mut Cursor::new(sent.bytes())).unwrap().unwrap();
+                prop_assert_eq!(&received, &sent);
+                let Frame::Status(Status::Lane { report, .. }) = received else { panic!("{received:?}") };
                 added.add(&report.lag).unwrap();
             }
             prop_assert_eq!(added, whole);

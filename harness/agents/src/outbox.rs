@@ -7,12 +7,12 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TryRecvError, TryS
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use super::message::{Frame, Note};
+use super::message::{Frame, Status};
 
 /// The most frames that may wait; with certificates, each has a few KiB.
 const WAITING: usize = 16_384;
 /// A heartbeat is sent after this much silence.
-const BEAT: Duration = Duration::from_secs(1);
+const HEARTBEAT: Duration = Duration::from_secs(1);
 
 /// A queue of outgoing frames, with the thread that writes them.
 #[derive(Debug)]
@@ -30,7 +30,7 @@ impl Outbox {
         let held = Arc::new(AtomicU64::new(0));
         let longest = Arc::clone(&held);
         let writing = std::thread::spawn(move || {
-            // If nobody reads the output, the harness is gone; its orders end as well, and so does this process.
+            // If nobody reads the output, the harness is gone; its instructions end as well, and so does this process.
             let _ = write(&waiting, BufWriter::with_capacity(1 << 18, to), &longest);
         });
         Self {
@@ -41,7 +41,7 @@ impl Outbox {
     }
 
     /// Queues a frame; blocks while the queue is full.
-    pub(super) fn tell(&self, frame: &Frame) {
+    pub(super) fn emit(&self, frame: &Frame) {
         if let Err(TrySendError::Full(bytes)) = self.frames.try_send(frame.bytes()) {
             let since = Instant::now();
             // This fails only if the writer thread has exited because nobody reads the output.
@@ -51,8 +51,8 @@ impl Outbox {
         }
     }
 
-    pub(super) fn note(&self, note: Note) {
-        self.tell(&Frame::Note(note));
+    pub(super) fn status(&self, status: Status) {
+        self.emit(&Frame::Status(status));
     }
 
     /// Flushes the queue and sends the final frame.
@@ -90,22 +90,22 @@ fn write(waiting: &Receiver<Vec<u8>>, mut to: impl Write, held: &AtomicU64) -> s
         let next = match waiting.try_recv() {
             Err(TryRecvError::Empty) => {
                 to.flush()?;
-                waiting.recv_timeout(BEAT)
+                waiting.recv_timeout(HEARTBEAT)
             }
             Ok(bytes) => Ok(bytes),
             Err(TryRecvError::Disconnected) => Err(RecvTimeoutError::Disconnected),
         };
         match next {
             Ok(bytes) => put(&mut to, &bytes)?,
-            Err(RecvTimeoutError::Timeout) => put(&mut to, &Frame::Note(Note::Alive).bytes())?,
+            Err(RecvTimeoutError::Timeout) => put(&mut to, &Frame::Status(Status::Alive).bytes())?,
             Err(RecvTimeoutError::Disconnected) => break,
         }
     }
-    let done = Note::Done {
+    let done = Status::Done {
         frames: seen.frames,
         hash: seen.hash(),
         held: held.load(Ordering::Acquire),
     };
-    to.write_all(&Frame::Note(done).bytes())?;
+    to.write_all(&Frame::Status(done).bytes())?;
     to.flush()
 }

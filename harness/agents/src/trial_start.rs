@@ -20,6 +20,11 @@ impl TrialStart {
         }
     }
 
+    /// Nanoseconds since the start; 0 before it.
+    pub fn elapsed(&self) -> u64 {
+        self.start.elapsed().as_nanos() as u64
+    }
+
     /// The start at a time of the wall clock; none if that has passed.
     pub fn at(wall_at: u64) -> Option<Self> {
         let ahead = wall_at.checked_sub(wall())?;

@@ -1,4 +1,4 @@
-//! Runtimes: what runs a service that Tally does not start itself, such as Docker. `harness/targets/service/src/runtime.rs` talks to them.
+//! Runtimes: what runs a service that Tally does not start itself, such as Docker. `harness/targets/service/src/docker.rs` is the target for Docker.
 
 use std::collections::BTreeMap;
 

@@ -1,9 +1,9 @@
-//! Why a trial could not be played, and whose problem that is: the user's, the machine's or Tally's.
+//! Why a trial could not run: bad input, the environment, or a bug in Tally.
 
 use tally_clients::LoadError;
 use tally_history::HistoryError;
 
-/// Why a trial could not be played.
+/// Why a trial could not run.
 #[derive(Debug, thiserror::Error)]
 pub enum TrialError {
     /// The experiment, or a file that it names, cannot be used.
@@ -30,7 +30,7 @@ pub enum TrialError {
     #[error("the trial could not be recorded: {0}; is the disk full?")]
     Record(#[from] HistoryError),
     /// One of Tally's threads panicked.
-    #[error("{0} panicked, which is a bug of ours; please report what stands above")]
+    #[error("{0} panicked, which is a bug in Tally; please report it with the output above")]
     Panicked(&'static str),
 }
 

@@ -1,13 +1,21 @@
-//! The interface between the experiment runner and the system under test: Tally's own platform, a user's service, a workload on a
-//! cluster, or a simulation.
+//! The trial loop, which is the same for every target.
 //!
-//! A [`System`] plays a [`Trial`] and returns the result as [`TrialResult`]. Meanwhile it reports progress to the [`Stage`], which may
-//! end the trial early.
+//! A [`Target`] starts or finds a [`Deployment`], which provides a [`Load`]. The loop starts the agents, sets the clock to zero, runs
+//! load, faults and sampling side by side, drains, writes the fault log and cleans up. All of them share one [`Trial`].
 
 mod error;
-mod stage;
-mod system;
+mod lanes;
+mod result;
+mod run;
+mod target;
+mod trial;
+mod writer;
 
 pub use error::TrialError;
-pub use stage::Stage;
-pub use system::{Ended, LaneReport, Memory, System, Trial, TrialResult, tag_of};
+pub use lanes::{Lane, lane_warnings, run_lanes};
+pub use result::{Crash, Ended, Memory, TrialResult};
+pub use run::System;
+pub use tally_agents::{LaneReport, TrialStart};
+pub use target::{Deployment, Load, Target};
+pub use trial::{Runner, Trial, tag_of};
+pub use writer::SharedWriter;

@@ -6,7 +6,7 @@ use std::process::Command;
 use super::super::outbox::Outbox;
 use super::*;
 
-/// Fake agents that print the content of their files and accept any order.
+/// Fake agents that print the content of their files and accept any instruction.
 struct Readers(Vec<PathBuf>);
 
 impl AgentHosts for Readers {
@@ -18,7 +18,7 @@ impl AgentHosts for Readers {
             .collect())
     }
 
-    fn leave(self: Box<Self>) -> Result<(), String> {
+    fn remove(self: Box<Self>) -> Result<(), String> {
         Ok(())
     }
 }
@@ -38,27 +38,31 @@ fn an_agent_with_another_plan_is_refused() {
     let experiment = tally_config::parse(burst.unwrap().1).unwrap();
     let plan = Plan::expand(&experiment);
     let folder = tempfile::tempdir().unwrap();
-    let brief = Brief {
-        experiment: &experiment,
-        plan: &plan,
+    let assignment = Assignment {
+        experiment,
+        index: 0,
+        of: 1,
         address: ([127, 0, 0, 1], 9).into(),
+        others: Vec::new(),
         details: serde_json::Value::Null,
-        tag: "run",
+        tag: "run".into(),
         trial: 1,
     };
-    let gathered = |hash: &str| {
+    let connect = |hash: &str| {
         let file = folder.path().join("ready");
-        let (ready, trouble) = (Note::Ready(hash.to_owned()), Note::Trouble("no clock".into()));
-        let frames = [ready, trouble].map(|note| Frame::Note(note).bytes());
+        let (ready, error) = (Status::Ready(hash.to_owned()), Status::Error("no clock".into()));
+        let frames = [ready, error].map(|note| Frame::Status(note).bytes());
         std::fs::write(&file, frames.concat()).unwrap();
-        AgentGroup::gather(Box::new(Readers(vec![file])), &brief)
-            .err()
-            .unwrap()
+        let mut group = AgentGroup::on(Box::new(Readers(vec![file])));
+        group.connect(assignment.clone(), &plan).unwrap_err()
     };
-    let other = gathered(&"0".repeat(64));
-    assert!(other.starts_with("agent 0 (reader) drew another plan"), "{other}");
+    let other = connect(&"0".repeat(64));
+    assert!(
+        other.starts_with("agent 0 (reader) derived a different plan"),
+        "{other}"
+    );
     assert_eq!(
-        gathered(&plan.hash()),
+        connect(&plan.hash()),
         "agent 0 (reader): no clock",
         "the plan is right"
     );
@@ -66,39 +70,31 @@ fn an_agent_with_another_plan_is_refused() {
 
 /// All data from agents is passed on, and an agent whose data cannot be parsed counts as lost.
 #[test]
-fn what_agents_tell_is_heard() {
+fn data_of_all_agents_is_received() {
     let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("said");
+    let file = folder.path().join("output");
     let outbox = Outbox::new(std::fs::File::create(&file).unwrap());
-    outbox.tell(&Frame::Data(Data {
+    outbox.emit(&Frame::Data(Data {
         kind: 1,
         body: vec![7],
     }));
-    outbox.note(Note::Sent);
+    outbox.status(Status::Sent);
     outbox.close();
-    let members = (0..3).map(|index| Member::start(format!("agent {index}"), &mut reader(&file)).unwrap());
-    let group = AgentGroup {
-        clock_uncertainty: 0,
-        members: members.collect(),
-        hosts: Box::new(Readers(Vec::new())),
-    };
-    let playing = Playing {
-        group: &group,
-        zero: TrialStart::after(Duration::ZERO),
-        states: Mutex::new((0..3).map(|_| State::default()).collect()),
-        changed: Condvar::new(),
-    };
-    let (heard, over) = (Mutex::new(Vec::<u8>::new()), AtomicBool::new(false));
+    let mut group = AgentGroup::on(Box::new(Readers(Vec::new())));
+    for index in 0..3 {
+        group.add(AgentProcess::start(format!("agent {index}"), &mut reader(&file)).unwrap());
+    }
+    let (received, done) = (Mutex::new(Vec::<u8>::new()), AtomicBool::new(false));
     let all_but_the_last = |data: &Data| {
-        let mut heard = heard.lock().unwrap();
-        heard.extend(&data.body);
-        heard.len() < 3
+        let mut received = received.lock().unwrap();
+        received.extend(&data.body);
+        received.len() < 3
     };
     std::thread::scope(|scope| {
-        scope.spawn(|| playing.hear(&all_but_the_last, &over));
-        playing.reports();
-        over.store(true, Ordering::Release);
+        scope.spawn(|| group.receive(&all_but_the_last, &done));
+        group.wait(&tally_core::Silent(|| 0, || false));
+        done.store(true, Ordering::Release);
     });
-    assert_eq!(playing.lost().len(), 1);
-    assert_eq!(*heard.lock().unwrap(), [7, 7, 7]);
+    assert_eq!(group.lost().len(), 1);
+    assert_eq!(*received.lock().unwrap(), [7, 7, 7]);
 }

@@ -5,8 +5,7 @@ use std::path::Path;
 use tally_config::{Experiment, Plan};
 use tally_history::{Analysis, Draw, InvalidReason, Result, Summary, TrialReader, TrialValidity};
 use tally_reports::TrialReport;
-use tally_service::STAYED_DOWN;
-use tally_trial::TrialResult;
+use tally_trial::{Crash, TrialResult};
 
 use super::checking::check_options;
 use super::conclusion::Judgement;
@@ -43,15 +42,15 @@ fn measured(summary: &Summary, judged: &[Judged], warnings: &mut Vec<(String, St
 }
 
 /// Programs that exited by themselves or did not come back are failures, even if all answers are right.
-fn with_crashes(crashes: Vec<String>, exit: Exit, warnings: &mut Vec<(String, String)>) -> Exit {
+fn with_crashes(crashes: Vec<Crash>, exit: Exit, warnings: &mut Vec<(String, String)>) -> Exit {
     let failed = !crashes.is_empty();
     for crash in crashes {
         // Reports cut long warnings, and a program names the cause in its last lines.
-        let mut lines: Vec<&str> = crash.lines().collect();
+        let mut lines: Vec<&str> = crash.text.lines().collect();
         if lines.len() > 4 {
             lines.drain(1..lines.len() - 3);
         }
-        let remedy = if crash.contains(STAYED_DOWN) {
+        let remedy = if crash.stayed_down.is_some() {
             "read its log; if it only needs longer to recover, raise `patience`"
         } else {
             "a program that ends under load is not there for the next request"
@@ -174,7 +173,8 @@ pub(super) fn assess(
         correctness.examples.extend(turned_away(&check));
     }
     let exit = with_crashes(played.crashes, exit, &mut warnings);
-    warn_of_late_answers(played.dropped, &played.lanes, &mut warnings);
+    warnings.extend(played.warnings);
+    warn_of_late_answers(&played.lanes, &mut warnings);
     let events = reader.events()?.0;
     if experiment.platform.scaling.program.is_some() {
         warnings.extend(tally_platform_target::own_policy::silences(&events));

@@ -188,14 +188,8 @@ fn void(evidence: &Evidence<'_>, warnings: &mut Vec<(String, String)>) {
 }
 
 /// Adds warnings for answers that were received late or could not be parsed.
-pub(super) fn warn_of_late_answers(dropped: u64, sent: &[LaneReport], warnings: &mut Vec<(String, String)>) {
+pub(super) fn warn_of_late_answers(sent: &[LaneReport], warnings: &mut Vec<(String, String)>) {
     let unanswered: u64 = sent.iter().map(|lane| lane.report.unanswered).sum();
-    if dropped > 0 {
-        warnings.push((
-            format!("{dropped} answer(s) did not fit in the gateway's stream and were asked for later, so their latencies are too long"),
-            "close other programs, or lower the rate: the harness did not keep up".into(),
-        ));
-    }
     for lane in sent.iter().filter(|lane| lane.report.malformed > 0) {
         let reason = lane
             .report
@@ -210,7 +204,7 @@ pub(super) fn warn_of_late_answers(dropped: u64, sent: &[LaneReport], warnings: 
             "their requests count as unanswered; look at [target], or at what the server sends".into(),
         ));
     }
-    warnings.extend(LaneReport::warnings(sent));
+    warnings.extend(tally_trial::lane_warnings(sent));
     if unanswered > 0 {
         warnings.push((
             format!("{unanswered} time(s) a user of a closed load gave up waiting for an answer and went on"),

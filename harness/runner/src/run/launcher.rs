@@ -3,8 +3,9 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use tally_agents::Agents;
 use tally_config::Experiment;
+use tally_kubernetes_target::KubernetesTarget;
+use tally_service::{DockerTarget, ProgramsTarget, UrlTarget};
 use tally_trial::System;
 
 use super::interrupt::Interrupt;
@@ -42,8 +43,6 @@ pub trait Launcher: Debug + Send + Sync {
 pub struct Launch<'a> {
     /// The experiment, with the seed of this trial.
     pub experiment: &'a Experiment,
-    /// The load agents; none if this process sends.
-    pub agents: Option<Agents>,
     /// Whether the user has interrupted the run.
     pub interrupt: Interrupt,
     /// Evaluates `abort` and `before` expectations, for a target that keeps its own time.
@@ -63,12 +62,14 @@ impl Launcher for Services {
     }
 
     fn target<'a>(&'a self, launch: Launch<'a>) -> Box<dyn System + 'a> {
-        match &launch.experiment.service {
-            Some(service) if service.workload.is_some() => {
-                Box::new(tally_kubernetes_target::Workload(service, launch.agents))
-            }
-            Some(service) => Box::new(tally_service::Local(service, launch.agents)),
-            None => unreachable!("only a plug-in reads a file without [target], and it has a launcher"),
+        let Some(service) = &launch.experiment.service else {
+            unreachable!("only a plug-in reads a file without [target], and it has a launcher")
+        };
+        match &service.managed {
+            Some(container) => Box::new(DockerTarget(service, container)),
+            None if service.workload.is_some() => Box::new(KubernetesTarget(service)),
+            None if service.programs.is_empty() => Box::new(UrlTarget(service)),
+            None => Box::new(ProgramsTarget(service)),
         }
     }
 }

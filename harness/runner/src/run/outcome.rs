@@ -183,24 +183,11 @@ pub(super) fn generator_facts(generator: &Generator) -> GeneratorFacts {
 
 /// Sizes that could not be measured are left out.
 pub(super) fn memory_lines(sizes: Sizes) -> Vec<Memory> {
-    let line = |label: &str, bytes| Memory {
+    let line = |(label, bytes): (&str, u64)| Memory {
         label: label.to_owned(),
         bytes,
     };
-    let mut lines = vec![
-        line("control plane", sizes.control_plane),
-        line(
-            if sizes.control_plane == 0 {
-                "largest program"
-            } else {
-                "largest worker or replica"
-            },
-            sizes.member,
-        ),
-        line("harness", sizes.harness),
-    ];
-    lines.retain(|line| line.bytes > 0);
-    lines
+    sizes.peaks().map(line).collect()
 }
 
 pub(super) fn expectation_line(judged: Judged) -> ExpectationLine {

@@ -5,9 +5,10 @@ use std::sync::mpsc::Receiver;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use tally_config::{Experiment, Plan};
-use tally_history::{FaultRecord, HistoryError, RunWriter, remove_data};
+use tally_core::Context as _;
+use tally_history::{FaultRecord, HistoryError, RunWriter, TrialWriter, remove_data};
 use tally_output::{Exit, Progress};
-use tally_trial::{Ended, Stage, Trial, TrialError, TrialResult};
+use tally_trial::{Ended, Runner, Trial, TrialError, TrialResult};
 
 use super::assess::assess;
 use super::broken::{Failure, exit_of, with_cleanup, with_record};
@@ -30,12 +31,6 @@ pub(super) struct TrialRun<'a> {
 impl TrialRun<'_> {
     /// Runs the trial and judges it.
     pub(super) fn trial(&self, progress: &mut Progress) -> Result<Judgement, Failure> {
-        let trial = Trial {
-            number: self.number,
-            experiment: self.experiment,
-            plan: self.plan,
-            run: self.run,
-        };
         let directory = self.run.trial_directory(self.number);
         let watch = Watch::new(self.experiment, self.plan, &directory);
         let hooks = Hooks {
@@ -45,15 +40,18 @@ impl TrialRun<'_> {
         };
         let launch = Launch {
             experiment: self.experiment,
-            agents: self.settings.agents,
             interrupt: self.interrupt,
             watch: &watch,
         };
         let target = self.settings.launcher(self.experiment).target(launch);
-        let Ended { played, mut left } = target.play(&trial, &hooks);
-        let stage: &dyn Stage = &hooks;
+        let agents = self.settings.agents;
+        let trial = Trial::new(self.number, self.experiment, self.plan, self.run, agents, &hooks);
+        let Ended {
+            result: played,
+            cleanup: mut left,
+        } = target.run(&trial);
         if let Some(stop) = watch.stop() {
-            stage.event(&stop.sentence());
+            trial.event(&stop.sentence());
         }
         let mut judgement = match self.assess(&directory, played, &watch) {
             Ok(judgement) => judgement,
@@ -72,7 +70,7 @@ impl TrialRun<'_> {
         }
         let trials = self.experiment.trials.max(1);
         let text = format!("trial {} of {trials}: {}", self.number, judgement.exit.word());
-        stage.progress(&mut |progress| match judgement.exit {
+        hooks.with_progress(&mut |progress| match judgement.exit {
             Exit::Pass => progress.step(&text),
             _ => progress.failed(&text),
         });
@@ -120,32 +118,35 @@ struct Hooks<'a> {
     progress: Mutex<&'a mut Progress>,
 }
 
-impl Stage for Hooks<'_> {
-    fn is_ended(&self) -> bool {
+impl Runner for Hooks<'_> {
+    fn is_cancelled(&self) -> bool {
         self.interrupt.is_set() || self.watch.stop().is_some()
     }
 
-    fn is_leaving(&self) -> bool {
+    fn is_exiting(&self) -> bool {
         self.interrupt.is_leaving()
     }
 
-    fn owns(&self, path: &Path) {
+    fn remove_on_exit(&self, path: &Path) {
         self.interrupt.owns(path);
     }
 
-    fn before_faults(&self, flush: &dyn Fn(), now: &dyn Fn() -> u64) {
-        self.watch.wait_for_faults(flush, now, &|| self.is_ended());
+    fn before_faults(&self, trial: &Trial<'_>) {
+        let flush = || trial.write(TrialWriter::flush);
+        self.watch
+            .wait_for_faults(&flush, &|| trial.now(), &|| self.is_cancelled());
     }
 
-    fn watch(&self, flush: &dyn Fn(), now: &dyn Fn() -> u64, load: &Receiver<()>) {
-        self.watch.run(flush, now, load);
+    fn watch(&self, trial: &Trial<'_>, load: &Receiver<()>) {
+        self.watch
+            .run(&|| trial.write(TrialWriter::flush), &|| trial.now(), load);
     }
 
-    fn over(&self, fault: &FaultRecord) {
+    fn fault_ended(&self, fault: &FaultRecord) {
         self.watch.over(fault);
     }
 
-    fn progress(&self, act: &mut dyn FnMut(&mut Progress)) {
+    fn with_progress(&self, act: &mut dyn FnMut(&mut Progress)) {
         act(&mut self.progress.lock().unwrap_or_else(PoisonError::into_inner));
     }
 }

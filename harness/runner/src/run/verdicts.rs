@@ -208,7 +208,8 @@ fn run(design: &Design, behaviour: &Behaviour) -> (Judgement, Truth) {
         clock_uncertainty: None,
     };
     writer.contract(&contract).unwrap();
-    let (recorder, faults) = (Recorder::new(writer), crash(&plan));
+    let writer = tally_trial::SharedWriter::from(writer);
+    let (recorder, faults) = (Recorder::new(writer.clone()), crash(&plan));
     let down = faults
         .first()
         .map(|fault| fault.planned..fault.planned + fault.duration);
@@ -233,13 +234,13 @@ fn run(design: &Design, behaviour: &Behaviour) -> (Judgement, Truth) {
         recorder: &recorder,
         faults: &faults,
         transport: &store,
-        is_ended: &|| false,
+        cx: &tally_core::Silent(|| 0, || false),
     };
     reader.read_all(plan.phases.drain, &|_, _| {}).unwrap();
     for fault in &faults {
-        recorder.write(|writer| writer.fault(fault));
+        writer.write(|writer| writer.fault(fault));
     }
-    recorder.finish().unwrap();
+    writer.finish().unwrap();
     let played = TrialResult {
         faults,
         ..TrialResult::default()

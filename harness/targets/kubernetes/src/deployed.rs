@@ -8,12 +8,10 @@ use std::time::{Duration, Instant};
 use kube::core::DynamicObject;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
-use tally_agents::AgentHosts;
 use tally_config::{Service, Url, Workload};
-use tally_core::Capabilities;
 use tally_history::WorkloadFact;
 use tally_runtime::Program;
-use tally_service::{RemoteTarget, TrialError};
+use tally_trial::TrialError;
 use tokio::task::AbortHandle;
 
 use crate::change::Change;
@@ -28,14 +26,14 @@ use crate::scaler::{self, PATIENCE, Scaler, bounds};
 use crate::server::Server;
 use crate::view::{View, WorkloadState};
 use crate::watch::{self, PodOwners};
-use crate::{controllers, forward, jobs, manifest};
+use crate::{controllers, forward, manifest};
 
 /// How long the first lists may take.
 const LISTED: Duration = Duration::from_secs(20);
 
 /// A workload that is locked and watched until this is finished or dropped.
 #[derive(Debug)]
-pub struct Deployed {
+pub(crate) struct Deployed {
     pub(crate) server: Server,
     pub(crate) workload: Workload,
     pub(crate) view: Arc<View>,
@@ -71,7 +69,7 @@ impl Deployed {
     ///
     /// # Errors
     /// What is not there, not allowed or cannot be reached, with its remedy; nothing of the trial was changed by then.
-    pub fn find(
+    pub(crate) fn find(
         service: &Service,
         faults: &[tally_config::Fault],
         in_cluster: bool,
@@ -137,11 +135,11 @@ impl Deployed {
         Ok((deployed, told))
     }
 
-    /// `service` with the address at which this machine reaches it.
+    /// `service` with the address at which this host reaches it, and that URL.
     ///
     /// # Errors
     /// If no port is free for a port-forward.
-    pub fn reached(&self, service: &Service) -> Result<Service, TrialError> {
+    pub(crate) fn reached(&self, service: &Service) -> Result<(Service, Url), TrialError> {
         let mut service = service.clone();
         if service.url.is_none() {
             // The file names the cluster, which allows the hosts that the cluster reports.
@@ -161,7 +159,7 @@ impl Deployed {
                 ..self.route.url.clone()
             });
         }
-        Ok(service)
+        Ok((service, self.route.url.clone()))
     }
 
     /// Writes down how to undo a change, before it is made.
@@ -227,6 +225,29 @@ impl Deployed {
         }
     }
 
+    /// Starts recording into the directory `trial`, and starts the scaling program. The trial begins at `start`.
+    pub(crate) fn begin(&self, start: Instant, trial: &Path) -> Result<(), TrialError> {
+        let tested = WorkloadFact::Tested {
+            workload: self.workload.object.to_string(),
+            door: self.route.to_string(),
+            server: self.server.version.clone(),
+        };
+        self.view.record(start, trial, tested)?;
+        if let (Some(scaler), Some(program)) = (self.scaler(), &self.program) {
+            let [min, max] = scaler.bounds;
+            let rule = WorkloadFact::Rule {
+                name: program.line(),
+                spec: json!({ "minReplicas": min, "maxReplicas": max }),
+            };
+            self.view.hear(start, [rule]);
+            let task = scaler.run(start, program.clone().adviser(PATIENCE));
+            let task = self.server.runtime.spawn(task);
+            let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
+            held.scaler = Some(task.abort_handle());
+        }
+        Ok(())
+    }
+
     /// Stores how to end a fault, before it begins.
     pub(crate) fn remember(&self, undo: Undo) -> Result<(), tally_core::FaultError> {
         self.note_faults(|all| all.insert(undo))
@@ -252,7 +273,7 @@ impl Deployed {
     ///
     /// # Errors
     /// What could not be restored or written.
-    pub fn finish(&self) -> Result<(), String> {
+    pub(crate) fn finish(&self) -> Result<(), String> {
         let written = self.view.close().map_err(|error| error.to_string());
         let held = std::mem::take(&mut *self.held.lock().unwrap_or_else(PoisonError::into_inner));
         if let Some(scaler) = held.scaler {
@@ -298,42 +319,5 @@ pub fn clean_up(service: &Service) -> Result<Option<String>, TrialError> {
     match &service.workload {
         Some(workload) => lock::clear(&Server::connect(workload)?, &workload.object),
         None => Ok(None),
-    }
-}
-
-impl RemoteTarget for Deployed {
-    fn begin(&self, start: Instant, trial: &Path) -> Result<(), TrialError> {
-        let tested = WorkloadFact::Tested {
-            workload: self.workload.object.to_string(),
-            door: self.route.to_string(),
-            server: self.server.version.clone(),
-        };
-        self.view.record(start, trial, tested)?;
-        if let (Some(scaler), Some(program)) = (self.scaler(), &self.program) {
-            let [min, max] = scaler.bounds;
-            let rule = WorkloadFact::Rule {
-                name: program.line(),
-                spec: json!({ "minReplicas": min, "maxReplicas": max }),
-            };
-            self.view.hear(start, [rule]);
-            let task = scaler.run(start, program.clone().adviser(PATIENCE));
-            let task = self.server.runtime.spawn(task);
-            let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
-            held.scaler = Some(task.abort_handle());
-        }
-        Ok(())
-    }
-
-    fn hosts(
-        &self,
-        agents: u32,
-        longest: Duration,
-        called_off: &dyn Fn() -> bool,
-    ) -> Result<Box<dyn AgentHosts>, String> {
-        jobs::start(self, agents, longest, called_off)
-    }
-
-    fn capabilities(&self) -> Capabilities<'_> {
-        Self::capabilities(self)
     }
 }

@@ -23,7 +23,7 @@ pub(crate) use pod_loss::api;
 
 impl Deployed {
     /// What it lets faults do.
-    pub fn capabilities(&self) -> Capabilities<'_> {
+    pub(crate) fn capabilities(&self) -> Capabilities<'_> {
         let pods = Arc::new(Pods(self));
         Capabilities {
             network: Some(pods.clone()),

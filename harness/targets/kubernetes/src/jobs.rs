@@ -11,6 +11,7 @@ use kube::core::DynamicObject;
 use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
 use tally_agents::{AgentHosts, attach};
+use tally_core::Context;
 use tally_kubernetes::{Change, in_time, watch_objects};
 use tokio::runtime::Handle;
 
@@ -68,7 +69,7 @@ pub(crate) fn start(
     deployed: &Deployed,
     agents: u32,
     longest: Duration,
-    called_off: &dyn Fn() -> bool,
+    cx: &dyn Context,
 ) -> Result<Box<dyn AgentHosts>, String> {
     let (server, workload) = (&deployed.server, &deployed.workload);
     let image = workload.agent_image.as_deref().unwrap_or(IMAGE);
@@ -91,12 +92,12 @@ pub(crate) fn start(
     });
     let Err(why) = server
         .runtime
-        .block_on(jobs.until_running(fault::api(deployed), agents, called_off))
+        .block_on(jobs.until_running(fault::api(deployed), agents, cx))
     else {
         return Ok(jobs);
     };
     let left = jobs
-        .leave()
+        .remove()
         .err()
         .map_or_else(String::new, |left| format!("; {left}"));
     Err(format!(
@@ -105,12 +106,7 @@ pub(crate) fn start(
 }
 
 impl Jobs {
-    async fn until_running(
-        &mut self,
-        api: Api<Pod>,
-        agents: u32,
-        called_off: &dyn Fn() -> bool,
-    ) -> Result<(), String> {
+    async fn until_running(&mut self, api: Api<Pod>, agents: u32, cx: &dyn Context) -> Result<(), String> {
         let mut watch = watch_objects(api, &format!("job-name={}", self.name));
         let until = tokio::time::Instant::now() + START;
         let mut why = format!(
@@ -118,7 +114,7 @@ impl Jobs {
             self.namespace
         );
         while tokio::time::Instant::now() < until {
-            if called_off() {
+            if cx.is_cancelled() {
                 return Err("the run was interrupted".to_owned());
             }
             let Ok(changes) = tokio::time::timeout(POLL_INTERVAL, watch.next()).await else {
@@ -160,7 +156,7 @@ impl AgentHosts for Jobs {
             .collect())
     }
 
-    fn leave(self: Box<Self>) -> Result<(), String> {
+    fn remove(self: Box<Self>) -> Result<(), String> {
         let (call, parameters) = (format!("delete job {}", self.name), DeleteParams::background());
         match self
             .runtime

@@ -11,6 +11,7 @@ use kube::api::ListParams;
 use kube::core::DynamicObject;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use tally_core::Context;
 use tally_kubernetes::Error;
 
 use crate::autoscaler::{Autoscalers, Kind, least, most};
@@ -48,12 +49,12 @@ pub(crate) fn await_hpa(
     server: &Server,
     namespace: &str,
     name: &str,
-    called_off: &dyn Fn() -> bool,
+    cx: &dyn Context,
 ) -> Result<Option<String>, Error> {
     let scaled_objects = Autoscalers::new(server, namespace, Kind::ScaledObject);
     let hpas = Autoscalers::new(server, namespace, Kind::HorizontalPodAutoscaler);
     let began = Instant::now();
-    while !called_off() {
+    while !cx.is_cancelled() {
         let Some(scaled) = scaled_objects.get(name)? else {
             return Ok(Some(format!("ScaledObject `{name}` was deleted")));
         };

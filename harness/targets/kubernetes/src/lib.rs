@@ -1,8 +1,7 @@
-//! A trial of a user's workload on Kubernetes: finds it, watches it, takes pods and machines from it, and puts it back as it was.
+//! A user's workload on Kubernetes as a target: finds it, watches it, removes its pods and nodes, and restores it.
 //!
-//! [`Deployed::find`] looks for everything that belongs to the workload. [`Deployed::prepare`] changes what the trial needs, and waits until
-//! pods and autoscaler are at rest. The trial sends its load to [`Deployed::reached`], and uses `tally_service::RemoteTarget` to announce its start
-//! and to order faults. [`Deployed::finish`] puts everything back.
+//! [`KubernetesTarget`] locks the workload, applies the trial's changes, and waits until pods and autoscaler are stable. The load is
+//! that of any service.
 
 mod autoscaler;
 mod change;
@@ -27,14 +26,14 @@ mod rights;
 mod route;
 mod scaler;
 mod server;
-mod system;
+mod target;
 mod view;
 mod watch;
 
 pub use change::check_files;
-pub use deployed::{Deployed, clean_up};
+pub use deployed::clean_up;
 pub use found::{Checked, check};
 pub use manifest::{autoscaler_spec, is_of_keda};
 pub use rights::{Right, rights, rights_in_namespace};
-pub use system::Workload;
 pub use tally_service::TrialError;
+pub use target::KubernetesTarget;

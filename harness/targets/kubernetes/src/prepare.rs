@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use tally_core::Context;
 use tally_service::TrialError;
 
 use crate::autoscaler::{Kind, least};
@@ -25,23 +26,19 @@ const MADE: Duration = Duration::from_mins(1);
 
 impl Deployed {
     /// Changes the autoscaler if the experiment asks for it, and waits until the workload is stable, so that every trial begins
-    /// alike. `tell` receives what is being waited for.
+    /// alike.
     ///
     /// # Errors
     /// If the change is not taken, or the workload does not rest.
-    pub fn prepare(
-        &self,
-        called_off: &dyn Fn() -> bool,
-        tell: &mut dyn FnMut(&str),
-    ) -> Result<(), TrialError> {
+    pub(crate) fn prepare(&self, cx: &dyn Context) -> Result<(), TrialError> {
         if let Some(change) = &self.change {
             self.note(change)?;
-            self.apply(change, called_off, tell)
+            self.apply(change, cx)
                 .map_err(|error| TrialError::Setup(error.to_string()))?;
             if change.note.kind == Kind::ScaledObject {
-                tell("waiting until KEDA's HPA has the new settings");
+                cx.step("waiting until KEDA's HPA has the new settings");
             }
-            self.await_keda(change, called_off)?;
+            self.await_keda(change, cx)?;
             self.view.with(|now| now.since = Some(Instant::now()));
         }
         let began = Instant::now();
@@ -49,7 +46,7 @@ impl Deployed {
         loop {
             // Right after the change, KEDA's conditions may still have been those of the old ScaledObject.
             if let Some(change) = self.change.as_ref().filter(|_| began.elapsed() > next_check) {
-                self.await_keda(change, called_off)?;
+                self.await_keda(change, cx)?;
                 next_check = began.elapsed() + KEDA_INTERVAL;
             }
             // No event marks the passing of time, so the condition is also polled once a second.
@@ -57,11 +54,11 @@ impl Deployed {
             let rests = self
                 .view
                 .wait(POLL_INTERVAL, |now| unrest(now).is_none().then_some(()));
-            if called_off() {
+            if cx.is_cancelled() {
                 return Ok(());
             }
             if rests.is_some() {
-                return self.must_be_in_place(called_off);
+                return self.must_be_in_place(cx);
             }
             let why = self.view.with(|now| unrest(now)).unwrap_or_default();
             if began.elapsed() > MADE && self.view.with(|now| now.lacks_autoscaler()) {
@@ -77,17 +74,17 @@ impl Deployed {
                 )));
             }
             if why != told {
-                tell(&format!("waiting until {} rests: {why}", self.workload.object));
+                cx.step(&format!("waiting until {} rests: {why}", self.workload.object));
                 told = why;
             }
         }
     }
 
     /// The record of a trial shows only changes after its start, so an autoscaler that was put back before would be measured unnoticed.
-    fn must_be_in_place(&self, called_off: &dyn Fn() -> bool) -> Result<(), TrialError> {
+    fn must_be_in_place(&self, cx: &dyn Context) -> Result<(), TrialError> {
         let Some(change) = &self.change else { return Ok(()) };
         match change.is_in_place(&self.server) {
-            Ok(true) => self.await_keda(change, called_off),
+            Ok(true) => self.await_keda(change, cx),
             Ok(false) => Err(TrialError::Setup(format!(
                 "the autoscaler of {} was changed again before the load began: pause whatever manages it",
                 self.workload.object
@@ -97,34 +94,29 @@ impl Deployed {
     }
 
     /// Fails unless a changed ScaledObject has reached its HPA; the trial would otherwise measure the old settings.
-    fn await_keda(&self, change: &Change, called_off: &dyn Fn() -> bool) -> Result<(), TrialError> {
+    fn await_keda(&self, change: &Change, cx: &dyn Context) -> Result<(), TrialError> {
         if change.note.kind != Kind::ScaledObject {
             return Ok(());
         }
         let namespace = &self.workload.object.namespace;
-        match keda::await_hpa(&self.server, namespace, &change.note.name, called_off) {
+        match keda::await_hpa(&self.server, namespace, &change.note.name, cx) {
             Ok(None) => Ok(()),
             Ok(Some(why)) => Err(TrialError::Setup(why)),
             Err(error) => Err(TrialError::Setup(error.to_string())),
         }
     }
 
-    fn apply(
-        &self,
-        change: &Change,
-        called_off: &dyn Fn() -> bool,
-        tell: &mut dyn FnMut(&str),
-    ) -> Result<(), tally_kubernetes::Error> {
+    fn apply(&self, change: &Change, cx: &dyn Context) -> Result<(), tally_kubernetes::Error> {
         let (server, workload) = (&self.server, &self.workload);
         let least = least(&change.wanted);
         let shrink = || server.scale(&workload.object, least);
         if workload.recreate_autoscaler {
             change.remove_found(server)?;
             shrink()?;
-            tell(&format!(
+            cx.step(&format!(
                 "the autoscaler is deleted for {FORGET:?}, so that its controller forgets it"
             ));
-            tally_core::sleep_until(Instant::now() + FORGET, called_off);
+            tally_core::sleep_until(Instant::now() + FORGET, &|| cx.is_cancelled());
         }
         change.apply(server)?;
         if workload.scaler.is_some() {

@@ -1,8 +1,8 @@
-//! An agent that sends its share of the load to a service. It may run on another machine, so it is sent the content of all files.
+//! An agent that sends its share of the load to a service. It may run on another host, so it is sent the content of all files.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicU64;
 
 use serde::{Deserialize, Serialize};
 use tally_agents::{Assignment, Data, Harness};
@@ -12,19 +12,16 @@ use tally_request::{Schema, Scope};
 use tally_trial::TrialError;
 
 use crate::address;
+use crate::client::{ServiceClient, id_prefix};
 use crate::inputs::{self, Input};
 use crate::lane::Numbers;
 use crate::requests::BoundLoads;
-use crate::running::RunningService;
 use crate::sender::{self, Sender};
 
 /// What an agent needs beside the experiment.
 #[derive(Serialize, Deserialize)]
 struct Details {
     url: Url,
-    /// The service's addresses beside that of the assignment.
-    #[serde(default)]
-    others: Vec<std::net::SocketAddr>,
     inputs: Vec<Input>,
     /// Only the variables that the experiment names.
     environment: BTreeMap<String, String>,
@@ -52,17 +49,15 @@ fn mentions(text: &str, name: &str) -> bool {
 }
 
 /// Collects the details of an assignment.
-pub(crate) fn details(
-    running: &RunningService,
-    service: &Service,
-    plan: &Plan,
-) -> Result<serde_json::Value, TrialError> {
-    let unwritten =
-        |error: serde_json::Error| TrialError::Setup(format!("agents cannot be told what to send: {error}"));
-    let inputs = inputs::read(service, plan, &running.url.authority())?;
+pub(crate) fn details(client: &ServiceClient<'_>) -> Result<serde_json::Value, TrialError> {
+    let (service, plan) = (&client.service, client.trial.plan);
+    let unwritten = |error: serde_json::Error| {
+        TrialError::Setup(format!("the assignment of the agents cannot be encoded: {error}"))
+    };
+    let inputs = inputs::read(service, plan, &client.url.authority())?;
     let requests: Vec<_> = inputs.iter().map(|input| &input.requests).collect();
     let text = serde_json::to_string(&(service, requests)).map_err(unwritten)?;
-    let mut environment = running.scope.environment.clone();
+    let mut environment = client.scope.environment.clone();
     environment.retain(|name, _| mentions(&text, name));
     let mut connection = service.connection.clone();
     let tls = tls_files(&mut connection).map(|file| {
@@ -70,13 +65,12 @@ pub(crate) fn details(
             .map_err(|error| TrialError::Setup(format!("{}: {error}", file.display())))
     });
     let details = Details {
-        url: running.url.clone(),
-        others: running.probe().endpoint().others.clone(),
+        url: client.url.clone(),
         inputs,
         environment,
         secrets: tally_secrets::registered(),
-        ports: running.scope.ports.clone(),
-        schema: running.scope.schema.as_ref().map(Schema::encode),
+        ports: client.scope.ports.clone(),
+        schema: client.scope.schema.as_ref().map(Schema::encode),
         tls: tls.collect::<Result<_, _>>()?,
     };
     serde_json::to_value(details).map_err(unwritten)
@@ -92,22 +86,22 @@ fn endpoint(service: &Service, details: &Details, address: std::net::SocketAddr)
         *path = file.path().to_owned();
         files.push(file);
     }
-    address::endpoint(&service, &details.url, address).map_err(|problem| problem.to_string())
+    address::endpoint(&service, &details.url, address).map_err(|error| error.to_string())
 }
 
 /// Runs an agent's assignment.
 ///
 /// # Errors
-/// The problem that stopped it.
+/// The error that stopped it.
 pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
     let share = assignment.share()?;
     let experiment = &assignment.experiment;
     let service = experiment.service.as_ref().ok_or("no service is tested")?;
     let details: Details = serde_json::from_value(assignment.details)
-        .map_err(|_| "its assignment is of another version of Tally")?;
+        .map_err(|_| "its assignment comes from another version of Tally")?;
     tally_secrets::register(details.secrets.iter().cloned());
     let endpoint = Endpoint {
-        others: details.others.clone(),
+        others: assignment.others,
         ..endpoint(service, &details, assignment.address)?
     };
     let scope = Scope {
@@ -119,16 +113,16 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
     };
     let plan = Plan::expand(experiment);
     let authority = details.url.authority();
-    let questions = BoundLoads::bind(
+    let loads = BoundLoads::bind(
         experiment,
         service,
         &plan,
         details.inputs,
         &scope,
         &authority,
-        &assignment.tag,
+        &id_prefix(&assignment.tag, assignment.trial),
     );
-    let questions = questions.map_err(|problem| problem.to_string())?;
+    let loads = loads.map_err(|error| error.to_string())?;
     let numbers = Numbers::of(&plan);
     tally_clients::reserve_files(service.connection.most as usize);
     let Some(zero) = harness.start(&plan)? else {
@@ -138,24 +132,19 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
         service,
         plan: &plan,
         numbers: &numbers,
-        questions: &questions,
+        loads: &loads,
         options: sender::options(experiment, service, endpoint, Some(share)),
         share,
         start: zero.start,
         // If serialising failed, the harness would notice the empty body.
-        tell: &|judged| {
-            harness.tell(Data {
+        on_complete: &|done| {
+            harness.emit(Data {
                 kind: 1,
-                body: serde_json::to_vec(&judged).unwrap_or_default(),
+                body: serde_json::to_vec(&done).unwrap_or_default(),
             });
         },
     };
-    let stop = AtomicBool::new(false);
-    std::thread::scope(|scope| {
-        scope.spawn(|| harness.sent(sender.send(&|_| stop.load(Ordering::Acquire))));
-        harness.obey(&stop);
-    });
-    Ok(())
+    harness.run(zero, |cx| sender.send(cx, &AtomicU64::new(0)))
 }
 
 #[cfg(test)]
@@ -163,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_variables_that_are_named_leave_this_machine() {
+    fn only_variables_that_are_named_leave_this_host() {
         let text = "Bearer {{ env.TOKEN_2 }} HOME";
         assert_eq!(
             ["TOKEN_2", "TOKEN", "HOME"].map(|name| mentions(text, name)),

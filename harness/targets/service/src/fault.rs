@@ -16,8 +16,7 @@ use tally_trial::TrialError;
 
 use crate::probe::Probe;
 use crate::routes::ProxiedRoutes;
-use crate::running::{scope_of, word};
-use crate::runtime::Instance;
+use crate::scope::{scope_of, word};
 
 /// The parts of a running service that faults use.
 #[derive(Clone, Copy)]
@@ -101,23 +100,17 @@ where
     }
 }
 
-/// The commands of every command-based fault, by fault name. Runs nothing, and reports commands that cannot be built.
+/// The commands of the faults that the user wrote as commands, by fault name. Runs nothing, and reports commands that cannot be built.
 pub(crate) fn commands(
     service: &Service,
-    instance: Option<&dyn Instance>,
     plan: &Plan,
     scope: &Scope,
     scratch: &Path,
 ) -> Result<Vec<(String, Commands)>, TrialError> {
     let mut all = Vec::new();
     for fault in &plan.faults {
-        let commands = match (fault.kind.primitive(), instance) {
-            (Some(Primitive::Process(process)), Some(instance)) => {
-                all.push((fault.name.clone(), instance.fault(process)?));
-                continue;
-            }
-            (Some(Primitive::Command(commands)), _) => commands,
-            _ => continue,
+        let Some(Primitive::Command(commands)) = fault.kind.primitive() else {
+            continue;
         };
         let program = fault.among.iter().find(|name| {
             let mut programs = service.programs.iter();

@@ -56,7 +56,7 @@ impl<'a> Numbers<'a> {
 /// What one run of the generator sends.
 #[derive(Debug)]
 pub(crate) struct Requests<'a> {
-    pub(crate) questions: &'a BoundLoads,
+    pub(crate) loads: &'a BoundLoads,
     pub(crate) numbers: &'a Numbers<'a>,
     /// Which closed load; none for the open ones.
     closed: Option<usize>,
@@ -65,9 +65,9 @@ pub(crate) struct Requests<'a> {
 
 impl<'a> Requests<'a> {
     /// A source for the open loads together, and one for each closed load, as far as `share` has a part in them.
-    pub(crate) fn all(questions: &'a BoundLoads, numbers: &'a Numbers<'a>, share: Share) -> Vec<Self> {
+    pub(crate) fn all(loads: &'a BoundLoads, numbers: &'a Numbers<'a>, share: Share) -> Vec<Self> {
         let one = |closed| Self {
-            questions,
+            loads,
             numbers,
             closed,
             share,
@@ -114,6 +114,6 @@ impl Source for Requests<'_> {
 
     fn write(&self, index: usize, bytes: &mut Vec<u8>) {
         let which = self.numbers.which(self.scheduled(index).n);
-        self.questions.write(which, bytes);
+        self.loads.write(which, bytes);
     }
 }

@@ -1,41 +1,48 @@
-//! A trial of a user's service: starts it, sends the load, injects faults, and reads back every write that it acknowledged.
+//! A user's service as a target: at a URL, as programs that Tally starts, or in a Docker container.
+//!
+//! All of them, and workloads on Kubernetes, share the load of [`ServiceClient`]: it sends the requests, checks the responses, and
+//! reads back every write that was acknowledged.
 
 mod address;
 mod agent;
-mod comeback;
+mod client;
 mod disks;
+mod docker;
+mod external;
 mod fault;
 mod grpc_answer;
 mod inputs;
 mod lane;
+mod load;
+mod local;
 mod outcome;
 mod probe;
+mod programs;
 mod read_back;
 mod recorder;
 mod recovery;
-mod remote;
 mod requests;
 mod routes;
 mod rows;
-mod running;
-mod runtime;
 mod schema;
+mod scope;
 mod secrets;
 mod sender;
-mod system;
 mod transcript;
-mod trial;
+mod validate;
 
 pub use agent::work;
-pub use comeback::STAYED_DOWN;
+pub use client::ServiceClient;
+pub use docker::DockerTarget;
+pub use external::UrlTarget;
 pub use inputs::fingerprint_files;
+pub use local::STAYED_DOWN;
 pub use outcome::complete;
+pub use programs::ProgramsTarget;
 pub use read_back::{Pace, Reader, Transport, WriteRequest};
 pub use recorder::Recorder;
-pub use remote::RemoteTarget;
 pub use requests::{BoundLoads, RequestPosition, contracts};
-pub use running::check_files;
 pub use schema::keep_imports;
 pub use secrets::register_secrets;
-pub use system::{Local, play};
 pub use tally_trial::TrialError;
+pub use validate::check_files;

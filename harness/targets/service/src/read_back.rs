@@ -7,6 +7,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use tally_clients::{Exchange, Failure};
+use tally_core::Context;
 use tally_history::{FaultRecord, Found, ReadBack, Transcript};
 use tally_trial::TrialError;
 
@@ -41,7 +42,7 @@ impl Pace {
 /// Appends the bytes of the request with an index.
 pub type WriteRequest<'a> = dyn Fn(usize, &mut Vec<u8>) + Sync + 'a;
 
-/// The way to the service, and the trial's clock.
+/// The connection to the service, and the trial's clock.
 pub trait Transport {
     /// Nanoseconds since the start of the trial.
     fn now(&self) -> u64;
@@ -74,8 +75,8 @@ pub struct Reader<'a> {
     pub faults: &'a [FaultRecord],
     /// See [`Transport`].
     pub transport: &'a dyn Transport,
-    /// Whether to stop reading.
-    pub is_ended: &'a dyn Fn() -> bool,
+    /// Reading stops when this is cancelled.
+    pub cx: &'a dyn Context,
 }
 
 impl std::fmt::Debug for Reader<'_> {
@@ -92,7 +93,7 @@ struct Pass<'a> {
     /// The load is still running: only misses and their ends are recorded.
     early: bool,
     /// How long to go on while no response is conclusive.
-    patience: Duration,
+    timeout: Duration,
     /// Gets the number of writes that are settled, and of all.
     progress: &'a dyn Fn(usize, usize),
 }
@@ -117,12 +118,12 @@ impl Reader<'_> {
         self.read(Some(pace), Duration::ZERO, &|_, _| {})
     }
 
-    /// Reads all writes, until each is settled or no response has been conclusive for `patience`.
+    /// Reads all writes, until each is settled or no response has been conclusive for `timeout`.
     ///
     /// # Errors
     /// If requests cannot be sent at all.
-    pub fn read_all(&self, patience: Duration, progress: &dyn Fn(usize, usize)) -> Result<(), TrialError> {
-        self.read(None, patience, progress)
+    pub fn read_all(&self, timeout: Duration, progress: &dyn Fn(usize, usize)) -> Result<(), TrialError> {
+        self.read(None, timeout, progress)
     }
 
     /// Runs each check on the writes of its load that passed the check before. The newest writes go first: they are the likeliest
@@ -130,7 +131,7 @@ impl Reader<'_> {
     fn read(
         &self,
         early: Option<Pace>,
-        patience: Duration,
+        timeout: Duration,
         progress: &dyn Fn(usize, usize),
     ) -> Result<(), TrialError> {
         for (number, load) in self.loads.loads.iter().enumerate() {
@@ -148,7 +149,7 @@ impl Reader<'_> {
                     check,
                     pace: early.unwrap_or(Pace::ALONE),
                     early: early.is_some(),
-                    patience,
+                    timeout,
                     progress,
                 };
                 writes = self.run(&pass, writes)?;
@@ -177,7 +178,7 @@ impl Reader<'_> {
         let (mut kept, settled, mut pause) = (Vec::new(), Cell::new(0), PAUSES.0);
         let stop = || {
             (pass.progress)(settled.get(), total);
-            (self.is_ended)()
+            self.cx.is_cancelled()
         };
         while !open.is_empty() && !stop() {
             let order: Vec<u32> = open.iter().map(|pending| pending.write).collect();
@@ -203,7 +204,7 @@ impl Reader<'_> {
                 is_silent.set(
                     !pass.early
                         && found == Found::Unknown
-                        && at >= conclusive.get() + pass.patience.as_nanos() as u64,
+                        && at >= conclusive.get() + pass.timeout.as_nanos() as u64,
                 );
                 pending.was_read = true;
                 pending.is_settled = match found {
@@ -256,7 +257,7 @@ impl Reader<'_> {
                 write: Some(self.loads.as_sent(write.which)),
                 ..ReadBack::default()
             };
-            self.recorder.write(|writer| writer.read_back(line));
+            self.recorder.writer.write(|writer| writer.read_back(line));
         }
         checked.is_ok()
     }
@@ -310,7 +311,7 @@ impl Reader<'_> {
         if found.is_miss() {
             self.recorder.update(pending.write, |write| write.missed = true);
         }
-        self.recorder.write(|writer| writer.read_back(line));
+        self.recorder.writer.write(|writer| writer.read_back(line));
         found
     }
 }

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-use tally_history::{Cause, HistoryError, Outcome, RequestRecord, TrialWriter};
+use tally_history::{Cause, Outcome, RequestRecord};
+use tally_trial::SharedWriter;
 
 use crate::requests::RequestPosition;
 
@@ -30,41 +31,28 @@ pub(crate) struct AckedWrite {
 /// The recorder of one trial, shared by the threads that receive responses.
 #[derive(Debug)]
 pub struct Recorder {
+    pub(crate) writer: SharedWriter,
     table: Mutex<Table>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Table {
-    writer: TrialWriter,
     /// In the order of acknowledgement.
     writes: Vec<AckedWrite>,
     /// The captured values, by the index of the write; empty if nothing is captured.
     captured: Vec<Box<str>>,
     counts: Counts,
-    trouble: Option<HistoryError>,
 }
 
 impl Recorder {
     /// Records to `writer`.
-    pub fn new(writer: TrialWriter) -> Self {
-        Self {
-            table: Mutex::new(Table {
-                writer,
-                writes: Vec::new(),
-                captured: Vec::new(),
-                counts: Counts::default(),
-                trouble: None,
-            }),
-        }
+    pub fn new(writer: SharedWriter) -> Self {
+        let table = Mutex::default();
+        Self { writer, table }
     }
 
     fn with<T>(&self, act: impl FnOnce(&mut Table) -> T) -> T {
         act(&mut self.table.lock().unwrap_or_else(PoisonError::into_inner))
-    }
-
-    /// Gives access to the writer; the first error is reported at the end.
-    pub fn write(&self, act: impl FnOnce(&mut TrialWriter) -> tally_history::Result<()>) {
-        self.with(|table| table.write(act));
     }
 
     /// Records a completed request and the value captured from its response.
@@ -88,7 +76,7 @@ impl Recorder {
                     missed: false,
                 });
             }
-            table.write(|writer| writer.request(record));
+            self.writer.write(|writer| writer.request(record));
         });
     }
 
@@ -115,25 +103,5 @@ impl Recorder {
 
     pub(crate) fn counts(&self) -> Counts {
         self.with(|table| table.counts.clone())
-    }
-
-    /// Makes the trial durable.
-    ///
-    /// # Errors
-    /// The first error of any write.
-    pub fn finish(self) -> tally_history::Result<()> {
-        let table = self.table.into_inner().unwrap_or_else(PoisonError::into_inner);
-        match table.trouble {
-            Some(error) => Err(error),
-            None => table.writer.finish().map(drop),
-        }
-    }
-}
-
-impl Table {
-    fn write(&mut self, act: impl FnOnce(&mut TrialWriter) -> tally_history::Result<()>) {
-        if let Err(error) = act(&mut self.writer) {
-            self.trouble.get_or_insert(error);
-        }
     }
 }

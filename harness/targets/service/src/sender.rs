@@ -1,29 +1,29 @@
-//! Sends the load, or a share of it, and checks each answer. The harness and its agents both use this.
+//! Sends the load, or a share of it, and checks each response. The harness and its agents both use this.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
-use tally_clients::{Control, Endpoint, Exchange, Limits, LoadError, Loop, Options, RetryPolicy};
+use tally_clients::{Control, Endpoint, Exchange, Limits, LoadError, Loop, Options, Report, RetryPolicy};
 use tally_config::{Connection, Experiment, Plan, Service, Share};
+use tally_core::{Context, Silent};
 use tally_history::RequestRecord;
-use tally_trial::{LaneReport, TrialError};
+use tally_trial::{Lane, LaneReport, TrialError, run_lanes};
 
 use crate::lane::{Numbers, Requests};
 use crate::outcome::complete;
 use crate::requests::{BoundLoads, RequestPosition};
 
-/// Interval for polling whether the load should end.
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Maximum age of a connection if several pods share the address: a Service picks a pod per connection, so kept connections never
 /// reach new pods.
 const LIFE: Duration = Duration::from_secs(10);
 
-/// A request that is over.
+/// A completed request.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Judged {
+pub(crate) struct Completed {
     pub(crate) which: RequestPosition,
     pub(crate) record: RequestRecord,
-    /// The id that was captured from the answer.
+    /// The id that was captured from the response.
     pub(crate) captured: String,
 }
 
@@ -60,52 +60,49 @@ pub(crate) fn options(
     }
 }
 
-/// Sends a share of the load and checks the answers.
+/// Sends a share of the load and checks the responses.
 pub(crate) struct Sender<'a> {
     pub(crate) service: &'a Service,
     pub(crate) plan: &'a Plan,
     pub(crate) numbers: &'a Numbers<'a>,
-    pub(crate) questions: &'a BoundLoads,
+    pub(crate) loads: &'a BoundLoads,
     /// See [`options`].
     pub(crate) options: Options,
     pub(crate) share: Share,
     pub(crate) start: Instant,
-    pub(crate) tell: &'a (dyn Fn(Judged) + Sync),
+    pub(crate) on_complete: &'a (dyn Fn(Completed) + Sync),
 }
 
 impl Sender<'_> {
-    /// Returns when the last request is over. Closed loads start no request after the measure phase, and all loads once `is_ended` says so;
-    /// it is told how many requests have been started, including those in flight.
-    pub(crate) fn send(&self, is_ended: &dyn Fn(u64) -> bool) -> Result<Vec<LaneReport>, TrialError> {
-        let lanes = Requests::all(self.questions, self.numbers, self.share).into_iter();
-        let lanes = lanes.map(|requests| Ok((requests, Control::new(1)?)));
+    /// Returns when the last request is finished. Keeps the number of requests that have been started in `started`.
+    pub(crate) fn send(&self, cx: &dyn Context, started: &AtomicU64) -> Result<Vec<LaneReport>, TrialError> {
+        let lanes = Requests::all(self.loads, self.numbers, self.share)
+            .into_iter()
+            .map(|source| {
+                let (mode, control) = (source.mode(), Control::new(1)?);
+                Ok(Lane {
+                    source,
+                    mode,
+                    control,
+                })
+            });
         let lanes = lanes.collect::<Result<Vec<_>, LoadError>>()?;
-        std::thread::scope(|scope| {
-            let sending: Vec<_> = lanes
-                .iter()
-                .map(|(requests, control)| scope.spawn(move || self.lane(requests, control)))
-                .collect();
-            while sending.iter().any(|thread| !thread.is_finished()) {
-                let ended = is_ended(lanes.iter().map(|(_, control)| control.started()).sum());
-                let measured = self.start.elapsed() >= Duration::from_nanos(self.plan.measure_end());
-                for (requests, control) in &lanes {
-                    if ended {
-                        control.stop();
-                    } else if measured && requests.mode() != Loop::Open {
-                        control.finish();
-                    }
-                }
-                std::thread::sleep(POLL_INTERVAL);
-            }
-            let joined: Vec<_> = sending.into_iter().map(|thread| thread.join()).collect();
-            joined
-                .into_iter()
-                .map(|lane| lane.unwrap_or(Err(TrialError::Panicked("the sending thread"))))
-                .collect()
-        })
+        let poll = || {
+            let count = lanes.iter().map(|lane| lane.control.started()).sum();
+            started.store(count, Ordering::Relaxed);
+            cx.is_cancelled()
+        };
+        let run = |lane: &Lane<Requests<'_>>| self.lane(&lane.source, &lane.control);
+        run_lanes(
+            &lanes,
+            self.plan.measure_end(),
+            Control::finish,
+            &Silent(|| cx.now(), poll),
+            &run,
+        )
     }
 
-    fn lane(&self, requests: &Requests<'_>, control: &Control) -> Result<LaneReport, TrialError> {
+    fn lane(&self, requests: &Requests<'_>, control: &Control) -> Result<Report, LoadError> {
         let connection = &self.service.connection;
         let mode = requests.mode();
         let options = Options {
@@ -124,23 +121,19 @@ impl Sender<'_> {
             },
             ..self.options.clone()
         };
-        let check = |exchange| self.hear(requests, &exchange);
-        Ok(LaneReport {
-            agent: None,
-            open: mode == Loop::Open,
-            report: tally_clients::run_checked(&options, requests, control, &check)?,
-        })
+        let check = |exchange| self.on_response(requests, &exchange);
+        tally_clients::run_checked(&options, requests, control, &check)
     }
 
-    fn hear(&self, requests: &Requests<'_>, exchange: &Exchange) {
+    fn on_response(&self, requests: &Requests<'_>, exchange: &Exchange) {
         let is_closed = requests.mode() != Loop::Open;
         if is_closed && exchange.sent.sent_ns.is_none() {
             // A closed load has more requests than its time allows; what it did not send was not due.
             return;
         }
         let which = requests.numbers.which(exchange.sent.n);
-        let (record, captured) = complete(requests.questions, which, exchange);
-        (self.tell)(Judged {
+        let (record, captured) = complete(requests.loads, which, exchange);
+        (self.on_complete)(Completed {
             which,
             record,
             captured,

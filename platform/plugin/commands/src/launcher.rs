@@ -65,7 +65,6 @@ impl Launcher for Platform {
         }
         Box::new(tally_platform_target::Platform {
             attach: self.attach,
-            agents: launch.agents,
             cluster: self.cluster.clone(),
         })
     }

@@ -5,13 +5,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-use tally_agents::TrialStart;
+use tally_agents::Data;
+use tally_clients::{Control, Sent};
 use tally_config::{Plan, Share};
-use tally_trial::{LaneReport, TrialError};
+use tally_core::Context;
+use tally_model::RequestId;
+use tally_trial::{Lane, LaneReport, TrialError, TrialStart, run_lanes};
 
-use super::gateway::{Answer, AnswerStream, StreamEvent};
-use super::lanes::{self, Address, Lane, Lanes};
-use super::recorder::Lookup;
+use crate::gateway::{Answer, AnswerStream, StreamEvent};
+use crate::lanes::{self, Address, Requests};
+use crate::recorder::Lookup;
 
 #[cfg(test)]
 mod tests;
@@ -25,55 +28,84 @@ const LEAD: Duration = Duration::from_millis(150);
 /// How long to keep trying to open the answer stream.
 const OPEN: Duration = Duration::from_secs(30);
 
-/// Receives everything that is sent and answered, as it happens.
-pub(crate) trait Listener: Sync {
+/// Something that happened to a request, in this process or at an agent.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Event {
     /// The generator is done with a request.
-    fn sent(&self, sent: &tally_clients::Sent);
-    /// An answer arrived.
-    fn answer(&self, answer: &Answer);
-    /// Reports that answers may have been missed, because the stream was interrupted or the gateway dropped some. Returns
-    /// at once.
-    fn missed(&self, dropped: u64);
+    Sent(Sent),
+    Answer(Answer),
+    /// Answers may have been missed, because the stream was interrupted or the gateway dropped this many.
+    Missed(u64),
 }
+
+impl Event {
+    pub(crate) fn encode(&self) -> Data {
+        let (kind, body) = match self {
+            // It has only numbers, which always serialise.
+            Self::Sent(sent) => (1, serde_json::to_vec(sent).unwrap_or_default()),
+            Self::Answer(Answer { id, at_ns, json }) => {
+                (2, [&at_ns.to_le_bytes()[..], &id.0.to_le_bytes(), json].concat())
+            }
+            Self::Missed(dropped) => (3, dropped.to_le_bytes().to_vec()),
+        };
+        Data { kind, body }
+    }
+
+    pub(crate) fn decode(Data { kind, body }: &Data) -> Option<Self> {
+        match kind {
+            1 => serde_json::from_slice(body).ok().map(Self::Sent),
+            2 => {
+                let (at, rest) = body.split_first_chunk()?;
+                let (id, json) = rest.split_first_chunk()?;
+                Some(Self::Answer(Answer {
+                    id: RequestId(u128::from_le_bytes(*id)),
+                    at_ns: u64::from_le_bytes(*at),
+                    json: json.to_vec(),
+                }))
+            }
+            _ => Some(Self::Missed(u64::from_le_bytes(*body.first_chunk()?))),
+        }
+    }
+}
+
+/// Receives each event as it happens.
+type Emit<'a> = dyn Fn(Event) + Sync + 'a;
+
+/// The answer stream, which is closed when dropped, and its events.
+pub(crate) type Subscription = (AnswerStream, Receiver<StreamEvent>);
 
 /// Sends a share of a plan and receives the answers.
 pub(crate) struct LoadDriver {
-    address: Address,
-    lanes: Lanes,
+    pub(crate) address: Address,
+    pub(crate) lanes: Vec<Lane<Requests>>,
     plan: Arc<Plan>,
 }
 
 impl LoadDriver {
-    /// For a share of a plan.
-    pub(crate) fn new(plan: &Arc<Plan>, address: &Address, share: Share) -> std::io::Result<Self> {
+    pub(crate) fn new(plan: &Arc<Plan>, address: Address, share: Share) -> std::io::Result<Self> {
         Ok(Self {
-            address: address.clone(),
-            lanes: Lanes::new(plan, address, share)?,
+            lanes: lanes::of(plan, &address, share)?,
+            address,
             plan: Arc::clone(plan),
         })
     }
 
     /// Returns a function that maps a request number to its planned request.
     pub(crate) fn lookup(&self) -> Lookup {
-        self.lanes.lookup()
+        let all: Vec<Requests> = self.lanes.iter().map(|lane| lane.source.clone()).collect();
+        Box::new(move |n| all.iter().find_map(|requests| requests.expected(n)))
     }
 
-    /// All requests with their numbers and due times.
-    #[cfg(test)]
-    pub(crate) fn requests(&self) -> Vec<(u64, u64, String)> {
-        self.lanes.lanes.iter().flat_map(Lane::requests).collect()
-    }
-
-    /// Subscribes to the answers for this process and sets the start of the trial. On a cluster the first connection may
+    /// Subscribes to the answers for this process and chooses the start of the trial. On a cluster the first connection may
     /// fail although the gateway is ready, because proxy rules follow with a delay; so it retries.
-    pub(super) fn begin(&self) -> Result<(TrialStart, AnswerStream, Receiver<StreamEvent>), String> {
+    pub(crate) fn connect(&self) -> Result<(TrialStart, Subscription), String> {
         let until = Instant::now() + OPEN;
         loop {
             let zero = TrialStart::after(LEAD);
             match self.subscribe(zero, 0) {
                 // If the connection took longer than the lead time, the first requests would be late.
-                Ok((stream, answers)) if Instant::now() < zero.start || Instant::now() >= until => {
-                    return Ok((zero, stream, answers));
+                Ok(subscription) if Instant::now() < zero.start || Instant::now() >= until => {
+                    return Ok((zero, subscription));
                 }
                 Err(error) if Instant::now() >= until => {
                     return Err(format!(
@@ -86,113 +118,63 @@ impl LoadDriver {
     }
 
     /// Subscribes to the answers of `agent`, or of this process.
-    pub(crate) fn subscribe(
-        &self,
-        zero: TrialStart,
-        agent: u32,
-    ) -> std::io::Result<(AnswerStream, Receiver<StreamEvent>)> {
-        AnswerStream::open(
-            self.address.target,
-            &self.address.stream(agent),
-            zero.start,
-            STREAM,
-        )
+    pub(crate) fn subscribe(&self, zero: TrialStart, agent: u32) -> std::io::Result<Subscription> {
+        let name = self.address.stream(agent);
+        AnswerStream::open(self.address.target, &name, zero.start, STREAM)
     }
 
     /// Sends every request when it is due; returns when the last one is finished.
-    pub(crate) fn send(&self, zero: TrialStart, told: &dyn Listener) -> Result<Vec<LaneReport>, TrialError> {
-        std::thread::scope(|scope| {
-            let lanes = self.lanes.lanes.iter();
-            let sending: Vec<_> = lanes
-                .map(|lane| scope.spawn(move || self.send_lane(lane, zero, told)))
-                .collect();
-            let joined = sending.into_iter().map(|thread| {
-                let crashed = |_| Err(TrialError::Panicked("a sending thread"));
-                thread.join().unwrap_or_else(crashed)
-            });
-            joined.collect()
-        })
-    }
-
-    fn send_lane(
+    pub(crate) fn send(
         &self,
-        lane: &Lane,
         zero: TrialStart,
-        told: &dyn Listener,
-    ) -> Result<LaneReport, TrialError> {
-        let deadline = self.plan.phases.drain.max(Duration::from_secs(5));
-        let closed_from = self.lanes.closed_from;
-        let tell = |sent: &tally_clients::Sent| {
-            // A closed load has more planned requests than it can send; unsent ones are not recorded.
-            if sent.n < closed_from || sent.sent_ns.is_some() {
-                told.sent(sent);
-            }
-        };
-        let report = lanes::run(lane, &self.address, zero.start, self.plan.seed, deadline, &tell)?;
-        Ok(LaneReport {
-            agent: None,
-            open: lane.is_open(),
-            report,
+        cx: &dyn Context,
+        emit: &Emit<'_>,
+    ) -> Result<Vec<LaneReport>, TrialError> {
+        let plan = &self.plan;
+        let deadline = plan.phases.drain.max(Duration::from_secs(5));
+        run_lanes(&self.lanes, plan.measure_end(), Control::stop, cx, &|lane| {
+            lanes::run(lane, zero.start, plan.seed, deadline, &|sent| {
+                // A closed load has more planned requests than it can send; unsent ones are not recorded.
+                if lane.is_open() || sent.sent_ns.is_some() {
+                    emit(Event::Sent(sent));
+                }
+            })
         })
     }
 
-    /// Ends closed loads after the measure phase, and all loads after an interruption. Open loads end by themselves.
-    pub(crate) fn end_lanes(&self, zero: TrialStart, interrupted: &dyn Fn() -> bool, over: &AtomicBool) {
-        let end = Duration::from_nanos(self.plan.measure_end());
-        loop {
-            let stopped = interrupted();
-            if stopped || zero.start.elapsed() >= end {
-                let lanes = self.lanes.lanes.iter();
-                for lane in lanes.filter(|lane| stopped || !lane.is_open()) {
-                    lane.control.stop();
-                }
-            }
-            if stopped || over.load(Ordering::Acquire) {
-                return;
-            }
-            std::thread::sleep(POLL_INTERVAL);
-        }
-    }
-
-    /// Reads answers from the stream until `over` is set, and then those that are already waiting.
-    pub(crate) fn hear(&self, answers: &Receiver<StreamEvent>, over: &AtomicBool, told: &dyn Listener) {
+    /// Reads answers from the stream until `done` is set, and then those that are already waiting.
+    pub(crate) fn listen(&self, answers: &Receiver<StreamEvent>, done: &AtomicBool, emit: &Emit<'_>) {
         loop {
             match answers.recv_timeout(POLL_INTERVAL) {
-                Ok(event) => self.heard(event, told),
+                Ok(event) => self.forward(event, emit),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
-            if over.load(Ordering::Acquire) {
+            if done.load(Ordering::Acquire) {
                 // Bounded, so that this ends even if the platform keeps answering.
-                answers
-                    .try_iter()
-                    .take(STREAM)
-                    .for_each(|event| self.heard(event, told));
-                return;
+                let waiting = answers.try_iter().take(STREAM);
+                return waiting.for_each(|event| self.forward(event, emit));
             }
         }
     }
 
-    fn heard(&self, event: StreamEvent, told: &dyn Listener) {
+    fn forward(&self, event: StreamEvent, emit: &Emit<'_>) {
         match event {
             StreamEvent::Answer(answer) => {
-                told.answer(&answer);
+                let id = answer.id.0;
+                emit(Event::Answer(answer));
                 // An open loop waits for no answer.
-                for lane in self.lanes.lanes.iter().filter(|lane| !lane.is_open()) {
-                    if !lane.control.answered(answer.id.0) {
-                        tracing::warn!(
-                            "the generator is too busy to notice answers: a user may wait in vain"
-                        );
+                for lane in self.lanes.iter().filter(|lane| !lane.is_open()) {
+                    if !lane.control.answered(id) {
+                        tracing::warn!("the generator's queue of answers is full: a user may wait in vain");
                     }
                 }
             }
-            StreamEvent::Lost { .. } => told.missed(0),
-            StreamEvent::Dropped(count) => told.missed(count),
+            StreamEvent::Lost { .. } => emit(Event::Missed(0)),
+            StreamEvent::Dropped(count) => emit(Event::Missed(count)),
             StreamEvent::Unreadable(data) => {
-                tracing::warn!(
-                    bytes = data.len(),
-                    "an event of the answer stream has no readable id"
-                );
+                let bytes = data.len();
+                tracing::warn!(bytes, "an event of the answer stream has no readable id");
             }
         }
     }

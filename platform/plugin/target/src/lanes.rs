@@ -7,45 +7,15 @@ use std::time::{Duration, Instant};
 
 use tally_clients::{Control, LoadError, Loop, Options, Report, RetryPolicy, ScheduledRequest, Sent, Source};
 use tally_config::{ClosedLoad, MAX_CLOSED, Plan, PlannedRequest, Share};
+use tally_trial::Lane;
 
 use super::gateway::{Submission, name, serialise};
-use super::recorder::{Expected, Lookup};
+use super::recorder::Expected;
 
 /// The most finished requests that wait to be recorded; the generator forwards further ones later.
 const LIVE: usize = 16_384;
 /// The most answers that wait for the generator of a closed load: those of several seconds at the highest rate.
 const NOTICED: usize = 65_536;
-
-/// One run of the generator.
-pub(super) struct Lane {
-    requests: Requests,
-    mode: Loop,
-    pub(super) control: Arc<Control>,
-}
-
-impl Lane {
-    /// Whether its requests have fixed due times.
-    pub(super) fn is_open(&self) -> bool {
-        self.mode == Loop::Open
-    }
-
-    #[cfg(test)]
-    pub(super) fn requests(&self) -> Vec<(u64, u64, String)> {
-        let request = |index| {
-            let (shot, mut bytes) = (self.requests.scheduled(index), Vec::new());
-            self.requests.write(index, &mut bytes);
-            (shot.n, shot.due_ns, String::from_utf8_lossy(&bytes).into_owned())
-        };
-        (0..self.requests.len()).map(request).collect()
-    }
-}
-
-/// Everything a trial sends.
-pub(super) struct Lanes {
-    pub(super) lanes: Vec<Lane>,
-    /// Numbers from here on belong to closed loads.
-    pub(super) closed_from: u64,
-}
 
 /// What is the same for every request of a trial.
 #[derive(Clone, Debug)]
@@ -92,7 +62,7 @@ impl Address {
 
 /// The requests of one lane, serialised one by one when the generator needs them.
 #[derive(Clone, Debug)]
-struct Requests {
+pub(crate) struct Requests {
     address: Address,
     /// The share of the requests that this process sends.
     share: Share,
@@ -101,7 +71,7 @@ struct Requests {
 
 #[derive(Clone, Debug)]
 enum Origin {
-    /// The shots of a plan.
+    /// The scheduled requests of a plan.
     Plan(Arc<Plan>),
     /// The users' requests in round-robin order, numbered from `first`. Each user belongs to one agent.
     Closed {
@@ -171,7 +141,8 @@ impl Requests {
         self.share.len(u64::from(users)) as usize
     }
 
-    fn wanted(&self, n: u64) -> Option<Expected> {
+    /// The planned request with number `n`, if it belongs to this lane.
+    pub(crate) fn expected(&self, n: u64) -> Option<Expected> {
         let agents = self.address.agents.max(1);
         match &self.from {
             Origin::Plan(plan) => plan.shots.get(n).map(|shot| Expected {
@@ -200,54 +171,45 @@ impl Requests {
     }
 }
 
-impl Lanes {
-    /// One lane for all open loads and one for each closed load, with this process's share of the plan.
-    pub(super) fn new(plan: &Arc<Plan>, address: &Address, share: Share) -> std::io::Result<Self> {
-        let closed_from = plan.shots.len() as u64;
-        let mut lanes = Vec::new();
-        let mut add = |from, mode, waiting| -> std::io::Result<()> {
-            let requests = Requests {
-                address: address.clone(),
-                share,
-                from,
-            };
-            if !requests.is_empty() {
-                lanes.push(Lane {
-                    requests,
-                    mode,
-                    control: Arc::new(Control::new(waiting)?),
-                });
-            }
-            Ok(())
+/// One lane for all open loads and one for each closed load, with this process's share of the plan.
+pub(crate) fn of(plan: &Arc<Plan>, address: &Address, share: Share) -> std::io::Result<Vec<Lane<Requests>>> {
+    let mut lanes = Vec::new();
+    let mut add = |from, mode, waiting| -> std::io::Result<()> {
+        let requests = Requests {
+            address: address.clone(),
+            share,
+            from,
         };
-        add(Origin::Plan(Arc::clone(plan)), Loop::Open, 1)?;
-        let mut next = closed_from;
-        for load in &plan.closed {
-            let requests = closed(load);
-            let first = next;
-            next += requests.len() as u64;
-            let from = Origin::Closed {
-                first,
-                users: load.users,
-                load: load.load as u16,
-                think: load.think,
-                requests: Arc::new(requests),
-            };
-            let users = share.len(u64::from(load.users)) as u32;
-            let mode = Loop::Closed {
-                users,
-                wait_for_answer: true,
-            };
-            add(from, mode, NOTICED)?;
+        if !requests.is_empty() {
+            lanes.push(Lane {
+                source: requests,
+                mode,
+                control: Control::new(waiting)?,
+            });
         }
-        Ok(Self { lanes, closed_from })
+        Ok(())
+    };
+    add(Origin::Plan(Arc::clone(plan)), Loop::Open, 1)?;
+    let mut next = plan.shots.len() as u64;
+    for load in &plan.closed {
+        let requests = closed(load);
+        let first = next;
+        next += requests.len() as u64;
+        let from = Origin::Closed {
+            first,
+            users: load.users,
+            load: load.load as u16,
+            think: load.think,
+            requests: Arc::new(requests),
+        };
+        let users = share.len(u64::from(load.users)) as u32;
+        let mode = Loop::Closed {
+            users,
+            wait_for_answer: true,
+        };
+        add(from, mode, NOTICED)?;
     }
-
-    /// Returns a function that maps a request number to its planned request.
-    pub(super) fn lookup(&self) -> Lookup {
-        let all: Vec<Requests> = self.lanes.iter().map(|lane| lane.requests.clone()).collect();
-        Box::new(move |n| all.iter().find_map(|requests| requests.wanted(n)))
-    }
+    Ok(lanes)
 }
 
 /// The users' requests in turns: the first of each, the second of each, and so on.
@@ -261,16 +223,15 @@ fn closed(load: &ClosedLoad) -> Vec<PlannedRequest> {
     requests
 }
 
-/// Runs one lane to its end; `told` receives every finished request once, as it happens.
+/// Runs one lane to its end; `on_sent` receives every finished request once, as it happens.
 pub(super) fn run(
-    lane: &Lane,
-    address: &Address,
+    lane: &Lane<Requests>,
     start: Instant,
     seed: u64,
     deadline: Duration,
-    told: &(dyn Fn(&Sent) + Sync),
+    on_sent: &(dyn Fn(Sent) + Sync),
 ) -> Result<Report, LoadError> {
-    let (live, heard) = sync_channel(LIVE);
+    let (live, finished) = sync_channel(LIVE);
     let options = Options {
         start,
         deadline,
@@ -286,15 +247,11 @@ pub(super) fn run(
         },
         live: Some(live),
         keep: false,
-        ..Options::to(address.target)
+        ..Options::to(lane.source.address.target)
     };
     std::thread::scope(|scope| {
-        let listener = scope.spawn(move || {
-            while let Ok(sent) = heard.recv() {
-                told(&sent);
-            }
-        });
-        let report = tally_clients::run(&options, &lane.requests, &lane.control);
+        let listener = scope.spawn(move || finished.into_iter().for_each(on_sent));
+        let report = tally_clients::run(&options, &lane.source, &lane.control);
         // Closes the channel, so that the listener ends after the last message.
         drop(options);
         let _ = listener.join();

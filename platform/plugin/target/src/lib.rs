@@ -1,29 +1,27 @@
 //! Tally's own platform as a system under test: started for each trial on this machine or on a cluster, loaded over HTTP, and
 //! subjected to faults.
 //!
-//! [`Platform`] plays trials. The load comes from this process or from [`agents`]; both report to one recorder.
+//! [`Platform`] is the target of the trial loop. The load comes from this process or from [`agents`]; both report to one recorder.
 
 pub mod agents;
 mod attached;
 pub mod deploy;
+mod drain_deadline;
 mod driver;
-mod events;
 mod fault;
 pub mod gateway;
 mod lanes;
+mod load;
 mod missed;
 pub mod own_policy;
-mod patience;
 mod ready;
 mod recorder;
 mod rehearsal;
 mod request_ids;
 mod rereads;
 mod sampler;
-mod senders;
 mod system;
 mod target;
-mod trial;
 mod world;
 
 pub use attached::attached;

@@ -1,96 +1,60 @@
-//! Asks for answers that may have been missed, on its own thread, because others arrive meanwhile.
+//! Wakes the thread that rereads answers when the stream may have missed some.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 
-/// Counts missed answers and wakes the thread that rereads them.
 #[derive(Debug)]
-pub(super) struct Missed {
-    /// None after `close`.
-    wake: Mutex<Option<SyncSender<()>>>,
+pub(crate) struct Missed {
+    wake: SyncSender<()>,
+    woken: Mutex<Receiver<()>>,
     dropped: AtomicU64,
 }
 
-/// The receiving end, for the thread that rereads answers.
-#[derive(Debug)]
-pub(super) struct Wakeups(Receiver<()>);
-
 impl Missed {
-    pub(super) fn new() -> (Self, Wakeups) {
+    pub(crate) fn new() -> Self {
         let (wake, woken) = sync_channel(1);
-        let missed = Self {
-            wake: Mutex::new(Some(wake)),
+        Self {
+            wake,
+            woken: Mutex::new(woken),
             dropped: AtomicU64::new(0),
-        };
-        (missed, Wakeups(woken))
+        }
     }
 
     /// Reports that answers may have been missed, and how many the gateway dropped. Returns at once.
-    pub(super) fn tell(&self, dropped: u64) {
+    pub(crate) fn report(&self, dropped: u64) {
         self.dropped.fetch_add(dropped, Ordering::Relaxed);
-        if let Some(wake) = self.wake.lock().unwrap_or_else(PoisonError::into_inner).as_ref() {
-            // If a wake-up is already pending, its round covers this report too.
-            let _ = wake.try_send(());
-        }
+        // If a wake-up is already pending, its round covers this report too.
+        let _ = self.wake.try_send(());
     }
 
-    /// Signals that no further reports will come.
-    pub(super) fn close(&self) {
-        *self.wake.lock().unwrap_or_else(PoisonError::into_inner) = None;
+    /// Whether something was reported since the last call, or is within `timeout`.
+    pub(crate) fn wait(&self, timeout: Duration) -> bool {
+        let woken = self.woken.lock().unwrap_or_else(PoisonError::into_inner);
+        woken.recv_timeout(timeout).is_ok()
     }
 
     /// Answers that are known to have been dropped.
-    pub(super) fn dropped(&self) -> u64 {
+    pub(crate) fn dropped(&self) -> u64 {
         self.dropped.load(Ordering::Relaxed)
-    }
-}
-
-impl Wakeups {
-    /// Asks whenever something was missed, until [`Missed::close`].
-    pub(super) fn each(self, mut ask: impl FnMut()) {
-        while self.0.recv().is_ok() {
-            ask();
-        }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::mpsc::channel;
-
     use super::*;
 
-    /// Reporting never waits for the asking thread; several reports during one round lead to one more round.
+    /// Reporting never waits for the rereading thread; several reports during one round lead to one more round.
     #[test]
-    fn what_is_missed_meanwhile_is_asked_for_together() {
-        let (missed, wakeups) = Missed::new();
-        let (begun, has_begun) = channel();
-        let (go_on, may_go_on) = channel::<()>();
-        let asked = std::thread::scope(|scope| {
-            let asking = scope.spawn(move || {
-                let mut asked = 0;
-                wakeups.each(|| {
-                    asked += 1;
-                    begun.send(()).unwrap();
-                    let _ = may_go_on.recv();
-                });
-                asked
-            });
-            missed.tell(3);
-            has_begun.recv().unwrap();
-            // The first round has started and is blocked.
-            for _ in 0..10 {
-                missed.tell(1);
-            }
-            go_on.send(()).unwrap();
-            has_begun.recv().unwrap();
-            drop(go_on);
-            missed.close();
-            asking.join().unwrap()
-        });
-        assert_eq!((asked, missed.dropped()), (2, 13));
-        missed.tell(1);
-        assert_eq!(missed.dropped(), 14, "told too late, and counted");
+    fn reports_during_a_round_cause_one_more() {
+        let missed = Missed::new();
+        missed.report(3);
+        assert!(missed.wait(Duration::ZERO));
+        for _ in 0..10 {
+            missed.report(1);
+        }
+        assert_eq!([(); 2].map(|()| missed.wait(Duration::ZERO)), [true, false]);
+        assert_eq!(missed.dropped(), 13);
     }
 }

@@ -4,8 +4,9 @@ use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 
 use tally_clients::{SendError, Sent};
-use tally_history::{Fate, HistoryError, Operation, Read, Sight, Stray, TrialWriter};
+use tally_history::{Fate, Operation, Read, Sight, Stray};
 use tally_model::{AnswerMessage, Outcome, RequestId};
+use tally_trial::SharedWriter;
 
 use super::fault::Answered;
 use super::gateway::Answer;
@@ -34,7 +35,7 @@ pub(crate) struct Expected {
 pub(crate) type Lookup = Box<dyn Fn(u64) -> Option<Expected> + Send>;
 
 struct Table {
-    writer: TrialWriter,
+    writer: SharedWriter,
     lookup: Lookup,
     /// Requests that were sent and are not finished.
     open: HashMap<u64, Operation>,
@@ -42,12 +43,11 @@ struct Table {
     ids: Ids,
     /// Answers that came before their 202, in the order of arrival.
     early: HashMap<RequestId, Vec<(u64, AnswerMessage)>>,
-    /// For the fault ledgers.
+    /// For the fault log.
     answered: Vec<Answered>,
     keep_answered: bool,
     reread: Reservoir,
     counts: Counts,
-    trouble: Option<HistoryError>,
 }
 
 /// The trial's request counts so far.
@@ -66,7 +66,7 @@ pub(crate) struct Recorder {
 
 impl Recorder {
     /// Writes into `writer`. If there are faults, it keeps answered requests to compute recovery times.
-    pub(crate) fn new(writer: TrialWriter, lookup: Lookup, keep_answered: bool) -> Self {
+    pub(crate) fn new(writer: SharedWriter, lookup: Lookup, keep_answered: bool) -> Self {
         let table = Table {
             writer,
             lookup,
@@ -77,7 +77,6 @@ impl Recorder {
             keep_answered,
             reread: Reservoir::default(),
             counts: Counts::default(),
-            trouble: None,
         };
         Self {
             table: Mutex::new(table),
@@ -115,7 +114,7 @@ impl Recorder {
                 outcome: None,
                 folded: None,
             };
-            table.write(|writer| writer.read(read));
+            table.writer.write(|writer| writer.read(read));
         });
     }
 
@@ -182,44 +181,25 @@ impl Recorder {
         self.with(|table| table.counts)
     }
 
-    /// Closes old frames.
-    pub(super) fn tick(&self) {
-        self.with(|table| table.write(TrialWriter::tick));
-    }
-
-    /// Gives access to the writer for other data than requests.
-    pub(super) fn write(&self, act: impl FnOnce(&mut TrialWriter) -> tally_history::Result<()>) {
-        self.with(|table| table.write(act));
-    }
-
-    /// Answered requests, for the ledgers.
+    /// Answered requests, for the fault log.
     pub(super) fn answered(&self) -> Vec<Answered> {
         self.with(|table| std::mem::take(&mut table.answered))
     }
 
-    /// Records the unfinished requests and returns the writer.
-    pub(crate) fn finish(self) -> tally_history::Result<TrialWriter> {
-        let mut table = self.table.into_inner().unwrap_or_else(PoisonError::into_inner);
-        let mut left: Vec<Operation> = std::mem::take(&mut table.open).into_values().collect();
-        left.sort_by_key(|operation| operation.n);
-        for operation in left {
-            table.end(operation);
-        }
-        table.strays();
-        match table.trouble {
-            Some(error) => Err(error),
-            None => Ok(table.writer),
-        }
+    /// Records the requests that are unfinished.
+    pub(crate) fn finish(&self) {
+        self.with(|table| {
+            let mut left: Vec<Operation> = std::mem::take(&mut table.open).into_values().collect();
+            left.sort_by_key(|operation| operation.n);
+            for operation in left {
+                table.end(operation);
+            }
+            table.strays();
+        });
     }
 }
 
 impl Table {
-    fn write(&mut self, act: impl FnOnce(&mut TrialWriter) -> tally_history::Result<()>) {
-        if let Err(error) = act(&mut self.writer) {
-            self.trouble.get_or_insert(error);
-        }
-    }
-
     fn sent(&mut self, sent: &Sent) {
         // The expression is looked up in the plan when the line is written, which saves memory.
         let mut operation = Operation::planned(sent.n, 0, "", sent.intended_ns);
@@ -275,7 +255,7 @@ impl Table {
                 outcome: Some(message.outcome),
                 folded,
             };
-            self.write(|writer| writer.read(read));
+            self.writer.write(|writer| writer.read(read));
             return;
         };
         operation.done = Some(at);
@@ -294,10 +274,11 @@ impl Table {
     fn strays(&mut self) {
         let mut early: Vec<_> = std::mem::take(&mut self.early).into_iter().collect();
         early.sort_by_key(|(id, _)| *id);
-        for (id, heard) in early {
-            for (at, message) in heard {
+        for (id, copies) in early {
+            for (at, message) in copies {
                 let outcome = message.outcome;
-                self.write(|writer| writer.stray(Stray { id, at, outcome }));
+                self.writer
+                    .write(|writer| writer.stray(Stray { id, at, outcome }));
             }
         }
     }
@@ -319,7 +300,7 @@ impl Table {
                 sets,
             });
         }
-        self.write(|writer| writer.operation(operation));
+        self.writer.write(|writer| writer.operation(operation));
     }
 }
 

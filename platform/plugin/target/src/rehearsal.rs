@@ -4,17 +4,18 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use tally_config::{Plan, Share};
+use tally_core::Silent;
 use tally_history::TrialWriter;
+use tally_trial::SharedWriter;
 
-use super::gateway::{AnswerStream, StreamEvent};
-use super::lanes::{Address, Lanes, run};
-use super::recorder::Recorder;
+use crate::driver::{Event, LoadDriver};
+use crate::lanes::Address;
+use crate::recorder::Recorder;
 
-/// Answers that may wait to be recorded.
-const STREAM: usize = 4_096;
 /// The wait for answers ends after a silence of this length.
 const SILENCE: Duration = Duration::from_secs(5);
 
@@ -47,34 +48,25 @@ pub fn rehearse(plan: Plan, target: SocketAddr, writer: TrialWriter) -> Result<R
         trial: 1,
         agents: 0,
     };
-    let lanes = Lanes::new(&plan, &address, Share::ALL).map_err(|error| error.to_string())?;
-    let recorder = Recorder::new(writer, lanes.lookup(), false);
-    let start = Instant::now() + Duration::from_millis(150);
-    let (stream, answers) =
-        AnswerStream::open(target, &address.stream(0), start, STREAM).map_err(|error| error.to_string())?;
-    let reports = std::thread::scope(|scope| {
-        let recorder = &recorder;
-        scope.spawn(move || {
-            while let Ok(event) = answers.recv() {
-                if let StreamEvent::Answer(answer) = event {
-                    recorder.answer(&answer);
-                }
-            }
-        });
-        let deadline = Duration::from_secs(10);
-        let told = |sent: &tally_clients::Sent| recorder.sent(sent);
-        let reports: Result<Vec<_>, _> = lanes
-            .lanes
-            .iter()
-            .map(|lane| run(lane, &address, start, plan.seed, deadline, &told))
-            .collect();
-        wait_for_answers(recorder);
-        drop(stream);
-        reports
-    })
-    .map_err(|error| error.to_string())?;
+    let driver = &LoadDriver::new(&plan, address, Share::ALL).map_err(|error| error.to_string())?;
+    let writer = SharedWriter::from(writer);
+    let recorder = Recorder::new(writer.clone(), driver.lookup(), false);
+    let record = &|event| match event {
+        Event::Sent(sent) => recorder.sent(&sent),
+        Event::Answer(answer) => recorder.answer(&answer),
+        Event::Missed(_) => {}
+    };
+    let ((start, (_stream, answers)), done) = (driver.connect()?, &AtomicBool::new(false));
+    let lanes = std::thread::scope(|scope| {
+        scope.spawn(move || driver.listen(&answers, done, record));
+        let lanes = driver.send(start, &Silent(|| start.elapsed(), || false), record);
+        wait_for_answers(&recorder);
+        done.store(true, Ordering::Release);
+        lanes.map_err(|error| error.to_string())
+    })?;
+    let reports: Vec<_> = lanes.into_iter().map(|lane| lane.report).collect();
     let counts = recorder.counts();
-    let writer = recorder.finish().map_err(|error| error.to_string())?;
+    recorder.finish();
     writer.finish().map_err(|error| error.to_string())?;
     Ok(Rehearsed {
         sent: counts.sent,

@@ -1,9 +1,10 @@
 //! Reads answers by id: missing ones, and a sample of the others, to check that they have not changed.
 
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde::Deserialize;
+use tally_core::Context;
 use tally_model::{AnswerMessage, CertifiedTask, Instant as Moment, Outcome, RequestId};
 
 use super::gateway::Client;
@@ -41,9 +42,7 @@ struct Page {
 pub(super) struct Rereader<'a> {
     client: Client,
     recorder: &'a Recorder,
-    start: Instant,
-    /// Returns true if rereading should stop now.
-    hurried: &'a dyn Fn() -> bool,
+    cx: &'a dyn Context,
     /// Rounds so far.
     round: usize,
     troubles: u32,
@@ -57,18 +56,12 @@ enum Seen {
 }
 
 impl<'a> Rereader<'a> {
-    /// Every call ends early if `hurried` returns true or the platform does not answer.
-    pub(super) fn new(
-        http: SocketAddr,
-        recorder: &'a Recorder,
-        start: Instant,
-        hurried: &'a dyn Fn() -> bool,
-    ) -> Self {
+    /// Every call ends early if `cx` is cancelled or the platform does not respond.
+    pub(super) fn new(http: SocketAddr, recorder: &'a Recorder, cx: &'a dyn Context) -> Self {
         Self {
             client: Client::new(http, ASK),
             recorder,
-            start,
-            hurried,
+            cx,
             round: 0,
             troubles: 0,
         }
@@ -100,7 +93,7 @@ impl<'a> Rereader<'a> {
                 break;
             }
             match self.ask(id) {
-                Seen::Answer(message) => self.recorder.read(self.now(), *message),
+                Seen::Answer(message) => self.recorder.read(self.cx.now(), *message),
                 Seen::Nothing | Seen::Trouble => pending.push(id),
                 Seen::Unknown => {}
             }
@@ -145,7 +138,7 @@ impl<'a> Rereader<'a> {
                 return;
             }
             let seen = self.ask(id);
-            let at = self.now();
+            let at = self.cx.now();
             match seen {
                 Seen::Answer(message) => self.recorder.read(at, *message),
                 Seen::Nothing | Seen::Unknown => self.recorder.vanished(n, at),
@@ -154,12 +147,8 @@ impl<'a> Rereader<'a> {
         }
     }
 
-    fn now(&self) -> u64 {
-        self.start.elapsed().as_nanos() as u64
-    }
-
     fn gives_up(&self) -> bool {
-        self.troubles >= TROUBLES || (self.hurried)()
+        self.troubles >= TROUBLES || self.cx.is_cancelled()
     }
 
     fn ask(&mut self, id: RequestId) -> Seen {

@@ -1,86 +1,52 @@
 //! Samples the platform several times a second: queues, sets, memory, and every version of every set record.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::Value;
 use tally_history::{SCHEMA_VERSION, Sample, TrialKeys};
-use tally_model::{Epoch, PlatformConfig, SetId, SetRecord};
-use tally_supervisor::own_resident_bytes;
-use tally_trial::Memory;
+use tally_model::{Epoch, SetId, SetRecord};
+use tally_trial::{Memory, Trial};
 
-use super::gateway::Client;
-use super::recorder::Recorder;
-use super::world::{Sizes, World};
+use crate::gateway::Client;
+use crate::world::{Sizes, World};
 
-/// Interval between two samples.
-const PERIOD: Duration = Duration::from_millis(200);
 /// Timeout of one request to the gateway.
-const ASK: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Watches one platform during one trial.
-pub(super) struct Sampler<'a> {
-    platform: &'a PlatformConfig,
+/// Samples one platform during one trial.
+pub(crate) struct Sampler<'a> {
+    trial: &'a Trial<'a>,
     cluster: String,
-    recorder: &'a Recorder,
-    start: Instant,
     client: Client,
     sizes: Box<dyn FnMut() -> Option<Sizes> + Send>,
     known: BTreeSet<(SetId, Epoch, String)>,
     records: Vec<SetRecord>,
-    memory: Memory,
 }
 
 impl<'a> Sampler<'a> {
-    pub(super) fn new(
-        world: &'a dyn World,
-        platform: &'a PlatformConfig,
-        recorder: &'a Recorder,
-        start: Instant,
-    ) -> Self {
+    pub(crate) fn new(trial: &'a Trial<'a>, world: &dyn World) -> Self {
         Self {
-            platform,
+            trial,
             cluster: world.cluster(),
-            recorder,
-            start,
-            client: Client::new(world.http(), ASK),
+            client: Client::new(world.http(), TIMEOUT),
             sizes: world.memory(),
             known: BTreeSet::new(),
             records: Vec::new(),
-            memory: Memory::default(),
         }
     }
 
-    /// Samples until told to stop, and once more then; returns the largest memory seen.
-    pub(super) fn run(mut self, over: &dyn Fn() -> bool) -> Memory {
-        loop {
-            let last = over();
-            self.look();
-            self.recorder.tick();
-            if last {
-                return self.memory;
-            }
-            std::thread::sleep(PERIOD);
+    /// See [`tally_trial::Deployment::sample`]; none if the gateway does not respond.
+    pub(crate) fn sample(&mut self, mut sample: Sample, peaks: &mut Memory) -> Option<Sample> {
+        self.record_sets();
+        if let Some(sizes) = (self.sizes)() {
+            (sample.rss[0], sample.rss[1]) = (sizes.control_plane, sizes.member);
+            peaks.observe("control plane", sizes.control_plane_peak);
+            peaks.observe("largest worker or replica", sizes.member_peak);
         }
-    }
-
-    fn look(&mut self) {
-        self.look_at_sets();
-        let rss = self.look_at_memory();
-        let Some(status) = self
-            .client
-            .status()
-            .ok()
-            .and_then(|r| serde_json::from_slice::<Value>(&r.body).ok())
-        else {
-            return;
-        };
-        let mut sample = Sample {
-            at: self.start.elapsed().as_nanos() as u64,
-            pending: status["pending"].as_u64().unwrap_or(0),
-            rss,
-            ..Sample::default()
-        };
+        let status: Value = serde_json::from_slice(&self.client.status().ok()?.body).ok()?;
+        sample.at = self.trial.start().elapsed();
+        sample.pending = status["pending"].as_u64().unwrap_or(0);
         for (index, layer) in status["layers"]
             .as_array()
             .into_iter()
@@ -94,11 +60,11 @@ impl<'a> Sampler<'a> {
             sample.ready[index] = number("ready") as u32;
             sample.starting[index] = number("starting") as u32;
         }
-        self.recorder.write(|writer| writer.sample(&sample));
+        Some(sample)
     }
 
     /// Certificates name their epoch, so every version of every record is needed to check them.
-    fn look_at_sets(&mut self) {
+    fn record_sets(&mut self) {
         let sets = self.client.get("/v1/sets").ok();
         let Some(sets) = sets.and_then(|r| serde_json::from_slice::<Vec<SetRecord>>(&r.body).ok()) else {
             return;
@@ -114,21 +80,10 @@ impl<'a> Sampler<'a> {
             let keys = TrialKeys {
                 schema_version: SCHEMA_VERSION,
                 cluster: self.cluster.clone(),
-                config: self.platform.clone(),
+                config: self.trial.experiment.platform.clone(),
                 sets: self.records.clone(),
             };
-            self.recorder.write(|writer| writer.keys(&keys));
+            self.trial.write(|writer| writer.keys(&keys));
         }
-    }
-
-    fn look_at_memory(&mut self) -> [u64; 3] {
-        let mut rss = [0, 0, own_resident_bytes()];
-        if let Some(sizes) = (self.sizes)() {
-            (rss[0], rss[1]) = (sizes.control_plane, sizes.member);
-            self.memory.control_plane = self.memory.control_plane.max(sizes.control_plane_peak);
-            self.memory.member = self.memory.member.max(sizes.member_peak);
-        }
-        self.memory.harness = self.memory.harness.max(rss[2]);
-        rss
     }
 }

@@ -1,133 +1,129 @@
-//! Starts the platform for a trial, plays it, and stops the platform.
+//! The platform as a target of the trial loop: started on this host or on a cluster, or attached to.
 
-use std::path::Path;
-use std::sync::Arc;
+use std::net::SocketAddr;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use tally_agents::{AgentGroup, Agents, Brief};
+use tally_agents::AgentHosts;
+use tally_core::{Capabilities, Context as _};
+use tally_history::Sample;
 use tally_local::Options;
-use tally_trial::{Ended, Stage, System, Trial, TrialError};
+use tally_trial::{Deployment, Load, Memory, Target, Trial, TrialError};
 
-use super::attached::attached;
-use super::deploy::{Arm, ClusterTarget, start};
-use super::own_policy::placed;
-use super::ready::wait_until_ready;
-use super::trial::{Setup, play};
-use super::world::{Cluster, Local, Owned, STORE, StartedPlatform, World};
+use crate::attached::attached;
+use crate::deploy::{Arm, ClusterTarget, start};
+use crate::load::PlatformLoad;
+use crate::own_policy::placed;
+use crate::ready::wait_until_ready;
+use crate::sampler::Sampler;
+use crate::world::{Cluster, Local, Owned, STORE, StartedPlatform, World};
 
 /// How long a platform may take to come up.
-const START: Duration = Duration::from_mins(1);
+const START_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Tally's own platform.
 #[derive(Clone, Debug)]
 pub struct Platform {
     /// Use the one that `up` started.
     pub attach: bool,
-    /// The load agents; none if this process sends.
-    pub agents: Option<Agents>,
-    /// The cluster, and the objects that make the workers there; none for this machine.
+    /// The cluster, and the objects that make the workers there; none for this host.
     pub cluster: Option<(ClusterTarget, Arm)>,
 }
 
-/// A running platform; the second value is set if it must be stopped after the trial.
-type Running = (Box<dyn World>, Option<Box<dyn StartedPlatform>>);
-
-impl System for Platform {
-    fn play(&self, trial: &Trial<'_>, stage: &dyn Stage) -> Ended {
-        let data = trial.folder("platform");
-        for file in STORE {
-            stage.owns(&data.join(file));
-        }
-        let (world, mut own) = match self.start(trial, &data, stage) {
-            Ok(running) => running,
-            Err(problem) => return problem.into(),
-        };
-        // If this process is ending, its supervisor is not restarted.
-        let mut tend = || match &mut own {
-            Some(own) if !stage.is_leaving() => own.tend(),
-            _ => None,
-        };
-        let (played, left) = match self.gather(trial, world.as_ref(), stage) {
-            Ok(group) => {
-                let setup = Setup {
-                    number: trial.number,
-                    plan: Arc::clone(trial.plan),
-                    platform: &trial.experiment.platform,
-                    world: world.as_ref(),
-                    tag: trial.tag(),
-                    stage,
-                    group,
-                };
-                let played = trial.record().and_then(|writer| play(&setup, writer, &mut tend));
-                (played, setup.group.map_or(Ok(()), AgentGroup::disband))
+impl Target for Platform {
+    fn start<'a>(&'a self, trial: &'a Trial<'a>) -> Result<Box<dyn Deployment + 'a>, TrialError> {
+        let config = &trial.experiment.platform;
+        let (world, started): (Box<dyn World>, Option<Box<dyn StartedPlatform>>) = match &self.cluster {
+            Some((target, arm)) => {
+                let mut started = Err(String::new());
+                trial.runner.with_progress(&mut |progress| {
+                    started = start(target, config.clone(), *arm, &|| trial.is_cancelled(), progress);
+                });
+                let platform = started.map_err(TrialError::Setup)?;
+                (Box::new(Cluster::of(&platform)), Some(Box::new(platform)))
             }
-            Err(problem) => (Err(TrialError::Setup(problem)), Ok(())),
+            None if self.attach => (Box::new(Local(attached(config)?)), None),
+            None => {
+                let (world, owned) = start_locally(trial)?;
+                (Box::new(world), Some(Box::new(owned)))
+            }
         };
-        drop(world);
-        Ended {
-            played,
-            // The platform is stopped whatever the trial's result.
-            left: left.and(own.map_or(Ok(()), StartedPlatform::stop)),
-        }
+        Ok(Box::new(RunningPlatform {
+            sampler: Mutex::new(Sampler::new(trial, world.as_ref())),
+            started: Mutex::new(started),
+            trial,
+            world,
+        }))
     }
 }
 
-impl Platform {
-    fn gather(
-        &self,
-        trial: &Trial<'_>,
-        world: &dyn World,
-        stage: &dyn Stage,
-    ) -> Result<Option<AgentGroup>, String> {
-        let tag = trial.tag();
-        let brief = Brief {
-            experiment: trial.experiment,
-            plan: trial.plan,
-            address: world.http(),
-            details: serde_json::Value::Null,
-            tag: &tag,
-            trial: trial.number,
-        };
-        let gather =
-            |agents: Agents| agents.gather(&brief, |longest| world.hosts(agents.count, longest), stage);
-        self.agents.map(gather).transpose()
+fn start_locally(trial: &Trial<'_>) -> Result<(Local, Owned), TrialError> {
+    let data = (trial.run.directory()).join(format!("platform-{:04}", trial.number));
+    for file in STORE {
+        trial.runner.remove_on_exit(&data.join(file));
+    }
+    let mut platform = placed(trial.experiment.platform.clone()).map_err(TrialError::Refused)?;
+    if platform.scaling.needs_the_plan(platform.scaler) {
+        platform.scaling.forecast = Some(trial.plan.forecast(&platform));
+    }
+    let options = Options {
+        data: data.clone(),
+        platform,
+        http: None,
+        daemon: false,
+        timeout: START_TIMEOUT,
+    };
+    let platform =
+        tally_local::Platform::start(&options).map_err(|error| TrialError::Setup(error.to_string()))?;
+    let (world, mut ready) = (Local(platform.state().clone()), Ok(()));
+    trial.runner.with_progress(&mut |progress| {
+        let is_cancelled = || trial.is_cancelled();
+        ready = wait_until_ready(&world, &options.platform, START_TIMEOUT, &is_cancelled, progress);
+    });
+    ready.map_err(TrialError::Setup)?;
+    Ok((world, Owned { platform, data }))
+}
+
+struct RunningPlatform<'a> {
+    trial: &'a Trial<'a>,
+    world: Box<dyn World>,
+    sampler: Mutex<Sampler<'a>>,
+    /// None if the trial only attached to it.
+    started: Mutex<Option<Box<dyn StartedPlatform>>>,
+}
+
+impl Deployment for RunningPlatform<'_> {
+    fn endpoints(&self) -> Vec<SocketAddr> {
+        vec![self.world.http()]
     }
 
-    fn start(&self, trial: &Trial<'_>, data: &Path, stage: &dyn Stage) -> Result<Running, TrialError> {
-        let asked = &trial.experiment.platform;
-        let is_ended = || stage.is_ended();
-        if let Some((target, arm)) = &self.cluster {
-            let mut started = Err(String::new());
-            stage.progress(&mut |progress| started = start(target, asked.clone(), *arm, &is_ended, progress));
-            let platform = started.map_err(TrialError::Setup)?;
-            return Ok((Box::new(Cluster::of(&platform)), Some(Box::new(platform))));
+    fn load(&self) -> Result<Box<dyn Load + '_>, TrialError> {
+        Ok(Box::new(PlatformLoad::new(self.trial, self.world.as_ref())?))
+    }
+
+    fn agent_hosts(&self, count: u32, limit: Duration) -> Result<Box<dyn AgentHosts>, String> {
+        self.world.hosts(count, limit)
+    }
+
+    fn capabilities(&self) -> Capabilities<'_> {
+        self.world.capabilities(&self.trial.experiment.platform)
+    }
+
+    fn sample(&self, sample: Sample, peaks: &mut Memory) -> Option<Sample> {
+        let mut sampler = self.sampler.lock().unwrap_or_else(PoisonError::into_inner);
+        sampler.sample(sample, peaks)
+    }
+
+    fn maintain(&self) {
+        let mut started = self.started.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(text) = started.as_mut().and_then(|started| started.maintain()) {
+            self.trial.event(&text);
         }
-        if self.attach {
-            return Ok((Box::new(Local(attached(asked)?)), None));
-        }
-        let mut platform = placed(asked.clone()).map_err(TrialError::Refused)?;
-        if platform.scaling.needs_the_plan(platform.scaler) {
-            platform.scaling.forecast = Some(trial.plan.forecast(&platform));
-        }
-        let options = Options {
-            data: data.to_owned(),
-            platform,
-            http: None,
-            daemon: false,
-            timeout: START,
-        };
-        let platform =
-            tally_local::Platform::start(&options).map_err(|error| TrialError::Setup(error.to_string()))?;
-        let world = Local(platform.state().clone());
-        let mut ready = Ok(());
-        stage.progress(&mut |progress| {
-            ready = wait_until_ready(&world, &options.platform, START, &is_ended, progress);
-        });
-        ready.map_err(TrialError::Setup)?;
-        let owned = Owned {
-            platform,
-            data: options.data,
-        };
-        Ok((Box::new(world), Some(Box::new(owned))))
+    }
+
+    fn stop(self: Box<Self>) -> Result<(), String> {
+        drop((self.sampler, self.world));
+        let started = self.started.into_inner().unwrap_or_else(PoisonError::into_inner);
+        started.map_or(Ok(()), StartedPlatform::stop)
     }
 }

@@ -58,9 +58,9 @@ pub trait World: Sync {
 }
 
 /// A platform that was started for a trial and is stopped after it.
-pub(crate) trait StartedPlatform {
+pub(crate) trait StartedPlatform: Send {
     /// Restarts parts that are not under test and were lost; returns a message about it.
-    fn tend(&mut self) -> Option<String>;
+    fn maintain(&mut self) -> Option<String>;
     /// Stops it and removes what it made.
     fn stop(self: Box<Self>) -> Result<(), String>;
 }

@@ -7,7 +7,6 @@ use tally_clients::{Control, Exchange, Loop, Options, RetryPolicy, ScheduledRequ
 use tally_trial::TrialError;
 
 use super::{Pace, Transport, WriteRequest};
-use crate::running::RunningService;
 
 /// How long one response may take, if the load has a shorter timeout.
 const MIN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -18,13 +17,15 @@ const STAGGER: Duration = Duration::from_millis(8);
 /// Capacity of the channel for responses to be judged.
 const WAITING: usize = 4_096;
 
-pub(crate) struct Network<'a> {
-    pub(crate) running: &'a RunningService,
+pub(crate) struct Network {
+    pub(crate) options: Options,
+    /// The timeout of the load's requests.
+    pub(crate) timeout: Duration,
     /// The start of the trial.
     pub(crate) start: Instant,
 }
 
-impl Transport for Network<'_> {
+impl Transport for Network {
     fn now(&self) -> u64 {
         self.start.elapsed().as_nanos() as u64
     }
@@ -58,14 +59,14 @@ impl Transport for Network<'_> {
             deadline: Duration::from_hours(24),
             retry: RetryPolicy {
                 attempts: 1,
-                attempt_timeout: self.running.scope.timeout.max(MIN_TIMEOUT),
+                attempt_timeout: self.timeout.max(MIN_TIMEOUT),
                 ..RetryPolicy::default()
             },
             realtime: false,
             standby: false,
             exchanges: Some(sender),
             keep: false,
-            ..self.running.options()
+            ..self.options.clone()
         };
         let source = Reads { count, write, pace };
         std::thread::scope(|scope| {

@@ -1,7 +1,8 @@
 //! The platform in virtual time as a system under test.
 
+use tally_core::Context as _;
 use tally_simulated::Costs;
-use tally_trial::{Ended, Stage, System, Trial, TrialError, TrialResult};
+use tally_trial::{Ended, System, Trial, TrialError, TrialResult};
 
 use tally_runner::run::{Interrupt, Watch};
 
@@ -15,16 +16,13 @@ pub(crate) struct Simulated<'a> {
 }
 
 impl System for Simulated<'_> {
-    fn play(&self, trial: &Trial<'_>, stage: &dyn Stage) -> Ended {
-        Ended {
-            played: self.played(trial, stage),
-            left: Ok(()),
-        }
+    fn run(&self, trial: &Trial<'_>) -> Ended {
+        self.played(trial).into()
     }
 }
 
 impl Simulated<'_> {
-    fn played(&self, trial: &Trial<'_>, stage: &dyn Stage) -> Result<TrialResult, TrialError> {
+    fn played(&self, trial: &Trial<'_>) -> Result<TrialResult, TrialError> {
         let writer = trial.record()?;
         let platform = &trial.experiment.platform;
         let setup = Setup {
@@ -41,13 +39,13 @@ impl Simulated<'_> {
         let mut played = Err(TrialError::Panicked("the simulation"));
         let mut writer = Some(writer);
         let mut setup = Some(setup);
-        stage.progress(&mut |progress| {
+        trial.runner.with_progress(&mut |progress| {
             if let (Some(setup), Some(writer)) = (setup.take(), writer.take()) {
                 played = play(setup, writer, progress);
             }
         });
         let (faults, facts) = played?;
-        stage.step(&facts.line());
+        trial.step(&facts.line());
         Ok(TrialResult {
             faults,
             ran_dry: facts.ran_dry,

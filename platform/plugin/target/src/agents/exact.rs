@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use proptest::prelude::*;
-use tally_clients::{SendError, Sent};
+use tally_clients::{SendError, Sent, Source as _};
 use tally_config::{Plan, Share, parse};
 use tally_history::{Environment, HistoryLine, Operation, RunStart, RunWriter, TrialReader};
 use tally_model::{AnswerMessage, Instant, Outcome, RequestId};
+use tally_trial::SharedWriter;
 
-use super::Frame;
-use crate::driver::LoadDriver;
+use crate::driver::{Event, LoadDriver};
 use crate::gateway::Answer;
 use crate::lanes::Address;
 use crate::recorder::Recorder;
@@ -56,15 +56,20 @@ fn driver(plan: &Arc<Plan>, agents: u32, share: Share) -> LoadDriver {
         trial: 1,
         agents,
     };
-    LoadDriver::new(plan, &address, share).unwrap()
+    LoadDriver::new(plan, address, share).unwrap()
 }
 
 /// Every request that would be sent: number, due time, and its bytes without the name of the answer stream.
 fn requests(driver: &LoadDriver) -> Vec<(u64, u64, String)> {
-    let mut all = driver.requests();
-    for (_, _, text) in &mut all {
-        let kept = text.lines().filter(|line| !line.starts_with("Tally-Tag: run"));
-        *text = kept.collect::<Vec<_>>().join("\n");
+    let mut all = Vec::new();
+    for source in driver.lanes.iter().map(|lane| &lane.source) {
+        for index in 0..source.len() {
+            let (shot, mut bytes) = (source.scheduled(index), Vec::new());
+            source.write(index, &mut bytes);
+            let text = String::from_utf8_lossy(&bytes);
+            let kept = text.lines().filter(|line| !line.starts_with("Tally-Tag: run"));
+            all.push((shot.n, shot.due_ns, kept.collect::<Vec<_>>().join("\n")));
+        }
     }
     all.sort();
     all
@@ -113,7 +118,7 @@ fn answer(n: u64, at: u64) -> Answer {
 }
 
 /// The operations recorded from frames that went through a pipe, in the order of their numbers.
-fn recorded(plan: &Arc<Plan>, frames: &[Frame]) -> Vec<Operation> {
+fn recorded(plan: &Arc<Plan>, events: &[Event]) -> Vec<Operation> {
     let root = tempfile::tempdir().unwrap();
     let start = RunStart {
         seed: 3,
@@ -125,18 +130,18 @@ fn recorded(plan: &Arc<Plan>, frames: &[Frame]) -> Vec<Operation> {
     let environment = Environment::observe("debug");
     let run = RunWriter::create(root.path(), "mixed", start, &(), &(), environment).unwrap();
     let lookup = driver(plan, 0, Share::ALL).lookup();
-    let recorder = Recorder::new(run.trial(1).unwrap(), lookup, false);
-    for frame in frames {
-        match Frame::read(&frame.data()).unwrap() {
-            Frame::Sent(sent) => recorder.sent(&sent),
-            Frame::Answer(answer) => recorder.answer(&answer),
-            Frame::Missed(dropped) => panic!("{dropped}"),
+    let writer = SharedWriter::from(run.trial(1).unwrap());
+    let recorder = Recorder::new(writer.clone(), lookup, false);
+    for event in events {
+        match Event::decode(&event.encode()).unwrap() {
+            Event::Sent(sent) => recorder.sent(&sent),
+            Event::Answer(answer) => recorder.answer(&answer),
+            Event::Missed(dropped) => panic!("{dropped}"),
         }
     }
-    let writer = recorder.finish().unwrap();
-    let directory = writer.directory().to_owned();
+    recorder.finish();
     writer.finish().unwrap();
-    let lines = TrialReader::at(&directory).history().unwrap();
+    let lines = TrialReader::at(&run.trial_directory(1)).history().unwrap();
     let mut operations: Vec<Operation> = lines
         .filter_map(|line| match line.unwrap() {
             HistoryLine::Op(operation) => Some(operation),
@@ -148,8 +153,8 @@ fn recorded(plan: &Arc<Plan>, frames: &[Frame]) -> Vec<Operation> {
 }
 
 #[test]
-fn missed_answers_are_told() {
-    assert_eq!(Frame::read(&Frame::Missed(2).data()), Some(Frame::Missed(2)));
+fn missed_answers_are_encoded() {
+    assert_eq!(Event::decode(&Event::Missed(2).encode()), Some(Event::Missed(2)));
 }
 
 proptest! {
@@ -181,24 +186,24 @@ proptest! {
         fates in proptest::collection::vec((0_u8..5, 0_u64..9_000_000, any::<bool>(), any::<u64>()), 1..60),
     ) {
         let plan = plan();
-        let mut told: Vec<(u64, Vec<Frame>)> = Vec::new();
+        let mut reported: Vec<(u64, Vec<Event>)> = Vec::new();
         for (n, (kind, lag, early, turn)) in fates.iter().enumerate() {
             let n = n as u64;
-            let mut frames = vec![Frame::Sent(sent(n, *kind, *lag))];
+            let mut events = vec![Event::Sent(sent(n, *kind, *lag))];
             if *kind > 2 {
-                frames.push(Frame::Answer(answer(n, n * 1_000_000 + lag + 2_000)));
+                events.push(Event::Answer(answer(n, n * 1_000_000 + lag + 2_000)));
             }
             if *early {
-                frames.reverse();
+                events.reverse();
             }
-            told.push((*turn, frames));
+            reported.push((*turn, events));
         }
-        let single: Vec<Frame> = told.iter().flat_map(|(_, frames)| frames.clone()).collect();
+        let single: Vec<Event> = reported.iter().flat_map(|(_, events)| events.clone()).collect();
         // Reports of one agent stay in order; the interleaving of agents is random.
-        let mut pipes: Vec<Vec<(u64, Frame)>> = vec![Vec::new(); of as usize];
-        for (n, (turn, frames)) in told.into_iter().enumerate() {
+        let mut pipes: Vec<Vec<(u64, Event)>> = vec![Vec::new(); of as usize];
+        for (n, (turn, events)) in reported.into_iter().enumerate() {
             let pipe = &mut pipes[Share::holder(n as u64, of) as usize];
-            pipe.extend(frames.into_iter().map(|frame| (turn, frame)));
+            pipe.extend(events.into_iter().map(|event| (turn, event)));
         }
         let mut mixed = Vec::new();
         let mut pipes: Vec<_> = pipes.into_iter().map(|pipe| pipe.into_iter().peekable()).collect();
@@ -207,7 +212,7 @@ proptest! {
             .filter_map(|pipe| pipe.peek().map(|(turn, _)| *turn).map(|turn| (turn, pipe)))
             .min_by_key(|(turn, _)| *turn)
         {
-            mixed.extend(next.1.next().map(|(_, frame)| frame));
+            mixed.extend(next.1.next().map(|(_, event)| event));
         }
         prop_assert_eq!(recorded(&plan, &mixed), recorded(&plan, &single));
     }

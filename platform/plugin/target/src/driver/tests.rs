@@ -4,25 +4,21 @@ use std::sync::Mutex;
 use std::sync::atomic::AtomicU64;
 use std::sync::mpsc::sync_channel;
 
-use tally_model::RequestId;
-
 use super::*;
 
 #[derive(Default)]
-struct Ear {
+struct Counter {
     answers: AtomicU64,
     missed: Mutex<Vec<u64>>,
 }
 
-impl Listener for Ear {
-    fn sent(&self, _sent: &tally_clients::Sent) {}
-
-    fn answer(&self, _answer: &Answer) {
-        self.answers.fetch_add(1, Ordering::Relaxed);
-    }
-
-    fn missed(&self, dropped: u64) {
-        self.missed.lock().unwrap().push(dropped);
+impl Counter {
+    fn count(&self, event: Event) {
+        match event {
+            Event::Sent(_) => {}
+            Event::Answer(_) => drop(self.answers.fetch_add(1, Ordering::Relaxed)),
+            Event::Missed(dropped) => self.missed.lock().unwrap().push(dropped),
+        }
     }
 }
 
@@ -38,7 +34,7 @@ fn driver(loads: &str) -> LoadDriver {
         trial: 1,
         agents: 0,
     };
-    LoadDriver::new(&plan, &address, Share::ALL).unwrap()
+    LoadDriver::new(&plan, address, Share::ALL).unwrap()
 }
 
 const OPEN_LOAD: &str = "[[load]]\nname = \"all\"\npattern = \"constant\"\nrate = \"9/s\"\nexpr = { kind = \"tree\", depth = 2 }\n";
@@ -53,10 +49,10 @@ fn answer(id: u128) -> StreamEvent {
 
 /// Listening ends soon after it should, also if answers keep coming without a pause.
 #[test]
-fn a_platform_that_answers_on_and_on_is_not_heard_for_ever() {
+fn listening_ends_although_answers_keep_coming() {
     let driver = driver(OPEN_LOAD);
     let (events, answers) = sync_channel(16);
-    let (ear, over) = (Ear::default(), AtomicBool::new(false));
+    let (counter, done) = (Counter::default(), AtomicBool::new(false));
     let ended = AtomicBool::new(false);
     std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -65,34 +61,34 @@ fn a_platform_that_answers_on_and_on_is_not_heard_for_ever() {
             while !ended.load(Ordering::Acquire) && events.send(answer(id)).is_ok() {
                 id += 1;
                 if id == 1_000 {
-                    over.store(true, Ordering::Release);
+                    done.store(true, Ordering::Release);
                 }
             }
         });
-        driver.hear(&answers, &over, &ear);
+        driver.listen(&answers, &done, &|event| counter.count(event));
         ended.store(true, Ordering::Release);
         while answers.try_recv().is_ok() {}
     });
-    let heard = ear.answers.load(Ordering::Relaxed);
+    let received = counter.answers.load(Ordering::Relaxed);
     assert!(
-        (1_000 - 16..=1_000 + 2 * STREAM as u64).contains(&heard),
-        "{heard}"
+        (1_000 - 16..=1_000 + 2 * STREAM as u64).contains(&received),
+        "{received}"
     );
 }
 
 /// Answers that were already waiting are read at the end; a broken stream and dropped answers are reported at once.
 #[test]
-fn what_waits_is_heard_and_what_is_missed_is_told() {
+fn waiting_and_missed_answers_are_reported() {
     let driver = driver(OPEN_LOAD);
     let (events, answers) = sync_channel(16);
     let lost = StreamEvent::Lost { from_ns: 1, to_ns: 2 };
     for event in [answer(1), lost, answer(2), StreamEvent::Dropped(7), answer(3)] {
         events.send(event).unwrap();
     }
-    let (ear, over) = (Ear::default(), AtomicBool::new(true));
-    driver.hear(&answers, &over, &ear);
-    assert_eq!(ear.answers.load(Ordering::Relaxed), 3);
-    assert_eq!(*ear.missed.lock().unwrap(), [0, 7]);
+    let (counter, done) = (Counter::default(), AtomicBool::new(true));
+    driver.listen(&answers, &done, &|event| counter.count(event));
+    assert_eq!(counter.answers.load(Ordering::Relaxed), 3);
+    assert_eq!(*counter.missed.lock().unwrap(), [0, 7]);
 }
 
 /// The answer for a single user is not lost among those of a fast open load, even if thousands come before the generator
@@ -102,12 +98,12 @@ fn a_lone_users_answer_is_not_crowded_out() {
     let closed =
         "[[load]]\nname = \"one\"\npattern = \"closed\"\nusers = 1\nexpr = { kind = \"tree\", depth = 1 }\n";
     let driver = driver(&format!("{OPEN_LOAD}{closed}"));
-    let lane = driver.lanes.lanes.iter().find(|lane| !lane.is_open()).unwrap();
+    let lane = driver.lanes.iter().find(|lane| !lane.is_open()).unwrap();
     let (events, answers) = sync_channel(16);
-    let (ear, over) = (Ear::default(), AtomicBool::new(false));
+    let (counter, done) = (Counter::default(), AtomicBool::new(false));
     std::thread::scope(|scope| {
-        let (driver, ear, over) = (&driver, &ear, &over);
-        scope.spawn(move || driver.hear(&answers, over, ear));
+        let (driver, counter, done) = (&driver, &counter, &done);
+        scope.spawn(move || driver.listen(&answers, done, &|event| counter.count(event)));
         for id in 0..2_000 {
             events.send(answer(id)).unwrap();
         }

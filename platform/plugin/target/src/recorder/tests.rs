@@ -36,7 +36,7 @@ impl Desk {
             agent: 0,
         };
         let lookup = Box::new(move |_| Some(wanted.clone()));
-        let recorder = Recorder::new(run.trial(1).unwrap(), lookup, false);
+        let recorder = Recorder::new(run.trial(1).unwrap().into(), lookup, false);
         Self { root, run, recorder }
     }
 
@@ -74,7 +74,8 @@ impl Desk {
     }
 
     fn lines(self) -> (Vec<HistoryLine>, tally_checkers::CheckReport) {
-        self.recorder.finish().unwrap().finish().unwrap();
+        self.recorder.finish();
+        self.recorder.with(|table| table.writer.finish()).unwrap();
         drop(self.run);
         let trial = RunReader::open(self.root.path(), "latest")
             .unwrap()

@@ -1,12 +1,14 @@
 //! Tests how many rereads are sent, and when they stop.
 
-use std::cell::Cell;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
 use std::sync::Arc;
+use std::sync::atomic::AtomicI32;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use super::super::recorder::tests::Desk;
+use tally_core::Silent;
+
 use super::*;
 
 /// Answers every question with `reply`, or closes the connection, and counts them.
@@ -46,7 +48,7 @@ fn accepted(count: u64) -> Desk {
 fn a_silent_platform_is_left_alone() {
     let desk = accepted(1_000);
     let (address, asked) = gateway(None);
-    let mut rereader = Rereader::new(address, &desk.recorder, Instant::now(), &|| false);
+    let mut rereader = Rereader::new(address, &desk.recorder, &Silent(|| 0, || false));
     assert_eq!(rereader.outstanding().len(), TROUBLES as usize);
     let after_one = asked.load(Ordering::SeqCst);
     assert!((1..=2 * TROUBLES).contains(&after_one), "{after_one}");
@@ -59,12 +61,12 @@ fn a_silent_platform_is_left_alone() {
 
 /// Rereading stops as soon as `hurried` returns true.
 #[test]
-fn a_hurry_ends_the_questions() {
+fn cancellation_ends_a_round() {
     let desk = accepted(100);
     let (address, asked) = gateway(Some(PENDING));
-    let left = Cell::new(10);
-    let hurried = || left.replace(left.get() - 1) <= 0;
-    let mut rereader = Rereader::new(address, &desk.recorder, Instant::now(), &hurried);
+    let left = AtomicI32::new(10);
+    let cx = Silent(|| 0, || left.fetch_sub(1, Ordering::Relaxed) <= 0);
+    let mut rereader = Rereader::new(address, &desk.recorder, &cx);
     assert_eq!(rereader.outstanding().len(), 10);
     assert_eq!(asked.load(Ordering::SeqCst), 10);
 }
@@ -74,7 +76,7 @@ fn a_hurry_ends_the_questions() {
 fn rounds_ask_for_all_in_turn() {
     let desk = accepted(2 * ROUND as u64 + 1);
     let (address, asked) = gateway(Some(PENDING));
-    let mut rereader = Rereader::new(address, &desk.recorder, Instant::now(), &|| false);
+    let mut rereader = Rereader::new(address, &desk.recorder, &Silent(|| 0, || false));
     let mut counts = Vec::new();
     for _ in 0..3 {
         rereader.some_outstanding();
@@ -98,7 +100,7 @@ fn a_full_platform_is_not_asked_about_every_request() {
         trial: 1,
         agents: 0,
     };
-    let mut rereader = Rereader::new(target, &desk.recorder, Instant::now(), &|| false);
+    let mut rereader = Rereader::new(target, &desk.recorder, &Silent(|| 0, || false));
     rereader.unresolved(&address);
     assert_eq!(asked.load(Ordering::SeqCst), TROUBLES);
     assert_eq!(desk.recorder.unresolved().len(), 1_000, "all are still unknown");

@@ -106,14 +106,14 @@ impl AgentHosts for Jobs {
         Ok(self.agents.pods().iter().map(seat).collect())
     }
 
-    fn leave(self: Box<Self>) -> Result<(), String> {
+    fn remove(self: Box<Self>) -> Result<(), String> {
         self.agents.stop().map_err(|error| error.to_string())
     }
 }
 
 impl StartedPlatform for Platform {
     /// A cluster repairs itself; that is what is under test.
-    fn tend(&mut self) -> Option<String> {
+    fn maintain(&mut self) -> Option<String> {
         None
     }
 

@@ -95,7 +95,7 @@ pub(crate) struct Owned {
 
 impl StartedPlatform for Owned {
     /// Restarts a killed supervisor: here it stands for the machine, which an operator would repair.
-    fn tend(&mut self) -> Option<String> {
+    fn maintain(&mut self) -> Option<String> {
         match self.platform.revive() {
             Ok(ended) => {
                 ended.map(|ended| format!("the supervisor was gone ({ended}); another took its place"))

@@ -3,23 +3,42 @@
 use std::process::Command;
 
 use serde_json::Value;
-use tally_config::{Managed, Url};
-use tally_core::ProcessFault;
+use tally_config::{Managed, Service, Url};
+use tally_core::{FaultAction as _, Primitive, ProcessFault};
 use tally_programs::Commands;
-use tally_trial::TrialError;
+use tally_trial::{Deployment, Target, Trial, TrialError};
 
-use super::Instance;
+use crate::external::External;
 
-/// A container that runs.
-pub(super) struct Container {
+/// A service in a Docker container that is already running.
+#[derive(Clone, Copy, Debug)]
+pub struct DockerTarget<'a>(pub &'a Service, pub &'a Managed);
+
+impl Target for DockerTarget<'_> {
+    fn start<'a>(&'a self, trial: &'a Trial<'a>) -> Result<Box<dyn Deployment + 'a>, TrialError> {
+        let container = Container::find(self.1, self.0.url.as_ref())?;
+        let mut external = External::at(trial, self.0, container.url.clone())?;
+        external.log_command = container.log_command();
+        for fault in &trial.plan.faults {
+            if let Some(Primitive::Process(process)) = fault.kind.primitive() {
+                let commands = container.fault(process)?;
+                external.service.commands.push((fault.name.clone(), commands));
+            }
+        }
+        Ok(Box::new(external))
+    }
+}
+
+/// A running container.
+struct Container {
     name: String,
-    /// What `docker container inspect` says of it.
+    /// What `docker container inspect` prints for it.
     inspected: Value,
     url: Url,
 }
 
 impl Container {
-    pub(super) fn find(managed: &Managed, url: Option<&Url>) -> Result<Self, TrialError> {
+    fn find(managed: &Managed, url: Option<&Url>) -> Result<Self, TrialError> {
         let inspect = [
             "container",
             "inspect",
@@ -31,9 +50,9 @@ impl Container {
         let output = Command::new("docker").args(inspect).output();
         let output = output.map_err(|error| TrialError::Setup(format!("`docker` cannot be run: {error}")))?;
         let inspected = serde_json::from_slice(&output.stdout).map_err(|_| {
-            let said = String::from_utf8_lossy(&output.stderr);
+            let stderr = String::from_utf8_lossy(&output.stderr);
             TrialError::input(
-                format!("Docker says: {}", said.trim()),
+                format!("Docker says: {}", stderr.trim()),
                 "`docker ps` lists the containers",
             )
         })?;
@@ -82,12 +101,6 @@ impl Container {
         }
         Ok(())
     }
-}
-
-impl Instance for Container {
-    fn url(&self) -> &Url {
-        &self.url
-    }
 
     fn log_command(&self) -> Vec<String> {
         let id = self.inspected["Id"].as_str().unwrap_or_default();
@@ -96,6 +109,7 @@ impl Instance for Container {
             .to_vec()
     }
 
+    /// The commands that begin, end and prove a fault. A process of its own runs them, so the fault ends even if Tally is killed.
     fn fault(&self, fault: ProcessFault) -> Result<Commands, TrialError> {
         let (begin, undo, status) = match fault {
             ProcessFault::Kill => {

@@ -1,0 +1,137 @@
+//! What every target of a user's service shares: its address, its readiness probe, and the requests to send to it.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use tally_config::{Service, Url};
+use tally_core::Context as _;
+use tally_request::Scope;
+use tally_trial::{Trial, TrialError};
+
+use crate::probe::Probe;
+use crate::requests::BoundLoads;
+use crate::{address, inputs, schema, scope, secrets};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The client side of a service during one trial.
+#[derive(Debug)]
+pub struct ServiceClient<'a> {
+    pub(crate) trial: &'a Trial<'a>,
+    pub(crate) service: Service,
+    pub(crate) url: Url,
+    pub(crate) scope: Scope,
+    pub(crate) probe: Probe,
+    /// Empty until the server has described its methods, if there is no schema file.
+    pub(crate) loads: BoundLoads,
+    /// The directory for the output of programs and commands.
+    pub(crate) logs: PathBuf,
+}
+
+impl<'a> ServiceClient<'a> {
+    /// A client that connects to `url` directly. Reads the experiment's files, and sends nothing yet.
+    ///
+    /// # Errors
+    /// If a file or a request is invalid, or load may not be sent there.
+    pub fn at(trial: &'a Trial<'a>, service: &Service, url: Url) -> Result<Self, TrialError> {
+        let (scope, addresses) = (scope::of_trial(service)?, address::addresses(service, &url)?);
+        Self::new(trial, service, url, &addresses, scope)
+    }
+
+    pub(crate) fn new(
+        trial: &'a Trial<'a>,
+        service: &Service,
+        url: Url,
+        addresses: &[SocketAddr],
+        scope: Scope,
+    ) -> Result<Self, TrialError> {
+        trial.writer()?;
+        let mut client = Self {
+            probe: Probe::new(trial.experiment, service, &url, addresses, &scope)?,
+            service: service.clone(),
+            loads: BoundLoads::default(),
+            logs: trial.directory().join("logs"),
+            trial,
+            url,
+            scope,
+        };
+        // All mistakes in the file are reported before anything is started.
+        if !client.needs_reflection() {
+            client.bind()?;
+        }
+        Ok(client)
+    }
+
+    fn needs_reflection(&self) -> bool {
+        self.service.is_called() && self.scope.schema.is_none()
+    }
+
+    fn bind(&mut self) -> Result<(), TrialError> {
+        let (trial, authority) = (self.trial, self.url.authority());
+        let inputs = inputs::read(&self.service, trial.plan, &authority)?;
+        // Files of requests may name variables and hold credentials too.
+        let requests: Vec<_> = inputs.iter().map(|input| &input.requests).collect();
+        secrets::register(&(trial.experiment, requests), trial.experiment, &self.logs);
+        let (service, tag) = (&self.service, id_prefix(&trial.tag(), trial.number));
+        self.loads = BoundLoads::bind(
+            trial.experiment,
+            service,
+            trial.plan,
+            inputs,
+            &self.scope,
+            &authority,
+            &tag,
+        )?;
+        Ok(())
+    }
+
+    /// Waits until the service passes its readiness probe.
+    ///
+    /// # Errors
+    /// If it does not in time, or does not have the methods that the experiment calls.
+    pub fn wait_until_ready(&mut self) -> Result<(), TrialError> {
+        if let Err((tries, why)) = self.poll(self.service.patience) {
+            let (url, word) = (&self.url, if tries == 1 { "try" } else { "tries" });
+            return Err(TrialError::Setup(format!(
+                "{url} is not ready after {tries} {word}: {why}; is the service running there?"
+            )));
+        }
+        self.on_ready()
+    }
+
+    /// Probes until the service is ready. The error has the number of tries, and the last reason.
+    pub(crate) fn poll(&self, timeout: Duration) -> Result<(), (u32, String)> {
+        let (until, mut tries) = (Instant::now() + timeout, 0);
+        while let Err(why) = self.probe.ask() {
+            tries += 1;
+            if Instant::now() >= until || self.trial.is_cancelled() {
+                return Err((tries, why));
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        Ok(())
+    }
+
+    /// Completes the preparation with what only the running server can provide.
+    pub(crate) fn on_ready(&mut self) -> Result<(), TrialError> {
+        if self.needs_reflection() {
+            let schema = schema::ask(&self.service, &self.url, self.probe.endpoint(), &self.scope)?;
+            self.scope.schema = Some(schema);
+            self.bind()?;
+        }
+        self.trial.step("the service is ready");
+        Ok(())
+    }
+
+    /// The addresses that were ready.
+    pub fn endpoints(&self) -> Vec<SocketAddr> {
+        let endpoint = self.probe.endpoint();
+        [&[endpoint.address][..], &endpoint.others].concat()
+    }
+}
+
+/// What the ids of a trial's requests begin with, and no others.
+pub(crate) fn id_prefix(run: &str, trial: u32) -> String {
+    format!("{run}-{trial}")
+}

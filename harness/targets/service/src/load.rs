@@ -1,0 +1,202 @@
+//! The load on a service: sends the requests, records their results, and reads back what was acknowledged.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use tally_agents::Data;
+use tally_clients::Limits;
+use tally_config::{Program, Service, Share};
+use tally_core::{Context, Silent};
+use tally_history::{Cause, Contract, FaultRecord, InitialState};
+use tally_request::{Name, Template};
+use tally_trial::{LaneReport, Load, Trial, TrialError};
+
+use crate::agent;
+use crate::client::ServiceClient;
+use crate::lane::Numbers;
+use crate::read_back::{Network, Pace, Reader};
+use crate::recorder::Recorder;
+use crate::recovery::{self, Availability};
+use crate::requests::contracts;
+use crate::sender::{Completed, Sender, connections_for_load};
+
+/// Time limit for the read-back if the trial was cancelled.
+const GRACE: Duration = Duration::from_secs(4);
+/// During the load, read-backs run at about the load's rate divided by this.
+const READ_BACK_SHARE: u32 = 4;
+
+impl ServiceClient<'_> {
+    /// The load of the trial.
+    ///
+    /// # Errors
+    /// If the trial cannot be recorded.
+    pub fn load(&self) -> Result<Box<dyn Load + '_>, TrialError> {
+        tally_clients::reserve_files(self.service.connection.most as usize);
+        Ok(Box::new(ServiceLoad {
+            client: self,
+            trial: self.trial,
+            numbers: Numbers::of(self.trial.plan),
+            limits: self.probe.options().limits,
+            recorder: Recorder::new(self.trial.writer()?.clone()),
+            started: AtomicU64::new(0),
+            availability: Mutex::default(),
+        }))
+    }
+}
+
+struct ServiceLoad<'a> {
+    client: &'a ServiceClient<'a>,
+    trial: &'a Trial<'a>,
+    numbers: Numbers<'a>,
+    limits: Limits,
+    recorder: Recorder,
+    /// The requests that this process has started, including those in flight; 0 once the load is sent.
+    started: AtomicU64,
+    /// Collected only if there are faults.
+    availability: Mutex<Vec<Availability>>,
+}
+
+impl ServiceLoad<'_> {
+    fn record(&self, done: Completed) {
+        if !self.trial.plan.faults.is_empty() {
+            let mut availability = self.availability.lock().unwrap_or_else(PoisonError::into_inner);
+            availability.extend(Availability::of(&done.record));
+        }
+        self.recorder.request(done.which, done.record, done.captured);
+    }
+
+    fn with_reader<T>(
+        &self,
+        faults: &[FaultRecord],
+        cx: &dyn Context,
+        read: impl FnOnce(Reader<'_>) -> T,
+    ) -> T {
+        let network = Network {
+            options: self.client.probe.options(),
+            timeout: self.client.scope.timeout,
+            start: self.trial.start().start,
+        };
+        read(Reader {
+            loads: &self.client.loads,
+            recorder: &self.recorder,
+            faults,
+            transport: &network,
+            cx,
+        })
+    }
+}
+
+impl Load for ServiceLoad<'_> {
+    fn agent_details(&self) -> Result<serde_json::Value, TrialError> {
+        let agents = self.trial.agents.map_or(0, |agents| agents.count);
+        let connections = connections_for_load(self.trial.experiment, &self.client.service, true);
+        if connections < agents {
+            return Err(TrialError::input(
+                format!("`connections` leaves {connections} for {agents} agents, and each needs one"),
+                "raise `connections` in [target], or use fewer agents",
+            ));
+        }
+        agent::details(self.client)
+    }
+
+    fn prepare(&self, clock_uncertainty: Option<u64>) -> Result<(), TrialError> {
+        let contract = Contract {
+            loads: contracts(self.trial.experiment, &self.client.service),
+            initial: initial_state(&self.client.service),
+            clock_uncertainty,
+        };
+        self.trial.write(|writer| writer.contract(&contract));
+        Ok(())
+    }
+
+    fn send(&self) -> Result<Vec<LaneReport>, TrialError> {
+        let sender = Sender {
+            service: &self.client.service,
+            plan: self.trial.plan,
+            numbers: &self.numbers,
+            loads: &self.client.loads,
+            options: self.client.probe.options(),
+            share: Share::ALL,
+            start: self.trial.start().start,
+            on_complete: &|done| self.record(done),
+        };
+        let lanes = sender.send(self.trial, &self.started);
+        self.started.store(0, Ordering::Relaxed);
+        lanes
+    }
+
+    fn on_agent_data(&self, data: &Data) -> bool {
+        // Reading back during the load gets what the agents leave of `max_rate`.
+        self.limits.count_request();
+        let done = serde_json::from_slice(&data.body);
+        done.map(|done| self.record(done)).is_ok()
+    }
+
+    fn counts(&self) -> String {
+        let (counts, started) = (self.recorder.counts(), self.started.load(Ordering::Relaxed));
+        let mut line = format!("sent {}  ok {}", counts.sent.max(started), counts.succeeded);
+        if started > counts.sent {
+            line += &format!("  in flight {}", started - counts.sent);
+        }
+        for (cause, count) in counts.failures {
+            let prefix = if cause == Cause::Status { "error " } else { "" };
+            line += &format!("  {prefix}{} {count}", cause.label());
+        }
+        line
+    }
+
+    /// Reads back the latest acknowledged writes until the next fault starts or the load is sent. The rate is low because the load
+    /// is being measured; everything is read back after the load.
+    fn after_fault(&self, ended: &[FaultRecord], sent: &AtomicBool) -> Result<(), TrialError> {
+        let (trial, now) = (self.trial, self.trial.now());
+        let starts = trial.plan.faults.iter().map(|fault| fault.start);
+        let (begun, later): (Vec<u64>, Vec<u64>) = starts.partition(|start| *start <= now);
+        let next = later.into_iter().min().unwrap_or(u64::MAX);
+        let is_over = || sent.load(Ordering::Acquire) || trial.is_cancelled() || trial.now() >= next;
+        // While another fault is active, missing data cannot be distinguished from unreachable data.
+        if begun.len() > ended.len() || is_over() {
+            return Ok(());
+        }
+        let requests = self.recorder.counts().sent.clamp(1, u64::from(u32::MAX)) as u32;
+        let pace = Pace {
+            readers: 1,
+            think: Duration::from_nanos(now) / requests * READ_BACK_SHARE,
+        };
+        self.with_reader(ended, &Silent(|| trial.now(), is_over), |reader| {
+            reader.read_recent(pace)
+        })
+    }
+
+    fn complete(&self, faults: &mut [FaultRecord]) {
+        let mut requests =
+            std::mem::take(&mut *self.availability.lock().unwrap_or_else(PoisonError::into_inner));
+        let loads = contracts(self.trial.experiment, &self.client.service);
+        let names: Vec<&str> = loads.iter().map(|load| load.name.as_str()).collect();
+        recovery::explain(faults, &mut requests, &names);
+    }
+
+    fn read_back(&self, faults: &[FaultRecord]) -> Result<(), TrialError> {
+        let trial = self.trial;
+        let progress = |done, all| trial.show_counts(&format!("read back {done} of {all},"), &self.counts());
+        self.with_reader(faults, &trial.with_grace(GRACE), |reader| {
+            reader.read_all(trial.plan.phases.drain, &progress)
+        })
+    }
+}
+
+/// What may be assumed about the service's data before the first request.
+fn initial_state(service: &Service) -> InitialState {
+    let mut names = service
+        .programs
+        .iter()
+        .flat_map(Program::words)
+        .flat_map(Template::names);
+    if service.programs.is_empty() {
+        InitialState::Unknown
+    } else if names.any(|name| *name == Name::Folder) {
+        InitialState::Empty
+    } else {
+        InitialState::PresumedEmpty
+    }
+}

@@ -1,0 +1,104 @@
+//! What the targets on this host share: faults that need only a proxy or a command, and the report of a service that stayed down.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use tally_config::{Service, Url};
+use tally_core::{Capabilities, Context as _};
+use tally_history::FaultRecord;
+use tally_programs::{Commands, Programs, last_lines};
+use tally_request::Scope;
+use tally_trial::{Crash, Trial, TrialError};
+
+use crate::client::ServiceClient;
+use crate::fault::{self, ServiceFaults};
+use crate::routes::ProxiedRoutes;
+
+/// The words that mark a service that did not recover.
+pub const STAYED_DOWN: &str = "did not come back after";
+
+/// A service whose faults are injected from this host.
+pub(crate) struct LocalService<'a> {
+    pub(crate) client: ServiceClient<'a>,
+    /// The proxied connections that faults will hit; all others are direct.
+    pub(crate) routes: ProxiedRoutes,
+    /// The commands of command-based faults, by fault name.
+    pub(crate) commands: Vec<(String, Commands)>,
+}
+
+impl<'a> LocalService<'a> {
+    pub(crate) fn new(
+        trial: &'a Trial<'a>,
+        service: &Service,
+        url: Url,
+        addresses: Vec<SocketAddr>,
+        scope: Scope,
+    ) -> Result<Self, TrialError> {
+        let routes = ProxiedRoutes::open(service, trial.plan, &addresses, &scope)?;
+        let client = ServiceClient::new(trial, service, url, &routes.entry().unwrap_or(addresses), scope)?;
+        let data = trial.run.data_directory(trial.number);
+        let commands = fault::commands(service, trial.plan, &client.scope, &data)?;
+        fault::must_be_there(&commands)?;
+        Ok(Self {
+            client,
+            routes,
+            commands,
+        })
+    }
+
+    pub(crate) fn capabilities<'c>(&'c self, programs: Option<&'c Programs>) -> Capabilities<'c> {
+        let faults = ServiceFaults {
+            programs,
+            routes: &self.routes,
+            commands: &self.commands,
+            logs: &self.client.logs,
+            probe: &self.client.probe,
+            // Longer than at the first start, because a program must recover its data.
+            restart_limit: self.client.service.patience * 2,
+        };
+        faults.capabilities()
+    }
+
+    /// Reports the service if `wait` finds it down after `faults`. `wait` returns what is down, why, and the file of its log.
+    pub(crate) fn check_recovery(
+        &self,
+        faults: &[FaultRecord],
+        timeout: Duration,
+        wait: impl FnOnce() -> Option<(String, String, Option<PathBuf>)>,
+    ) -> Option<Crash> {
+        let effective = || faults.iter().filter(|fault| fault.effective.is_some());
+        let unhealed = effective().find(|fault| fault.healed.is_none());
+        let fault = unhealed.or_else(|| effective().next_back())?;
+        if faults.iter().any(|fault| self.may_still_be_active(fault)) {
+            return None;
+        }
+        let (who, reason, log) = wait().filter(|_| !self.client.trial.is_cancelled())?;
+        let log = log.and_then(|log| {
+            let lines = last_lines(&log)?.join("\n    ");
+            Some(format!("; its last lines, from {}:\n    {lines}", log.display()))
+        });
+        let log = log.unwrap_or_default();
+        let detail = format!("still not ready {timeout:?} after the load had ended ({reason}){log}");
+        Some(stayed_down(&who, fault, &detail))
+    }
+
+    /// Whether `fault` is made of commands that may have failed to undo it. Then the service is not to blame for being down.
+    fn may_still_be_active(&self, fault: &FaultRecord) -> bool {
+        let Some((_, commands)) = self.commands.iter().find(|(name, _)| *name == fault.name) else {
+            return false;
+        };
+        // Docker did start the container, and it exited again at once.
+        let problem = fault.problem.as_deref();
+        let exited_again = commands.proves.is_some() && problem.is_some_and(tally_programs::outlasted_undo);
+        fault.requested.is_some() && fault.healed.is_none() && !exited_again
+    }
+}
+
+pub(crate) fn stayed_down(who: &str, fault: &FaultRecord, detail: &str) -> Crash {
+    let clause = format!("{who} {STAYED_DOWN} `{}`", fault.name);
+    Crash {
+        text: format!("{clause}: {detail}"),
+        stayed_down: Some(clause),
+    }
+}

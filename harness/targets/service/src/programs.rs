@@ -1,0 +1,152 @@
+//! A service made of programs that Tally starts for each trial.
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+use tally_config::Service;
+use tally_core::{Capabilities, Context as _};
+use tally_history::{DataAccess, FaultRecord, Sample};
+use tally_programs::{NotReady, Programs, State};
+use tally_request::Template;
+use tally_trial::{Crash, Deployment, Load, Memory, Target, Trial, TrialError};
+
+use crate::local::{LocalService, stayed_down};
+use crate::scope::{self, scope_of, word};
+use crate::{address, disks};
+
+/// A service that Tally starts from its commands.
+#[derive(Clone, Copy, Debug)]
+pub struct ProgramsTarget<'a>(pub &'a Service);
+
+impl Target for ProgramsTarget<'_> {
+    fn start<'a>(&'a self, trial: &'a Trial<'a>) -> Result<Box<dyn Deployment + 'a>, TrialError> {
+        let (service, data) = (self.0, trial.run.data_directory(trial.number));
+        let access = DataAccess::open(&data)?;
+        disks::must_be_possible(trial.experiment)?;
+        let scope = scope::of_trial(service)?;
+        let (addresses, url) = match &service.url {
+            Some(url) => (address::addresses(service, url)?, url.clone()),
+            None => scope::own_url(service, &scope).map(|url| (address::own(url.port), url))?,
+        };
+        let local = LocalService::new(trial, service, url, addresses.clone(), scope)?;
+        address::must_be_free(service, &addresses)?;
+        Ok(Box::new(RunningPrograms {
+            programs: start(&local, &data)?,
+            service: local,
+            _access: access,
+        }))
+    }
+}
+
+fn start(
+    LocalService { client, routes, .. }: &LocalService<'_>,
+    data: &Path,
+) -> Result<Programs, TrialError> {
+    let service = &client.service;
+    let mut programs = Vec::new();
+    for program in &service.programs {
+        let mut scope = scope_of(&program.name, &client.scope, data)?;
+        routes.lead(&program.name, &mut scope.ports);
+        let place = format!("the command of `{}`", program.name);
+        let render = |template: &Template| word(template, &scope, &place);
+        let folder = program
+            .folder
+            .as_ref()
+            .map_or_else(|| service.folder.clone(), |own| service.folder.join(own));
+        programs.push(tally_programs::Program {
+            name: program.name.clone(),
+            data: scope.folder.as_ref().map(PathBuf::from),
+            breakable_disk: disks::may_be_hit(client.trial.experiment, &program.name),
+            command: program.command.iter().map(render).collect::<Result<_, _>>()?,
+            environment: program
+                .environment
+                .iter()
+                .map(|(name, value)| Ok((name.clone(), render(value)?)))
+                .collect::<Result<_, TrialError>>()?,
+            folder: (!folder.as_os_str().is_empty()).then_some(folder),
+            port: scope
+                .ports
+                .iter()
+                .find(|(name, _)| *name == program.name)
+                .map(|(_, port)| *port),
+        });
+    }
+    Programs::start(&programs, &client.logs).map_err(|error| TrialError::Setup(error.to_string()))
+}
+
+struct RunningPrograms<'a> {
+    programs: Programs,
+    service: LocalService<'a>,
+    _access: DataAccess,
+}
+
+impl RunningPrograms<'_> {
+    fn until_ready(&self) -> Result<(), NotReady> {
+        let client = &self.service.client;
+        let is_ready = |state: &State| client.probe.is_ready(state);
+        (self.programs).until_ready(client.service.patience, &is_ready, &|| {
+            client.trial.is_cancelled()
+        })
+    }
+}
+
+impl Deployment for RunningPrograms<'_> {
+    fn wait_until_ready(&mut self) -> Result<(), TrialError> {
+        let ready = self.until_ready();
+        ready.map_err(|error| TrialError::Setup(error.to_string()))?;
+        self.service.client.on_ready()
+    }
+
+    fn endpoints(&self) -> Vec<SocketAddr> {
+        self.service.client.endpoints()
+    }
+
+    fn load(&self) -> Result<Box<dyn Load + '_>, TrialError> {
+        self.service.client.load()
+    }
+
+    fn capabilities(&self) -> Capabilities<'_> {
+        self.service.capabilities(Some(&self.programs))
+    }
+
+    fn sample(&self, mut sample: Sample, peaks: &mut Memory) -> Option<Sample> {
+        let states = self.programs.states();
+        sample.rss[0] = states.iter().map(|state| state.resident).max().unwrap_or(0);
+        peaks.observe("largest program", sample.rss[0]);
+        Some(sample)
+    }
+
+    fn check_recovery(&self, faults: &[FaultRecord]) -> Option<Crash> {
+        let timeout = self.service.client.service.patience;
+        let wait = || match self.until_ready() {
+            Err(NotReady::Silent {
+                program, reason, log, ..
+            }) => Some((format!("`{program}`"), reason, Some(log))),
+            // A program that exited is reported by `crashes`.
+            _ => None,
+        };
+        self.service.check_recovery(faults, timeout, wait)
+    }
+
+    fn crashes(&self, faults: &[FaultRecord]) -> Vec<Crash> {
+        let crashes = self.programs.crashed().into_iter().map(|crash| {
+            let is_cause = |fault: &&FaultRecord| {
+                let is_victim = fault.target.split(", ").any(|victim| victim == crash.program);
+                is_victim && fault.effective.is_some() && fault.healed.is_none()
+            };
+            match faults.iter().find(is_cause) {
+                Some(fault) => stayed_down(&format!("`{}`", crash.program), fault, &crash.to_string()),
+                None => Crash {
+                    text: crash.to_string(),
+                    stayed_down: None,
+                },
+            }
+        });
+        crashes.collect()
+    }
+
+    /// Their data stays until the verdict is known.
+    fn stop(self: Box<Self>) -> Result<(), String> {
+        self.programs.stop().map_err(|left| left.to_string())
+    }
+}

@@ -1,0 +1,43 @@
+//! Validates an experiment against the files that it names, without starting anything.
+
+use tally_config::{Experiment, Plan, Service};
+use tally_request::Scope;
+use tally_trial::TrialError;
+
+use crate::requests::BoundLoads;
+use crate::{disks, fault, inputs, scope};
+
+/// Checks the files of `service`. Environment variables may be missing: only a run needs them.
+///
+/// # Errors
+/// What is wrong with which file, or with what refers to it.
+pub fn check_files(experiment: &Experiment, service: &Service) -> Result<(), TrialError> {
+    disks::must_be_possible(experiment)?;
+    for named in service.files() {
+        if let Err(error) = std::fs::metadata(service.file(named)) {
+            let what = format!("{} cannot be read: {error}", named.display());
+            return Err(TrialError::input(
+                what,
+                "names of files are relative to the experiment",
+            ));
+        }
+    }
+    let scope = Scope {
+        any_environment: true,
+        ..scope::with_ports(service, || Ok(1))?
+    };
+    if service.is_called() && scope.schema.is_none() {
+        return Ok(()); // only the running server can list its methods
+    }
+    let authority = match (&service.url, service.programs.last()) {
+        (Some(url), _) => url.authority(),
+        (None, Some(_)) => scope::own_url(service, &scope)?.authority(),
+        (None, None) => "127.0.0.1".to_owned(), // found later, on its cluster or in its runtime
+    };
+    let plan = Plan::expand(experiment);
+    let scratch =
+        tempfile::tempdir().map_err(|error| TrialError::Setup(format!("no temporary directory: {error}")))?;
+    fault::commands(service, &plan, &scope, scratch.path())?;
+    let inputs = inputs::read(service, &plan, &authority)?;
+    BoundLoads::bind(experiment, service, &plan, inputs, &scope, &authority, "0").map(drop)
+}

@@ -1,0 +1,114 @@
+//! Runs the load generator: one lane for all open loads and one for each closed load, each on its own thread.
+
+use std::time::Duration;
+
+use tally_agents::LaneReport;
+use tally_clients::{Control, LoadError, Loop, Report};
+use tally_core::Context;
+
+use crate::error::TrialError;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// One run of the load generator.
+#[derive(Debug)]
+pub struct Lane<S> {
+    /// The requests to send.
+    pub source: S,
+    /// Open or closed.
+    pub mode: Loop,
+    /// Stops it.
+    pub control: Control,
+}
+
+impl<S> Lane<S> {
+    /// Whether its requests have fixed due times.
+    pub fn is_open(&self) -> bool {
+        self.mode == Loop::Open
+    }
+}
+
+/// Calls `run` for all lanes at once, and returns when the last has ended. Closed lanes get `end_closed` from `measure_end` on, and
+/// all are stopped if `cx` is cancelled.
+///
+/// # Errors
+/// That of the first lane that failed.
+pub fn run_lanes<S: Sync>(
+    lanes: &[Lane<S>],
+    measure_end: u64,
+    end_closed: fn(&Control),
+    cx: &dyn Context,
+    run: &(dyn Fn(&Lane<S>) -> Result<Report, LoadError> + Sync),
+) -> Result<Vec<LaneReport>, TrialError> {
+    let results: Vec<_> = std::thread::scope(|scope| {
+        let threads: Vec<_> = lanes.iter().map(|lane| scope.spawn(move || run(lane))).collect();
+        while threads.iter().any(|thread| !thread.is_finished()) {
+            let (is_cancelled, is_measured) = (cx.is_cancelled(), cx.now() >= measure_end);
+            for lane in lanes {
+                if is_cancelled {
+                    lane.control.stop();
+                } else if is_measured && !lane.is_open() {
+                    end_closed(&lane.control);
+                }
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        threads.into_iter().map(|thread| thread.join()).collect()
+    });
+    let reports = lanes.iter().zip(results).map(|(lane, result)| {
+        Ok(LaneReport {
+            agent: None,
+            open: lane.is_open(),
+            report: result.map_err(|_| TrialError::Panicked("a sending thread"))??,
+        })
+    });
+    reports.collect()
+}
+
+/// Warnings, each with its remedy, about what Tally itself did to the figures of `lanes`.
+pub fn lane_warnings(lanes: &[LaneReport]) -> Vec<(String, String)> {
+    let mut warnings = Vec::new();
+    let throttled: u64 = lanes.iter().map(|lane| lane.report.throttled).sum();
+    if throttled > 0 {
+        warnings.push((
+                format!("`max_rate` held back {throttled} request(s), so the service may be able to do more than this trial shows"),
+                "raise `max_rate` in [safety]".to_owned(),
+            ));
+    }
+    // A lane that was late as well invalidates the trial, which says more.
+    let on_time = |lane: &&LaneReport| lane.open && lane.report.is_valid(Duration::ZERO);
+    let crowded = lanes.iter().filter(on_time).find(|lane| lane.report.is_crowded());
+    if let Some(LaneReport { report, .. }) = crowded {
+        warnings.push((
+                format!(
+                    "for {:.1} s Tally used so much CPU beside the service that it cannot tell how much of the latency it caused",
+                    report.crowded.as_secs_f64()
+                ),
+                "lower the rate, or run Tally and the service on different machines".to_owned(),
+            ));
+    }
+    warnings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// An open load that took the service's CPU for more than a moment is reported; a closed one is meant to.
+    #[test]
+    fn a_crowded_open_load_is_warned_of() {
+        for (open, crowded_ms, warnings) in [(true, 100, 0), (true, 900, 1), (false, 900, 0)] {
+            let report = Report {
+                crowded: Duration::from_millis(crowded_ms),
+                elapsed: Duration::from_secs(5),
+                ..Report::default()
+            };
+            let lane = LaneReport {
+                agent: None,
+                open,
+                report,
+            };
+            assert_eq!(lane_warnings(&[lane]).len(), warnings);
+        }
+    }
+}

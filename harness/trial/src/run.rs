@@ -1,0 +1,273 @@
+//! The trial loop.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::thread::ScopedJoinHandle;
+use std::time::Duration;
+
+use tally_agents::{AgentGroup, Agents, Assignment, ChildProcesses, LaneReport};
+use tally_core::Context as _;
+use tally_history::{FaultRecord, Sample, TrialWriter};
+
+use crate::error::TrialError;
+use crate::result::{Ended, Memory, TrialResult};
+use crate::target::{Deployment, Load, Target};
+use crate::trial::Trial;
+use crate::writer::SharedWriter;
+
+#[cfg(test)]
+mod tests;
+
+/// How often the status line is updated and the deployment is maintained.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
+/// How long agents may run beyond the phases of the plan: for their start, and for the drain.
+const AGENT_OVERTIME: Duration = Duration::from_mins(15);
+
+/// Something that runs trials. Every [`Target`] does so in real time; a simulation has a loop of its own.
+pub trait System {
+    /// Runs the trial, and leaves everything as it was before.
+    fn run(&self, trial: &Trial<'_>) -> Ended;
+}
+
+impl<T: Target> System for T {
+    fn run(&self, trial: &Trial<'_>) -> Ended {
+        let (mut deployment, mut agents) = (None, None);
+        let result = catch_unwind(AssertUnwindSafe(|| {
+            let deployment = deployment.insert(self.start(trial)?);
+            deployment.wait_until_ready()?;
+            run_load(trial, deployment.as_ref(), &mut agents)
+        }));
+        // The record of a failed trial is finished too: a violation in it still counts.
+        let written = trial.writer.get().map_or(Ok(()), SharedWriter::finish);
+        let agents_stopped = agents.map_or(Ok(()), AgentGroup::stop);
+        let stopped = deployment.map_or(Ok(()), Deployment::stop);
+        let result = result.unwrap_or(Err(TrialError::Panicked("the trial")));
+        Ended {
+            result: result.and_then(|result| Ok(written.map(|()| result)?)),
+            cleanup: agents_stopped.and(stopped),
+        }
+    }
+}
+
+/// Starts the agents, if any, and leaves them in `group` for the caller to stop. Then sets the clock to zero and runs the trial.
+fn run_load(
+    trial: &Trial<'_>,
+    deployment: &dyn Deployment,
+    group: &mut Option<AgentGroup>,
+) -> Result<TrialResult, TrialError> {
+    let mut load = deployment.load()?;
+    if let Some(agents) = trial.agents {
+        start_agents(agents, trial, deployment, load.as_ref(), group)?;
+    }
+    let agents = group.as_ref();
+    load.prepare(agents.map(AgentGroup::clock_uncertainty))?;
+    let start = match agents {
+        Some(agents) => agents.start().map_err(TrialError::Setup)?,
+        None => load.connect()?,
+    };
+    trial.start.get_or_init(|| start);
+    deployment.on_start()?;
+    let running = Running {
+        trial,
+        deployment,
+        load: load.as_ref(),
+        agents,
+    };
+    running.run()
+}
+
+fn start_agents(
+    Agents { count, in_cluster }: Agents,
+    trial: &Trial<'_>,
+    deployment: &dyn Deployment,
+    load: &dyn Load,
+    group: &mut Option<AgentGroup>,
+) -> Result<(), TrialError> {
+    let endpoints = deployment.endpoints();
+    let Some((address, others)) = endpoints.split_first() else {
+        return Err(TrialError::Setup("the target has no address".to_owned()));
+    };
+    let assignment = Assignment {
+        experiment: trial.experiment.clone(),
+        index: 0,
+        of: count,
+        address: *address,
+        others: others.to_vec(),
+        tag: trial.tag(),
+        trial: trial.number,
+        details: load.agent_details()?,
+    };
+    let (hosts, place) = if in_cluster {
+        trial.step(&format!("starting {count} agent(s) in the cluster"));
+        let limit = trial.plan.phases.total().saturating_add(AGENT_OVERTIME);
+        let hosts = deployment.agent_hosts(count, limit);
+        (hosts.map_err(TrialError::Setup)?, "in the cluster")
+    } else {
+        (Box::new(ChildProcesses(count)) as _, "on this host")
+    };
+    let connected = group
+        .insert(AgentGroup::on(hosts))
+        .connect(assignment, trial.plan);
+    connected.map_err(TrialError::Setup)?;
+    trial.step(&format!("{count} agent(s) ready, {place}"));
+    Ok(())
+}
+
+/// A trial from time zero on.
+struct Running<'a> {
+    trial: &'a Trial<'a>,
+    deployment: &'a dyn Deployment,
+    load: &'a dyn Load,
+    agents: Option<&'a AgentGroup>,
+}
+
+/// Sets a flag when dropped, so that threads which wait for it also end after an error or a panic.
+struct SetOnDrop<'a>(&'a AtomicBool);
+
+impl Drop for SetOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Release);
+    }
+}
+
+fn join<T>(thread: ScopedJoinHandle<'_, T>, name: &'static str) -> Result<T, TrialError> {
+    thread.join().map_err(|_| TrialError::Panicked(name))
+}
+
+impl Running<'_> {
+    fn run(&self) -> Result<TrialResult, TrialError> {
+        let finished = AtomicBool::new(false);
+        std::thread::scope(|scope| {
+            let finish = SetOnDrop(&finished);
+            let sampling = scope.spawn(|| self.sample(&finished));
+            let mut faults = Vec::new();
+            let lanes = self.send_and_drain(&mut faults);
+            self.load.complete(&mut faults);
+            for fault in &faults {
+                self.trial.write(|writer| writer.fault(fault));
+            }
+            let stayed_down = self.deployment.check_recovery(&faults);
+            let read = self.load.read_back(&faults);
+            drop(finish);
+            let memory = join(sampling, "the sampling thread")?;
+            let mut crashes = self.deployment.crashes(&faults);
+            crashes.extend(stayed_down);
+            Ok(TrialResult {
+                lanes: lanes.and_then(|lanes| read.map(|()| lanes))?,
+                faults,
+                memory,
+                ran_dry: false,
+                lost: self.agents.map_or_else(Vec::new, AgentGroup::lost),
+                warnings: self.load.warnings(),
+                crashes,
+            })
+        })
+    }
+
+    /// Runs the load, the faults and the runner's watch side by side, and then the drain. Fills `faults` even if the load fails.
+    fn send_and_drain(&self, faults: &mut Vec<FaultRecord>) -> Result<Vec<LaneReport>, TrialError> {
+        let Self { trial, load, .. } = *self;
+        let (sent, drained) = (&AtomicBool::new(false), &AtomicBool::new(false));
+        std::thread::scope(|scope| {
+            let (end_load, end_drain) = (SetOnDrop(sent), SetOnDrop(drained));
+            let (on_fault, ended_faults) = sync_channel(trial.plan.faults.len().max(1));
+            let (end_watch, watched) = sync_channel::<()>(0);
+            let listening = scope.spawn(|| load.listen(drained));
+            let on_data = |data: &_| load.on_agent_data(data);
+            let receiving =
+                (self.agents).map(|agents| scope.spawn(move || agents.receive(&on_data, drained)));
+            let injecting = scope.spawn(move || self.inject(&on_fault));
+            let following = scope.spawn(move || self.follow_faults(&ended_faults, sent));
+            let watching = scope.spawn(move || trial.runner.watch(trial, &watched));
+
+            let lanes = self.phase("load", || match self.agents {
+                Some(agents) => Ok(agents.wait(trial)),
+                None => load.send(),
+            });
+            drop((end_load, end_watch));
+            trial.step("load sent");
+            let injected = join(injecting, "the fault thread").map(|log| *faults = log);
+            let drain = self.phase("drain", || load.drain());
+            drop(end_drain);
+
+            // All are joined before an error is returned; otherwise the scope would panic.
+            let joined = [
+                receiving.map_or(Ok(()), |thread| join(thread, "the thread that reads agents")),
+                join(listening, "the listening thread"),
+                join(following, "the read-back thread").flatten(),
+                join(watching, "the watching thread"),
+                injected,
+                drain,
+            ];
+            let lanes = lanes.flatten()?;
+            joined.into_iter().collect::<Result<(), _>>().map(|()| lanes)
+        })
+    }
+
+    /// Runs `work` on another thread, while this one shows the status and maintains the deployment.
+    fn phase<T: Send>(&self, name: &str, work: impl FnOnce() -> T + Send) -> Result<T, TrialError> {
+        let (working, done) = sync_channel::<()>(0);
+        std::thread::scope(|scope| {
+            let thread = scope.spawn(move || {
+                let _working = working;
+                work()
+            });
+            while done.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                self.trial.show_counts(name, &self.load.counts());
+                if !self.trial.runner.is_exiting() {
+                    self.deployment.maintain();
+                }
+            }
+            join(thread, "the load thread")
+        })
+    }
+
+    /// Injects the faults, and sends each to `on_fault` when it has ended.
+    fn inject(&self, on_fault: &SyncSender<FaultRecord>) -> Vec<FaultRecord> {
+        let trial = self.trial;
+        trial.runner.before_faults(trial);
+        if trial.is_cancelled() {
+            return Vec::new();
+        }
+        let (faults, capabilities) = (trial.plan.fault_specs(), self.deployment.capabilities());
+        tally_core::run_faults(&faults, &capabilities, trial.start().start, trial, &|fault| {
+            trial.runner.fault_ended(fault);
+            // The receiver may have failed; that is reported at the end.
+            let _ = on_fault.send(fault.clone());
+        })
+    }
+
+    fn follow_faults(&self, faults: &Receiver<FaultRecord>, sent: &AtomicBool) -> Result<(), TrialError> {
+        let mut ended = Vec::new();
+        faults.iter().try_for_each(|fault| {
+            ended.push(fault);
+            self.load.after_fault(&ended, sent)
+        })
+    }
+
+    /// Samples until `finished` is set, and once more then.
+    fn sample(&self, finished: &AtomicBool) -> Memory {
+        let (mut peaks, mut own_peak) = (Memory::default(), 0);
+        loop {
+            let is_last = finished.load(Ordering::Acquire);
+            let own = tally_supervisor::own_resident_bytes();
+            own_peak = own_peak.max(own);
+            let sample = Sample {
+                at: self.trial.now(),
+                rss: [0, 0, own],
+                ..Sample::default()
+            };
+            if let Some(sample) = self.deployment.sample(sample, &mut peaks) {
+                self.trial.write(|writer| writer.sample(&sample));
+            }
+            self.trial.write(TrialWriter::tick);
+            if is_last {
+                peaks.observe("harness", own_peak);
+                return peaks;
+            }
+            std::thread::sleep(SAMPLE_INTERVAL);
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! What the trial loop needs from a system under test. Methods are listed in the order in which the loop calls them.
+
+use std::net::SocketAddr;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use tally_agents::{AgentHosts, Data, LaneReport, TrialStart};
+use tally_core::Capabilities;
+use tally_history::{FaultRecord, Sample};
+
+use crate::error::TrialError;
+use crate::result::{Crash, Memory};
+use crate::trial::Trial;
+
+/// The delay between the end of preparation and the first request.
+const LEAD: Duration = Duration::from_millis(100);
+
+/// A kind of system under test. It sends load only where the user allows it; for services,
+/// `harness/targets/service/src/address.rs` enforces that.
+pub trait Target {
+    /// Starts or finds the system.
+    ///
+    /// # Errors
+    /// If that fails; then nothing is left behind.
+    fn start<'a>(&'a self, trial: &'a Trial<'a>) -> Result<Box<dyn Deployment + 'a>, TrialError>;
+}
+
+/// A running system under test. The loop stops it however the trial ends.
+pub trait Deployment: Sync {
+    /// Waits until it accepts requests.
+    ///
+    /// # Errors
+    /// If it is not ready in time.
+    fn wait_until_ready(&mut self) -> Result<(), TrialError> {
+        Ok(())
+    }
+
+    /// The addresses that take load; at least one.
+    fn endpoints(&self) -> Vec<SocketAddr>;
+
+    /// The load to send to it.
+    ///
+    /// # Errors
+    /// If it cannot be prepared.
+    fn load(&self) -> Result<Box<dyn Load + '_>, TrialError>;
+
+    /// Starts pods for `count` agents on its cluster, which may run for `limit`.
+    ///
+    /// # Errors
+    /// If they do not start, or if it has no cluster.
+    fn agent_hosts(&self, _count: u32, _limit: Duration) -> Result<Box<dyn AgentHosts>, String> {
+        Err("the target is not on a cluster: leave out --in-cluster".to_owned())
+    }
+
+    /// Called once [`Trial::start`] is chosen, shortly before that time.
+    ///
+    /// # Errors
+    /// If its observations cannot be recorded.
+    fn on_start(&self) -> Result<(), TrialError> {
+        Ok(())
+    }
+
+    /// What faults can do to it.
+    fn capabilities(&self) -> Capabilities<'_>;
+
+    /// Called five times a second. Completes `sample`, which has the time and the harness's memory, and adds the memory of its
+    /// processes to `peaks`. Returns none to record no sample.
+    fn sample(&self, sample: Sample, _peaks: &mut Memory) -> Option<Sample> {
+        Some(sample)
+    }
+
+    /// Restarts parts that are not under test. Called repeatedly, on the thread that called [`Target::start`].
+    fn maintain(&self) {}
+
+    /// Called once load and faults are over. Describes what has not come back; that fails the trial.
+    fn check_recovery(&self, _faults: &[FaultRecord]) -> Option<Crash> {
+        None
+    }
+
+    /// Describes the processes that exited by themselves.
+    fn crashes(&self, _faults: &[FaultRecord]) -> Vec<Crash> {
+        Vec::new()
+    }
+
+    /// Stops what was started and restores what was changed.
+    ///
+    /// # Errors
+    /// What is left.
+    fn stop(self: Box<Self>) -> Result<(), String>;
+}
+
+/// The requests of a trial: sends them, from this process or through agents, and records their results.
+#[allow(clippy::missing_errors_doc, reason = "any error ends the trial")]
+pub trait Load: Sync {
+    /// What agents need besides the experiment.
+    fn agent_details(&self) -> Result<serde_json::Value, TrialError> {
+        Ok(serde_json::Value::Null)
+    }
+
+    /// Called before time zero is chosen, with the nanoseconds by which the clocks of agents may differ from ours.
+    fn prepare(&self, _clock_uncertainty: Option<u64>) -> Result<(), TrialError> {
+        Ok(())
+    }
+
+    /// Gets ready to send from this process, and chooses time zero. Not called if agents send.
+    fn connect(&mut self) -> Result<TrialStart, TrialError> {
+        Ok(TrialStart::after(LEAD))
+    }
+
+    /// Sends every request when it is due, and returns when the last is finished. Not called if agents send.
+    fn send(&self) -> Result<Vec<LaneReport>, TrialError>;
+
+    /// Records a result from an agent; false if it cannot be parsed.
+    fn on_agent_data(&self, data: &Data) -> bool;
+
+    /// Receives asynchronous results, on its own thread, until `drained` is set.
+    fn listen(&self, _drained: &AtomicBool) {}
+
+    /// The counts for the status line.
+    fn counts(&self) -> String;
+
+    /// Called after each fault with all that have ended, on its own thread. Must return soon after `sent` is set.
+    fn after_fault(&self, _ended: &[FaultRecord], _sent: &AtomicBool) -> Result<(), TrialError> {
+        Ok(())
+    }
+
+    /// Waits for asynchronous results after the last request and the last fault.
+    fn drain(&self) {}
+
+    /// Completes the history of the load, and adds what it shows to the faults: when each was detected, and when the system recovered.
+    fn complete(&self, faults: &mut [FaultRecord]);
+
+    /// Reads back the writes that were acknowledged.
+    fn read_back(&self, _faults: &[FaultRecord]) -> Result<(), TrialError> {
+        Ok(())
+    }
+
+    /// Warnings for the verdict, each with its remedy.
+    fn warnings(&self) -> Vec<(String, String)> {
+        Vec::new()
+    }
+}

@@ -1,0 +1,177 @@
+//! The platform's load. It is asynchronous: a request is accepted at once, and its answer arrives on a stream.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use tally_agents::Data;
+use tally_clients::LoadError;
+use tally_config::Share;
+use tally_core::Context as _;
+use tally_history::FaultRecord;
+use tally_trial::{LaneReport, Load, Trial, TrialError, TrialStart};
+
+use crate::drain_deadline::{DrainDeadline, Over};
+use crate::driver::{Event, LoadDriver, Subscription};
+use crate::fault;
+use crate::lanes::Address;
+use crate::missed::Missed;
+use crate::recorder::Recorder;
+use crate::rereads::Rereader;
+use crate::world::World;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// How long to wait for answers once the trial is cancelled. Rereading ends after twice this time.
+const GRACE: Duration = Duration::from_secs(2);
+/// How often missing answers are requested during the drain.
+const REREAD_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(crate) struct PlatformLoad<'a> {
+    trial: &'a Trial<'a>,
+    world: &'a dyn World,
+    driver: LoadDriver,
+    recorder: Recorder,
+    missed: Missed,
+    /// None if agents receive the answers.
+    subscription: Mutex<Option<Subscription>>,
+}
+
+impl<'a> PlatformLoad<'a> {
+    pub(crate) fn new(trial: &'a Trial<'a>, world: &'a dyn World) -> Result<Self, TrialError> {
+        let address = Address {
+            target: world.http(),
+            tag: trial.tag(),
+            trial: trial.number,
+            agents: trial.agents.map_or(0, |agents| agents.count),
+        };
+        let driver = LoadDriver::new(trial.plan, address, Share::ALL).map_err(LoadError::from)?;
+        let has_faults = !trial.plan.faults.is_empty();
+        Ok(Self {
+            recorder: Recorder::new(trial.writer()?.clone(), driver.lookup(), has_faults),
+            trial,
+            world,
+            driver,
+            missed: Missed::new(),
+            subscription: Mutex::default(),
+        })
+    }
+
+    fn record(&self, event: Event) {
+        match event {
+            Event::Sent(sent) => self.recorder.sent(&sent),
+            Event::Answer(answer) => self.recorder.answer(&answer),
+            Event::Missed(dropped) => self.missed.report(dropped),
+        }
+    }
+}
+
+impl Load for PlatformLoad<'_> {
+    fn connect(&mut self) -> Result<TrialStart, TrialError> {
+        let (start, subscription) = self.driver.connect().map_err(TrialError::Setup)?;
+        self.subscription = Mutex::new(Some(subscription));
+        Ok(start)
+    }
+
+    fn send(&self) -> Result<Vec<LaneReport>, TrialError> {
+        let record = |event| self.record(event);
+        self.driver.send(self.trial.start(), self.trial, &record)
+    }
+
+    fn on_agent_data(&self, data: &Data) -> bool {
+        Event::decode(data).map(|event| self.record(event)).is_some()
+    }
+
+    /// Rereads missed answers on another thread, because more arrive meanwhile.
+    fn listen(&self, drained: &AtomicBool) {
+        let subscription = (self.subscription.lock().unwrap_or_else(PoisonError::into_inner)).take();
+        std::thread::scope(|scope| {
+            if let Some((stream, answers)) = subscription {
+                scope.spawn(move || {
+                    self.driver.listen(&answers, drained, &|event| self.record(event));
+                    drop(stream);
+                });
+            }
+            let cx = self.trial.with_grace(2 * GRACE);
+            let mut rereader = Rereader::new(self.world.http(), &self.recorder, &cx);
+            while !drained.load(Ordering::Acquire) {
+                if self.missed.wait(POLL_INTERVAL) {
+                    rereader.outstanding();
+                }
+            }
+        });
+    }
+
+    fn counts(&self) -> String {
+        let counts = self.recorder.counts();
+        format!(
+            "sent {}  accepted {}  answered {}  refused {}",
+            counts.sent, counts.accepted, counts.answered, counts.refused
+        )
+    }
+
+    /// Waits until every accepted request is answered, or as long as [`DrainDeadline`] allows.
+    fn drain(&self) {
+        let (trial, drain) = (self.trial, self.trial.plan.phases.drain);
+        let mut deadline = DrainDeadline::new(Instant::now(), drain, &trial.experiment.platform.timing);
+        let cx = trial.with_grace(2 * GRACE);
+        let mut rereader = Rereader::new(self.world.http(), &self.recorder, &cx);
+        if !trial.is_cancelled() {
+            rereader.unresolved(&self.driver.address);
+        }
+        let (mut end, mut next) = (None, Instant::now() + REREAD_INTERVAL);
+        while !self.recorder.outstanding().is_empty() {
+            if trial.is_cancelled() {
+                deadline.shorten(Instant::now(), GRACE.min(drain));
+            }
+            end = deadline.over(Instant::now(), self.recorder.counts().answered);
+            if end.is_some() {
+                break;
+            }
+            if Instant::now() >= next {
+                rereader.some_outstanding();
+                next = Instant::now() + REREAD_INTERVAL;
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        let pending = rereader.outstanding();
+        if end == Some(Over::StillAnswering) {
+            self.recorder.overdue(&pending);
+        }
+        rereader.sample();
+        let counts = self.recorder.counts();
+        trial.step(&format!(
+            "drained: {} of {} accepted answered",
+            counts.answered, counts.accepted
+        ));
+    }
+
+    fn complete(&self, faults: &mut [FaultRecord]) {
+        let (trial, zero) = (self.trial, self.trial.start().wall);
+        let mut observations = self.world.observations();
+        for observation in &mut observations {
+            observation.at = tally_model::Instant::from_nanos(observation.at.as_nanos().saturating_sub(zero));
+        }
+        observations.sort_by_key(|observation| observation.at);
+        fault::explain(faults, &observations, &self.recorder.answered());
+        for observation in &observations {
+            trial.write(|writer| writer.event(observation));
+        }
+        let autoscalers = self.world.autoscalers(zero);
+        if !autoscalers.is_empty() {
+            trial.write(|writer| writer.autoscalers(&autoscalers));
+        }
+        self.recorder.finish();
+    }
+
+    fn warnings(&self) -> Vec<(String, String)> {
+        match self.missed.dropped() {
+            0 => Vec::new(),
+            dropped => vec![(
+                format!(
+                    "{dropped} answer(s) did not fit in the gateway's stream and were fetched later, so their latencies are too long"
+                ),
+                "close other programs, or lower the rate: the harness did not keep up".into(),
+            )],
+        }
+    }
+}
