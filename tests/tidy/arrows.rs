@@ -15,11 +15,11 @@ pub(crate) const ARROWS: &[(&str, &[&str])] = &[
     ("tally-model", &[]),
     ("tally-expression", &[]),
     ("tally-consensus", &["tally-expression"]),
-    ("tally-autoscale", &[]),
+    ("tally-scaling", &[]),
     ("tally-substrate", &[]),
     (
         "tally-roles",
-        &["tally-expression", "tally-consensus", "tally-autoscale"],
+        &["tally-expression", "tally-consensus", "tally-scaling"],
     ),
     // Adapters (io) do not depend on each other.
     ("tally-ports", &[]),
@@ -173,7 +173,7 @@ pub(crate) const ARROWS: &[(&str, &[&str])] = &[
         "tally-runner",
         &[
             "tally-agents",
-            "tally-autoscale",
+            "tally-scaling",
             "tally-history",
             "tally-core",
             "tally-checkers",
@@ -197,7 +197,7 @@ pub(crate) const ARROWS: &[(&str, &[&str])] = &[
         &[
             "tally-agents",
             "tally-consensus",
-            "tally-autoscale",
+            "tally-scaling",
             "tally-expression",
             "tally-config",
             "tally-request",

@@ -74,7 +74,7 @@ pub(crate) const PURE: &[&str] = &[
     "tally-model",
     "tally-expression",
     "tally-consensus",
-    "tally-autoscale",
+    "tally-scaling",
     "tally-substrate",
     "tally-roles",
     "tally-simulated",

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde_json::json;
-use tally_autoscale::hpa::cases::{Evaluated, Problem, evaluate};
+use tally_scaling::hpa::cases::{CaseError, Evaluated, evaluate};
 
 use tally_output::{Exit, Output};
 
@@ -72,7 +72,7 @@ fn tell(rows: &[Evaluated], output: &Output) -> Exit {
     }
 }
 
-fn refuse(file: &Path, problems: &[Problem], output: &Output) -> Exit {
+fn refuse(file: &Path, problems: &[CaseError], output: &Output) -> Exit {
     for problem in problems {
         output.error(&problem.to_string(), None);
     }

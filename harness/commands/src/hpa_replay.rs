@@ -54,7 +54,7 @@ pub fn run(args: &HpaReplay, plugin: ReplayTrial, global: &Global, output: &Outp
             policies: args
                 .policy
                 .iter()
-                .filter_map(|name| tally_model::Scaler::from_name(name))
+                .filter_map(|name| tally_scaling::Scaler::from_name(name))
                 .collect(),
         },
         Err((problem, help)) => {
@@ -125,13 +125,13 @@ fn of_workload(
     let tried = try_settings(lines, others)
         .map_err(|problem| format!("{} trial {}: {problem}", run.id(), trial.number()))?;
     output.line(&format!(
-        "{} trial {}: {} of Kubernetes {} looked {} times; the model decides {} of these alike",
+        "{} trial {}: {} on Kubernetes {}: the model matches {} of {} HPA decisions",
         run.id(),
         trial.number(),
         tried.autoscaler,
         tried.version,
-        tried.looks,
-        tried.alike
+        tried.alike,
+        tried.looks
     ));
     for line in grid(&rows(&tried), &[1, 2, 3, 4, 5]) {
         output.line(&format!("  {line}"));
@@ -142,11 +142,11 @@ fn of_workload(
 fn rows(tried: &WhatIf) -> Vec<Vec<String>> {
     let head = [
         "",
-        "asked for more at",
-        "most pods",
+        "first scale-up",
+        "max pods",
         "pod-seconds",
-        "above the target",
-        "changes of direction",
+        "above target",
+        "direction changes",
     ];
     let mut rows = vec![head.map(str::to_owned).to_vec()];
     rows.extend(tried.rows.iter().map(|row| {

@@ -5,7 +5,7 @@
 //! pods. This assumes that the load does not depend on how it is served. That is false while pods were overloaded: they then used
 //! less than the load demanded.
 
-mod course;
+mod pod_counts;
 mod policies;
 mod record;
 #[cfg(test)]
@@ -13,20 +13,21 @@ mod tests;
 
 use serde::Serialize;
 use serde_json::Value;
-use tally_autoscale::hpa::replay::{Live, Look as Decision, replay};
-use tally_autoscale::hpa::{
+use tally_base::Instant;
+use tally_history::WorkloadLine;
+use tally_scaling::Scaler;
+use tally_scaling::hpa::replay::{Live, Reconcile, replay};
+use tally_scaling::hpa::{
     AverageObject, Compat, Metric, PodReading, PodSample, PodState, PodTarget, Scale, Selector,
 };
-use tally_history::WorkloadLine;
-use tally_model::{Instant, Scaler};
 
-use course::PodCounts;
-use record::{Look, Record, Size};
+use pod_counts::PodCounts;
+use record::{Record, RecordedSync, Size};
 
 /// The assumed resource request of each pod, in thousandths, for metrics that are a share of the request.
 const REQUEST: i64 = 1000;
 
-/// Settings to try.
+/// HPA settings to replay.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Settings {
     /// The name shown in the results.
@@ -35,7 +36,7 @@ pub struct Settings {
     pub spec: Value,
 }
 
-/// Everything that is to be tried.
+/// What to replay besides the recorded settings.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Alternatives {
     /// Other autoscalers.
@@ -46,7 +47,7 @@ pub struct Alternatives {
     pub policies: Vec<Scaler>,
 }
 
-/// A recorded autoscaler and what others would have done.
+/// A recorded autoscaler, and what the alternatives would have done.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct WhatIf {
     /// The object's name.
@@ -68,19 +69,19 @@ pub struct WhatIf {
 pub struct Row {
     /// The name of the settings.
     pub settings: String,
-    /// When more pods were first asked for, in seconds since the trial began.
+    /// When it first scaled up, in seconds since the trial began.
     pub grew: Option<f64>,
-    /// Most pods that were asked for.
+    /// The highest desired number of pods.
     pub most: u32,
     /// The number of pods, integrated over time.
     pub pod_seconds: f64,
-    /// Seconds in which ready pods had more to do than the recorded autoscaler's target.
+    /// Seconds in which the load on ready pods was above the recorded autoscaler's target.
     pub above_target: f64,
     /// How often it changed direction.
     pub flaps: usize,
 }
 
-/// Tries `others` on the record of a trial.
+/// Replays the record of a trial with `others`.
 ///
 /// # Errors
 /// If the record is incomplete, or some settings cannot be modelled.
@@ -89,37 +90,41 @@ pub fn try_settings(lines: &[WorkloadLine], others: &Alternatives) -> Result<Wha
     let compat = Compat::parse(&record.version).ok_or_else(|| {
         let known = Compat::NAMES;
         format!(
-            "Kubernetes {:?} is not modelled: known are {known}",
+            "Kubernetes {:?} is not modelled; supported versions: {known}",
             record.version
         )
     })?;
-    let found = AverageObject::read(&record.spec, compat)?;
-    let alike = agreement(&found, &record);
-    let mut rows = vec![record.course.row("what happened", &record, &found)];
+    let recorded = AverageObject::read(&record.spec, compat)?;
+    let alike = agreement(&recorded, &record);
+    let mut rows = vec![PodCounts::recorded(&record.sizes).row("recorded", &record, &recorded)];
     let same = Settings {
-        name: "the same, by the model".to_owned(),
+        name: "model, same settings".to_owned(),
         spec: record.spec.clone(),
     };
     for Settings { name, spec } in [&same].into_iter().chain(&others.settings) {
         let fails = |problem: String| format!("{name}: {problem}");
         let object = AverageObject::read(spec, compat).map_err(fails)?;
-        let play = |period| PodCounts::play(&object, &record, period).map_err(fails);
-        rows.push(play(None)?.row(name, &record, &found));
+        let simulate = |period| PodCounts::simulate(&object, &record, period).map_err(fails);
+        rows.push(simulate(None)?.row(name, &record, &recorded));
         if let Some(seconds) = others.sync_period {
-            rows.push(play(Some(seconds * 1_000_000_000))?.row(
+            rows.push(simulate(Some(seconds * 1_000_000_000))?.row(
                 &format!("{name}, every {seconds} s"),
                 &record,
-                &found,
+                &recorded,
             ));
         }
     }
     for scaler in &others.policies {
-        rows.push(policies::play(*scaler, &found, &record)?.row(&scaler.to_string(), &record, &found));
+        rows.push(policies::simulate(*scaler, &recorded, &record)?.row(
+            &scaler.to_string(),
+            &record,
+            &recorded,
+        ));
     }
     Ok(WhatIf {
         autoscaler: record.name.clone(),
         version: record.version.clone(),
-        looks: record.looks.len(),
+        looks: record.syncs.len(),
         alike,
         start: record.start as f64 / 1e9,
         rows,
@@ -127,19 +132,19 @@ pub fn try_settings(lines: &[WorkloadLine], others: &Alternatives) -> Result<Wha
 }
 
 /// How many recorded decisions the model reproduces from the inputs that the live autoscaler saw.
-fn agreement(found: &AverageObject, record: &Record) -> usize {
-    let decision = |look: &Look| Decision {
-        at: Instant::from_nanos(look.at),
-        scale: scale(look.pods.wanted, look.pods.serving),
-        metrics: metrics(found, look, look.pods),
+fn agreement(recorded: &AverageObject, record: &Record) -> usize {
+    let decision = |sync: &RecordedSync| Reconcile {
+        at: Instant::from_nanos(sync.at),
+        scale: scale(sync.pods.wanted, sync.pods.serving),
+        metrics: metrics(recorded, sync, sync.pods),
         live: Some(Live {
-            desired: look.desired as i32,
+            desired: sync.desired as i32,
             ..Live::default()
         }),
     };
-    let looks: Vec<Decision> = record.looks.iter().map(decision).collect();
-    let decided = replay(&found.spec, &looks);
-    let pairs = decided.iter().zip(&record.looks);
+    let reconciles: Vec<Reconcile> = record.syncs.iter().map(decision).collect();
+    let decided = replay(&recorded.spec, &reconciles);
+    let pairs = decided.iter().zip(&record.syncs);
     pairs
         .filter(|(model, live)| model.desired == Some(live.desired as i32))
         .count()
@@ -156,11 +161,11 @@ fn scale(asked: u32, ready: u32) -> Scale {
 
 /// The metrics that an autoscaler with these `pods` would read. The same share of pods as in the record is too busy to answer
 /// probes, and is not counted.
-fn metrics(object: &AverageObject, look: &Look, pods: Size) -> Vec<Metric> {
+fn metrics(object: &AverageObject, sync: &RecordedSync, pods: Size) -> Vec<Metric> {
     let Size {
         serving, starting, ..
     } = pods;
-    let busy = serving * look.pods.unready / look.pods.serving.max(1);
+    let busy = serving * sync.pods.unready / sync.pods.serving.max(1);
     let ready = (serving - busy).max(1);
     let new = pods.unmeasured.min(ready - 1);
     let each = object.metrics.iter().map(|(name, target)| {
@@ -169,7 +174,7 @@ fn metrics(object: &AverageObject, look: &Look, pods: Size) -> Vec<Metric> {
             usage,
             request: Some(REQUEST),
         };
-        let reading = look.used(name, *target).map(|all| {
+        let reading = sync.used(name, *target).map(|all| {
             let usage = all / i64::from(ready);
             let counted = std::iter::repeat_n(pod(PodState::Counted, Some(usage)), (ready - new) as usize);
             let others = std::iter::repeat_n(pod(PodState::Unready, None), (busy + starting + new) as usize);
@@ -187,13 +192,13 @@ fn metrics(object: &AverageObject, look: &Look, pods: Size) -> Vec<Metric> {
 }
 
 /// The load per pod as a multiple of the target, with `ready` pods; the maximum over all metrics.
-fn pressure(object: &AverageObject, look: &Look, ready: u32) -> f64 {
+fn pressure(object: &AverageObject, sync: &RecordedSync, ready: u32) -> f64 {
     let each = object.metrics.iter().filter_map(|(name, target)| {
         let wanted = match target {
             PodTarget::Utilization(percent) => i64::from(*percent) * REQUEST / 100,
             PodTarget::AverageValue(value) => *value,
         };
-        let all = look.used(name, *target)? as f64;
+        let all = sync.used(name, *target)? as f64;
         Some(all / f64::from(ready.max(1)) / wanted.max(1) as f64)
     });
     each.fold(0.0, f64::max)

@@ -7,11 +7,11 @@ mod recording;
 #[cfg(test)]
 mod tests;
 
-use tally_autoscale::hpa::replay::{Decided, Live, Look, replay};
-use tally_autoscale::hpa::{Compat, ConditionType, ExternalObject, Metric, Scale, Selector, milli};
 use tally_history::{HpaCondition, HpaLine};
 use tally_model::Instant;
 use tally_reports::{LiveAutoscaler, LiveLook};
+use tally_scaling::hpa::replay::{Decided, Live, Reconcile, replay};
+use tally_scaling::hpa::{Compat, ConditionType, ExternalObject, Metric, Scale, Selector, milli};
 
 use recording::{Object, RecordedReconcile, Recording, Status};
 
@@ -45,7 +45,7 @@ fn decide(recording: &Recording<'_>, object: &Object<'_>) -> Result<Vec<LiveLook
     let external = ExternalObject::read(object.spec, compat)?;
     let seen = recording.looks(object, &external.metric, &external.target);
     let start = seen.first().map_or(0, |seen| seen.at);
-    let looks: Vec<Look> = seen.iter().map(|seen| look(seen, &external, start)).collect();
+    let looks: Vec<Reconcile> = seen.iter().map(|seen| look(seen, &external, start)).collect();
     let decided = replay(&external.spec, &looks);
     Ok(seen
         .iter()
@@ -54,13 +54,13 @@ fn decide(recording: &Recording<'_>, object: &Object<'_>) -> Result<Vec<LiveLook
         .collect())
 }
 
-fn look(seen: &RecordedReconcile<'_>, external: &ExternalObject, start: i64) -> Look {
+fn look(seen: &RecordedReconcile<'_>, external: &ExternalObject, start: i64) -> Reconcile {
     let reading = match seen.read {
         // Thousandths are exact for every depth there can be.
         Some(value) => Ok(vec![(value * 1000.0).round() as i64]),
         None => Err("it was not answered".to_owned()),
     };
-    Look {
+    Reconcile {
         at: Instant::from_nanos((seen.at - start).unsigned_abs()),
         scale: Scale {
             spec: seen.asked,
@@ -101,7 +101,7 @@ fn live(status: &Status<'_>) -> Live {
 }
 
 fn line(seen: &RecordedReconcile<'_>, decided: Decided) -> LiveLook {
-    let told = |found: Vec<tally_autoscale::hpa::replay::Mismatch>| {
+    let told = |found: Vec<tally_scaling::hpa::replay::Mismatch>| {
         let told = found
             .into_iter()
             .map(|one| format!("{}: live {}, model {}", one.field, one.live, one.model));

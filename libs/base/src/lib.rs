@@ -2,6 +2,7 @@
 
 mod diagnostic;
 mod instant;
+mod named;
 mod sanitize;
 
 pub use diagnostic::{Diagnostic, Span, did_you_mean};

@@ -3,13 +3,16 @@
 //! - [`Process`] reads a process from `/proc` and signals it.
 //! - [`child`] starts this executable in another role and exchanges lines of JSON with it.
 //! - [`ProcessTree`] makes this process the supervisor of commands that may fork and daemonise.
+//! - [`Coprocess`] exchanges lines with a script of the user.
 //!
 //! When to restart, and what the messages mean, is up to the caller.
 
 pub mod child;
+mod coprocess;
 mod process;
 mod tree;
 
+pub use coprocess::{Coprocess, Script};
 pub use process::{Process, describe_exit, has_name, own_resident_bytes, signal};
 pub use rustix::process::Signal;
 pub use tree::{CommandLine, ProcessTree, is_supervisor, kill_leftovers, leftovers};

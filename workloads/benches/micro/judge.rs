@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use criterion::Criterion;
 use hdrhistogram::Histogram;
-use tally_autoscale::{LayerForecast, Reading, Rules, Signal, policy};
-use tally_model::{Depth, Instant, Operation, PlatformConfig, Scaler};
+use tally_model::{Instant, PlatformConfig, Scaler};
+use tally_scaling::{LoadForecast, Reading, Signal, policy};
 
 /// Longest latency a histogram tells apart: an hour in nanoseconds.
 const LONGEST: u64 = 3_600_000_000_000;
@@ -25,8 +25,8 @@ pub(crate) fn bench(criterion: &mut Criterion) {
     });
     let mut threshold = policy(
         Scaler::Threshold,
-        Rules::of(&PlatformConfig::default()),
-        &LayerForecast::default(),
+        PlatformConfig::default().scaling_rules(),
+        &LoadForecast::default(),
     );
     threshold.start(None);
     let mut now = Instant::ZERO;
@@ -39,18 +39,13 @@ pub(crate) fn bench(criterion: &mut Criterion) {
 }
 
 fn signal(now: Instant) -> Signal {
-    let depth = Depth {
-        visible: 20,
-        in_flight: 4,
-    };
     Signal {
         now,
-        operation: Operation::Add,
         arrivals: 10,
         reading: Some(Reading {
             at: now,
-            depth,
-            oldest_wait: None,
+            visible: 20,
+            in_flight: 4,
         }),
         interval: None,
         start_delay: None,

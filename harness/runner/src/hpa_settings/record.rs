@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
-use tally_autoscale::hpa::{PodTarget, averages};
 use tally_history::{PodState, WorkloadFact, WorkloadLine};
+use tally_scaling::hpa::{PodTarget, averages};
 
 use super::REQUEST;
-use super::course::PodCounts;
 
-/// Lines of one decision are dated this far apart at most, in nanoseconds: the size changes before the autoscaler says why.
+/// Lines of one decision are dated this far apart at most, in nanoseconds: the size changes before the autoscaler updates its status.
 const TOGETHER: u64 = 1_000_000_000;
 /// How long a pod takes to start if none did in the trial.
 const START: u64 = 5_000_000_000;
@@ -20,7 +19,7 @@ pub(super) const UNMEASURED: u64 = 20_000_000_000;
 
 /// One reconcile of the live autoscaler.
 #[derive(Clone, Debug)]
-pub(super) struct Look {
+pub(super) struct RecordedSync {
     /// Nanoseconds since the trial began; 0 for the state before the trial.
     pub(super) at: u64,
     /// The pods before this reconcile.
@@ -31,7 +30,7 @@ pub(super) struct Look {
     read: BTreeMap<String, (Option<i32>, Option<i64>)>,
 }
 
-impl Look {
+impl RecordedSync {
     /// What all pods together used, in thousandths of a request or of a unit; none if that metric was not read.
     pub(super) fn used(&self, metric: &str, target: PodTarget) -> Option<i64> {
         let (percent, value) = self.read.get(metric)?;
@@ -117,19 +116,19 @@ pub(super) struct Record {
     pub(super) version: String,
     pub(super) spec: Value,
     /// In the order of time; at least one.
-    pub(super) looks: Vec<Look>,
+    pub(super) syncs: Vec<RecordedSync>,
     /// The median time from a new pod to a ready one, in nanoseconds.
     pub(super) start: u64,
     /// When the record ends.
     pub(super) end: u64,
-    /// What the pods did.
-    pub(super) course: PodCounts,
+    /// The numbers of pods at each change.
+    pub(super) sizes: Vec<(u64, Size)>,
 }
 
 impl Record {
     /// Reads the lines of a trial.
     pub(super) fn of(lines: &[WorkloadLine]) -> Result<Self, String> {
-        let (mut version, mut rule, mut looks) = (String::new(), None, Vec::new());
+        let (mut version, mut rule, mut syncs) = (String::new(), None, Vec::new());
         let (mut steps, mut pods, mut starts) = (vec![(0, Size::default())], Pods::default(), Vec::new());
         for line in lines {
             let at = line.at.max(0).unsigned_abs();
@@ -145,7 +144,7 @@ impl Record {
                     }
                 }
                 WorkloadFact::Size { wanted: size, .. } => wanted = *size,
-                WorkloadFact::Look { desired, metrics, .. } => looks.push((at, *desired, metrics)),
+                WorkloadFact::Look { desired, metrics, .. } => syncs.push((at, *desired, metrics)),
                 WorkloadFact::Pod(pod) => starts.extend(pods.see(pod, line.at)),
                 WorkloadFact::Pulled { .. } => {}
                 WorkloadFact::Gone { uid } => drop(pods.0.remove(uid.as_str())),
@@ -157,7 +156,7 @@ impl Record {
             }
         }
         let (name, spec) = rule.ok_or("the workload had no HorizontalPodAutoscaler")?;
-        let look = |(at, desired, metrics): (u64, u32, &Value)| {
+        let sync = |(at, desired, metrics): (u64, u32, &Value)| {
             let before = |gap: u64| {
                 steps[steps
                     .partition_point(|(step, _)| *step + gap <= at)
@@ -167,7 +166,7 @@ impl Record {
             let mut pods = before(TOGETHER);
             pods.unmeasured = pods.serving.saturating_sub(before(UNMEASURED).serving);
             let read = averages(metrics).into_iter();
-            Look {
+            RecordedSync {
                 at,
                 pods,
                 desired,
@@ -176,12 +175,12 @@ impl Record {
                     .collect(),
             }
         };
-        let looks: Vec<Look> = looks
+        let syncs: Vec<RecordedSync> = syncs
             .into_iter()
-            .map(look)
-            .filter(|look| !look.read.is_empty())
+            .map(sync)
+            .filter(|sync| !sync.read.is_empty())
             .collect();
-        if looks.is_empty() {
+        if syncs.is_empty() {
             return Err("its autoscaler read no metric during the trial".into());
         }
         starts.sort_unstable();
@@ -189,20 +188,20 @@ impl Record {
             name,
             version,
             spec,
-            looks,
+            syncs,
             start: starts.get(starts.len() / 2).copied().unwrap_or(START),
             end: lines
                 .iter()
                 .map(|line| line.at.max(0).unsigned_abs())
                 .max()
                 .unwrap_or(0),
-            course: PodCounts::recorded(steps),
+            sizes: steps,
         })
     }
 
     /// The latest reconcile at `moment`, or the first if there was none yet.
-    pub(super) fn look_at(&self, moment: u64) -> &Look {
-        let known = self.looks.partition_point(|look| look.at <= moment);
-        &self.looks[known.saturating_sub(1)]
+    pub(super) fn sync_at(&self, moment: u64) -> &RecordedSync {
+        let known = self.syncs.partition_point(|sync| sync.at <= moment);
+        &self.syncs[known.saturating_sub(1)]
     }
 }

@@ -7,7 +7,7 @@ use super::*;
 
 const SECOND: i64 = 1_000_000_000;
 
-/// An autoscaler on the use of the processor.
+/// An autoscaler on CPU utilisation.
 fn spec(target: i32, max: i32) -> Value {
     json!({
         "scaleTargetRef": { "apiVersion": "apps/v1", "kind": "Deployment", "name": "checkout" },
@@ -16,7 +16,7 @@ fn spec(target: i32, max: i32) -> Value {
     })
 }
 
-fn look(at: i64, desired: u32, percent: u32) -> WorkloadLine {
+fn sync(at: i64, desired: u32, percent: u32) -> WorkloadLine {
     let fact = WorkloadFact::Look {
         desired,
         pressure: None,
@@ -64,17 +64,17 @@ fn record() -> Vec<WorkloadLine> {
         line(-1, rule),
         line(-1, pod("a", true)),
         line(-1, pod("b", true)),
-        look(-1, 2, 20),
+        sync(-1, 2, 20),
         line(30, size(4, 2)),
-        look(30, 4, 120),
+        sync(30, 4, 120),
         line(30, pod("c", false)),
         line(30, pod("d", false)),
         line(32, pod("a", false)),
         line(34, pod("c", true)),
         line(34, pod("d", true)),
         line(34, size(4, 4)),
-        look(45, 4, 60),
-        look(60, 4, 59),
+        sync(45, 4, 60),
+        sync(60, 4, 59),
     ]
 }
 
@@ -123,7 +123,7 @@ fn busy_pods_are_not_taken_for_idle_ones() {
         at: 36 * SECOND,
         fact: WorkloadFact::Pod(busy),
     });
-    lines.push(look(45, 4, 70));
+    lines.push(sync(45, 4, 70));
     let tried = try_settings(&lines, &Alternatives::default()).unwrap();
     assert_eq!((tried.looks, tried.alike), (3, 3), "{tried:#?}");
 }
@@ -140,7 +140,7 @@ fn what_cannot_be_modelled_is_named() {
     assert!(other(object).starts_with("other.yaml: a metric is of a type"));
     let mut memory = spec(60, 8);
     memory["metrics"][0]["resource"]["name"] = json!("memory");
-    assert!(other(memory).contains("no use for what was recorded"));
+    assert!(other(memory).contains("its metric was not recorded"));
     assert!(other(spec(60, 1)).contains("max is 1"));
     let without = record()
         .into_iter()
@@ -177,7 +177,7 @@ fn new_pods_have_no_sample_yet() {
     let mut lines = record();
     lines.truncate(lines.len() - 2);
     lines.retain(|line| line.at != 32 * SECOND);
-    lines.push(look(45, 4, 110));
+    lines.push(sync(45, 4, 110));
     let tried = try_settings(&lines, &Alternatives::default()).unwrap();
     assert_eq!(
         (tried.looks, tried.alike, tried.rows[1].most),

@@ -10,7 +10,7 @@ use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 use tally_config::{Service, Url, Workload};
 use tally_history::WorkloadFact;
-use tally_runtime::Program;
+use tally_supervisor::Script;
 use tally_trial::TrialError;
 use tokio::task::AbortHandle;
 
@@ -47,7 +47,7 @@ pub(crate) struct Deployed {
     /// The trial's change to the autoscaler.
     pub(crate) change: Option<Change>,
     /// The user's scaling program, which replaces the autoscaler.
-    program: Option<Program>,
+    program: Option<Script>,
     held: Mutex<Held>,
 }
 
@@ -240,7 +240,7 @@ impl Deployed {
                 spec: json!({ "minReplicas": min, "maxReplicas": max }),
             };
             self.view.hear(start, [rule]);
-            let task = scaler.run(start, program.clone().adviser(PATIENCE));
+            let task = scaler.run(start, program.clone().coprocess(PATIENCE));
             let task = self.server.runtime.spawn(task);
             let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
             held.scaler = Some(task.abort_handle());

@@ -6,7 +6,6 @@ use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::api::ListParams;
 use kube::core::DynamicObject;
 use kube::{Api, ResourceExt as _};
-use tally_kubernetes::Operate;
 use tally_service::TrialError;
 
 use crate::route::refused;
@@ -32,9 +31,7 @@ pub(crate) fn address(
     object: &DynamicObject,
     pods_change: bool,
 ) -> Result<(String, Option<String>), TrialError> {
-    let nodes = server
-        .runtime
-        .block_on(Operate::new(server.client.clone()).machines());
+    let nodes = server.runtime.block_on(tally_kubernetes::nodes(&server.client));
     let nodes = nodes.map_err(|error| refused(&error.to_string()))?;
     let mut ready =
         (nodes.into_iter().filter(|node| node.ready)).filter_map(|node| Some((node.name, node.address?)));

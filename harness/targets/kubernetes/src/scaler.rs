@@ -10,8 +10,8 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use tally_config::{Service, Workload};
 use tally_history::{HpaCondition, PROGRAM, WorkloadFact};
-use tally_runtime::{Adviser, Program};
 use tally_service::TrialError;
+use tally_supervisor::{Coprocess, Script};
 
 use crate::pressure::quantity;
 use crate::view::View;
@@ -22,9 +22,9 @@ const PERIOD: Duration = Duration::from_secs(5);
 pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
 
 /// The program that `scaler` names, if it names one.
-pub(crate) fn program(service: &Service, workload: &Workload) -> Result<Option<Program>, TrialError> {
+pub(crate) fn program(service: &Service, workload: &Workload) -> Result<Option<Script>, TrialError> {
     let line = workload.scaler.as_deref();
-    let found = line.map(|line| Program::find(line, &service.folder)).transpose();
+    let found = line.map(|line| Script::find(line, &service.folder)).transpose();
     found.map_err(|what| {
         TrialError::input(
             what,
@@ -94,7 +94,7 @@ impl Scaler {
     }
 
     /// Runs until it is dropped.
-    pub(crate) async fn run(self, start: Instant, mut adviser: Box<dyn Adviser>) {
+    pub(crate) async fn run(self, start: Instant, mut adviser: Coprocess) {
         let mut looks = tokio::time::interval(PERIOD);
         let mut told = String::new();
         loop {

@@ -8,7 +8,7 @@ use kube::config::Kubeconfig;
 use kube::core::{DynamicObject, GroupVersionKind};
 use kube::{Api, Client};
 use tally_config::{Workload, WorkloadName};
-use tally_kubernetes::{Access, Autoscalers, Operate, connect, connect_without_retries, in_time};
+use tally_kubernetes::{Access, connect, connect_without_retries, in_time};
 use tally_service::TrialError;
 use tokio::runtime::Runtime;
 
@@ -54,10 +54,12 @@ impl Server {
                 .to_owned(),
         })?;
         let client_without_retries = runtime.block_on(connect_without_retries(&access)).map_err(told)?;
-        let version = Operate::new(client.clone());
-        let version = runtime.block_on(version.version()).map_err(told)?;
-        let autoscalers = Autoscalers::discover(client.clone(), &workload.object.namespace);
-        let autoscaling = runtime.block_on(autoscalers).map_err(told)?.version();
+        let version = runtime
+            .block_on(tally_kubernetes::server_version(&client))
+            .map_err(told)?;
+        let autoscaling = runtime
+            .block_on(tally_kubernetes::autoscaling_version(&client))
+            .map_err(told)?;
         Ok(Self {
             context,
             client,

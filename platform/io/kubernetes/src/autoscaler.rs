@@ -14,17 +14,13 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::api::{ApiResource, DeleteParams, ListParams, Patch, PatchParams};
 use kube::core::{DynamicObject, GroupVersionKind, Object};
-use kube::{Api, Client, discovery};
+use kube::{Api, Client};
 use serde_json::{Value, json};
+use tally_kubernetes::{Change, Error, Objects, in_time, watch_objects};
 use tally_model::Operation;
 
-use crate::Error;
-use crate::cluster::in_time;
 use crate::labels::{COMPONENT, OPERATION, PART_OF, PLATFORM};
-use crate::watch::{Change, Objects, watch_objects};
 
-/// Versions with metrics other than CPU, newest first.
-const VERSIONS: [&str; 2] = ["v2", "v2beta2"];
 /// The field manager for server-side apply.
 const MANAGER: &str = "tally";
 
@@ -188,7 +184,7 @@ impl AutoscalerFact {
             last_scale: scaled.and_then(|time| json!(time).as_str().map(str::to_owned)),
             active: active.map(|condition| condition.status == "True"),
             why: active.map_or_else(
-                || "it has not looked yet".to_owned(),
+                || "it has not synced yet".to_owned(),
                 |condition| format!("{}: {}", condition.reason, condition.message),
             ),
             conditions,
@@ -240,20 +236,7 @@ impl Autoscalers {
     /// # Errors
     /// If it cannot be asked, or offers neither v2 nor v2beta2.
     pub async fn discover(client: Client, namespace: &str) -> Result<Self, Error> {
-        let group = in_time(
-            "discover autoscaling".into(),
-            discovery::group(&client, "autoscaling"),
-        )
-        .await?;
-        let offered: Vec<&str> = group.versions().collect();
-        let version = newest(&offered).ok_or_else(|| Error::Call {
-            call: "choose an autoscaling version".into(),
-            reason: format!(
-                "the server offers {}, and neither v2 nor v2beta2",
-                offered.join(", ")
-            ),
-            code: None,
-        })?;
+        let version = tally_kubernetes::autoscaling_version(&client).await?;
         let kind = GroupVersionKind::gvk("autoscaling", version, "HorizontalPodAutoscaler");
         let resource = ApiResource::from_gvk_with_plural(&kind, "horizontalpodautoscalers");
         let kind = GroupVersionKind::gvk("metrics.k8s.io", "v1beta1", "PodMetrics");
@@ -326,28 +309,9 @@ impl Autoscalers {
     }
 }
 
-fn newest(offered: &[&str]) -> Option<&'static str> {
-    VERSIONS.into_iter().find(|version| offered.contains(version))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// The newest version with metrics is chosen, never v1, which cannot carry them.
-    #[test]
-    fn the_newest_version_with_metrics_is_chosen() {
-        let cases: [(&[&str], Option<&str>); 5] = [
-            (&["v1", "v2beta2", "v2beta1"], Some("v2beta2")),
-            (&["v1", "v2"], Some("v2")),
-            (&["v2", "v2beta2", "v1"], Some("v2")),
-            (&["v1"], None),
-            (&["v2beta1"], None),
-        ];
-        for (offered, wanted) in cases {
-            assert_eq!(newest(offered), wanted, "{offered:?}");
-        }
-    }
 
     /// The specs of both metrics serialize as in Kubernetes' documentation.
     #[test]

@@ -1,7 +1,6 @@
 //! The eight calls of the cluster service and the watch, against one namespace.
 
 use std::fmt::Debug;
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,20 +12,17 @@ use kube::runtime::wait::{await_condition, conditions::is_pod_running};
 use kube::{Api, Client, Resource};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tally_kubernetes::{Error, in_time, watch_objects};
 use tally_model::{Operation, Pod, PodEvent, PodPhase, PodSpec, Service};
-use tally_ports::{BoxSource, Cluster};
+use tally_ports::{BoxSource, Cluster, Failure};
 use tokio::sync::{Mutex, OnceCell, OwnedSemaphorePermit, Semaphore};
 
-use crate::Error;
 use crate::labels::{COMPONENT, NODE, PART_OF, PLATFORM};
 use crate::pod::{Template, read_pod};
 use crate::service::{self, LOAD_BALANCER};
-use crate::watch::{PodWatch, watch_objects};
+use crate::watch::PodWatch;
 
-/// Longest any call may take.
-const CALL: Duration = Duration::from_secs(10);
-
-/// Pods that may start at the same time. Starting one takes about a second of processor time, which running pods then lack.
+/// Pods that may start at the same time. Starting one takes about a second of CPU time, which running pods then lack.
 /// ReplicaSets begin with few for the same reason (`slowStartBatch`, pkg/controller/replicaset/replica_set.go).
 const STARTING: usize = 6;
 /// After this time a pod no longer counts as starting, and the next one may start.
@@ -154,29 +150,26 @@ impl Kubernetes {
     }
 }
 
-/// Runs an API call with a timeout, and names the call in errors.
-///
-/// # Errors
-/// If the call fails or times out.
-pub async fn in_time<T>(
-    call: String,
-    work: impl Future<Output = Result<T, kube::Error>>,
-) -> Result<T, Error> {
-    match tokio::time::timeout(CALL, work).await {
-        Ok(answer) => answer.map_err(|error| Error::call(call, &error)),
-        Err(_) => Err(Error::Late { call, after: CALL }),
-    }
-}
-
 /// The label selector of the platform's workers and replicas.
 fn ours() -> String {
     format!("{PART_OF}={PLATFORM},{COMPONENT} in (worker,replica)")
 }
 
-impl Cluster for Kubernetes {
-    type Error = Error;
+/// A failed call of the cluster port.
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+pub struct PortError(#[from] pub Error);
 
-    async fn create_pod(&self, spec: &PodSpec) -> Result<Pod, Error> {
+impl Failure for PortError {
+    fn is_transient(&self) -> bool {
+        self.0.is_transient()
+    }
+}
+
+impl Cluster for Kubernetes {
+    type Error = PortError;
+
+    async fn create_pod(&self, spec: &PodSpec) -> Result<Pod, PortError> {
         let wanted = self.settings.template.fill(spec, self.owner().await?);
         let layer = spec.node.set().map_or(0, |set| set.operation.index());
         let turn = self.turns[layer].lock().await;
@@ -202,12 +195,12 @@ impl Cluster for Kubernetes {
         }))
     }
 
-    async fn get_pod(&self, name: &str) -> Result<Option<Pod>, Error> {
+    async fn get_pod(&self, name: &str) -> Result<Option<Pod>, PortError> {
         let pod = in_time(format!("get pod {name}"), self.api::<KubePod>().get_opt(name)).await?;
         Ok(pod.and_then(|pod| read_pod(&pod, self.settings.port)))
     }
 
-    async fn list_pods(&self) -> Result<Vec<Pod>, Error> {
+    async fn list_pods(&self) -> Result<Vec<Pod>, PortError> {
         let api = self.api::<KubePod>();
         let list = in_time(
             "list pods".into(),
@@ -221,16 +214,17 @@ impl Cluster for Kubernetes {
             .collect())
     }
 
-    async fn delete_pod(&self, name: &str) -> Result<(), Error> {
-        self.delete::<KubePod>("pod", name).await
+    async fn delete_pod(&self, name: &str) -> Result<(), PortError> {
+        Ok(self.delete::<KubePod>("pod", name).await?)
     }
 
-    async fn create_service(&self, service: &Service) -> Result<(), Error> {
+    async fn create_service(&self, service: &Service) -> Result<(), PortError> {
         let wanted = service::to_kube(service, self.settings.port, self.owner().await?);
-        self.create("service", &service.name, &wanted).await.map(|_| ())
+        self.create("service", &service.name, &wanted).await?;
+        Ok(())
     }
 
-    async fn get_service(&self, name: &str) -> Result<Option<Service>, Error> {
+    async fn get_service(&self, name: &str) -> Result<Option<Service>, PortError> {
         let call = |kind: &str| format!("get {kind} {name}");
         let found = in_time(call("service"), self.api::<KubeService>().get_opt(name)).await?;
         let Some(mut service) = found.as_ref().and_then(service::from_kube) else {
@@ -244,7 +238,7 @@ impl Cluster for Kubernetes {
         Ok(Some(service))
     }
 
-    async fn list_services(&self) -> Result<Vec<Service>, Error> {
+    async fn list_services(&self) -> Result<Vec<Service>, PortError> {
         let ours = ListParams::default().labels(&format!("{PART_OF}={PLATFORM},{COMPONENT}={LOAD_BALANCER}"));
         let list = in_time("list services".into(), self.api::<KubeService>().list(&ours)).await?;
         let mut services: Vec<Service> = list.items.iter().filter_map(service::from_kube).collect();
@@ -256,11 +250,11 @@ impl Cluster for Kubernetes {
         Ok(services)
     }
 
-    async fn delete_service(&self, name: &str) -> Result<(), Error> {
-        self.delete::<KubeService>("service", name).await
+    async fn delete_service(&self, name: &str) -> Result<(), PortError> {
+        Ok(self.delete::<KubeService>("service", name).await?)
     }
 
-    async fn watch_pods(&self) -> Result<BoxSource<PodEvent>, Error> {
+    async fn watch_pods(&self) -> Result<BoxSource<PodEvent>, PortError> {
         let pods = watch_objects(self.api::<KubePod>(), &ours());
         Ok(Box::new(PodWatch::new(pods, self.settings.port)))
     }

@@ -1,9 +1,9 @@
 //! Deployments as an operator sees them: what was asked for, and what is there.
 
 use k8s_openapi::api::apps::v1::Deployment;
+use tally_kubernetes::{Change, Objects};
 
 use crate::labels::OPERATION;
-use crate::watch::{Change, Objects};
 
 /// What is known of one Deployment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -9,9 +9,9 @@ use k8s_openapi::api::core::v1::{ConfigMap, PodTemplateSpec, Service};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Api;
 use kube::api::{DeleteParams, ListParams, PostParams};
+use tally_kubernetes::{Error, in_time};
 
-use crate::cluster::in_time;
-use crate::{Error, Operate, Template};
+use crate::{Operate, Template};
 
 /// How long an ended Job stays if nobody removes it, in seconds; servers before 1.21 leave it.
 const KEPT: i32 = 60;

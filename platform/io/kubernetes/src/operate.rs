@@ -1,31 +1,18 @@
-//! What an operator does to a platform on a cluster: configure, scale, delete, look, read logs.
+//! What an operator does to a platform on a cluster: configure, scale, delete, list, read logs.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
 use futures::{AsyncBufReadExt, StreamExt, TryStreamExt};
 use k8s_openapi::api::apps::v1::Deployment;
-use k8s_openapi::api::core::v1::{ConfigMap, Node, Pod as KubePod};
+use k8s_openapi::api::core::v1::{ConfigMap, Pod as KubePod};
 use kube::api::{DeleteParams, ListParams, LogParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
+use tally_kubernetes::{Change, Error, NodeInfo, Objects, in_time, watch_objects};
 
-use crate::Error;
-use crate::cluster::in_time;
 use crate::deployment::DeploymentFacts;
 use crate::fact::PodFact;
-use crate::watch::{Change, Objects, watch_objects};
-
-/// A machine of the cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Machine {
-    /// Its name.
-    pub name: String,
-    /// Its address inside the cluster's network.
-    pub address: Option<String>,
-    /// Whether its kubelet reports it as ready.
-    pub ready: bool,
-}
 
 /// An operator's calls.
 #[derive(Clone)]
@@ -173,18 +160,15 @@ impl Operate {
     /// # Errors
     /// If the API call fails.
     pub async fn version(&self) -> Result<String, Error> {
-        let told = in_time("ask for the version".into(), self.client.apiserver_version()).await?;
-        Ok(told.git_version)
+        tally_kubernetes::server_version(&self.client).await
     }
 
-    /// The machines of the cluster.
+    /// The nodes of the cluster.
     ///
     /// # Errors
     /// If the API call fails.
-    pub async fn machines(&self) -> Result<Vec<Machine>, Error> {
-        let api: Api<Node> = Api::all(self.client.clone());
-        let list = in_time("list nodes".into(), api.list(&ListParams::default())).await?;
-        Ok(list.items.iter().map(machine).collect())
+    pub async fn nodes(&self) -> Result<Vec<NodeInfo>, Error> {
+        tally_kubernetes::nodes(&self.client).await
     }
 
     /// Calls `line` for every line in the log of the pod's running container, from its beginning until it ends.
@@ -213,21 +197,5 @@ impl Operate {
             line(&text?);
         }
         Ok(())
-    }
-}
-
-fn machine(node: &Node) -> Machine {
-    let status = node.status.as_ref();
-    let addresses = status.and_then(|status| status.addresses.as_ref());
-    let internal = addresses
-        .into_iter()
-        .flatten()
-        .find(|address| address.type_ == "InternalIP");
-    let conditions = status.and_then(|status| status.conditions.as_ref());
-    let ready = conditions.into_iter().flatten().find(|one| one.type_ == "Ready");
-    Machine {
-        name: node.name_any(),
-        address: internal.map(|address| address.address.clone()),
-        ready: ready.is_some_and(|condition| condition.status == "True"),
     }
 }

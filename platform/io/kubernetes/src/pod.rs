@@ -6,8 +6,12 @@ use k8s_openapi::api::core::v1::{EnvVar, Pod as KubePod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use tally_model::{NodeId, Pod, PodPhase, PodSpec};
 
-use crate::Error;
 use crate::labels::{COMPONENT, INCARNATION, NODE, OPERATION, PART_OF, PLATFORM, SET};
+
+/// Why a pod template cannot be used.
+#[derive(Debug, thiserror::Error)]
+#[error("invalid pod template: {0}; see deploy/base/workers/pod.json")]
+pub struct TemplateError(String);
 
 /// The pod template of workers and replicas: one container, everything but name, labels, arguments and place.
 #[derive(Clone, Debug)]
@@ -18,13 +22,13 @@ impl Template {
     ///
     /// # Errors
     /// If it is not a pod with exactly one container.
-    pub fn parse(json: &str, image: Option<&str>) -> Result<Self, Error> {
+    pub fn parse(json: &str, image: Option<&str>) -> Result<Self, TemplateError> {
         let mut pod: KubePod =
-            serde_json::from_str(json).map_err(|error| Error::Template(error.to_string()))?;
+            serde_json::from_str(json).map_err(|error| TemplateError(error.to_string()))?;
         let containers = pod.spec.iter_mut().flat_map(|spec| &mut spec.containers);
         let mut containers: Vec<_> = containers.collect();
         let [container] = containers.as_mut_slice() else {
-            return Err(Error::Template(format!(
+            return Err(TemplateError(format!(
                 "it has {} containers, not one",
                 containers.len()
             )));

@@ -20,8 +20,9 @@ use k8s_openapi::api::core::v1::{ConfigMap, Namespace};
 use kube::api::{DeleteParams, PostParams};
 use kube::{Api, Client};
 use serde_json::json;
-use tally_kubernetes::{Access, Autoscaler, Autoscalers, Kubernetes, Metric, Settings, Template, connect};
+use tally_kubernetes::{Access, connect};
 use tally_model::{NodeId, Operation, Pod, PodPhase, PodSpec, Service, SetId};
+use tally_platform_kubernetes::{Autoscaler, Autoscalers, Kubernetes, Metric, Settings, Template};
 use tally_ports::{Cluster, Source};
 
 const CALL: Duration = Duration::from_secs(20);

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tally_base::named;
+use tally_scaling::{Bounds, LoadForecast, Rules, Scaler, ServiceTime};
 
-use crate::named::named;
-use crate::{Operation, Scaler, Scaling};
+use crate::{Operation, Scaling};
 
 named!(
     /// How a replica set agrees.
@@ -134,15 +135,6 @@ named!(
         AdminReplace = "admin-replace",
     }
 );
-
-/// Bounds on the number of sets of one operation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Bounds {
-    /// The minimum.
-    pub min: u32,
-    /// The maximum.
-    pub max: u32,
-}
 
 /// Simulated service time of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -291,6 +283,42 @@ impl PlatformConfig {
         self.work[operation.index()]
     }
 
+    /// The settings that all scaling policies share. A reading is stale after ten ticks, but not before a second.
+    pub fn scaling_rules(&self) -> Rules {
+        let stale_after = self
+            .timing
+            .scale_tick
+            .saturating_mul(10)
+            .max(Duration::from_secs(1));
+        let mut rules = Rules::new(
+            self.bounds,
+            self.threshold,
+            self.timing.scale_down_after,
+            stale_after,
+        );
+        rules.objective = self.scaling.objective;
+        rules.interval = self.scaling.interval.max(Duration::from_millis(1));
+        rules.hpa = self.scaling.hpa;
+        rules
+    }
+
+    /// The planned load of one layer.
+    pub fn load_forecast(&self, operation: Operation) -> LoadForecast {
+        let forecast = self.scaling.forecast.as_ref();
+        LoadForecast {
+            arrivals: forecast.map_or_else(Vec::new, |forecast| forecast.arrivals[operation.index()].clone()),
+            bucket: forecast.map_or(Duration::ZERO, |forecast| forecast.bucket),
+            drift: forecast.and_then(|forecast| forecast.drift),
+            service: self.work_of(operation).map(|work| ServiceTime {
+                mean: work.mean,
+                variation: match work.distribution {
+                    WorkDistribution::Fixed => 0.0,
+                    WorkDistribution::Exponential | WorkDistribution::LogNormal => 1.0,
+                },
+            }),
+        }
+    }
+
     /// Whether tasks of this layer have a service time; whole expressions have those of all their operations.
     pub fn takes_time(&self, layer: Operation) -> bool {
         match self.dispatch {
@@ -334,7 +362,7 @@ impl Default for Timing {
             quorum_timeout: Duration::from_secs(2),
             task_timeout: Duration::from_secs(5),
             scale_tick: Duration::from_millis(100),
-            scale_down_after: Duration::from_secs(10),
+            scale_down_after: Rules::SCALE_DOWN_AFTER,
             drain_timeout: Duration::from_secs(30),
             report_poll: Duration::from_millis(100),
             report_sleep: Duration::from_secs(10),

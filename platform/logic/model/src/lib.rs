@@ -7,7 +7,6 @@ mod fault;
 mod id;
 mod machine;
 mod message;
-mod named;
 mod observation;
 mod operation;
 mod outcome;
@@ -16,8 +15,7 @@ mod scaling;
 mod set;
 
 pub use config::{
-    Bounds, Dispatch, LeaderChange, Limits, PlatformConfig, Protocol, Suite, Timing, Work, WorkDistribution,
-    WorkKind,
+    Dispatch, LeaderChange, Limits, PlatformConfig, Protocol, Suite, Timing, Work, WorkDistribution, WorkKind,
 };
 pub use fault::{FaultEvent, FaultType};
 pub use id::{Epoch, NodeId, ParseIdError, RequestId, SetId, TaskId};
@@ -30,6 +28,7 @@ pub use port::{
     Change, Delivery, Depth, Entry, Pod, PodEvent, PodPhase, PodSpec, Precondition, Put, Receipt, Service,
     Versioned,
 };
-pub use scaling::{Drift, Forecast, HpaMetric, HpaRules, HpaVersion, Scaler, Scaling};
+pub use scaling::{Drift, Forecast, Scaling};
 pub use set::{Member, MemberRole, SetRecord, SetState};
 pub use tally_base::{Diagnostic, Instant, Span, nanos};
+pub use tally_scaling::{Bounds, HpaMetric, HpaRules, HpaVersion, Scaler};

@@ -10,16 +10,17 @@ mod starts;
 mod tests;
 
 use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-pub use tally_autoscale::{Adviser, Advisers};
-use tally_autoscale::{LayerForecast, Panel, Program, Rules};
 use tally_consensus::mutant::{self, Mutant};
 use tally_model::{
     Change, Deadline, Instant, Machine, Observation, Operation, PlatformConfig, Put, QueueName, Scaler,
     SetId, SetRecord, SetState,
 };
+use tally_scaling::{Adviser, NoAdviser, Panel, ProgramPolicy, Rules};
 
 use crate::load::{LOAD_KEY, LOAD_PREFIX, LoadReport};
 use crate::port::{PortCommand, PortError, PortEvent, Token};
@@ -71,6 +72,35 @@ pub enum Command {
     Observe(Observation),
 }
 
+/// Makes the adviser of each layer.
+#[derive(Clone)]
+pub struct Advisers(Arc<dyn Fn(Operation) -> Box<dyn Adviser> + Send + Sync>);
+
+impl Advisers {
+    /// From a function that starts the program for one layer.
+    pub fn new(make: impl Fn(Operation) -> Box<dyn Adviser> + Send + Sync + 'static) -> Self {
+        Self(Arc::new(make))
+    }
+
+    /// The adviser of one layer.
+    pub fn of(&self, operation: Operation) -> Box<dyn Adviser> {
+        (self.0)(operation)
+    }
+}
+
+impl Default for Advisers {
+    /// Advisers without a program.
+    fn default() -> Self {
+        Self::new(|_| Box::new(NoAdviser))
+    }
+}
+
+impl fmt::Debug for Advisers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Advisers")
+    }
+}
+
 /// The state machine. It first wakes at once to open its watches, and decides once it has read what exists.
 #[derive(Debug)]
 pub struct Autoscaler {
@@ -100,16 +130,16 @@ impl Autoscaler {
             config.bounds.max = 64;
         }
         let config = &config;
-        let rules = Rules::of(config);
+        let rules = config.scaling_rules();
         Self {
             rules,
             interval: config.timing.scale_tick.max(Duration::from_millis(1)),
             started: false,
             tick: Instant::ZERO,
             layers: Operation::ALL.map(|operation| {
-                let forecast = LayerForecast::of(config, operation);
+                let forecast = config.load_forecast(operation);
                 let panel = if config.scaler == Scaler::Program {
-                    let program = Program::new(rules, advisers.of(operation));
+                    let program = ProgramPolicy::new(rules, operation.name(), advisers.of(operation));
                     Panel::driven_by(Box::new(program), shadows, rules, &forecast)
                 } else {
                     Panel::new(config.scaler, shadows, rules, &forecast)

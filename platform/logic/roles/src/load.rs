@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tally_autoscale::Interval;
 use tally_model::{Instant, Operation};
+use tally_scaling::Interval;
 
 /// The prefix to watch for load reports.
 pub const LOAD_PREFIX: &str = "load/";

@@ -44,5 +44,5 @@ fn total(autoscalers: &[LiveAutoscaler]) -> String {
         differently,
         unknown,
     } = autoscalers.iter().map(LiveAutoscaler::agreement).sum();
-    format!("{alike} look(s) decided alike, {differently} differently, {unknown} unknown")
+    format!("{alike} HPA decision(s) match the model, {differently} differ, {unknown} unknown")
 }

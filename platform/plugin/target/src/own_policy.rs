@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use tally_model::{Observation, PlatformConfig, Step};
-use tally_runtime::Program;
+use tally_supervisor::Script;
 
 /// The program that drives the number of sets; none if a policy of Tally's does.
 ///
 /// # Errors
 /// It is not there, or it is not a program.
-pub fn program(platform: &PlatformConfig) -> Result<Option<Program>, String> {
+pub fn program(platform: &PlatformConfig) -> Result<Option<Script>, String> {
     let line = platform.scaling.program.as_deref();
-    line.map(|line| Program::find(line, Path::new("."))).transpose()
+    line.map(|line| Script::find(line, Path::new("."))).transpose()
 }
 
 /// The same settings with an absolute program path, for processes with another working directory.

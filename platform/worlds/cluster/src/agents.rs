@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tally_kubernetes::{COMPONENT, PodFact, Template};
+use tally_platform_kubernetes::{COMPONENT, PodFact, Template};
 use tally_process::Error;
 
 use crate::operator::{Operator, ours};

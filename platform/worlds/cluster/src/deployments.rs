@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tally_kubernetes::{Autoscaler, Metric};
 use tally_model::Operation;
+use tally_platform_kubernetes::{Autoscaler, Metric};
 use tally_process::Error;
 
 use crate::operator::{Operator, ours};
@@ -78,8 +78,9 @@ pub(crate) fn await_autoscalers(operator: &Operator, sets: Sets, cluster: &str) 
     }
     let seeing = operator.wait_autoscalers(ACTIVE, |all| {
         let active = |operation: Operation| {
-            let of_it =
-                |one: &&tally_kubernetes::AutoscalerFact| one.operation.as_deref() == Some(operation.name());
+            let of_it = |one: &&tally_platform_kubernetes::AutoscalerFact| {
+                one.operation.as_deref() == Some(operation.name())
+            };
             all.iter().find(of_it).is_some_and(|one| one.active == Some(true))
         };
         Operation::ALL.into_iter().all(active)

@@ -18,6 +18,7 @@ pub use live::LiveFact;
 pub use operator::Operator;
 pub use platform::{Options, Platform, SYSTEM, Sets, WORKERS};
 pub use role::{Role, serve};
-pub use tally_kubernetes::{AutoscalerFact, DeploymentFact, Machine, PodFact};
+pub use tally_kubernetes::NodeInfo;
+pub use tally_platform_kubernetes::{AutoscalerFact, DeploymentFact, PodFact};
 pub use tally_process::Error;
 pub use timing::waits_of_pods;

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde_json::Value;
-use tally_kubernetes::{AutoscalerFact, Autoscalers, Change, DeploymentFact, Operate};
+use tally_kubernetes::Change;
 use tally_model::{Instant, Observation, Operation, Step};
+use tally_platform_kubernetes::{AutoscalerFact, Autoscalers, DeploymentFact, Operate};
 use tally_ports::Clock;
 use tally_runtime::SystemClock;
 

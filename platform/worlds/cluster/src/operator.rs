@@ -7,10 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use tally_kubernetes::{
-    Access, AutoscalerFact, Autoscalers, Change, Machine, Operate, PART_OF, PLATFORM, PodFact, connect,
-};
+use tally_kubernetes::{Access, Change, NodeInfo, connect};
 use tally_model::Observation;
+use tally_platform_kubernetes::{AutoscalerFact, Autoscalers, Operate, PART_OF, PLATFORM, PodFact};
 use tally_process::Error;
 use tokio::runtime::Runtime;
 
@@ -230,8 +229,8 @@ impl Operator {
     ///
     /// # Errors
     /// If the API call fails.
-    pub fn machines(&self) -> Result<Vec<Machine>, Error> {
-        self.runtime.block_on(self.operate.machines()).map_err(failed)
+    pub fn nodes(&self) -> Result<Vec<NodeInfo>, Error> {
+        self.runtime.block_on(self.operate.nodes()).map_err(failed)
     }
 
     /// Deletes a pod; see [`Operate::delete_pod`].

@@ -5,8 +5,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tally_kubernetes::{COMPONENT, Machine, PodFact};
+use tally_kubernetes::NodeInfo;
 use tally_model::PlatformConfig;
+use tally_platform_kubernetes::{COMPONENT, PodFact};
 use tally_process::Error;
 
 use crate::deployments::{await_autoscalers, deploy};
@@ -75,7 +76,7 @@ impl Platform {
         let operator = Operator::connect(&options.context)?;
         let http = match options.http {
             Some(address) => address,
-            None => gateway(&operator.machines()?)?,
+            None => gateway(&operator.nodes()?)?,
         };
         halt(&operator)?;
         let cluster = format!("{:032x}", rand::random::<u128>());
@@ -207,12 +208,10 @@ fn configure(operator: &Operator, platform: &PlatformConfig, cluster: &str) -> R
 
 /// The address of the gateway's port on a machine of the cluster, if possible on one that runs Kubernetes' control plane,
 /// because no experiment breaks that one.
-fn gateway(machines: &[Machine]) -> Result<SocketAddr, Error> {
-    let steady = machines
-        .iter()
-        .find(|machine| machine.name.contains("control-plane"));
-    let chosen = steady.or_else(|| machines.iter().find(|machine| machine.ready));
-    let address = chosen.and_then(|machine| machine.address.as_ref()?.parse::<IpAddr>().ok());
+fn gateway(nodes: &[NodeInfo]) -> Result<SocketAddr, Error> {
+    let steady = nodes.iter().find(|node| node.name.contains("control-plane"));
+    let chosen = steady.or_else(|| nodes.iter().find(|node| node.ready));
+    let address = chosen.and_then(|node| node.address.as_ref()?.parse::<IpAddr>().ok());
     address.map(|ip| SocketAddr::new(ip, NODE_PORT)).ok_or_else(|| {
         Error::Start("no machine of the cluster has an address; give the gateway's with --gateway".into())
     })
@@ -222,8 +221,8 @@ fn gateway(machines: &[Machine]) -> Result<SocketAddr, Error> {
 mod tests {
     use super::*;
 
-    fn machine(name: &str, address: Option<&str>, ready: bool) -> Machine {
-        Machine {
+    fn node(name: &str, address: Option<&str>, ready: bool) -> NodeInfo {
+        NodeInfo {
             name: name.into(),
             address: address.map(str::to_owned),
             ready,
@@ -279,10 +278,10 @@ mod tests {
     /// The gateway is reached through a machine that no fault hits, else through one whose kubelet answers.
     #[test]
     fn the_gateway_is_found_on_a_steady_machine() {
-        let worker = machine("tally-worker", Some("172.18.0.3"), true);
-        let steady = machine("tally-control-plane", Some("172.18.0.2"), true);
-        let lost = machine("other", Some("172.18.0.9"), false);
-        let found = |machines: &[Machine]| gateway(machines).map(|address| address.to_string()).ok();
+        let worker = node("tally-worker", Some("172.18.0.3"), true);
+        let steady = node("tally-control-plane", Some("172.18.0.2"), true);
+        let lost = node("other", Some("172.18.0.9"), false);
+        let found = |nodes: &[NodeInfo]| gateway(nodes).map(|address| address.to_string()).ok();
         assert_eq!(
             found(&[worker.clone(), steady]).as_deref(),
             Some("172.18.0.2:30080")
@@ -292,6 +291,6 @@ mod tests {
             Some("172.18.0.3:30080")
         );
         assert_eq!(found(&[lost]), None);
-        assert_eq!(found(&[machine("control-plane", None, true)]), None);
+        assert_eq!(found(&[node("control-plane", None, true)]), None);
     }
 }

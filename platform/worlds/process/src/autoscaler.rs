@@ -5,21 +5,22 @@ use std::time::Duration;
 
 use tally_model::PlatformConfig;
 use tally_roles::autoscaler::{Advisers, Autoscaler, Command, Event};
-use tally_runtime::{Inbox, Program, inbox};
+use tally_runtime::{Inbox, inbox};
+use tally_supervisor::Script;
 
 use crate::{RoleContext, World};
 
 /// How long an evaluation of a layer may wait for the user's program. Other roles run on the same threads; a later answer is
 /// used in the next evaluation.
-const PATIENCE: Duration = Duration::from_millis(5);
+const PROGRAM_TIMEOUT: Duration = Duration::from_millis(5);
 
 /// The user's program, whose path was resolved when the settings were made.
 fn advisers(config: &PlatformConfig) -> Advisers {
     let Some(line) = &config.scaling.program else {
         return Advisers::default();
     };
-    match Program::find(line, Path::new("/")) {
-        Ok(program) => program.advisers(PATIENCE),
+    match Script::find(line, Path::new("/")) {
+        Ok(program) => tally_runtime::advisers(program, PROGRAM_TIMEOUT),
         Err(problem) => {
             tracing::error!(program = line, "{problem}");
             Advisers::default()

@@ -4,9 +4,9 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 use std::time::Duration;
 
-use tally_autoscale::{Interval, LayerForecast, Reading, Rules, Signal, policy};
 use tally_history::elasticity::{Course, ServedTask};
-use tally_model::{Depth, Instant, Operation, Scaler};
+use tally_model::{Instant, Operation, Scaler};
+use tally_scaling::{Interval, Reading, Signal, policy};
 
 use super::traces::{Task, Trace};
 
@@ -53,8 +53,8 @@ struct World {
 /// Plays the tasks under the policy; sets take `start` seconds to start.
 pub(crate) fn play(trace: &Trace, tasks: &[Task], scaler: Scaler, start: f64) -> Run {
     let config = trace.config(tasks);
-    let rules = Rules::of(&config);
-    let mut policy = policy(scaler, rules, &LayerForecast::of(&config, Operation::Add));
+    let rules = config.scaling_rules();
+    let mut policy = policy(scaler, rules, &config.load_forecast(Operation::Add));
     let mut wanted = policy.start(None).wanted;
     let nanos = |seconds: f64| (seconds * 1e9) as u64;
     let length = trace.length * 1_000_000_000;
@@ -234,15 +234,12 @@ impl World {
         let at = Instant::ZERO + Duration::from_nanos(self.now);
         Signal {
             now: at,
-            operation: Operation::Add,
             arrivals,
             reading: Some(Reading {
                 at,
-                depth: Depth {
-                    visible: self.waiting.len() as u64,
-                    in_flight: u64::from(self.busy),
-                },
-                oldest_wait: None,
+
+                visible: self.waiting.len() as u64,
+                in_flight: u64::from(self.busy),
             }),
             interval: report.map(Ok),
             start_delay: Some(Duration::from_secs_f64(start)),

@@ -3,8 +3,8 @@
 use std::process::Command;
 
 use rustix::time::{ClockId, clock_gettime};
-use tally_autoscale::station::erlang_c;
 use tally_model::Scaler;
+use tally_scaling::station::erlang_c;
 
 use super::layer;
 use super::traces;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use tally_autoscale::{Decision, Interval, Panel, Reading, Rules, Signal, Verdict};
 use tally_model::{Depth, Instant, Observation, Operation, Precondition, QueueName, Step};
+use tally_scaling::{Decision, Decisions, Interval, Panel, Reading, Rules, Signal};
 
 use super::starts::Starts;
 use super::{Command, SHORTEST_LOOK, ScaleTarget, scale_key};
@@ -173,12 +173,11 @@ impl Layer {
         let asked = self.asked.take();
         let signal = Signal {
             now,
-            operation: self.operation,
             arrivals: std::mem::take(&mut self.counted),
             reading: depth.map(|depth| Reading {
                 at: now,
-                depth,
-                oldest_wait: None,
+                visible: depth.visible,
+                in_flight: depth.in_flight,
             }),
             interval: self.interval.take(),
             start_delay: self.starts.slow(),
@@ -248,7 +247,7 @@ impl Layer {
         self.episode.get_or_insert_default()
     }
 
-    fn adopt(&mut self, now: Instant, verdict: Verdict, out: &mut Vec<Command>) {
+    fn adopt(&mut self, now: Instant, verdict: Decisions, out: &mut Vec<Command>) {
         for ((name, decision), last) in verdict.shadows.into_iter().zip(&mut self.shadows) {
             let news = (decision.wanted, decision.held);
             if std::mem::replace(last, news) != news {

@@ -32,7 +32,9 @@ pub(super) fn options(plan: &Plan, platform: &PlatformConfig, shadows: &[Scaler]
             ..costs
         },
         shadows,
-        advisers: program.map_or_else(Advisers::default, |program| program.advisers(PATIENCE)),
+        advisers: program.map_or_else(Advisers::default, |program| {
+            tally_runtime::advisers(program, PATIENCE)
+        }),
         ..Options::new(platform, plan.seed)
     }
 }

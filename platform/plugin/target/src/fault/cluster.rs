@@ -165,7 +165,7 @@ impl<'a> ClusterFault<'a> {
             return Ok(self.pause_seen(true));
         }
         if let Some(machine) = &self.machine {
-            let machines = self.operator.machines().map_err(FaultError::of)?;
+            let machines = self.operator.nodes().map_err(FaultError::of)?;
             if !machines.iter().any(|one| one.name == *machine && one.ready) {
                 return Ok(None);
             }

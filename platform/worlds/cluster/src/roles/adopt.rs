@@ -7,10 +7,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tally_kubernetes::{COMPONENT, Change, Operate, PART_OF, PLATFORM, PodFact, with_port};
+use tally_kubernetes::Change;
 use tally_model::{
     Epoch, Instant, Member, NodeId, Observation, Operation, Precondition, SetId, SetRecord, SetState, Step,
 };
+use tally_platform_kubernetes::{COMPONENT, Operate, PART_OF, PLATFORM, PodFact, with_port};
 use tally_ports::{Clock, MetadataStore};
 use tally_process::{RoleContext, World};
 use tally_roles::fleet::{SETS_PREFIX, record_key};

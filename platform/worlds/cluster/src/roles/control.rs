@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use tally_grpc::{ClusterClient, ClusterServer, SchedulerServer, Streams};
 use tally_http::GatewayHandle;
-use tally_kubernetes::{Access, Kubernetes, Operate, Settings, Template, connect};
+use tally_kubernetes::{Access, connect};
 use tally_model::{NodeId, Observation, Step};
+use tally_platform_kubernetes::{Kubernetes, Operate, Settings, Template};
 use tally_ports::{Clock, Cluster, MetadataStore, Watch};
 use tally_process::status::Status;
 use tally_process::{Error, History, Observer, RoleContext, World, until_terminated, until_the_end};
@@ -202,7 +203,7 @@ impl ControlPlane<'_> {
     }
 }
 
-fn failed(error: tally_kubernetes::Error) -> Error {
+fn failed(error: impl std::fmt::Display) -> Error {
     Error::Start(error.to_string())
 }
 

@@ -1,0 +1,178 @@
+//! The number of pods over time, recorded or simulated.
+
+use tally_base::Instant;
+use tally_scaling::hpa::{AverageObject, State, reconcile, written};
+
+use super::record::{Record, RecordedSync, Size, UNMEASURED};
+use super::{Row, metrics, pressure, scale};
+
+/// The controller's reconcile period (`--horizontal-pod-autoscaler-sync-period`).
+const PERIOD: u64 = 15_000_000_000;
+
+/// One change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Step {
+    at: u64,
+    /// Desired pods.
+    wanted: u32,
+    /// Pods that take requests.
+    ready: u32,
+}
+
+/// The number of pods over time.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct PodCounts(Vec<Step>);
+
+impl PodCounts {
+    /// The recorded counts.
+    pub(super) fn recorded(sizes: &[(u64, Size)]) -> Self {
+        let step = |&(at, size): &(u64, Size)| Step {
+            at,
+            wanted: size.wanted,
+            ready: size.serving,
+        };
+        Self(sizes.iter().map(step).collect())
+    }
+
+    /// The counts that an autoscaler with these settings would produce. It reconciles every `period` nanoseconds, or else when
+    /// the live one did.
+    pub(super) fn simulate(
+        object: &AverageObject,
+        record: &Record,
+        period: Option<u64>,
+    ) -> Result<Self, String> {
+        let mut state = State::default();
+        Self::follow(object, record, period, |now, sync, pods| {
+            let read = metrics(object, sync, pods);
+            let scale = scale(pods.wanted, pods.serving);
+            let Some(outcome) = reconcile(&object.spec, &mut state, now, Some(&scale), &read) else {
+                return Ok(pods.wanted);
+            };
+            if let Some(error) = outcome.error() {
+                return Err(format!("its metric was not recorded: {}", error.message));
+            }
+            written(&object.spec, &mut state, now, &outcome, true);
+            Ok(outcome.desired.max(0) as u32)
+        })
+    }
+
+    /// Starts and ends pods as `decide` wants them, from a number within the bounds of `object`.
+    pub(super) fn follow(
+        object: &AverageObject,
+        record: &Record,
+        period: Option<u64>,
+        mut decide: impl FnMut(Instant, &RecordedSync, Size) -> Result<u32, String>,
+    ) -> Result<Self, String> {
+        let (moments, earlier) = match period {
+            // A value appeared between the reconcile that read it and the one before: on average halfway.
+            Some(period) => ((0..=record.end).step_by(period as usize).collect(), PERIOD / 2),
+            None => (moments(record), 0),
+        };
+        let first = record.syncs[0]
+            .pods
+            .wanted
+            .clamp(object.spec.min.max(1) as u32, object.spec.max as u32);
+        let mut counts = Self(vec![Step {
+            at: 0,
+            wanted: first,
+            ready: first,
+        }]);
+        // When pods that start will be ready.
+        let mut coming: Vec<u64> = Vec::new();
+        let (mut wanted, mut ready) = (first, first);
+        for at in moments {
+            while let Some(up) = coming.first().copied().filter(|up| *up <= at) {
+                coming.remove(0);
+                ready += 1;
+                counts.0.push(Step {
+                    at: up,
+                    wanted,
+                    ready,
+                });
+            }
+            let measured = counts
+                .0
+                .iter()
+                .rfind(|step| step.at + UNMEASURED <= at)
+                .map_or(first, |step| step.ready);
+            let pods = Size {
+                unmeasured: ready.saturating_sub(measured),
+                wanted,
+                serving: ready,
+                unready: 0,
+                starting: coming.len() as u32,
+            };
+            let desired = decide(Instant::from_nanos(at), record.sync_at(at + earlier), pods)?;
+            if desired != wanted {
+                wanted = desired;
+                let all = ready + coming.len() as u32;
+                coming.extend((all..wanted).map(|_| at + record.start));
+                // Pods that are not ready are removed first, as a ReplicaSet does.
+                let mut surplus = all.saturating_sub(wanted);
+                while surplus > 0 && coming.pop().is_some() {
+                    surplus -= 1;
+                }
+                ready -= surplus;
+                counts.0.push(Step { at, wanted, ready });
+            }
+        }
+        Ok(counts)
+    }
+
+    /// Summarises the counts; `recorded` supplies the recorded autoscaler's target.
+    pub(super) fn row(&self, settings: &str, record: &Record, recorded: &AverageObject) -> Row {
+        let mut row = Row {
+            settings: settings.to_owned(),
+            grew: None,
+            most: 0,
+            pod_seconds: 0.0,
+            above_target: 0.0,
+            flaps: 0,
+        };
+        let mut up = None;
+        for (index, step) in self.0.iter().enumerate() {
+            row.most = row.most.max(step.wanted);
+            if let Some(before) = index.checked_sub(1).map(|before| self.0[before].wanted)
+                && before != step.wanted
+            {
+                let grows = step.wanted > before;
+                if grows {
+                    row.grew.get_or_insert(step.at as f64 / 1e9);
+                }
+                row.flaps += usize::from(up.replace(grows).is_some_and(|was_up| was_up != grows));
+            }
+            let until = self.0.get(index + 1).map_or(record.end, |next| next.at);
+            row.pod_seconds += f64::from(step.wanted.max(step.ready)) * seconds(step.at, until);
+            row.above_target += above(record, recorded, step.at, until, step.ready);
+        }
+        row
+    }
+}
+
+/// Reconcile times: those of the live autoscaler, plus one per period where it reported no change.
+fn moments(record: &Record) -> Vec<u64> {
+    let mut moments = Vec::new();
+    for (index, sync) in record.syncs.iter().enumerate() {
+        let next = record.syncs.get(index + 1).map_or(record.end, |next| next.at);
+        let until = next.saturating_sub(PERIOD / 2);
+        moments.push(sync.at);
+        moments.extend((1..).map(|n| sync.at + n * PERIOD).take_while(|at| *at < until));
+    }
+    moments
+}
+
+fn seconds(from: u64, until: u64) -> f64 {
+    until.saturating_sub(from) as f64 / 1e9
+}
+
+/// Seconds between `from` and `until` in which the load on `ready` pods exceeded their target.
+fn above(record: &Record, recorded: &AverageObject, from: u64, until: u64, ready: u32) -> f64 {
+    let starts = record.syncs.iter().enumerate();
+    let each = starts.map(|(index, sync)| {
+        let next = record.syncs.get(index + 1).map_or(u64::MAX, |next| next.at);
+        let begin = if index == 0 { 0 } else { sync.at };
+        let is_above = pressure(recorded, sync, ready) > 1.0;
+        f64::from(u8::from(is_above)) * seconds(from.max(begin), until.min(next))
+    });
+    each.sum()
+}

@@ -1,0 +1,14 @@
+//! Access to a Kubernetes API server, for the user's workloads and for the platform.
+//!
+//! Everything works against API servers from 1.20 on: lists are not streamed, and groups are discovered one by one.
+
+mod connect;
+mod discover;
+mod error;
+mod proxy;
+mod watch;
+
+pub use connect::{Access, connect, connect_without_retries};
+pub use discover::{NodeInfo, autoscaling_version, nodes, server_version};
+pub use error::{Error, in_time};
+pub use watch::{Change, Objects, RELIST, watch_named, watch_objects};

@@ -1,0 +1,40 @@
+//! The planned load. Only `clairvoyant` and `static-optimum` use it.
+
+use std::time::Duration;
+
+/// How long a task takes.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct ServiceTime {
+    /// The mean.
+    pub mean: Duration,
+    /// The squared coefficient of variation.
+    pub variation: f64,
+}
+
+/// Arrivals and service time, taken from the experiment; empty without a forecast.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct LoadForecast {
+    /// Tasks that become ready in each interval of length `bucket`, from the first request of the plan on.
+    pub arrivals: Vec<u32>,
+    /// Length of an interval.
+    pub bucket: Duration,
+    /// From when on service times are multiplied, and by what.
+    pub drift: Option<(Duration, f64)>,
+    /// The planned service time.
+    pub service: Option<ServiceTime>,
+}
+
+impl LoadForecast {
+    /// Mean service time in seconds at this time of the plan, and its squared coefficient of variation. At least a
+    /// hundredth of a millisecond.
+    pub(crate) fn service(&self, at: Duration) -> (f64, f64) {
+        let Some(service) = self.service else {
+            return (1e-5, 0.0);
+        };
+        let factor = self
+            .drift
+            .filter(|(from, _)| at >= *from)
+            .map_or(1.0, |(_, factor)| factor);
+        ((service.mean.as_secs_f64() * factor).max(1e-5), service.variation)
+    }
+}

@@ -1,0 +1,235 @@
+//! The user's program as a policy: it reads each signal as a line of JSON, and replies with a number.
+
+use std::fmt;
+
+use serde::Serialize;
+
+use crate::{Decision, Policy, Rules, Signal};
+
+/// The connection to the user's program. Each layer has its own.
+pub trait Adviser: fmt::Debug + Send {
+    /// The line that answers a question. None if there is no answer yet; it is given to a later question.
+    ///
+    /// # Errors
+    /// Why there will be none: the program ended, or it is silent.
+    fn ask(&mut self, question: &str) -> Result<Option<String>, String>;
+}
+
+/// The adviser where no program can run.
+#[derive(Debug)]
+pub struct NoAdviser;
+
+impl Adviser for NoAdviser {
+    fn ask(&mut self, _question: &str) -> Result<Option<String>, String> {
+        Err("no program can be started here".to_owned())
+    }
+}
+
+/// One line for the program. Times are in seconds.
+#[derive(Debug, Serialize)]
+struct Question<'a> {
+    /// Since the clock's epoch.
+    time: f64,
+    layer: &'a str,
+    /// Tasks that wait.
+    waiting: u64,
+    /// Tasks that are being worked on.
+    working: u64,
+    /// Tasks that came since the last question.
+    arrivals: u64,
+    /// Sets that take tasks.
+    ready: u32,
+    /// Sets that will take tasks soon.
+    starting: u32,
+    /// The last decision.
+    wanted: u32,
+    min: u32,
+    max: u32,
+    /// What 90 % of the sets took at most to start.
+    start_delay: Option<f64>,
+    /// What 95 % of the tasks may take.
+    objective: f64,
+    /// The layer's work since an earlier question; not every question has it.
+    interval: Option<Work>,
+}
+
+#[derive(Debug, Serialize)]
+struct Work {
+    length: f64,
+    arrivals: u64,
+    completions: u64,
+    /// Service times, added up.
+    busy: f64,
+    /// Times in the queue, added up.
+    queued: f64,
+}
+
+/// Follows the program, within the bounds. Without an answer the last decision holds.
+#[derive(Debug)]
+pub struct ProgramPolicy {
+    rules: Rules,
+    layer: String,
+    wanted: u32,
+    adviser: Box<dyn Adviser>,
+}
+
+impl ProgramPolicy {
+    /// Starts at the minimum. `layer` is the name that the program sees.
+    pub fn new(rules: Rules, layer: &str, adviser: Box<dyn Adviser>) -> Self {
+        Self {
+            rules,
+            layer: layer.to_owned(),
+            wanted: rules.min(),
+            adviser,
+        }
+    }
+
+    fn question(&self, signal: &Signal) -> Result<String, String> {
+        let (waiting, working) = signal
+            .reading
+            .map_or((0, 0), |reading| (reading.visible, reading.in_flight));
+        let work = signal.usable_interval()?.map(|interval| Work {
+            length: interval.length.as_secs_f64(),
+            arrivals: interval.arrivals,
+            completions: interval.completions,
+            busy: interval.busy.as_secs_f64(),
+            queued: interval.waiting.as_secs_f64(),
+        });
+        let question = Question {
+            time: signal.now.as_nanos() as f64 / 1e9,
+            layer: &self.layer,
+            waiting,
+            working,
+            arrivals: signal.arrivals,
+            ready: signal.ready,
+            starting: signal.starting,
+            wanted: self.wanted,
+            min: self.rules.min(),
+            max: self.rules.max(),
+            start_delay: signal.start_delay.map(|delay| delay.as_secs_f64()),
+            objective: self.rules.objective.as_secs_f64(),
+            interval: work,
+        };
+        serde_json::to_string(&question).map_err(|error| error.to_string())
+    }
+
+    /// Asks the program; none if it has not answered yet.
+    fn ask(&mut self, signal: &Signal) -> Result<Option<f64>, String> {
+        signal.backlog(self.rules.stale_after)?;
+        let question = self.question(signal)?;
+        let Some(answer) = self.adviser.ask(&question)? else {
+            return Ok(None);
+        };
+        let number = answer
+            .trim()
+            .parse()
+            .ok()
+            .filter(|number: &f64| number.is_finite());
+        let wrong = || {
+            let start: String = answer.trim().chars().take(40).collect();
+            format!(
+                "the program answered `{}`, which is no number",
+                start.escape_debug()
+            )
+        };
+        number.map(Some).ok_or_else(wrong)
+    }
+}
+
+impl Policy for ProgramPolicy {
+    fn name(&self) -> String {
+        "program".to_owned()
+    }
+
+    fn start(&mut self, previous: Option<u32>) -> Decision {
+        self.wanted = self.rules.clamp(previous.map_or(0, u64::from));
+        Decision::first(self.wanted, previous)
+    }
+
+    fn decide(&mut self, signal: &Signal) -> Decision {
+        match self.ask(signal) {
+            Ok(Some(number)) => {
+                // A part of a set is a set; what is below zero is zero.
+                self.wanted = self.rules.clamp(number.ceil() as u64);
+                Decision::new(self.wanted, format!("the program answered {number}"))
+            }
+            Ok(None) => Decision::new(self.wanted, "the program has not answered yet".to_owned()),
+            Err(reason) => Decision::hold(self.wanted, &reason),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use crate::Bounds;
+    use tally_base::Instant;
+
+    use super::*;
+    use crate::Reading;
+
+    #[derive(Debug)]
+    struct Reply(Vec<Result<Option<&'static str>, &'static str>>);
+
+    impl Adviser for Reply {
+        fn ask(&mut self, question: &str) -> Result<Option<String>, String> {
+            let asked: serde_json::Value = serde_json::from_str(question).unwrap();
+            assert_eq!(
+                (asked["waiting"].as_u64(), asked["layer"].as_str()),
+                (Some(9), Some("mul"))
+            );
+            self.0
+                .remove(0)
+                .map(|line| line.map(str::to_owned))
+                .map_err(str::to_owned)
+        }
+    }
+
+    /// Claim: numbers decide within the bounds; silence, nonsense and death keep the last decision.
+    #[test]
+    fn the_program_decides_and_its_nonsense_does_not() {
+        let second = Duration::from_secs(1);
+        let rules = Rules::new(Bounds { min: 1, max: 8 }, 4, second, second);
+        let signal = Signal {
+            now: Instant::ZERO,
+            arrivals: 0,
+            reading: Some(Reading {
+                at: Instant::ZERO,
+
+                visible: 9,
+                in_flight: 0,
+            }),
+            interval: None,
+            start_delay: None,
+            ready: 1,
+            starting: 0,
+        };
+        let answers = [
+            (Ok(Some("3\n")), 3, false),
+            (Ok(None), 3, false),
+            (Ok(Some("4.2")), 5, false),
+            (Ok(Some("many")), 5, true),
+            (Ok(Some("inf")), 5, true),
+            (Err("the program ended"), 5, true),
+            (Ok(Some("-2")), 1, false),
+            (Ok(Some("1e9")), 8, false),
+        ];
+        let says = Reply(answers.iter().map(|(answer, ..)| *answer).collect());
+        let mut program = ProgramPolicy::new(rules, "mul", Box::new(says));
+        assert_eq!(program.start(None).wanted, 1);
+        for (answer, wanted, held) in answers {
+            let decision = program.decide(&signal);
+            assert_eq!(
+                (decision.wanted, decision.held),
+                (wanted, held),
+                "{answer:?}: {decision:?}"
+            );
+        }
+        let unread = Signal {
+            reading: None,
+            ..signal
+        };
+        assert!(program.decide(&unread).held, "it is not asked without a reading");
+    }
+}

@@ -1,0 +1,77 @@
+//! Detects a jump of the arrival rate between two reports, with a cumulative sum (Page, Biometrika 41, 1954).
+
+use std::time::Duration;
+
+use tally_base::Instant;
+
+use crate::filter::LoadFilter;
+
+/// Sums the log-likelihood ratio of two Poisson processes: one at the expected rate, and one [`Self::FACTOR`] times as fast.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Surge {
+    last: Option<Instant>,
+    /// Since when the sum has been above zero, which is the best guess for the time of the jump.
+    since: Option<Instant>,
+    sum: f64,
+    /// Arrivals since then.
+    count: f64,
+}
+
+impl Surge {
+    /// The size of the jump that is detected soonest.
+    const FACTOR: f64 = 2.5;
+    /// The sum above which a jump is believed. Chance reaches it less than once in e^8 = 3,000 arrivals.
+    const THRESHOLD: f64 = 8.0;
+
+    /// Takes the arrivals since the last call, and returns the rate of the surge if there is one. After two intervals the filter
+    /// has seen a whole report of it, and the sum starts again.
+    pub(crate) fn observe(
+        &mut self,
+        now: Instant,
+        arrivals: u64,
+        load: &LoadFilter,
+        interval: Duration,
+    ) -> Option<f64> {
+        let last = self.last.replace(now)?;
+        let expected = load.rate(0, 0.0).max(1.0) * now.since(last).as_secs_f64();
+        self.sum += arrivals as f64 * Self::FACTOR.ln() - (Self::FACTOR - 1.0) * expected;
+        let is_old = |since: Instant| now.since(since) > interval.saturating_mul(2);
+        if self.sum <= 0.0 || self.since.is_some_and(is_old) {
+            *self = Self {
+                last: Some(now),
+                ..Self::default()
+            };
+            return None;
+        }
+        self.count += arrivals as f64;
+        // A few tasks at once would otherwise be an enormous rate.
+        let over = now.since(*self.since.get_or_insert(last)).max(interval / 4);
+        // A count that crosses a threshold is biased upwards, so half a standard deviation is taken off.
+        let rate = (self.count - self.count.sqrt() / 2.0) / over.as_secs_f64();
+        (self.sum > Self::THRESHOLD * load.dispersion().max(1.0)).then_some(rate)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The tenth of a second in which a jump from 30 to `rate` tasks a second is detected, and the rate that is reported then.
+    fn detected(rate: u64) -> Option<(u64, f64)> {
+        let (mut load, mut surge) = (LoadFilter::new(), Surge::default());
+        load.observe(30, 1.0);
+        (0..100).find_map(|tick| {
+            let now = Instant::ZERO + Duration::from_millis(100 * tick);
+            let arrivals = if tick > 57 { rate / 10 } else { 3 };
+            let seen = surge.observe(now, arrivals, &load, Duration::from_secs(1))?;
+            Some((tick - 57, seen))
+        })
+    }
+
+    #[test]
+    fn a_jump_is_detected_within_a_fraction_of_an_interval() {
+        let (after, rate) = detected(90).unwrap();
+        assert!(after <= 3 && (75.0..=90.0).contains(&rate), "{after} {rate}");
+        assert_eq!(detected(40), None);
+    }
+}

@@ -1,0 +1,272 @@
+//! A program that reads one line per request on its standard input and writes one line per response, such as the user's
+//! scaling policy.
+
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::path::{Path, PathBuf};
+use std::process::{Child, ChildStdin, Command, Stdio};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+/// After so long without a response the program counts as silent.
+const SILENCE: Duration = Duration::from_secs(10);
+/// The longest line that is read from it.
+const LINE: u64 = 4096;
+
+/// A program with its arguments.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Script {
+    file: PathBuf,
+    arguments: Vec<String>,
+}
+
+impl Script {
+    /// Resolves a command line such as `./mine.py --headroom 2` relative to `folder`.
+    ///
+    /// # Errors
+    /// There is no such file, or it is not executable.
+    pub fn find(text: &str, folder: &Path) -> Result<Self, String> {
+        use std::os::unix::fs::PermissionsExt as _;
+        let mut words = text.split_whitespace();
+        let name = words.next().unwrap_or_default();
+        let file = folder.join(name);
+        let about = std::fs::metadata(&file).map_err(|error| format!("{}: {error}", file.display()))?;
+        if !about.is_file() || about.permissions().mode() & 0o111 == 0 {
+            return Err(format!("{0} is not a program: chmod +x {0}", file.display()));
+        }
+        Ok(Self {
+            file: std::path::absolute(&file).unwrap_or(file),
+            arguments: words.map(str::to_owned).collect(),
+        })
+    }
+
+    /// The command line for settings, valid from any folder. A path with spaces cannot be written.
+    pub fn line(&self) -> String {
+        let file = self.file.display().to_string();
+        std::iter::once(&file)
+            .chain(&self.arguments)
+            .map(String::as_str)
+            .collect::<Vec<_>>()
+            .join(" ")
+    }
+
+    /// A coprocess that the first request starts. Each request waits up to `timeout` for its response.
+    pub fn coprocess(self, timeout: Duration) -> Coprocess {
+        Coprocess {
+            script: self,
+            timeout,
+            state: State::New,
+        }
+    }
+}
+
+/// A running [`Script`]. Dropping it kills the process.
+#[derive(Debug)]
+pub struct Coprocess {
+    script: Script,
+    timeout: Duration,
+    state: State,
+}
+
+#[derive(Debug)]
+enum State {
+    New,
+    Up(Running),
+    /// Why the program ended. It is not restarted, because its learned state is lost.
+    Exited(String),
+}
+
+#[derive(Debug)]
+struct Running {
+    child: Child,
+    requests: ChildStdin,
+    responses: Receiver<String>,
+    /// The last line of its standard error.
+    last_line: Arc<Mutex<String>>,
+    /// When the pending request was sent.
+    sent: Option<Instant>,
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _gone = self.child.kill();
+        let _gone = self.child.wait();
+    }
+}
+
+impl Running {
+    fn start(program: &Script) -> Result<Self, String> {
+        let mut child = Command::new(&program.file)
+            .args(&program.arguments)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .map_err(|error| format!("{} does not start: {error}", program.file.display()))?;
+        let (Some(requests), Some(responses), Some(errors)) =
+            (child.stdin.take(), child.stdout.take(), child.stderr.take())
+        else {
+            return Err("it has no standard streams".to_owned());
+        };
+        // One response is taken at a time; a program that writes more blocks.
+        let (sender, receiver) = sync_channel(1);
+        std::thread::spawn(move || {
+            for line in lines(responses) {
+                if sender.send(line).is_err() {
+                    break;
+                }
+            }
+        });
+        let last_line = Arc::new(Mutex::new(String::new()));
+        let latest = Arc::clone(&last_line);
+        std::thread::spawn(move || {
+            for line in lines(errors).filter(|line| !line.trim().is_empty()) {
+                *latest.lock().unwrap_or_else(PoisonError::into_inner) = line;
+            }
+        });
+        Ok(Self {
+            child,
+            requests,
+            responses: receiver,
+            last_line,
+            sent: None,
+        })
+    }
+
+    fn ask(&mut self, request: &str, timeout: Duration) -> Result<Option<String>, String> {
+        let timeout = if self.sent.is_none() {
+            if self
+                .requests
+                .write_all(format!("{request}\n").as_bytes())
+                .is_err()
+            {
+                return Err(self.exit_message());
+            }
+            self.sent = Some(Instant::now());
+            timeout
+        } else {
+            Duration::ZERO
+        };
+        match self.responses.recv_timeout(timeout) {
+            Ok(response) => {
+                self.sent = None;
+                Ok(Some(response))
+            }
+            Err(RecvTimeoutError::Timeout) => Ok(None),
+            Err(RecvTimeoutError::Disconnected) => Err(self.exit_message()),
+        }
+    }
+
+    fn is_silent(&self) -> bool {
+        self.sent.is_some_and(|sent| sent.elapsed() >= SILENCE)
+    }
+
+    fn exit_message(&mut self) -> String {
+        // Its streams are closed, so it has ended or can no longer answer.
+        let _gone = self.child.kill();
+        let how = self
+            .child
+            .wait()
+            .map_or_else(|error| error.to_string(), |status| status.to_string());
+        let last = self
+            .last_line
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone();
+        let output = if last.is_empty() {
+            String::new()
+        } else {
+            format!("; its last output: {last}")
+        };
+        format!("the program ended with {how}{output}")
+    }
+}
+
+/// Lines of bounded length; invalid UTF-8 is replaced.
+fn lines(stream: impl std::io::Read) -> impl Iterator<Item = String> {
+    let mut stream = BufReader::new(stream);
+    std::iter::from_fn(move || {
+        let mut line = Vec::new();
+        let read = stream.by_ref().take(LINE).read_until(b'\n', &mut line).ok()?;
+        (read > 0).then(|| String::from_utf8_lossy(&line).trim_end().to_owned())
+    })
+}
+
+impl Coprocess {
+    /// Sends a request. None if there is no response yet; a later call then returns it instead of sending its own request.
+    ///
+    /// # Errors
+    /// Why there will be no response: the program has exited, or has been silent for too long.
+    pub fn ask(&mut self, request: &str) -> Result<Option<String>, String> {
+        if matches!(self.state, State::New) {
+            self.state = match Running::start(&self.script) {
+                Ok(running) => State::Up(running),
+                Err(problem) => State::Exited(problem),
+            };
+        }
+        let running = match &mut self.state {
+            State::Up(running) => running,
+            State::Exited(reason) => return Err(reason.clone()),
+            State::New => return Ok(None),
+        };
+        match running.ask(request, self.timeout) {
+            Ok(None) if running.is_silent() => Err(format!(
+                "the program has not answered for {} s",
+                SILENCE.as_secs()
+            )),
+            Err(reason) => {
+                self.state = State::Exited(reason.clone());
+                Err(reason)
+            }
+            response => response,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::Permissions;
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use super::*;
+
+    fn program(folder: &Path, script: &str) -> Coprocess {
+        let file = folder.join("mine.sh");
+        std::fs::write(&file, script).unwrap();
+        std::fs::set_permissions(&file, Permissions::from_mode(0o755)).unwrap();
+        let program = Script::find("./mine.sh 7", folder).unwrap();
+        program.coprocess(SILENCE)
+    }
+
+    /// A request gets its response; after the program has exited, every request reports that, with its last error output.
+    #[test]
+    fn a_program_is_asked_until_it_ends() {
+        let folder = tempfile::tempdir().unwrap();
+        let script =
+            "#!/bin/sh\nread a; echo \"$1 $a\"; read b; echo \"$b\"; read c; echo 'no idea' >&2; exit 3\n";
+        let mut mine = program(folder.path(), script);
+        assert_eq!(mine.ask("one"), Ok(Some("7 one".to_owned())));
+        assert_eq!(mine.ask("two"), Ok(Some("two".to_owned())));
+        for _ in 0..2 {
+            let end = mine.ask("three").unwrap_err();
+            assert!(end.contains("exit status: 3"), "{end}");
+        }
+    }
+
+    /// A missing or non-executable program is refused by name.
+    #[test]
+    fn only_programs_are_found() {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("plain.py"), "1").unwrap();
+        assert!(
+            Script::find("./plain.py", folder.path())
+                .unwrap_err()
+                .contains("chmod +x")
+        );
+        assert!(
+            Script::find("./gone.py", folder.path())
+                .unwrap_err()
+                .contains("gone.py")
+        );
+    }
+}
