@@ -1,0 +1,62 @@
+# Builds the archive for a version tag and attaches it to a draft release. This workflow passes actionlint, but has not yet run on GitHub.
+name: Release
+
+on:
+  push:
+    tags: ["v[0-9]+.[0-9]+.[0-9]+*"]
+
+permissions: {}
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  build:
+    runs-on: ubuntu-24.04
+    # The binary needs a C library at least as new as this image's: glibc 2.36.
+    container: rust:1.95-bookworm
+    timeout-minutes: 60
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - name: Build the archive
+        # The build records the commit, and the checkout belongs to another user than the container's.
+        run: |
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+          deploy/package.sh target/package
+      - name: Check the version, the checksum and the binary
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          awk -v version="$version" '/^## / { found = $2 == version; next } found' CHANGELOG.md >target/package/notes.md
+          [ -s target/package/notes.md ] || { echo "CHANGELOG.md has no section for $version"; exit 1; }
+          (cd target/package && sha256sum --check SHA256SUMS)
+          tar -xzf target/package/tally-*.tar.gz --strip-components=1 -C "$RUNNER_TEMP"
+          cd "$RUNNER_TEMP"
+          [ "$(bin/tally --version | cut -d' ' -f2)" = "$version" ] || { echo "Cargo.toml does not have version $version"; exit 1; }
+          bin/tally sim smoke
+      - uses: actions/upload-artifact@v4
+        with:
+          name: package
+          path: target/package
+          if-no-files-found: error
+
+  # The only job that can write, and it runs none of the repository's code.
+  publish:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v5
+        with:
+          name: package
+      - name: Create a draft release
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
+        run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --title "$GITHUB_REF_NAME" --notes-file notes.md ./*.tar.gz SHA256SUMS
