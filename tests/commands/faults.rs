@@ -14,7 +14,7 @@ fn a_server_is_as_far_away_as_the_page_puts_it() {
     let _turn = turn();
     let sandbox = Sandbox::new();
     sandbox.write("orders.py", &blocks("guides/http-services.md", "python")[0]);
-    let file = sandbox.write("far.toml", &blocks("reference/faults.md", "toml")[1]);
+    let file = sandbox.write("network.toml", &blocks("reference/network-faults.md", "toml")[0]);
     let done = sandbox.tally(&["run", &file]).expect_of_run(0);
     assert!(done.out.contains("were held up"), "{}", done.out);
 }

@@ -306,7 +306,7 @@ fn an_audit_of_all_looks_at_every_certificate() {
 fn words_of_the_glossary_are_explained() {
     let told = Sandbox::new().tally(&["explain", "void"]).expect(0).out;
     assert!(
-        told.contains("its times do not count") && !told.contains(".md"),
+        told.contains("its timings do not count") && !told.contains(".md"),
         "{told}"
     );
 }
