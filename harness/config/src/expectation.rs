@@ -1,10 +1,9 @@
-//! The language of expectations: comparisons of metrics, joined by `&&`.
+//! Expectations: conditions on the metrics of a trial.
 
 mod evaluate;
 mod metric;
 mod names;
 mod parser;
-mod token;
 mod unit;
 
 pub use evaluate::Verdict;
@@ -13,21 +12,38 @@ pub use parser::parse_condition;
 pub use unit::Unit;
 
 use serde::{Deserialize, Serialize};
+use tally_condition::Comparator;
 
-/// Comparisons that must all hold.
+/// Clauses that must all hold.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Condition {
     /// At least one.
-    pub comparisons: Vec<Comparison>,
+    #[serde(rename = "comparisons")]
+    clauses: Vec<Clause>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(untagged)]
+enum Clause {
+    Compare(Comparison),
+    /// At least one of them must hold.
+    Any {
+        any: Vec<Condition>,
+    },
 }
 
 impl Condition {
     /// Every metric, in the order of the text.
     pub fn metrics(&self) -> Vec<&MetricRef> {
         let mut metrics = Vec::new();
-        for comparison in &self.comparisons {
-            comparison.left.collect(&mut metrics);
-            comparison.right.collect(&mut metrics);
+        for clause in &self.clauses {
+            match clause {
+                Clause::Compare(comparison) => {
+                    comparison.left.collect(&mut metrics);
+                    comparison.right.collect(&mut metrics);
+                }
+                Clause::Any { any } => metrics.extend(any.iter().flat_map(Self::metrics)),
+            }
         }
         metrics
     }
@@ -42,55 +58,6 @@ pub struct Comparison {
     pub comparator: Comparator,
     /// Right side.
     pub right: Term,
-}
-
-/// How two sides compare.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Comparator {
-    /// `<`
-    #[serde(rename = "<")]
-    Less,
-    /// `<=`
-    #[serde(rename = "<=")]
-    AtMost,
-    /// `>`
-    #[serde(rename = ">")]
-    Greater,
-    /// `>=`
-    #[serde(rename = ">=")]
-    AtLeast,
-    /// `==`
-    #[serde(rename = "==")]
-    Equal,
-    /// `!=`
-    #[serde(rename = "!=")]
-    NotEqual,
-}
-
-impl Comparator {
-    /// The operator as written in a file.
-    pub const fn symbol(self) -> &'static str {
-        match self {
-            Self::Less => "<",
-            Self::AtMost => "<=",
-            Self::Greater => ">",
-            Self::AtLeast => ">=",
-            Self::Equal => "==",
-            Self::NotEqual => "!=",
-        }
-    }
-
-    /// Whether `left` and `right` compare so; false for NaN.
-    pub fn holds(self, left: f64, right: f64) -> bool {
-        match self {
-            Self::Less => left < right,
-            Self::AtMost => left <= right,
-            Self::Greater => left > right,
-            Self::AtLeast => left >= right,
-            Self::Equal => left == right,
-            Self::NotEqual => left != right && !left.is_nan() && !right.is_nan(),
-        }
-    }
 }
 
 /// One side of a comparison.

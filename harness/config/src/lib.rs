@@ -30,9 +30,7 @@ mod workload;
 
 pub use code::{CODES, code_help};
 pub use diagnose::did_you_mean;
-pub use expectation::{
-    Comparator, Comparison, Condition, MetricRef, Sample, Term, Unit, Verdict, parse_condition,
-};
+pub use expectation::{Comparison, Condition, MetricRef, Sample, Term, Unit, Verdict, parse_condition};
 pub use experiment::{Compare, CompareOrder, Expectation, Experiment, Load, Phases, Safety, When};
 pub use explain::explain;
 pub use fault::{

@@ -2,82 +2,10 @@
 
 use std::time::Duration;
 
+use tally_condition::Decimal;
+pub use tally_condition::duration;
+pub(crate) use tally_condition::size;
 use tally_workloads::{Rate, ValueRange};
-
-/// A non-negative decimal number: a whole number and the power of ten that divides it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Decimal {
-    mantissa: u128,
-    scale: u128,
-}
-
-impl Decimal {
-    /// Splits off the leading number: `250ms` is 250 and `ms`. At most 18 digits are used, so that no later computation
-    /// overflows: further decimals are below a nanosecond, and larger numbers are above every bound.
-    pub(crate) fn split(text: &str) -> Option<(Self, &str)> {
-        let end = text
-            .find(|c: char| !c.is_ascii_digit() && c != '.')
-            .unwrap_or(text.len());
-        let (number, rest) = text.split_at(end);
-        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-        let dangling = number.ends_with('.') || fraction.contains('.');
-        if whole.is_empty() || dangling {
-            return None;
-        }
-        let Some(room) = 18_usize.checked_sub(whole.len()) else {
-            let (mantissa, scale) = (10_u128.pow(18), 1);
-            return Some((Self { mantissa, scale }, rest));
-        };
-        let fraction = &fraction[..fraction.len().min(room)];
-        let mantissa = format!("{whole}{fraction}").parse().ok()?;
-        let scale = 10_u128.pow(fraction.len() as u32);
-        Some((Self { mantissa, scale }, rest))
-    }
-
-    /// `self * factor / divisor`, rounded down; saturates at `u64::MAX`.
-    fn times(self, factor: u128, divisor: u128) -> u64 {
-        u64::try_from(self.mantissa * factor / (self.scale * divisor)).unwrap_or(u64::MAX)
-    }
-
-    /// The nearest float to `self * factor / divisor`: rounded once, so that `99.9%` is the float 0.999.
-    pub(crate) fn scaled(self, factor: u128, divisor: u128) -> f64 {
-        (self.mantissa * factor) as f64 / (self.scale * divisor) as f64
-    }
-}
-
-/// Units of time in nanoseconds.
-const TIME: [(&str, u128); 6] = [
-    ("ns", 1),
-    ("us", 1_000),
-    ("ms", 1_000_000),
-    ("s", 1_000_000_000),
-    ("m", 60_000_000_000),
-    ("h", 3_600_000_000_000),
-];
-
-/// Units of size in bytes.
-const SIZE: [(&str, u128); 7] = [
-    ("B", 1),
-    ("kB", 1_000),
-    ("MB", 1_000_000),
-    ("GB", 1_000_000_000),
-    ("KiB", 1 << 10),
-    ("MiB", 1 << 20),
-    ("GiB", 1 << 30),
-];
-
-fn unit(table: &[(&str, u128)], name: &str) -> Option<u128> {
-    table
-        .iter()
-        .find(|(unit, _)| *unit == name)
-        .map(|(_, factor)| *factor)
-}
-
-/// `250ms`, `1.5s`, `2m`.
-pub fn duration(text: &str) -> Option<Duration> {
-    let (number, rest) = Decimal::split(text)?;
-    Some(Duration::from_nanos(number.times(unit(&TIME, rest)?, 1)))
-}
 
 /// `400/s`, `30/m`, `0.5/s`.
 pub(crate) fn rate(text: &str) -> Option<Rate> {
@@ -89,20 +17,6 @@ pub(crate) fn rate(text: &str) -> Option<Rate> {
         _ => return None,
     };
     Some(Rate::from_micro(number.times(1_000_000, period)))
-}
-
-/// `64KiB`, `1MiB`, `512B`.
-pub(crate) fn size(text: &str) -> Option<u64> {
-    let (number, rest) = Decimal::split(text)?;
-    Some(number.times(unit(&SIZE, rest)?, 1))
-}
-
-/// A duration in seconds or a size in bytes, for constants of expectations.
-pub(crate) fn quantity(number: Decimal, name: &str) -> Option<(f64, bool)> {
-    if let Some(factor) = unit(&TIME, name) {
-        return Some((number.scaled(factor, 1_000_000_000), true));
-    }
-    unit(&SIZE, name).map(|factor| (number.scaled(factor, 1), false))
 }
 
 /// `-999..999`, both ends included.

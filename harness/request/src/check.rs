@@ -3,7 +3,6 @@
 mod evaluate;
 mod expected;
 mod parse;
-mod token;
 mod vacuity;
 mod value;
 

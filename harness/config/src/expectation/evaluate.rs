@@ -2,7 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Comparator, Comparison, Condition, MetricRef, Term, Unit};
+use tally_condition::Comparator;
+
+use super::{Clause, Comparison, Condition, MetricRef, Term, Unit};
 
 /// The result of evaluating an expectation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,37 +19,50 @@ impl Condition {
     /// See [`crate::Expectation::evaluate`]. One false comparison makes the whole condition false, even if others have no
     /// data.
     pub fn evaluate(&self, lookup: &dyn Fn(&MetricRef) -> Option<f64>) -> Verdict {
-        let mut held = Some(true);
-        let mut shown = Vec::with_capacity(self.comparisons.len());
-        for comparison in &self.comparisons {
-            let (left, right) = (comparison.left.value(lookup), comparison.right.value(lookup));
-            let one = left
-                .zip(right)
-                .map(|(left, right)| comparison.comparator.holds(left, right));
-            held = match (held, one) {
-                (Some(false), _) | (_, Some(false)) => Some(false),
-                (Some(true), Some(true)) => Some(true),
-                _ => None,
-            };
-            let sides = (comparison.left.unit(), comparison.right.unit());
-            let unit = sides.0.together(sides.1).unwrap_or(Unit::Number);
-            let sides = (
-                comparison.left.show(left, unit),
-                comparison.right.show(right, unit),
-            );
-            shown.push(match one {
-                Some(false) => comparison.missed(sides),
-                _ => comparison.measured(sides),
-            });
-        }
-        Verdict {
-            held: held.filter(|_| !self.comparisons.is_empty()),
-            shown: shown.join(", "),
+        let evaluate = |clause: &Clause| match clause {
+            Clause::Compare(comparison) => comparison.evaluate(lookup),
+            Clause::Any { any } => Verdict::join(any.iter().map(|one| one.evaluate(lookup)).collect(), true),
+        };
+        Verdict::join(self.clauses.iter().map(evaluate).collect(), false)
+    }
+}
+
+impl Verdict {
+    /// Joins verdicts in three-valued logic: one that is `deciding` decides, whatever data the others lack.
+    fn join(all: Vec<Self>, deciding: bool) -> Self {
+        let held = if all.iter().any(|one| one.held == Some(deciding)) {
+            Some(deciding)
+        } else {
+            (!all.is_empty() && all.iter().all(|one| one.held.is_some())).then_some(!deciding)
+        };
+        let shown: Vec<String> = all.into_iter().map(|one| one.shown).collect();
+        Self {
+            held,
+            shown: shown.join(if deciding { "; " } else { ", " }),
         }
     }
 }
 
 impl Comparison {
+    fn evaluate(&self, lookup: &dyn Fn(&MetricRef) -> Option<f64>) -> Verdict {
+        let (left, right) = (self.left.value(lookup), self.right.value(lookup));
+        let held = left
+            .zip(right)
+            .map(|(left, right)| self.comparator.holds(left, right));
+        let unit = self
+            .left
+            .unit()
+            .together(self.right.unit())
+            .unwrap_or(Unit::Number);
+        let sides = (self.left.show(left, unit), self.right.show(right, unit));
+        let shown = if held == Some(false) {
+            self.missed(sides)
+        } else {
+            self.measured(sides)
+        };
+        Verdict { held, shown }
+    }
+
     /// The measured values. The limit stands in the expectation, which is shown beside them.
     fn measured(&self, (left, right): (String, String)) -> String {
         match (&self.left, &self.right) {
@@ -138,6 +153,16 @@ mod tests {
             ("p99(critical_path) < 1s", None),
             ("p99(critical_path) != 1s", None),
             ("wrong / lost > 1", None),
+            ("wrong == 0 || lost == 0", Some(true)),
+            ("conflicting == 0 or lost == 0", Some(true)),
+            ("conflicting == 0 || wrong == 0", None),
+            ("wrong == 0 || lost > 0", Some(false)),
+            ("!(conflicting > 0)", None),
+            ("not (wrong == 2 and lost == 0)", Some(false)),
+            (
+                "!(wrong == 0 || lost > 0) && (lost == 1 || wrong == 2)",
+                Some(true),
+            ),
         ];
         for (text, held) in cases {
             assert_eq!(
@@ -266,12 +291,13 @@ mod tests {
             ("lost / 0 < 1", "F0508"),
             ("sum(latency) < 1s", "F0509"),
             ("lost = 0", "F0501"),
-            ("lost == 0 || wrong == 0", "F0501"),
+            ("lost == 0 || wrong", "F0501"),
+            ("lost contains 0", "F0501"),
             ("lost ==", "F0501"),
             ("", "F0501"),
             ("lost == 0 &&", "F0501"),
             ("0 <= lost <= 5", "F0501"),
-            ("p99(latency < 5ms", "F0506"),
+            ("p99(latency < 5ms", "F0501"),
             ("lost == 5parsecs", "F0501"),
         ];
         for (text, code) in bad {

@@ -1,21 +1,23 @@
-//! Parses tokens into a condition and checks its units.
+//! Gives the names and functions of a condition their meaning in an expectation, and checks its units.
 
 use tally_base::{Diagnostic, Span};
+use tally_condition::{Expr, Kind, Quantity};
+use tally_history::Metric;
 
-use crate::expectation::names::{bare, fits, function, metric};
-use crate::expectation::token::{Token, TokenKind, tokens};
-use crate::{Comparator, Comparison, Condition, Metric, MetricRef, Sample, Term, Unit};
+use super::names::{bare, fits, function, metric};
+use super::{Clause, Comparison, Condition, MetricRef, Sample, Term, Unit};
 
 /// The longest condition in bytes.
 const MAX_TEXT: usize = 1_024;
-/// The deepest nesting of parentheses.
-const MAX_NESTING: u32 = 32;
+const EXAMPLE: &str = "p99(latency) < 800ms && lost == 0";
+
+type Parsed<T> = Result<T, Diagnostic>;
 
 /// Reads a condition such as `p99(latency) < 800ms && lost == 0`.
 ///
 /// # Errors
 ///
-/// One problem per comparison, each with its place in `text`: `F0501` to `F0509`.
+/// A syntax error, or one problem per comparison, each with its place in `text`: `F0501` to `F0509`.
 pub fn parse_condition(text: &str) -> Result<Condition, Vec<Diagnostic>> {
     if text.len() > MAX_TEXT {
         let message = format!("a condition has at most {MAX_TEXT} bytes");
@@ -23,228 +25,129 @@ pub fn parse_condition(text: &str) -> Result<Condition, Vec<Diagnostic>> {
             Diagnostic::new("F0501", message).help("write several expectations"),
         ]);
     }
-    let tokens = tokens(text).map_err(|diagnostic| vec![diagnostic])?;
-    let end = Span::new(text.len(), text.len());
-    let mut comparisons = Vec::new();
+    let root = tally_condition::parse(text, EXAMPLE).map_err(|diagnostic| vec![diagnostic])?;
     let mut diagnostics = Vec::new();
-    for part in tokens.split(|token| token.kind == TokenKind::Symbol("&&")) {
-        let mut parser = Parser {
-            tokens: part,
-            at: 0,
-            nesting: 0,
-            end: part.last().map_or(end, |t| Span::new(t.span.end, t.span.end)),
-        };
-        match parser.comparison() {
-            Ok(comparison) => comparisons.push(comparison),
-            Err(problem) => diagnostics.push(problem),
-        }
-    }
+    let condition = condition(&root, false, &mut diagnostics);
     if diagnostics.is_empty() {
-        Ok(Condition { comparisons })
+        Ok(condition)
     } else {
         Err(diagnostics)
     }
 }
 
-struct Parser<'a> {
-    tokens: &'a [Token],
-    at: usize,
-    nesting: u32,
-    end: Span,
+/// A negation moves down to the comparisons (De Morgan), so that a failure can name the limit that was missed.
+fn condition(expr: &Expr<'_>, negated: bool, diagnostics: &mut Vec<Diagnostic>) -> Condition {
+    let clauses = match &expr.kind {
+        Kind::Not(inner) => return condition(inner, !negated, diagnostics),
+        Kind::All(items) | Kind::Any(items) => {
+            let parts = items.iter().map(|item| condition(item, negated, diagnostics));
+            if matches!(expr.kind, Kind::All(_)) == negated {
+                vec![Clause::Any { any: parts.collect() }]
+            } else {
+                parts.flat_map(|part| part.clauses).collect()
+            }
+        }
+        _ => {
+            let read = comparison(expr, negated).map_err(|diagnostic| diagnostics.push(diagnostic));
+            read.into_iter().map(Clause::Compare).collect()
+        }
+    };
+    Condition { clauses }
 }
 
-type Parsed<T> = Result<T, Diagnostic>;
+fn comparison(expr: &Expr<'_>, negated: bool) -> Parsed<Comparison> {
+    let Kind::Compare(left, comparator, right_side) = &expr.kind else {
+        return Err(expected("a comparison such as `<` or `==`", expr.span));
+    };
+    let (left, right) = (term(left)?, term(right_side)?);
+    if left.unit().together(right.unit()).is_none() {
+        return Err(mismatch(&left, &right, right_side.span));
+    }
+    let comparator = if negated {
+        comparator.negated()
+    } else {
+        *comparator
+    };
+    let comparison = Comparison {
+        left,
+        comparator,
+        right,
+    };
+    decided(&comparison, expr.span, expr.head)?;
+    Ok(comparison)
+}
 
-impl Parser<'_> {
-    fn comparison(&mut self) -> Parsed<Comparison> {
-        let start = self.span();
-        let left = self.sum()?;
-        let sign = self.span();
-        let comparator = match self.symbol() {
-            Some("<") => Comparator::Less,
-            Some("<=") => Comparator::AtMost,
-            Some(">") => Comparator::Greater,
-            Some(">=") => Comparator::AtLeast,
-            Some("==") => Comparator::Equal,
-            Some("!=") => Comparator::NotEqual,
-            _ => return Err(self.unexpected("a comparison such as `<` or `==`")),
-        };
-        self.at += 1;
-        let right_start = self.span();
-        let right = self.sum()?;
-        let whole = start.join(Span::new(start.start, self.last_end()));
-        if self.at < self.tokens.len() {
-            return Err(match self.symbol() {
-                Some("<" | "<=" | ">" | ">=" | "==" | "!=") => self
-                    .problem("F0501", "two comparisons in a row")
-                    .help("join them: `a < b && b < c`"),
-                _ => self.unexpected("`&&` or the end"),
-            });
+fn term(expr: &Expr<'_>) -> Parsed<Term> {
+    match &expr.kind {
+        Kind::Number(text) => constant(text, expr.span),
+        Kind::Name(name) => bare(name, expr.span),
+        Kind::Call(name, argument) => call(name, expr.head, argument),
+        Kind::Arithmetic(left, sign, right) => arithmetic(*sign, term(left)?, term(right)?, expr.head),
+        Kind::Negative(inner) => {
+            let minus_one = Term::Constant {
+                value: -1.0,
+                unit: Unit::Number,
+            };
+            arithmetic('*', minus_one, term(inner)?, expr.head)
         }
-        if left.unit().together(right.unit()).is_none() {
-            let right_span = Span::new(right_start.start, self.last_end());
-            return Err(mismatch(&left, &right, right_span));
-        }
-        let comparison = Comparison {
-            left,
-            comparator,
-            right,
-        };
-        decided(&comparison, whole, sign)?;
-        Ok(comparison)
-    }
-
-    fn sum(&mut self) -> Parsed<Term> {
-        let mut left = self.product()?;
-        while let Some(sign @ ("+" | "-")) = self.symbol() {
-            let span = self.span();
-            self.at += 1;
-            let right = self.product()?;
-            left = arithmetic(sign, left, right, span)?;
-        }
-        Ok(left)
-    }
-
-    fn product(&mut self) -> Parsed<Term> {
-        let mut left = self.atom()?;
-        while let Some(sign @ ("*" | "/")) = self.symbol() {
-            let span = self.span();
-            self.at += 1;
-            let right = self.atom()?;
-            left = arithmetic(sign, left, right, span)?;
-        }
-        Ok(left)
-    }
-
-    fn atom(&mut self) -> Parsed<Term> {
-        let Some(token) = self.tokens.get(self.at).cloned() else {
-            return Err(self.unexpected("a metric or a number"));
-        };
-        match token.kind {
-            TokenKind::Constant(value, unit) => {
-                self.at += 1;
-                Ok(Term::Constant { value, unit })
-            }
-            TokenKind::Symbol("-") if self.nesting < MAX_NESTING => {
-                self.at += 1;
-                self.nesting += 1;
-                let term = self.atom()?;
-                self.nesting -= 1;
-                arithmetic(
-                    "*",
-                    Term::Constant {
-                        value: -1.0,
-                        unit: Unit::Number,
-                    },
-                    term,
-                    token.span,
-                )
-            }
-            TokenKind::Symbol("(") if self.nesting < MAX_NESTING => {
-                self.at += 1;
-                self.nesting += 1;
-                let term = self.sum()?;
-                self.nesting -= 1;
-                self.close()?;
-                Ok(term)
-            }
-            TokenKind::Symbol("(" | "-") => Err(self
-                .problem("F0501", "nested too deeply")
-                .help("use fewer parentheses")),
-            TokenKind::Symbol(_) => Err(self.unexpected("a metric or a number")),
-            TokenKind::Word(word) => {
-                self.at += 1;
-                if self.symbol() == Some("(") {
-                    self.call(&word, token.span)
-                } else {
-                    bare(&word, token.span)
-                }
-            }
-        }
-    }
-
-    /// `function(metric)` or `function(metric / metric)`.
-    fn call(&mut self, name: &str, span: Span) -> Parsed<Term> {
-        let function = function(name, span);
-        self.at += 1;
-        let first_span = self.span();
-        let first = self.metric()?;
-        let mut sample = Sample::One(first);
-        if self.symbol() == Some("/") {
-            self.at += 1;
-            sample = Sample::Ratio(first, self.metric()?);
-        } else if matches!(self.symbol(), Some("<" | "<=" | ">" | ">=" | "==" | "!=")) {
-            return Err(self
-                .problem("F0506", "a function takes a metric, not a condition")
-                .help("compare its result, as in `time_to_recover < 5s`"));
-        }
-        let inner = first_span.join(Span::new(first_span.start, self.last_end()));
-        self.close()?;
-        let metric = MetricRef {
-            function: function?,
-            sample,
-        };
-        fits(metric, inner).map(|()| Term::Metric(metric))
-    }
-
-    fn metric(&mut self) -> Parsed<Metric> {
-        let Some(Token {
-            kind: TokenKind::Word(word),
-            span,
-        }) = self.tokens.get(self.at).cloned()
-        else {
-            return Err(self.unexpected("the name of a metric"));
-        };
-        self.at += 1;
-        metric(&word, span)
-    }
-
-    fn close(&mut self) -> Parsed<()> {
-        if self.symbol() == Some(")") {
-            self.at += 1;
-            return Ok(());
-        }
-        Err(self.unexpected("`)`"))
-    }
-
-    fn symbol(&self) -> Option<&'static str> {
-        match self.tokens.get(self.at).map(|token| &token.kind) {
-            Some(TokenKind::Symbol(symbol)) => Some(symbol),
-            _ => None,
-        }
-    }
-
-    fn span(&self) -> Span {
-        self.tokens.get(self.at).map_or(self.end, |token| token.span)
-    }
-
-    fn last_end(&self) -> usize {
-        self.at
-            .checked_sub(1)
-            .and_then(|at| self.tokens.get(at))
-            .map_or(self.end.end, |token| token.span.end)
-    }
-
-    fn problem(&self, code: &str, message: &str) -> Diagnostic {
-        Diagnostic::new(code, message).at(self.span())
-    }
-
-    fn unexpected(&self, wanted: &str) -> Diagnostic {
-        let place = if self.at < self.tokens.len() {
-            "here"
-        } else {
-            "after this"
-        };
-        self.problem("F0501", "this is not a condition")
-            .label(format!("{wanted} should stand {place}"))
-            .help("a condition looks like `p99(latency) < 800ms && lost == 0`")
+        _ => Err(expected("a metric or a number", expr.span)),
     }
 }
 
-fn arithmetic(sign: &'static str, left: Term, right: Term, span: Span) -> Parsed<Term> {
+fn constant(text: &str, span: Span) -> Parsed<Term> {
+    let (value, unit) = match Quantity::parse(text) {
+        Some(Quantity::Number(value)) => (value, Unit::Number),
+        Some(Quantity::Share(value)) => (value, Unit::Share),
+        Some(Quantity::Time(value)) => (value, Unit::Time),
+        Some(Quantity::Bytes(value)) => (value, Unit::Bytes),
+        None => {
+            return Err(Diagnostic::new("F0501", format!("`{text}` is not a quantity"))
+                .at(span)
+                .label("unknown unit or number")
+                .help(Quantity::UNITS));
+        }
+    };
+    Ok(Term::Constant { value, unit })
+}
+
+/// `function(metric)` or `function(metric / metric)`.
+fn call(name: &str, span: Span, argument: &Expr<'_>) -> Parsed<Term> {
+    let sample = match &argument.kind {
+        Kind::Arithmetic(over, '/', under) => Sample::Ratio(named(over)?, named(under)?),
+        Kind::Compare(..) => {
+            return Err(
+                Diagnostic::new("F0506", "a function takes a metric, not a condition")
+                    .at(argument.head)
+                    .help("compare its result, as in `time_to_recover < 5s`"),
+            );
+        }
+        _ => Sample::One(named(argument)?),
+    };
+    let metric = MetricRef {
+        function: function(name, span)?,
+        sample,
+    };
+    fits(metric, argument.span).map(|()| Term::Metric(metric))
+}
+
+fn named(expr: &Expr<'_>) -> Parsed<Metric> {
+    match expr.kind {
+        Kind::Name(name) => metric(name, expr.span),
+        _ => Err(expected("the name of a metric", expr.span)),
+    }
+}
+
+fn expected(wanted: &str, span: Span) -> Diagnostic {
+    Diagnostic::new("F0501", "this is not a condition on metrics")
+        .at(span)
+        .label(format!("expected {wanted}"))
+        .help(format!("write `{EXAMPLE}`"))
+}
+
+fn arithmetic(sign: char, left: Term, right: Term, span: Span) -> Parsed<Term> {
     let unit = match sign {
-        "+" | "-" => left.unit().together(right.unit()),
-        "*" => left.unit().times(right.unit()),
+        '+' | '-' => left.unit().together(right.unit()),
+        '*' => left.unit().times(right.unit()),
         _ => left.unit().over(right.unit()),
     };
     let Some(unit) = unit else {
@@ -256,13 +159,12 @@ fn arithmetic(sign: &'static str, left: Term, right: Term, span: Span) -> Parsed
                 .help("give constants a unit: `5ms`, `5%`, `64MiB`"),
         );
     };
-    if sign == "/" && matches!(right, Term::Constant { value: 0.0, .. }) {
+    if sign == '/' && matches!(right, Term::Constant { value: 0.0, .. }) {
         return Err(Diagnostic::new("F0508", "a division by 0")
             .at(span)
             .label("never has a value")
             .help("divide by something else"));
     }
-    let sign = sign.chars().next().unwrap_or('+');
     Ok(Term::Arithmetic {
         sign,
         left: Box::new(left),
@@ -291,10 +193,10 @@ fn mismatch(left: &Term, right: &Term, span: Span) -> Diagnostic {
 
 /// Refuses comparisons that no run can change.
 fn decided(comparison: &Comparison, whole: Span, sign: Span) -> Parsed<()> {
-    let condition = Condition {
-        comparisons: vec![comparison.clone()],
-    };
-    if condition.metrics().is_empty() {
+    let mut metrics = Vec::new();
+    comparison.left.collect(&mut metrics);
+    comparison.right.collect(&mut metrics);
+    if metrics.is_empty() {
         return Err(Diagnostic::new("F0508", "this compares two constants")
             .at(whole)
             .label("no run can change it")

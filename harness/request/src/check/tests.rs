@@ -48,6 +48,7 @@ fn conditions_hold_for_what_they_describe() {
         ("header('content-type') contains 'json'", true),
         ("body matches '\"key\":\"r-\\d+\"'", true),
         ("duration < 200ms", true),
+        ("size < 1KiB && json('$.user') > -7.5", true),
         ("duration < 100ms", false),
         ("size > 10", true),
         ("base64(id) == 'ci0x' && status == 201", true),
@@ -288,16 +289,23 @@ fn mistakes_have_a_place() {
     for (text, place, help) in [
         ("body == {{ id }}", "{{", "write `body == id`"),
         ("body == '{{ id }}'", "{{", "write `body == id`"),
-        ("status = 200", "=", "write `==`"),
+        ("status = 200", "=", "write `==` to compare"),
         ("statsu == 200", "statsu", "did you mean `status`?"),
-        ("json($.a) == 1", "$", "texts stand in quotes: `'$.key'`"),
+        ("json($.a) == 1", "$", "put strings in quotes: `'$.key'`"),
         (
             "status == 200 status",
             "status",
             "join conditions with `&&` or `||`",
         ),
         ("status == ", "", "write `status == 200`"),
-        ("header('a' == 1", "==", "add `)`"),
+        ("header('a' == 1", "", "add `)`"),
+        (
+            "size == 2 * 3",
+            "*",
+            "compare with a constant, or with a column that holds the result",
+        ),
+        ("duration > -1s", "-1s", "durations and sizes are not negative"),
+        ("jsno('$.a')", "jsno", "did you mean `json`?"),
         ("body contains 'x", "'x", "close it with `'`"),
         (
             "status == 700",
@@ -340,7 +348,7 @@ fn mistakes_have_a_place() {
     assert_eq!(judge(&chain(500), 200, "x"), Verdict::Passed);
     assert_eq!(
         Check::parse(&chain(501)).unwrap_err().help,
-        "write several checks"
+        "split it into several conditions"
     );
     for possible in [
         "600 > status",

@@ -1,0 +1,252 @@
+//! Parses tokens into a syntax tree, by recursive descent.
+
+use tally_base::{Diagnostic, Span};
+
+use crate::syntax::{Comparator, Expr, Kind};
+use crate::token::{Token, error, tokens};
+
+/// The deepest nesting; no real condition is deeper.
+const MAX_DEPTH: usize = 64;
+/// The most tokens of a condition. Chains of operators are evaluated recursively, so this bounds the stack.
+const MAX_TOKENS: usize = 2_000;
+
+type Parsed<'a> = Result<Expr<'a>, Diagnostic>;
+
+/// Parses a condition, or a single value. Messages suggest `example`.
+///
+/// # Errors
+/// The first syntax error, with the code `F0501`.
+pub fn parse<'a>(text: &'a str, example: &str) -> Parsed<'a> {
+    let tokens = tokens(text)?;
+    if let Some((_, span)) = tokens.get(MAX_TOKENS) {
+        let message = format!("a condition has at most {MAX_TOKENS} values and operators");
+        return Err(error(*span, message, "split it into several conditions"));
+    }
+    let mut parser = Parser {
+        tokens,
+        at: 0,
+        depth: 0,
+        end: text.len(),
+        example,
+    };
+    let root = parser.any()?;
+    match parser.tokens.get(parser.at) {
+        None => Ok(root),
+        Some((_, span)) => {
+            let message = format!("unexpected `{}`", text[span.start..span.end].escape_debug());
+            Err(error(*span, message, "join conditions with `&&` or `||`"))
+        }
+    }
+}
+
+struct Parser<'a, 'b> {
+    tokens: Vec<(Token<'a>, Span)>,
+    at: usize,
+    depth: usize,
+    end: usize,
+    example: &'b str,
+}
+
+impl<'a> Parser<'a, '_> {
+    /// The span of the next token, or the end of the text.
+    fn here(&self) -> Span {
+        self.tokens
+            .get(self.at)
+            .map_or(Span::new(self.end, self.end), |(_, span)| *span)
+    }
+
+    /// Consumes the next token if it is one of `words`.
+    fn take(&mut self, words: &[&str]) -> Option<(&'a str, Span)> {
+        match self.tokens.get(self.at)? {
+            (Token::Word(word), span) if words.contains(word) => {
+                self.at += 1;
+                Some((word, *span))
+            }
+            _ => None,
+        }
+    }
+
+    /// An expression that began at `start` and ends with the last consumed token.
+    fn expr(&self, start: Span, head: Span, kind: Kind<'a>) -> Expr<'a> {
+        let span = start.join(self.tokens[self.at - 1].1);
+        Expr { span, head, kind }
+    }
+
+    fn nested(&mut self, inner: fn(&mut Self) -> Parsed<'a>) -> Result<Box<Expr<'a>>, Diagnostic> {
+        if self.depth == MAX_DEPTH {
+            let message = format!("nested more than {MAX_DEPTH} levels deep");
+            return Err(error(self.here(), message, "split it into several conditions"));
+        }
+        self.depth += 1;
+        let expr = inner(self)?;
+        self.depth -= 1;
+        Ok(Box::new(expr))
+    }
+
+    fn any(&mut self) -> Parsed<'a> {
+        self.list(&["||", "or"], Self::all, Kind::Any)
+    }
+
+    fn all(&mut self) -> Parsed<'a> {
+        self.list(&["&&", "and"], Self::not, Kind::All)
+    }
+
+    fn list(
+        &mut self,
+        operators: &[&str],
+        item: fn(&mut Self) -> Parsed<'a>,
+        kind: fn(Vec<Expr<'a>>) -> Kind<'a>,
+    ) -> Parsed<'a> {
+        let start = self.here();
+        let first = item(self)?;
+        let Some((_, head)) = self.take(operators) else {
+            return Ok(first);
+        };
+        let mut items = vec![first, item(self)?];
+        while self.take(operators).is_some() {
+            items.push(item(self)?);
+        }
+        Ok(self.expr(start, head, kind(items)))
+    }
+
+    fn not(&mut self) -> Parsed<'a> {
+        let Some((_, head)) = self.take(&["!", "not"]) else {
+            return self.comparison();
+        };
+        let inner = self.nested(Self::not)?;
+        Ok(self.expr(head, head, Kind::Not(inner)))
+    }
+
+    fn comparison(&mut self) -> Parsed<'a> {
+        const OPERATORS: &[&str] = &["==", "!=", "<", "<=", ">", ">=", "contains", "matches"];
+        let start = self.here();
+        let left = self.sum()?;
+        let Some((operator, head)) = self.take(OPERATORS) else {
+            return Ok(left);
+        };
+        let (left, right) = (Box::new(left), Box::new(self.sum()?));
+        if let Some((_, second)) = self.take(OPERATORS) {
+            return Err(error(
+                second,
+                "two comparisons in a row",
+                "join them: `a < b && b < c`",
+            ));
+        }
+        let kind = match Comparator::ALL.into_iter().find(|one| one.symbol() == operator) {
+            Some(comparator) => Kind::Compare(left, comparator, right),
+            None if operator == "contains" => Kind::Contains(left, right),
+            None => Kind::Matches(left, right),
+        };
+        Ok(self.expr(start, head, kind))
+    }
+
+    fn sum(&mut self) -> Parsed<'a> {
+        self.arithmetic(&["+", "-"], |parser| parser.arithmetic(&["*", "/"], Self::value))
+    }
+
+    fn arithmetic(&mut self, operators: &[&str], operand: fn(&mut Self) -> Parsed<'a>) -> Parsed<'a> {
+        let start = self.here();
+        let mut left = operand(self)?;
+        while let Some((operator, head)) = self.take(operators) {
+            let (sign, right) = (char::from(operator.as_bytes()[0]), operand(self)?);
+            left = self.expr(
+                start,
+                head,
+                Kind::Arithmetic(Box::new(left), sign, Box::new(right)),
+            );
+        }
+        Ok(left)
+    }
+
+    fn value(&mut self) -> Parsed<'a> {
+        let head = self.here();
+        let token = self.tokens.get(self.at).map(|(token, _)| token.clone());
+        self.at += 1;
+        let kind = match token {
+            Some(Token::Text(text)) => Kind::Text(text),
+            Some(Token::Number(number)) => Kind::Number(number),
+            Some(Token::Word("-")) => Kind::Negative(self.nested(Self::value)?),
+            Some(Token::Word("(")) => return self.enclosed().map(|inner| *inner),
+            Some(Token::Word(name)) if name.starts_with(|c: char| c.is_alphabetic() || c == '_') => {
+                match self.take(&["("]) {
+                    Some(_) => Kind::Call(name, self.enclosed()?),
+                    None => Kind::Name(name),
+                }
+            }
+            _ => {
+                return Err(error(
+                    head,
+                    "a value is missing here",
+                    format!("write `{}`", self.example),
+                ));
+            }
+        };
+        Ok(self.expr(head, head, kind))
+    }
+
+    /// What stands between an opening parenthesis, which is consumed, and the closing one.
+    fn enclosed(&mut self) -> Result<Box<Expr<'a>>, Diagnostic> {
+        let inner = self.nested(Self::any)?;
+        match self.take(&[")"]) {
+            Some(_) => Ok(inner),
+            None => Err(error(self.here(), "`)` is missing", "add `)`")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The tree with all parentheses.
+    fn shape(expr: &Expr<'_>) -> String {
+        let list = |items: &[Expr<'_>], sign| {
+            format!("({})", items.iter().map(shape).collect::<Vec<_>>().join(sign))
+        };
+        let pair = |left, sign: &str, right| format!("({} {sign} {})", shape(left), shape(right));
+        match &expr.kind {
+            Kind::Any(items) => list(items, " || "),
+            Kind::All(items) => list(items, " && "),
+            Kind::Not(inner) => format!("!{}", shape(inner)),
+            Kind::Negative(inner) => format!("-{}", shape(inner)),
+            Kind::Compare(left, comparator, right) => pair(left, comparator.symbol(), right),
+            Kind::Contains(left, right) => pair(left, "contains", right),
+            Kind::Matches(left, right) => pair(left, "matches", right),
+            Kind::Arithmetic(left, sign, right) => pair(left, &sign.to_string(), right),
+            Kind::Call(name, argument) => format!("{name}[{}]", shape(argument)),
+            Kind::Name(text) | Kind::Number(text) => (*text).to_owned(),
+            Kind::Text(text) => format!("<{text}>"),
+        }
+    }
+
+    #[test]
+    fn operators_bind_as_documented() {
+        for (text, tree) in [
+            ("a or b and not c == 1", "(a || (b && !(c == 1)))"),
+            ("(a || b) && c && d", "((a || b) && c && d)"),
+            ("a-b - 2*-c/4 < 1.5s", "(((a - b) - ((2 * -c) / 4)) < 1.5s)"),
+            ("p99.9(x) >= row.user-id", "(p99.9[x] >= row.user-id)"),
+            (r#"f("a\"") matches '\d'"#, r#"(f[<a">] matches <\d>)"#),
+        ] {
+            assert_eq!(shape(&parse(text, "").unwrap()), tree);
+        }
+    }
+
+    #[test]
+    fn nesting_and_length_are_limited() {
+        for opening in ["(", "!", "-", "f("] {
+            let nested =
+                |depth| opening.repeat(depth) + "1" + &")".repeat(depth * opening.matches('(').count());
+            assert!(parse(&nested(MAX_DEPTH), "").is_ok(), "{opening}");
+            assert!(
+                parse(&nested(MAX_DEPTH + 1), "")
+                    .unwrap_err()
+                    .message
+                    .contains("nested")
+            );
+        }
+        let chain = |count| vec!["a"; count].join(" && ");
+        assert!(parse(&chain(MAX_TOKENS / 2), "").is_ok());
+        assert!(parse(&chain(MAX_TOKENS / 2 + 1), "").is_err());
+    }
+}

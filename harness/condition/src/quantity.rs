@@ -1,0 +1,113 @@
+//! Parses numbers with units, such as `250ms` and `64KiB`, exactly: without floats in between.
+
+use std::time::Duration;
+
+/// A non-negative decimal number: a whole number and the power of ten that divides it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Decimal {
+    mantissa: u128,
+    scale: u128,
+}
+
+impl Decimal {
+    /// Splits off the leading number: `250ms` is 250 and `ms`. At most 18 digits are used, so that no later computation
+    /// overflows: further decimals are below a nanosecond, and larger numbers are above every bound.
+    pub fn split(text: &str) -> Option<(Self, &str)> {
+        let end = text
+            .find(|c: char| !c.is_ascii_digit() && c != '.')
+            .unwrap_or(text.len());
+        let (number, rest) = text.split_at(end);
+        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+        let dangling = number.ends_with('.') || fraction.contains('.');
+        if whole.is_empty() || dangling {
+            return None;
+        }
+        let Some(room) = 18_usize.checked_sub(whole.len()) else {
+            let (mantissa, scale) = (10_u128.pow(18), 1);
+            return Some((Self { mantissa, scale }, rest));
+        };
+        let fraction = &fraction[..fraction.len().min(room)];
+        let mantissa = format!("{whole}{fraction}").parse().ok()?;
+        let scale = 10_u128.pow(fraction.len() as u32);
+        Some((Self { mantissa, scale }, rest))
+    }
+
+    /// `self * factor / divisor`, rounded down; saturates at `u64::MAX`.
+    pub fn times(self, factor: u128, divisor: u128) -> u64 {
+        u64::try_from(self.mantissa * factor / (self.scale * divisor)).unwrap_or(u64::MAX)
+    }
+
+    /// The nearest float to `self * factor / divisor`: rounded once, so that `99.9%` is the float 0.999.
+    fn scaled(self, factor: u128, divisor: u128) -> f64 {
+        (self.mantissa * factor) as f64 / (self.scale * divisor) as f64
+    }
+}
+
+/// Units of time in nanoseconds.
+const TIME: [(&str, u128); 6] = [
+    ("ns", 1),
+    ("us", 1_000),
+    ("ms", 1_000_000),
+    ("s", 1_000_000_000),
+    ("m", 60_000_000_000),
+    ("h", 3_600_000_000_000),
+];
+
+/// Units of size in bytes.
+const SIZE: [(&str, u128); 7] = [
+    ("B", 1),
+    ("kB", 1_000),
+    ("MB", 1_000_000),
+    ("GB", 1_000_000_000),
+    ("KiB", 1 << 10),
+    ("MiB", 1 << 20),
+    ("GiB", 1 << 30),
+];
+
+fn unit(table: &[(&str, u128)], name: &str) -> Option<u128> {
+    table
+        .iter()
+        .find(|(unit, _)| *unit == name)
+        .map(|(_, factor)| *factor)
+}
+
+/// `250ms`, `1.5s`, `2m`.
+pub fn duration(text: &str) -> Option<Duration> {
+    let (number, rest) = Decimal::split(text)?;
+    Some(Duration::from_nanos(number.times(unit(&TIME, rest)?, 1)))
+}
+
+/// `64KiB`, `1MiB`, `512B`.
+pub fn size(text: &str) -> Option<u64> {
+    let (number, rest) = Decimal::split(text)?;
+    Some(number.times(unit(&SIZE, rest)?, 1))
+}
+
+/// A constant of a condition, in its base unit.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Quantity {
+    /// Without a unit.
+    Number(f64),
+    /// A percentage, from 0 to 1.
+    Share(f64),
+    /// Seconds.
+    Time(f64),
+    /// Bytes.
+    Bytes(f64),
+}
+
+impl Quantity {
+    /// The help for a number that [`Quantity::parse`] refuses.
+    pub const UNITS: &str = "units are ns, us, ms, s, m, h, B, KiB, MiB, GiB and %";
+
+    /// Parses `3`, `99.9%`, `800ms` or `64MiB`.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (number, name) = Decimal::split(text)?;
+        Some(match (name, unit(&TIME, name)) {
+            ("", _) => Self::Number(number.scaled(1, 1)),
+            ("%", _) => Self::Share(number.scaled(1, 100)),
+            (_, Some(nanos)) => Self::Time(number.scaled(nanos, 1_000_000_000)),
+            (_, None) => Self::Bytes(number.scaled(unit(&SIZE, name)?, 1)),
+        })
+    }
+}
