@@ -5,8 +5,9 @@ use std::path::Path;
 use serde_json::json;
 use tally_config::Experiment;
 use tally_core::FaultAction as _;
-use tally_kubernetes_target::{Right, TrialError};
+use tally_kubernetes_target::Permission;
 use tally_output::{Exit, Output};
+use tally_trial::TrialError;
 
 use crate::validate::load;
 
@@ -33,7 +34,7 @@ fn read(file: &Path, output: &Output) -> Result<Vec<Experiment>, Exit> {
 }
 
 /// The rights that an experiment and its arms need, each once.
-fn of_all_arms(file: &Path, in_cluster: bool, output: &Output) -> Result<Vec<Right>, Exit> {
+fn of_all_arms(file: &Path, in_cluster: bool, output: &Output) -> Result<Vec<Permission>, Exit> {
     let mut all = Vec::new();
     for arm in read(file, output)? {
         let Some(service) = &arm.service else { continue };
@@ -42,7 +43,7 @@ fn of_all_arms(file: &Path, in_cluster: bool, output: &Output) -> Result<Vec<Rig
             .iter()
             .filter_map(|fault| fault.kind.primitive())
             .collect();
-        let rights = tally_kubernetes_target::rights(service, &faults, in_cluster);
+        let rights = tally_kubernetes_target::permissions(service, &faults, in_cluster);
         let mut rights = rights.map_err(|problem| complain(&problem, Exit::Environment, output))?;
         rights.retain(|right| !all.contains(right));
         all.extend(rights);
@@ -65,7 +66,7 @@ pub(super) fn rights_in_namespace(
     in_cluster: bool,
     output: &Output,
 ) -> Exit {
-    match tally_kubernetes_target::rights_in_namespace(context, namespace, in_cluster) {
+    match tally_kubernetes_target::permissions_in_namespace(context, namespace, in_cluster) {
         Ok((context, rights)) => {
             output.note(&format!("your rights on {context}:"));
             print(
@@ -78,7 +79,7 @@ pub(super) fn rights_in_namespace(
     }
 }
 
-fn print(rights: &[Right], next: &str, output: &Output) -> Exit {
+fn print(rights: &[Permission], next: &str, output: &Output) -> Exit {
     let mut told = Vec::new();
     for right in rights {
         let mark = match (right.allowed, right.optional) {
@@ -105,7 +106,7 @@ pub(super) fn check(experiment: &Experiment, in_cluster: bool, output: &Output) 
     };
     let checked = tally_kubernetes_target::check(service, &experiment.faults, in_cluster);
     let checked = checked.map_err(|problem| complain(&problem, Exit::Setup, output))?;
-    if let Some(put_back) = &checked.put_back {
+    if let Some(put_back) = &checked.restored {
         output.note(put_back);
     }
     Ok(checked.fewest_pods)

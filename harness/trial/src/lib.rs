@@ -17,5 +17,5 @@ pub use result::{Crash, Ended, Memory, TrialResult};
 pub use run::System;
 pub use tally_agents::{LaneReport, TrialStart};
 pub use target::{Deployment, Load, Target};
-pub use trial::{Runner, Trial, tag_of};
+pub use trial::{Foreground, Runner, Trial, tag_of};
 pub use writer::SharedWriter;

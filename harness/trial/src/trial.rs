@@ -1,8 +1,9 @@
 //! One trial of an experiment: its inputs, its clock, its record, and its link to the runner.
 
+use std::borrow::BorrowMut;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::Receiver;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use tally_agents::{Agents, TrialStart};
@@ -160,6 +161,44 @@ impl Context for Trial<'_> {
 
     fn event(&self, text: &str) {
         self.runner.with_progress(&mut |progress| progress.event(text));
+    }
+}
+
+/// The [`Context`] of a command outside any trial. It shows progress, and is never cancelled.
+#[derive(Debug)]
+pub struct Foreground<P>(Mutex<P>);
+
+impl<P: BorrowMut<Progress>> Foreground<P> {
+    /// Takes or borrows a display.
+    pub const fn new(progress: P) -> Self {
+        Self(Mutex::new(progress))
+    }
+
+    fn show(&self, show: fn(&mut Progress, &str), text: &str) {
+        let mut progress = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        show((*progress).borrow_mut(), text);
+    }
+}
+
+impl<P: BorrowMut<Progress> + Send> Context for Foreground<P> {
+    fn now(&self) -> u64 {
+        0
+    }
+
+    fn is_cancelled(&self) -> bool {
+        false
+    }
+
+    fn step(&self, text: &str) {
+        self.show(Progress::step, text);
+    }
+
+    fn status(&self, text: &str) {
+        self.show(Progress::tick, text);
+    }
+
+    fn event(&self, text: &str) {
+        self.show(Progress::event, text);
     }
 }
 

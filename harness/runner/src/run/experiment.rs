@@ -133,7 +133,8 @@ fn create(
                 .as_ref()
                 .and_then(|workload| workload.manifest.as_deref());
             // The triggers of a ScaledObject may hold passwords.
-            let secret = manifest.filter(|file| tally_kubernetes_target::is_of_keda(&service.file(file)));
+            let secret =
+                manifest.filter(|file| tally_kubernetes_target::has_scaled_object(&service.file(file)));
             let files = service.files().filter(|file| Some(*file) != secret);
             run.keep(COPIES, files.map(|file| service.file(file)))?;
         }

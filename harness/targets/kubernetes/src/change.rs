@@ -6,7 +6,7 @@ use kube::core::{DynamicObject, ObjectMeta};
 use serde_json::Value;
 use tally_config::{Service, Workload};
 use tally_kubernetes::Error;
-use tally_service::TrialError;
+use tally_trial::TrialError;
 
 use crate::autoscaler::{Autoscalers, Kind, bare, carry};
 use crate::restore::RestoreRecord;
@@ -41,7 +41,7 @@ impl Change {
         let namespace = &workload.object.namespace;
         let needed = |key: &str| {
             let what = format!("{} has no autoscaler, and `{key}` needs one", workload.object);
-            found.ok_or_else(|| TrialError::input(what, "make one: kubectl autoscale"))
+            found.ok_or_else(|| TrialError::input(what, "create one: kubectl autoscale"))
         };
         let wanted = if let Some(file) = &workload.manifest {
             let read = manifest::read(&manifest::text(&service.file(file))?, workload, found)?;
@@ -70,11 +70,11 @@ impl Change {
         let note = dry_run(server, workload, found, &wanted).map_err(|error| {
             match (error.code(), Kind::of(&wanted)) {
                 (Some(404), Kind::ScaledObject) => TrialError::input(
-                    format!("{} knows no ScaledObject", server.context),
+                    format!("{} has no ScaledObject resource", server.context),
                     "install KEDA there",
                 ),
                 _ => TrialError::input(
-                    format!("the cluster does not take the changed autoscaler: {error}"),
+                    format!("the cluster rejects the changed autoscaler: {error}"),
                     "try it: kubectl apply --dry-run=server -f FILE",
                 ),
             }
@@ -230,7 +230,7 @@ fn read_patch(text: &str) -> Result<Patch<Value>, TrialError> {
         .map_err(|error| wrong(format!("is neither YAML nor JSON: {error}")))?
     {
         steps @ Value::Array(_) => Patch::Json(
-            serde_json::from_value(steps).map_err(|error| wrong(format!("is no JSON patch: {error}")))?,
+            serde_json::from_value(steps).map_err(|error| wrong(format!("is not a JSON patch: {error}")))?,
         ),
         fields => Patch::Merge(fields),
     };

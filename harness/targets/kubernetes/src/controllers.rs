@@ -17,7 +17,7 @@ const VERTICAL: [&str; 4] = [
 /// A warning for each; `object` is the workload.
 pub(crate) fn warnings(server: &Server, name: &WorkloadName, object: &DynamicObject) -> Vec<String> {
     let (api, all) = (server.objects(&name.namespace, VERTICAL), ListParams::default());
-    // Most clusters do not know this kind, and the right to list it is not required.
+    // Most clusters do not know this kind, and the permission to list it is not required.
     let listed = server.call("list vertical autoscalers", api.list(&all));
     let listed = listed.map(|list| list.items).unwrap_or_default();
     let vertical = listed.iter().filter_map(|one| resizes(one, name));

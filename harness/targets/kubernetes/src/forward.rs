@@ -27,7 +27,7 @@ pub(crate) async fn open(pods: Api<Pod>, port: u16, view: Arc<View>) -> std::io:
             let client = match listener.accept().await {
                 Ok((client, _)) => client,
                 Err(error) => {
-                    tracing::warn!(%error, "a port-forward took no connection");
+                    tracing::warn!(%error, "a port-forward could not accept a connection");
                     tokio::time::sleep(PAUSE).await;
                     continue;
                 }

@@ -16,7 +16,7 @@ use tally_kubernetes::{Change, in_time, watch_objects};
 use tokio::runtime::Handle;
 
 use crate::deployed::Deployed;
-use crate::{fault, pods};
+use crate::pods;
 
 /// The image name that deploy/image.sh uses.
 const IMAGE: &str = "tally:dev";
@@ -92,7 +92,7 @@ pub(crate) fn start(
     });
     let Err(why) = server
         .runtime
-        .block_on(jobs.until_running(fault::api(deployed), agents, cx))
+        .block_on(jobs.until_running(deployed.pods(), agents, cx))
     else {
         return Ok(jobs);
     };
@@ -129,7 +129,7 @@ impl Jobs {
                 if pod.started {
                     self.pods.insert(pod.name);
                 } else if pod.stuck.starts_with("Unschedulable") {
-                    // The cluster may be adding a machine.
+                    // The cluster may be adding a node.
                     why = pod.stuck;
                 } else if !pod.stuck.is_empty() {
                     return Err(pod.stuck);

@@ -92,7 +92,7 @@ pub(crate) fn restore_hpa(
     while let Some(live) = hpas.get(name)?.filter(|live| live.data["spec"] != *spec) {
         if began.elapsed() > DEADLINE {
             return Ok(Some(format!(
-                "KEDA did not restore its HPA `{name}` within {DEADLINE:?}; it was found with the spec {spec}"
+                "KEDA did not restore its HPA `{name}` within {DEADLINE:?}; its original spec was {spec}"
             )));
         }
         if began.elapsed() > GRACE && live.data["spec"]["behavior"] != spec["behavior"] {

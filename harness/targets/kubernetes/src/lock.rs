@@ -1,4 +1,4 @@
-//! A Lease for each workload that is tested. It is a lock against other runs, and stores what has to be put back.
+//! A Lease for each workload that is tested. It is a lock against other runs, and stores what has to be restored.
 //!
 //! That is stored before anything is changed, so that the next run can undo the changes of one that was killed.
 
@@ -16,18 +16,17 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use tally_config::WorkloadName;
 use tally_kubernetes::watch_named;
-use tally_service::TrialError;
+use tally_trial::TrialError;
 use tokio::task::JoinHandle;
 
-use crate::fault::Undo;
-use crate::restore::{RestoreRecord, put_back};
+use crate::restore::{RestoreRecord, Undo, restore};
 use crate::server::Server;
 
 /// A holder that has not renewed its Lease for this long is considered dead.
 const LENGTH: Duration = Duration::from_secs(30);
 /// Interval between two renewals.
 const RENEW: Duration = Duration::from_secs(10);
-/// The annotation with what has to be put back; the API server takes 256 KiB of annotations.
+/// The annotation with what has to be restored; the API server takes 256 KiB of annotations.
 const NOTE: &str = "tally.dev/put-back";
 /// The annotation that lists how to end the faults under way.
 const UNDO: &str = "tally.dev/undo";
@@ -66,7 +65,7 @@ fn host() -> String {
     name.trim().to_owned()
 }
 
-/// Whether a holder on this machine still runs; none for other machines, where only the Lease's expiry shows it.
+/// Whether a holder on this host still runs; none for other hosts, where only the Lease's expiry shows it.
 fn runs(holder: &str, host: &str, is_there: impl Fn(&str) -> bool) -> Option<bool> {
     let (other, process) = holder.rsplit_once('/')?;
     (other == host).then(|| is_there(process))
@@ -86,15 +85,16 @@ impl LeaseLock {
     /// Locks the workload and undoes changes left by a dead run; the second value describes what was undone.
     ///
     /// # Errors
-    /// If another run has it, or what was left cannot be put back.
+    /// If another run has it, or what was left cannot be restored.
     pub(crate) fn take(
         server: &Server,
         workload: &WorkloadName,
     ) -> Result<(Self, Option<String>), TrialError> {
         let (name, namespace) = (name_of(workload), workload.namespace.clone());
         let api = api(server, &namespace);
-        let told =
-            |error: tally_kubernetes::Error| TrialError::Setup(format!("{workload} cannot be held: {error}"));
+        let failed = |error: tally_kubernetes::Error| {
+            TrialError::Setup(format!("{workload} cannot be locked: {error}"))
+        };
         let lease = fresh(&name);
         let call = || format!("create lease {name}");
         let mut put = None;
@@ -104,9 +104,9 @@ impl LeaseLock {
                 put = clear(server, workload)?;
                 server
                     .call(call(), api.create(&PostParams::default(), &lease))
-                    .map_err(told)?
+                    .map_err(failed)?
             }
-            Err(error) => return Err(told(error)),
+            Err(error) => return Err(failed(error)),
         };
         let uid = lease.metadata.uid;
         let renewal = server.runtime.spawn(renew(api, name.clone(), uid.clone()));
@@ -121,32 +121,32 @@ impl LeaseLock {
         ))
     }
 
-    /// Writes down what has to be put back.
+    /// Saves what has to be restored.
     ///
     /// # Errors
     /// If it is not written: then nothing may be changed.
     pub(crate) fn note(&self, server: &Server, note: &RestoreRecord) -> Result<(), TrialError> {
         self.annotate(server, NOTE, note)
-            .map_err(|why| TrialError::Setup(format!("what was found could not be noted: {why}")))
+            .map_err(|why| TrialError::Setup(format!("the original state could not be saved: {why}")))
     }
 
-    /// Writes down how to end the faults under way, so that others can if this process cannot.
+    /// Saves how to end the faults under way, so that others can if this process cannot.
     ///
     /// # Errors
     /// If it is not written: then no such fault may begin.
     pub(crate) fn note_faults(&self, server: &Server, undo: &BTreeSet<Undo>) -> Result<(), String> {
         self.annotate(server, UNDO, undo)
-            .map_err(|why| format!("how to end the fault could not be noted: {why}"))
+            .map_err(|why| format!("the undo step of the fault could not be saved: {why}"))
     }
 
     fn annotate(&self, server: &Server, key: &str, note: &impl Serialize) -> Result<(), String> {
         let text = serde_json::to_string(note).map_err(|error| error.to_string())?;
         if text.len() > LONGEST {
-            return Err(format!("it has {} bytes, and {LONGEST} are the most", text.len()));
+            return Err(format!("it has {} bytes, and the limit is {LONGEST}", text.len()));
         }
         let patch = Patch::Merge(json!({ "metadata": { "uid": self.uid, "annotations": { key: text } } }));
         let (api, parameters) = (api(server, &self.namespace), PatchParams::default());
-        let written = server.call("write the note", api.patch(&self.name, &parameters, &patch));
+        let written = server.call("annotate the lease", api.patch(&self.name, &parameters, &patch));
         written.map(drop).map_err(|error| error.to_string())
     }
 
@@ -184,7 +184,7 @@ fn delete(server: &Server, namespace: &str, name: &str, uid: Option<String>) -> 
 /// Undoes the changes of a dead run and removes its Lease; returns a description of what was undone, if anything.
 ///
 /// # Errors
-/// If the run is not gone, or something cannot be put back.
+/// If the run is not gone, or something cannot be restored.
 pub(crate) fn clear(server: &Server, workload: &WorkloadName) -> Result<Option<String>, TrialError> {
     let (name, namespace) = (name_of(workload), &workload.namespace);
     let api = api(server, namespace);
@@ -200,12 +200,12 @@ pub(crate) fn clear(server: &Server, workload: &WorkloadName) -> Result<Option<S
         .unwrap_or_default();
     let lives = match runs(&holder, &host(), is_there) {
         Some(lives) => lives,
-        // Clocks of two machines differ, so what counts is whether the Lease is renewed while we watch.
+        // Clocks of two hosts differ, so what counts is whether the Lease is renewed while we watch.
         None => server.runtime.block_on(renewed(&api, &name, &lease)),
     };
     if lives {
         return Err(TrialError::Setup(format!(
-            "{workload} is tested by another run ({holder}): wait until that has ended"
+            "{workload} is locked by another run ({holder}): wait until it has ended"
         )));
     }
     // Of two runs that find the same dead holder, only one may restore: the version lets only the first write through.
@@ -218,16 +218,16 @@ pub(crate) fn clear(server: &Server, workload: &WorkloadName) -> Result<Option<S
             format!("take over lease {name}"),
             api.patch(&name, &PatchParams::default(), &claim),
         )
-        .map_err(|error| TrialError::Setup(format!("{workload} cannot be held: {error}")))?;
-    let mut told = Vec::new();
+        .map_err(|error| TrialError::Setup(format!("{workload} cannot be locked: {error}")))?;
+    let mut messages = Vec::new();
     for undo in read_note::<Vec<Undo>>(&lease, UNDO)?.unwrap_or_default() {
-        told.push(undo.run(server, workload).map_err(TrialError::Setup)?);
+        messages.push(undo.run().map_err(TrialError::Setup)?);
     }
     if let Some(note) = read_note::<RestoreRecord>(&lease, NOTE)? {
-        told.push(put_back(server, workload, &note).map_err(TrialError::Setup)?.text);
+        messages.push(restore(server, workload, &note).map_err(TrialError::Setup)?.text);
     }
     delete(server, namespace, &name, lease.metadata.uid).map_err(TrialError::Setup)?;
-    Ok((!told.is_empty()).then(|| told.join("; ")))
+    Ok((!messages.is_empty()).then(|| messages.join("; ")))
 }
 
 /// What the annotation `key` says; none if the Lease does not have it.
@@ -239,12 +239,12 @@ fn read_note<T: DeserializeOwned>(lease: &Lease, key: &str) -> Result<Option<T>,
     note.transpose().map_err(|error| {
         let (namespace, name) = (lease.namespace().unwrap_or_default(), lease.name_any());
         TrialError::Setup(format!(
-            "lease {namespace}/{name} says what to put back in a way that cannot be read ({error}): look at it, then delete it"
+            "lease {namespace}/{name} has an annotation that cannot be parsed ({error}): inspect it, then delete it"
         ))
     })
 }
 
-/// Whether somebody renews a lease within its length.
+/// Whether someone renews a lease within its length.
 async fn renewed(api: &Api<Lease>, name: &str, seen: &Lease) -> bool {
     let time = |lease: &Lease| lease.spec.as_ref().and_then(|spec| spec.renew_time.clone());
     let next =
@@ -291,22 +291,22 @@ mod tests {
         let read = |text: &str| {
             let mut lease = fresh("tally-deployment-a");
             lease.annotations_mut().insert(UNDO.to_owned(), text.to_owned());
-            read_note::<Vec<Undo>>(&lease, UNDO).map_err(|problem| problem.to_string())
+            read_note::<Vec<Undo>>(&lease, UNDO).map_err(|error| error.to_string())
         };
         let stored = read(r#"[{"start_machine":"a"}]"#);
-        assert_eq!(stored, Ok(Some(vec![Undo::StartMachine("a".to_owned())])));
-        assert!(read(r#"[{"unknown":1}]"#).is_err_and(|problem| problem.contains("tally-deployment-a")));
+        assert_eq!(stored, Ok(Some(vec![Undo::StartNode("a".to_owned())])));
+        assert!(read(r#"[{"unknown":1}]"#).is_err_and(|error| error.contains("tally-deployment-a")));
         assert!(matches!(read_note::<Vec<Undo>>(&fresh("a"), UNDO), Ok(None)));
     }
 
-    /// A process of this machine that has ended holds nothing; one elsewhere may live.
+    /// A process of this host that has ended holds nothing; one elsewhere may live.
     #[test]
     fn a_dead_process_holds_nothing() {
-        let told = |holder, alive| runs(holder, "here", |_| alive);
-        assert_eq!(told("here/17", false), Some(false));
-        assert_eq!(told("here/17", true), Some(true));
-        assert_eq!(told("there/17", false), None);
-        assert_eq!(told("", false), None);
+        let messages = |holder, alive| runs(holder, "here", |_| alive);
+        assert_eq!(messages("here/17", false), Some(false));
+        assert_eq!(messages("here/17", true), Some(true));
+        assert_eq!(messages("there/17", false), None);
+        assert_eq!(messages("", false), None);
         assert!(is_there(&std::process::id().to_string()));
         // A zombie: it has exited but was not reaped, so the kernel still lists it.
         let mut child = std::process::Command::new("true").spawn().unwrap();

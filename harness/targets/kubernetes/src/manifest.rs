@@ -6,7 +6,7 @@ use kube::ResourceExt;
 use kube::core::DynamicObject;
 use serde_json::Value;
 use tally_config::Workload;
-use tally_service::TrialError;
+use tally_trial::TrialError;
 
 use crate::autoscaler::Kind;
 use crate::watch::scales;
@@ -16,9 +16,9 @@ const SHAPE: &str = "write a HorizontalPodAutoscaler or a ScaledObject as `kubec
 
 /// The text of a manifest, in whatever encoding it was saved: `kubectl get -o yaml >FILE` writes UTF-16 in Windows PowerShell.
 pub(crate) fn text(file: &Path) -> Result<String, TrialError> {
-    tally_tables::read_text(file, tally_config::MAX_FILE_BYTES as u64).map_err(|problem| {
+    tally_tables::read_text(file, tally_config::MAX_FILE_BYTES as u64).map_err(|error| {
         TrialError::input(
-            problem.to_string(),
+            error.to_string(),
             "`manifest` is a text file beside the experiment",
         )
     })
@@ -38,17 +38,17 @@ pub fn autoscaler_spec(text: &str) -> Result<Value, (String, String)> {
 }
 
 /// Whether a manifest has a ScaledObject.
-pub fn is_of_keda(file: &Path) -> bool {
+pub fn has_scaled_object(file: &Path) -> bool {
     text(file).is_ok_and(|text| text.contains("ScaledObject"))
 }
 
 /// The one object of a manifest, if it is an autoscaler of a version with metrics; else what is wrong, and what to write.
 fn document(text: &str) -> Result<Value, (String, String)> {
     let documents: Vec<Value> = serde_saphyr::from_multiple(text)
-        .map_err(|error| (format!("this is no YAML: {error}"), SHAPE.to_owned()))?;
+        .map_err(|error| (format!("this is not valid YAML: {error}"), SHAPE.to_owned()))?;
     let mut documents = documents.into_iter().filter(|document| !document.is_null());
     let (Some(document), None) = (documents.next(), documents.next()) else {
-        return Err(("it has not exactly one object".to_owned(), SHAPE.to_owned()));
+        return Err(("it must have exactly one object".to_owned(), SHAPE.to_owned()));
     };
     let word = |key: &str| {
         document[key]
@@ -63,7 +63,7 @@ fn document(text: &str) -> Result<Value, (String, String)> {
     }
     if kind != "HorizontalPodAutoscaler" {
         return Err((
-            format!("`{kind}` is no HorizontalPodAutoscaler and no ScaledObject"),
+            format!("`{kind}` is neither a HorizontalPodAutoscaler nor a ScaledObject"),
             "only the autoscaler of a workload can be changed for a trial".to_owned(),
         ));
     }
@@ -128,10 +128,10 @@ pub(crate) fn read(
     if let Some(there) = there.filter(|there| *there != wanted.name_any()) {
         return wrong(
             format!(
-                "it is called `{}`, and two autoscalers would work against each other",
+                "it is called `{}`, and two autoscalers would conflict",
                 wanted.name_any()
             ),
-            format!("the one that is there is called `{there}`: call this one so, too"),
+            format!("the existing one is called `{there}`: use that name"),
         );
     }
     wanted.metadata.namespace = Some(object.namespace.clone());
@@ -153,7 +153,7 @@ pub(crate) fn owner(found: &DynamicObject) -> Option<(String, String)> {
     if let Some(maker) = maker {
         return Some((
             format!(
-                "{} `{}` makes it and puts it back at once",
+                "{} `{}` owns it and reverts changes at once",
                 maker.kind, maker.name
             ),
             "test it unchanged, or test a copy of the workload that has an autoscaler of its own".to_owned(),
@@ -164,7 +164,7 @@ pub(crate) fn owner(found: &DynamicObject) -> Option<(String, String)> {
         .is_some()
     {
         return Some((
-            "Argo CD may put it back within seconds".to_owned(),
+            "Argo CD may revert it within seconds".to_owned(),
             "test a copy that Argo CD does not know, or one whose application has `selfHeal` off and no tracking label"
                 .to_owned(),
         ));
@@ -173,7 +173,7 @@ pub(crate) fn owner(found: &DynamicObject) -> Option<(String, String)> {
     let is_of_flux = note("kustomize.toolkit.fluxcd.io/name").or_else(|| note("helm.toolkit.fluxcd.io/name"));
     (is_of_flux.is_some() && !is_paused).then(|| {
         (
-            "Flux puts it back at its next look".to_owned(),
+            "Flux reverts it at its next reconciliation".to_owned(),
             format!(
                 "pause it: kubectl annotate {kind} {name} kustomize.toolkit.fluxcd.io/reconcile=disabled"
             ),
@@ -185,12 +185,12 @@ pub(crate) fn owner(found: &DynamicObject) -> Option<(String, String)> {
 pub(crate) fn may_be_reverted(found: &DynamicObject) -> Option<String> {
     if let Some(release) = found.annotations().get("meta.helm.sh/release-name") {
         return Some(format!(
-            "do not upgrade the Helm release `{release}` meanwhile: that puts its autoscaler back"
+            "do not upgrade the Helm release `{release}` meanwhile: that reverts its autoscaler"
         ));
     }
     let application = found.labels().get("app.kubernetes.io/instance")?;
     Some(format!(
-        "if `{application}` is an application of Argo CD, turn its `selfHeal` off: that puts its autoscaler back"
+        "if `{application}` is an application of Argo CD, turn its `selfHeal` off: that reverts its autoscaler"
     ))
 }
 
@@ -215,7 +215,7 @@ spec:
         };
         let found = json!({ "metadata": { "name": "checkout" } });
         let found = serde_json::from_value(found).unwrap();
-        read(text, &workload, Some(&found)).map_err(|problem| problem.to_string())
+        read(text, &workload, Some(&found)).map_err(|error| error.to_string())
     }
 
     #[test]
@@ -250,11 +250,8 @@ spec:
         ] {
             let text = FAST.replacen(from, to, 1);
             assert_ne!(text, FAST, "{from}");
-            let problem = of(&text).unwrap_err();
-            assert!(
-                problem.contains(told) && problem.starts_with("fast.yaml"),
-                "{problem}"
-            );
+            let error = of(&text).unwrap_err();
+            assert!(error.contains(told) && error.starts_with("fast.yaml"), "{error}");
         }
     }
 
@@ -281,7 +278,7 @@ spec:
 
     /// A controller that would undo the change is recognised by the marks that it leaves on the object.
     #[test]
-    fn who_puts_an_object_back_is_known_by_its_signs() {
+    fn controllers_that_revert_changes_are_recognised() {
         let of = |metadata: Value| owner(&serde_json::from_value(json!({ "metadata": metadata })).unwrap());
         let keda = json!({ "name": "h", "ownerReferences": [
             { "apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject", "name": "s", "uid": "u", "controller": true }] });

@@ -1,4 +1,4 @@
-//! Puts an autoscaler back as it was found.
+//! Restores a workload after a trial: its autoscaler, and nodes that a fault has stopped.
 
 use kube::core::{DynamicObject, ObjectMeta};
 use serde::{Deserialize, Serialize};
@@ -6,10 +6,11 @@ use serde_json::Value;
 use tally_config::WorkloadName;
 
 use crate::autoscaler::{Autoscalers, Kind, carry};
+use crate::docker;
 use crate::keda::{self, OriginalHpa};
 use crate::server::Server;
 
-/// What has to be put back.
+/// What has to be restored.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct RestoreRecord {
     /// The autoscaler's name.
@@ -23,7 +24,7 @@ pub(crate) struct RestoreRecord {
     /// The labels and annotations that the trial gives it.
     #[serde(default)]
     pub(crate) metadata: Option<ObjectMeta>,
-    /// The size to put back, where no autoscaler would do that.
+    /// The size to restore, where no autoscaler would do that.
     #[serde(default)]
     pub(crate) replicas: Option<u64>,
     /// The autoscaler of the other kind that is deleted to make room for it.
@@ -34,7 +35,7 @@ pub(crate) struct RestoreRecord {
     pub(crate) hpa: Option<OriginalHpa>,
 }
 
-/// What is to be done to put an autoscaler back.
+/// What is to be done to restore an autoscaler.
 #[derive(Debug, PartialEq)]
 enum RestoreAction {
     /// It is as it was.
@@ -46,7 +47,7 @@ enum RestoreAction {
     Leave,
 }
 
-fn way(note: &RestoreRecord, live: Option<&Value>) -> RestoreAction {
+fn action(note: &RestoreRecord, live: Option<&Value>) -> RestoreAction {
     let found = note.found.as_ref().map(|found| &found.data["spec"]);
     match (found, live) {
         (None, None) => RestoreAction::Nothing,
@@ -63,7 +64,7 @@ fn way(note: &RestoreRecord, live: Option<&Value>) -> RestoreAction {
 pub(crate) struct Restored {
     /// In words.
     pub(crate) text: String,
-    /// Whether it is not as it was found: somebody else changed it meanwhile, or KEDA does not follow.
+    /// Whether it is not as it was found: someone else changed it meanwhile, or KEDA does not follow.
     pub(crate) is_left: bool,
 }
 
@@ -73,26 +74,26 @@ impl Restored {
     }
 }
 
-/// Puts the autoscaler back as it was found, unless somebody else has changed it since; says what was done.
+/// Restores the autoscaler, unless someone else has changed it since; says what was done.
 ///
 /// # Errors
 /// If it could not be restored.
-pub(crate) fn put_back(
+pub(crate) fn restore(
     server: &Server,
     workload: &WorkloadName,
     note: &RestoreRecord,
 ) -> Result<Restored, String> {
     let put = one(server, workload, note)
-        .map_err(|error| format!("autoscaler `{}` is not as it was found: {error}", note.name))?;
+        .map_err(|error| format!("autoscaler `{}` was not restored: {error}", note.name))?;
     match &note.displaced {
         // The note is the only copy of the displaced one, so it has to stay.
         Some(displaced) if put.is_left => Err(format!(
             "{}; delete it to make room for `{}`",
             put.text, displaced.name
         )),
-        Some(displaced) => put_back(server, workload, displaced),
+        Some(displaced) => restore(server, workload, displaced),
         None if put.is_left && note.kind == Kind::ScaledObject && note.found.is_some() => Err(format!(
-            "{}; how it was found is in the Lease of Tally in `{}`: take what you need, then delete the Lease",
+            "{}; its original is in Tally's Lease in `{}`: take what you need, then delete the Lease",
             put.text, workload.namespace
         )),
         None => match note
@@ -101,10 +102,7 @@ pub(crate) fn put_back(
             .map(|hpa| keda::restore_hpa(server, &workload.namespace, hpa))
         {
             Some(Ok(Some(text))) => Ok(Restored { text, is_left: true }),
-            Some(Err(error)) => Err(format!(
-                "the HPA of `{}` may not be as it was found: {error}",
-                note.name
-            )),
+            Some(Err(error)) => Err(format!("the HPA of `{}` may not be restored: {error}", note.name)),
             Some(Ok(None)) | None => Ok(put),
         },
     }
@@ -125,16 +123,17 @@ fn one(
         api.delete(&leaving)?;
     }
     match (
-        way(note, live.as_ref().map(|live| &live.data["spec"])),
+        action(note, live.as_ref().map(|live| &live.data["spec"])),
         &note.found,
         &live,
     ) {
         (RestoreAction::Leave, found, _) => {
-            let mut text =
-                format!("autoscaler `{name}` was changed by somebody else during the trial and is left so");
+            let mut text = format!(
+                "autoscaler `{name}` was changed by someone else during the trial, so it was not restored"
+            );
             // The triggers of a ScaledObject may hold passwords.
             if let (Some(found), Kind::HorizontalPodAutoscaler) = (found, note.kind) {
-                text.push_str(&format!("; it was found with the spec {}", found.data["spec"]));
+                text.push_str(&format!("; its original spec was {}", found.data["spec"]));
             }
             return Ok(Restored { text, is_left: true });
         }
@@ -155,9 +154,31 @@ fn one(
             live.metadata.managed_fields = found.metadata.managed_fields.clone();
         })?;
     }
-    Ok(Restored::back(format!(
-        "autoscaler `{name}` was put back as it was found"
-    )))
+    Ok(Restored::back(format!("autoscaler `{name}` was restored")))
+}
+
+/// How to end a fault that would outlive a killed harness. The fault has it stored in the Lease before it changes anything
+/// (`Deployed::remember`); the next run or `tally down` carries out what is left there.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Undo {
+    /// Start the node of this name.
+    #[serde(rename = "start_machine")]
+    StartNode(String),
+}
+
+impl Undo {
+    /// Ends the fault, and says what was done. It must be harmless if the fault has ended already.
+    pub(crate) fn run(&self) -> Result<String, String> {
+        match self {
+            Self::StartNode(name) => match docker::start(name) {
+                Ok(()) => Ok(format!("node `{name}` was restarted")),
+                Err(why) => Err(format!(
+                    "the node `{name}` was stopped by a fault and cannot be restarted: {why}"
+                )),
+            },
+        }
+    }
 }
 
 #[cfg(test)]
@@ -175,7 +196,7 @@ mod tests {
         serde_json::from_value(object).unwrap()
     }
 
-    /// What we changed is put back, what is back already is left, and what somebody else wrote is never written over.
+    /// What we changed is restored, what is back already is left, and what someone else wrote is never written over.
     #[test]
     fn only_our_own_change_is_undone() {
         let spec = |max: u32| json!({ "maxReplicas": max });
@@ -191,7 +212,7 @@ mod tests {
             (Some(5), RestoreAction::Leave),
             (None, RestoreAction::Create),
         ] {
-            assert_eq!(way(&had, live.map(spec).as_ref()), wanted, "{live:?}");
+            assert_eq!(action(&had, live.map(spec).as_ref()), wanted, "{live:?}");
         }
         let had_none = RestoreRecord { found: None, ..had };
         for (live, wanted) in [
@@ -199,13 +220,13 @@ mod tests {
             (Some(5), RestoreAction::Leave),
             (None, RestoreAction::Nothing),
         ] {
-            assert_eq!(way(&had_none, live.map(spec).as_ref()), wanted, "{live:?}");
+            assert_eq!(action(&had_none, live.map(spec).as_ref()), wanted, "{live:?}");
         }
     }
 
     /// The note keeps what can be written again, and goes through JSON unchanged.
     #[test]
-    fn a_note_has_no_moment_in_it() {
+    fn a_note_has_no_volatile_fields() {
         let note = RestoreRecord {
             name: "h".into(),
             found: Some(bare(&object(4))),

@@ -1,4 +1,6 @@
-//! Finds the address at which this machine reaches a workload, through its Service.
+//! Finds the address at which this host reaches a workload, through its Service.
+
+mod node_port;
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -9,9 +11,8 @@ use kube::core::DynamicObject;
 use kube::{Api, ResourceExt};
 use serde_json::Value;
 use tally_config::{Url, Workload};
-use tally_service::TrialError;
+use tally_trial::TrialError;
 
-use crate::node_port;
 use crate::server::Server;
 
 /// How a workload is reached.
@@ -19,7 +20,7 @@ use crate::server::Server;
 pub(crate) struct Route {
     /// The URL that requests go to.
     pub(crate) url: Url,
-    /// The port of its pods, if this machine reaches them only through the API server.
+    /// The port of its pods, if this host reaches them only through the API server.
     pub(crate) forwarded: Option<u16>,
     /// Where agents on the cluster reach it, if not by the URL.
     pub(crate) inside: Option<SocketAddr>,
@@ -40,12 +41,12 @@ impl From<Url> for Route {
 
 impl std::fmt::Display for Route {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let way = match (self.inside, self.forwarded) {
+        let via = match (self.inside, self.forwarded) {
             (Some(_), _) => " from inside the cluster",
             (None, Some(_)) => " through a port-forward, whose delay is in every latency",
             (None, None) => "",
         };
-        write!(f, "{}{way}", self.url)
+        write!(f, "{}{via}", self.url)
     }
 }
 
@@ -63,7 +64,7 @@ pub(crate) fn find(
 ) -> Result<Route, TrialError> {
     if in_cluster && workload.port_forward {
         return Err(TrialError::input(
-            "the load takes one way, `port_forward` or --in-cluster",
+            "`port_forward` and --in-cluster cannot be combined",
             "leave one out",
         ));
     }
@@ -74,7 +75,7 @@ pub(crate) fn find(
         if in_cluster && is_here {
             return Err(TrialError::input(
                 format!("agents on the cluster cannot reach {host}"),
-                "leave `url` out, and they ask the Service",
+                "leave `url` out, and they use the Service",
             ));
         }
         return Ok(url.clone().into());
@@ -85,12 +86,12 @@ pub(crate) fn find(
     let api: Api<Service> = Api::namespaced(server.client.clone(), namespace);
     let listed = server.call("list services", api.list(&ListParams::default()));
     let listed = listed.map_err(|error| refused(&error.to_string()))?;
-    let leading = listed
+    let selecting = listed
         .items
         .iter()
-        .filter(|service| leads(service, labels))
+        .filter(|service| selects(service, labels))
         .collect();
-    let service = choose(leading, workload)?;
+    let service = choose(selecting, workload)?;
     let port = port(service, workload)?;
     let secure = port.port == 443 || port.name.as_deref() == Some("https");
     let name = service.name_any();
@@ -111,9 +112,11 @@ pub(crate) fn find(
     let Some(open) = port.node_port else {
         let patch = r#"{"spec":{"type":"NodePort"}}"#;
         return Err(TrialError::Input {
-            what: format!("Service `{name}` has no node port, so nobody outside of the cluster reaches it"),
+            what: format!(
+                "Service `{name}` has no node port, so it cannot be reached from outside the cluster"
+            ),
             help: format!(
-                "name what your users come by (`url = \"https://...\"` in [target]), run with --in-cluster, take a first look with \
+                "name the address that your users use (`url = \"https://...\"` in [target]), run with --in-cluster, try it with \
                  `port_forward = true`, or open one: \
                  kubectl --context {} -n {namespace} patch service {name} -p '{patch}'",
                 server.context
@@ -161,10 +164,10 @@ fn pod_port(port: &ServicePort, template: &Value) -> Option<u16> {
     u16::try_from(number).ok()
 }
 
-pub(crate) fn refused(why: &str) -> TrialError {
+fn refused(why: &str) -> TrialError {
     TrialError::Input {
-        what: format!("the way to the workload was not found: {why}"),
-        help: "say where it answers: `url = \"http://...\"` in [target]".to_owned(),
+        what: format!("the address of the workload was not found: {why}"),
+        help: "give its address: `url = \"http://...\"` in [target]".to_owned(),
     }
 }
 
@@ -178,7 +181,7 @@ fn url(secure: bool, host: String, port: i32) -> Url {
 }
 
 /// Whether a Service selects pods with these labels.
-fn leads(service: &Service, labels: &Value) -> bool {
+fn selects(service: &Service, labels: &Value) -> bool {
     let selector = service.spec.as_ref().and_then(|spec| spec.selector.as_ref());
     selector.is_some_and(|selector| {
         !selector.is_empty()
@@ -194,7 +197,7 @@ fn is_open(service: &&Service) -> bool {
 }
 
 /// The one that the file names, or the only one, or the only one that is open to the outside.
-fn choose<'a>(leading: Vec<&'a Service>, workload: &Workload) -> Result<&'a Service, TrialError> {
+fn choose<'a>(selecting: Vec<&'a Service>, workload: &Workload) -> Result<&'a Service, TrialError> {
     let object = &workload.object;
     let names = |services: &[&Service]| {
         services
@@ -204,27 +207,24 @@ fn choose<'a>(leading: Vec<&'a Service>, workload: &Workload) -> Result<&'a Serv
             .join(", ")
     };
     if let Some(wanted) = &workload.service {
-        let found = leading.iter().find(|service| service.name_any() == *wanted);
+        let found = selecting.iter().find(|service| service.name_any() == *wanted);
         return found.copied().ok_or_else(|| TrialError::Input {
-            what: format!("no Service `{wanted}` leads to the pods of {object}"),
-            help: match &leading[..] {
+            what: format!("no Service `{wanted}` selects the pods of {object}"),
+            help: match &selecting[..] {
                 [] => "none does: leave `service` out and name a `url`".to_owned(),
                 others => format!("these do: {}", names(others)),
             },
         });
     }
-    let open: Vec<&Service> = leading.iter().copied().filter(is_open).collect();
-    match (&leading[..], &open[..]) {
+    let open: Vec<&Service> = selecting.iter().copied().filter(is_open).collect();
+    match (&selecting[..], &open[..]) {
         ([only], _) | (_, [only]) => Ok(only),
         ([], _) => Err(TrialError::Input {
-            what: format!("no Service leads to the pods of {object}"),
-            help: "make one, or say where it answers: `url = \"http://...\"` in [target]".to_owned(),
+            what: format!("no Service selects the pods of {object}"),
+            help: "create one, or give its address: `url = \"http://...\"` in [target]".to_owned(),
         }),
         (several, _) => Err(TrialError::Input {
-            what: format!(
-                "several Services lead to the pods of {object}: {}",
-                names(several)
-            ),
+            what: format!("several Services select the pods of {object}: {}", names(several)),
             help: format!(
                 "choose one: `service = \"{}\"` in [target]",
                 several[0].name_any()
@@ -257,7 +257,7 @@ fn port<'a>(service: &'a Service, workload: &Workload) -> Result<&'a ServicePort
     })
 }
 
-/// Where a load balancer answers, if there is one.
+/// The address of a load balancer, if there is one.
 fn balancer(service: &Service) -> Option<String> {
     let entries = service
         .status
@@ -305,23 +305,23 @@ mod tests {
         assert!(matches!(chosen(&[&inner], None), Ok(name) if name == "inner"));
         assert!(matches!(chosen(&[&inner, &outer], None), Ok(name) if name == "outer"));
         assert!(matches!(chosen(&[&inner, &outer], Some("inner")), Ok(name) if name == "inner"));
-        for (all, named, told) in [
+        for (all, named, expected) in [
             (&[][..], None, "no Service"),
             (&[&outer, &other], None, "outer, more"),
             (&[&outer], Some("x"), "`x`"),
         ] {
-            let problem = chosen(all, named).unwrap_err().to_string();
-            assert!(problem.contains(told), "{problem}");
+            let error = chosen(all, named).unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
         }
     }
 
-    /// A Service leads to pods that have all of its labels; one without a selector leads nowhere that we know.
+    /// A Service selects pods that have all of its labels; one without a selector selects none.
     #[test]
-    fn a_service_leads_to_pods_with_all_its_labels() {
+    fn a_service_selects_pods_with_all_its_labels() {
         let labels = json!({ "app": "a", "tier": "x" });
-        assert!(leads(&service("s", "NodePort", "a"), &labels));
-        assert!(!leads(&service("s", "NodePort", "b"), &labels));
-        assert!(!leads(&Service::default(), &labels));
+        assert!(selects(&service("s", "NodePort", "a"), &labels));
+        assert!(!selects(&service("s", "NodePort", "b"), &labels));
+        assert!(!selects(&Service::default(), &labels));
     }
 
     #[test]

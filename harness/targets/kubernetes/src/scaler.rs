@@ -10,8 +10,8 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use tally_config::{Service, Workload};
 use tally_history::{HpaCondition, PROGRAM, WorkloadFact};
-use tally_service::TrialError;
 use tally_supervisor::{Coprocess, Script};
+use tally_trial::TrialError;
 
 use crate::pressure::quantity;
 use crate::view::View;
@@ -19,7 +19,7 @@ use crate::view::View;
 /// Interval between two queries to the program.
 const PERIOD: Duration = Duration::from_secs(5);
 /// How long a query waits for its answer; a later answer is used at the next query.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
+pub(crate) const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The program that `scaler` names, if it names one.
 pub(crate) fn program(service: &Service, workload: &Workload) -> Result<Option<Script>, TrialError> {
@@ -56,7 +56,7 @@ pub(crate) fn bounds(autoscaler: &DynamicObject) -> [u32; 2] {
 
 /// One line for the program.
 #[derive(Debug, Serialize)]
-struct Question {
+struct Query {
     /// Seconds since the trial began.
     time: f64,
     /// Pods that take requests.
@@ -95,10 +95,10 @@ impl Scaler {
 
     /// Runs until it is dropped.
     pub(crate) async fn run(self, start: Instant, mut adviser: Coprocess) {
-        let mut looks = tokio::time::interval(PERIOD);
-        let mut told = String::new();
+        let mut ticks = tokio::time::interval(PERIOD);
+        let mut last_error = String::new();
         loop {
-            looks.tick().await;
+            ticks.tick().await;
             let cpu = self.cpu().await;
             let (ready, wanted) = self.view.with(|now| {
                 (
@@ -107,7 +107,7 @@ impl Scaler {
                 )
             });
             let [min, max] = self.bounds;
-            let question = Question {
+            let question = Query {
                 time: start.elapsed().as_secs_f64(),
                 ready,
                 wanted,
@@ -125,10 +125,10 @@ impl Scaler {
             let pods = match answer.map(|answer| answer.map(|answer| number(&answer))) {
                 Ok(None) => continue,
                 Ok(Some(Ok(pods))) => pods.clamp(min, max),
-                Ok(Some(Err(problem))) | Err(problem) => {
-                    if told != problem {
-                        self.view.hear(Instant::now(), [doubt(wanted, &problem)]);
-                        told = problem;
+                Ok(Some(Err(error))) | Err(error) => {
+                    if last_error != error {
+                        self.view.update(Instant::now(), [undecided(wanted, &error)]);
+                        last_error = error;
                     }
                     continue;
                 }
@@ -137,7 +137,7 @@ impl Scaler {
                 && let Err(error) = self.set(pods).await
             {
                 self.view
-                    .hear(Instant::now(), [doubt(wanted, &error.to_string())]);
+                    .update(Instant::now(), [undecided(wanted, &error.to_string())]);
             }
         }
     }
@@ -161,14 +161,14 @@ fn number(answer: &str) -> Result<u32, String> {
     let number = number.filter(|number| number.is_finite());
     number.map(|number| number.ceil() as u32).ok_or_else(|| {
         format!(
-            "it answered `{}`, which is no number",
+            "it answered `{}`, which is not a number",
             answer.trim().escape_debug()
         )
     })
 }
 
 /// What the record says when the program did not decide.
-fn doubt(wanted: u32, problem: &str) -> WorkloadFact {
+fn undecided(wanted: u32, error: &str) -> WorkloadFact {
     WorkloadFact::Look {
         desired: wanted,
         pressure: None,
@@ -178,7 +178,7 @@ fn doubt(wanted: u32, problem: &str) -> WorkloadFact {
             kind: PROGRAM.to_owned(),
             status: "False".to_owned(),
             reason: "NoDecision".to_owned(),
-            message: problem.to_owned(),
+            message: error.to_owned(),
         }],
     }
 }

@@ -9,7 +9,7 @@ use kube::core::{DynamicObject, GroupVersionKind};
 use kube::{Api, Client};
 use tally_config::{Workload, WorkloadName};
 use tally_kubernetes::{Access, connect, connect_without_retries, in_time};
-use tally_service::TrialError;
+use tally_trial::TrialError;
 use tokio::runtime::Runtime;
 
 /// A connection to the API server.
@@ -37,7 +37,7 @@ impl Server {
     /// Connects to the cluster that `workload` may be tested on.
     ///
     /// # Errors
-    /// If there is no such context, or nobody answers there.
+    /// If there is no such context, or its server does not respond.
     pub(crate) fn connect(workload: &Workload) -> Result<Self, TrialError> {
         let context = context(workload)?;
         let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -70,7 +70,7 @@ impl Server {
         })
     }
 
-    /// Waits for the answer to a call; `what` names it.
+    /// Waits for the response to a call; `what` names it.
     pub(crate) fn call<T>(
         &self,
         what: impl Into<String>,

@@ -12,7 +12,7 @@ use tally_history::{
 
 /// How long a trial waits for an autoscaler that cannot read its metric, as is usual with new pods. Then it begins, and its report says so.
 const FIRST_METRIC: Duration = Duration::from_mins(2);
-/// How long the routes of a Service get to follow its pods. No API tells when they have: each node rewrites its own, at most once a second.
+/// How long the routes of a Service get to follow its pods. No API reports when they have: each node rewrites its own, at most once a second.
 const ROUTED: Duration = Duration::from_secs(3);
 
 /// The latest state reported by the watches.
@@ -37,7 +37,7 @@ pub(crate) struct WorkloadState {
     /// Uids of pods that a fault has taken or is about to take. The API may call them ready for a while.
     pub(crate) hit: BTreeSet<String>,
     rule: Option<(String, Value)>,
-    look: Option<WorkloadFact>,
+    status: Option<WorkloadFact>,
     record: Option<Record>,
 }
 
@@ -45,19 +45,19 @@ pub(crate) struct WorkloadState {
 struct Record {
     start: Instant,
     writer: LineWriter<WorkloadLine>,
-    trouble: Option<HistoryError>,
+    error: Option<HistoryError>,
 }
 
 impl Record {
-    fn line(&mut self, heard: Instant, fact: WorkloadFact) {
-        let after = heard.saturating_duration_since(self.start).as_nanos() as i64;
-        let before = self.start.saturating_duration_since(heard).as_nanos() as i64;
+    fn line(&mut self, received: Instant, fact: WorkloadFact) {
+        let after = received.saturating_duration_since(self.start).as_nanos() as i64;
+        let before = self.start.saturating_duration_since(received).as_nanos() as i64;
         let line = WorkloadLine {
             at: after - before,
             fact,
         };
         if let Err(error) = self.writer.line(&line) {
-            self.trouble.get_or_insert(error);
+            self.error.get_or_insert(error);
         }
     }
 }
@@ -69,93 +69,93 @@ impl WorkloadState {
         pods.filter(|pod| pod.ready && !self.hit.contains(&pod.uid))
     }
 
-    /// Whether as many pods are there and ready as are asked for.
+    /// Whether as many pods exist and are ready as are desired.
     pub(crate) fn is_settled(&self) -> bool {
-        let calm = self.pods.values().all(|pod| pod.ready);
+        let all_ready = self.pods.values().all(|pod| pod.ready);
         let all = self.pods.len();
-        self.listed && calm && self.size.is_some_and(|[wanted, ..]| wanted as usize == all)
+        self.listed && all_ready && self.size.is_some_and(|[wanted, ..]| wanted as usize == all)
     }
 
-    /// Notes that the workload was just scaled to `pods`; what the watches still say of the size before is no rest.
+    /// Notes that the workload was just scaled to `pods`; it is not stable while the watches still report the old size.
     pub(crate) fn expect_size(&mut self, pods: u32) {
         self.asked_for = Some(pods).filter(|pods| self.size.is_none_or(|[wanted, ..]| wanted != *pods));
     }
 
     /// Whether it is to have an autoscaler, and none was seen.
     pub(crate) const fn lacks_autoscaler(&self) -> bool {
-        self.is_scaled && self.look.is_none()
+        self.is_scaled && self.status.is_none()
     }
 
-    /// Why the workload is not stable at `moment`; none if it has been stable for `calm`.
-    pub(crate) fn unrest(&self, moment: Instant, calm: Duration) -> Option<String> {
+    /// Why the workload is not stable at `moment`; none if it has been stable for `settle_time`.
+    pub(crate) fn instability(&self, moment: Instant, settle_time: Duration) -> Option<String> {
         let since = |then: Option<Instant>| {
             then.map_or(Duration::ZERO, |then| moment.saturating_duration_since(then))
         };
         if let Some(asked_for) = self.asked_for {
-            return Some(format!("it is to have {asked_for} pod(s)"));
+            return Some(format!("it is being scaled to {asked_for} pod(s)"));
         }
         if !self.is_settled() {
             let wanted = self.size.map_or(0, |[wanted, ..]| wanted);
             let ready = self.ready().count();
             return Some(if ready == wanted as usize {
-                "pods that are no longer asked for are still leaving".to_owned()
+                "surplus pods are still terminating".to_owned()
             } else {
                 format!("{ready} of {wanted} pods are ready")
             });
         }
         if self.pods_changed.is_some() && since(self.pods_changed) < ROUTED {
-            return Some("its Service is to follow its pods".to_owned());
+            return Some("its Service's endpoints are updating".to_owned());
         }
-        let Some(WorkloadFact::Look { conditions, .. }) = &self.look else {
+        let Some(WorkloadFact::Look { conditions, .. }) = &self.status else {
             let why = "its autoscaler has no status yet";
             return self.is_scaled.then(|| why.to_owned());
         };
         let is_fresh = self.fresh_with == Some(self.pods.len() as u32);
         if !is_fresh && conditions.iter().any(|one| one.reason == "ScaleDownStabilized") {
-            return Some("its autoscaler still remembers more load".to_owned());
+            return Some("its autoscaler's stabilization window has not passed".to_owned());
         }
         let waited = since(self.since);
         if waited < FIRST_METRIC && conditions.iter().any(HpaCondition::lacks_metric) {
             return Some("its autoscaler cannot read its metric yet".to_owned());
         }
-        (waited < calm).then(|| "its autoscaler is to look at it once more".to_owned())
+        (waited < settle_time).then(|| "its autoscaler has not synced twice yet".to_owned())
     }
 
-    fn take(&mut self, heard: Instant, fact: &WorkloadFact) {
+    fn take(&mut self, received: Instant, fact: &WorkloadFact) {
         match fact {
             WorkloadFact::Size { wanted, there, ready } => {
                 if self.size.is_none_or(|[before, ..]| before != *wanted) {
-                    self.since = Some(heard);
+                    self.since = Some(received);
                 }
                 self.size = Some([*wanted, *there, *ready]);
                 self.asked_for.take_if(|asked_for| asked_for == wanted);
             }
             WorkloadFact::Rule { name, spec } => {
                 self.rule = Some((name.clone(), spec.clone()));
-                (self.look, self.since) = (None, Some(heard));
+                (self.status, self.since) = (None, Some(received));
             }
-            WorkloadFact::Look { .. } => self.look = Some(fact.clone()),
+            WorkloadFact::Look { .. } => self.status = Some(fact.clone()),
             WorkloadFact::Pod(pod) => {
                 self.pods.insert(pod.uid.clone(), pod.clone());
-                self.pods_changed = Some(heard);
+                self.pods_changed = Some(received);
             }
             WorkloadFact::Gone { uid } => {
                 self.pods.remove(uid);
-                self.pods_changed = Some(heard);
+                self.pods_changed = Some(received);
             }
             WorkloadFact::Tested { .. } | WorkloadFact::Pulled { .. } => {}
         }
     }
 
-    /// Whether a fact says something new.
-    fn is_news(&self, fact: &WorkloadFact) -> bool {
+    /// Whether a fact changes the state.
+    fn is_new(&self, fact: &WorkloadFact) -> bool {
         match fact {
             WorkloadFact::Size { wanted, there, ready } => self.size != Some([*wanted, *there, *ready]),
             WorkloadFact::Rule { name, spec } => self
                 .rule
                 .as_ref()
                 .is_none_or(|known| (&known.0, &known.1) != (name, spec)),
-            WorkloadFact::Look { .. } => self.look.as_ref() != Some(fact),
+            WorkloadFact::Look { .. } => self.status.as_ref() != Some(fact),
             WorkloadFact::Pod(pod) => self.pods.get(&pod.uid) != Some(pod),
             WorkloadFact::Gone { uid } | WorkloadFact::Pulled { uid } => self.pods.contains_key(uid),
             WorkloadFact::Tested { .. } => true,
@@ -175,16 +175,16 @@ impl View {
         act(&mut self.now.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Applies facts that were received at `heard`, and wakes all waiters.
-    pub(crate) fn hear(&self, heard: Instant, facts: impl IntoIterator<Item = WorkloadFact>) {
+    /// Applies facts that were received at `received`, and wakes all waiters.
+    pub(crate) fn update(&self, received: Instant, facts: impl IntoIterator<Item = WorkloadFact>) {
         self.with(|now| {
             for fact in facts {
-                if !now.is_news(&fact) {
+                if !now.is_new(&fact) {
                     continue;
                 }
-                now.take(heard, &fact);
+                now.take(received, &fact);
                 if let Some(record) = &mut now.record {
-                    record.line(heard, fact);
+                    record.line(received, fact);
                 }
             }
         });
@@ -197,7 +197,7 @@ impl View {
         self.changed.notify_all();
     }
 
-    /// Waits for news until `seen` finds something, at most for `limit`.
+    /// Waits for changes until `seen` finds something, at most for `limit`.
     pub(crate) fn wait<T>(
         &self,
         limit: Duration,
@@ -218,7 +218,7 @@ impl View {
         }
     }
 
-    /// Starts recording into a trial's folder, beginning with the current state; `start` is when the trial begins.
+    /// Starts recording into a trial's directory, beginning with the current state; `start` is when the trial begins.
     pub(crate) fn record(
         &self,
         start: Instant,
@@ -230,7 +230,7 @@ impl View {
             let mut record = Record {
                 start,
                 writer,
-                trouble: None,
+                error: None,
             };
             let size = now
                 .size
@@ -240,10 +240,10 @@ impl View {
                 .clone()
                 .map(|(name, spec)| WorkloadFact::Rule { name, spec });
             let pods = now.pods.values().cloned().map(WorkloadFact::Pod);
-            let known = size.into_iter().chain(rule).chain(now.look.clone()).chain(pods);
-            let heard = Instant::now();
+            let known = size.into_iter().chain(rule).chain(now.status.clone()).chain(pods);
+            let received = Instant::now();
             for fact in std::iter::once(tested).chain(known) {
-                record.line(heard, fact);
+                record.line(received, fact);
             }
             now.record = Some(record);
         });
@@ -254,7 +254,7 @@ impl View {
     pub(crate) fn close(&self) -> Result<(), HistoryError> {
         match self.with(|now| now.record.take()) {
             Some(Record {
-                trouble: Some(error), ..
+                error: Some(error), ..
             }) => Err(error),
             Some(record) => record.writer.finish(),
             None => Ok(()),
@@ -284,35 +284,36 @@ mod tests {
             there: 2,
             ready: 2,
         };
-        view.hear(Instant::now(), [size(2), pod("a", true), pod("b", true)]);
+        view.update(Instant::now(), [size(2), pod("a", true), pod("b", true)]);
         assert!(!settled(), "nobody has listed the pods");
         view.list();
         assert!(settled());
-        view.hear(Instant::now(), [pod("b", false)]);
+        view.update(Instant::now(), [pod("b", false)]);
         assert!(!settled());
-        view.hear(Instant::now(), [WorkloadFact::Gone { uid: "b".into() }]);
+        view.update(Instant::now(), [WorkloadFact::Gone { uid: "b".into() }]);
         assert!(!settled());
-        view.hear(Instant::now(), [size(1)]);
+        view.update(Instant::now(), [size(1)]);
         assert!(settled());
     }
 
     /// Before a trial, an autoscaler must have reconciled and forgotten earlier load.
     #[test]
-    fn a_workload_rests_when_its_autoscaler_does() {
-        let (view, heard) = (View::default(), Instant::now());
+    fn a_workload_is_stable_when_its_autoscaler_is() {
+        let (view, received) = (View::default(), Instant::now());
         let size = WorkloadFact::Size {
             wanted: 1,
             there: 1,
             ready: 1,
         };
-        view.hear(heard, [size, pod("a", true)]);
+        view.update(received, [size, pod("a", true)]);
         view.list();
-        let calm = Duration::from_secs(35);
-        let unrest = |after| view.with(|now| now.unrest(heard + Duration::from_secs(after), calm));
-        assert_eq!(unrest(3), None);
+        let settle_time = Duration::from_secs(35);
+        let instability =
+            |after| view.with(|now| now.instability(received + Duration::from_secs(after), settle_time));
+        assert_eq!(instability(3), None);
         view.with(|now| now.is_scaled = true);
-        assert!(unrest(99).is_some_and(|why| why.contains("no status")));
-        let look = |reason: &str| WorkloadFact::Look {
+        assert!(instability(99).is_some_and(|why| why.contains("no status")));
+        let status = |reason: &str| WorkloadFact::Look {
             desired: 1,
             pressure: None,
             age: None,
@@ -334,48 +335,48 @@ mod tests {
                 message: String::new(),
             }],
         };
-        view.hear(heard, [look("ScaleDownStabilized")]);
-        assert!(unrest(99).is_some_and(|why| why.contains("remembers")));
+        view.update(received, [status("ScaleDownStabilized")]);
+        assert!(instability(99).is_some_and(|why| why.contains("stabilization window")));
         view.with(|now| now.fresh_with = Some(1));
-        assert_eq!(unrest(99), None, "a new one remembers only how it began");
+        assert_eq!(instability(99), None, "a new one has seen no load");
         view.with(|now| now.fresh_with = None);
-        view.hear(heard, [look("ReadyForNewScale")]);
-        assert!(unrest(34).is_some_and(|why| why.contains("once more")));
-        assert_eq!(unrest(35), None);
-        view.hear(heard, [look("FailedGetResourceMetric")]);
-        assert!(unrest(119).is_some_and(|why| why.contains("cannot read its metric")));
-        assert_eq!(unrest(120), None);
+        view.update(received, [status("ReadyForNewScale")]);
+        assert!(instability(34).is_some_and(|why| why.contains("synced twice")));
+        assert_eq!(instability(35), None);
+        view.update(received, [status("FailedGetResourceMetric")]);
+        assert!(instability(119).is_some_and(|why| why.contains("cannot read its metric")));
+        assert_eq!(instability(120), None);
     }
 
     /// Without an autoscaler to wait for, a trial must still not begin on the size before, or on routes to pods that are gone.
     #[test]
-    fn a_workload_that_was_just_scaled_does_not_rest() {
-        let (view, heard) = (View::default(), Instant::now());
-        let at = |seconds| heard + Duration::from_secs(seconds);
-        let unrest = |seconds| view.with(|now| now.unrest(at(seconds), Duration::ZERO));
+    fn a_workload_that_was_just_scaled_is_not_stable() {
+        let (view, received) = (View::default(), Instant::now());
+        let at = |seconds| received + Duration::from_secs(seconds);
+        let instability = |seconds| view.with(|now| now.instability(at(seconds), Duration::ZERO));
         let size = |wanted| WorkloadFact::Size {
             wanted,
             there: wanted,
             ready: wanted,
         };
-        view.hear(heard, [size(2), pod("a", true), pod("b", true)]);
+        view.update(received, [size(2), pod("a", true), pod("b", true)]);
         view.list();
         view.with(|now| now.expect_size(2));
-        assert_eq!(unrest(10), None);
+        assert_eq!(instability(10), None);
         view.with(|now| now.expect_size(1));
-        assert!(unrest(10).is_some_and(|why| why.contains("to have 1 pod")));
-        view.hear(at(10), [size(1), WorkloadFact::Gone { uid: "b".into() }]);
-        assert!(unrest(12).is_some_and(|why| why.contains("Service")));
-        assert_eq!(unrest(13), None);
+        assert!(instability(10).is_some_and(|why| why.contains("scaled to 1 pod")));
+        view.update(at(10), [size(1), WorkloadFact::Gone { uid: "b".into() }]);
+        assert!(instability(12).is_some_and(|why| why.contains("Service")));
+        assert_eq!(instability(13), None);
     }
 
     /// The record begins with the current state, and then has only changes.
     #[test]
-    fn the_record_has_what_was_so_and_what_is_new() {
+    fn the_record_has_the_initial_state_and_changes() {
         let folder = std::env::temp_dir().join(format!("tally-workload-{}", std::process::id()));
         std::fs::create_dir_all(&folder).unwrap();
         let view = View::default();
-        view.hear(Instant::now(), [pod("a", false)]);
+        view.update(Instant::now(), [pod("a", false)]);
         let tested = WorkloadFact::Tested {
             workload: "w".into(),
             door: "d".into(),
@@ -383,7 +384,7 @@ mod tests {
         };
         let start = Instant::now() + Duration::from_mins(1);
         view.record(start, &folder, tested.clone()).unwrap();
-        view.hear(Instant::now(), [pod("a", false), pod("a", true)]);
+        view.update(Instant::now(), [pod("a", false), pod("a", true)]);
         view.close().unwrap();
         let text = std::fs::read_to_string(folder.join("workload.jsonl")).unwrap();
         std::fs::remove_dir_all(&folder).unwrap();

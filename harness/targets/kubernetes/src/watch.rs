@@ -28,7 +28,7 @@ pub(crate) async fn sizes(api: Api<DynamicObject>, name: String, view: Arc<View>
     while let Some(changes) = states.next().await {
         for change in changes {
             let Change::Applied(object) = change else {
-                tracing::warn!(name, "an object that is tested is gone");
+                tracing::warn!(name, "the workload under test was deleted");
                 continue;
             };
             let (spec, status) = (&object.data["spec"], &object.data["status"]);
@@ -38,14 +38,14 @@ pub(crate) async fn sizes(api: Api<DynamicObject>, name: String, view: Arc<View>
                 there: number(&status["replicas"], 0),
                 ready: number(&status["readyReplicas"], 0),
             };
-            view.hear(Instant::now(), [size]);
+            view.update(Instant::now(), [size]);
         }
     }
 }
 
 /// Reports the spec and status of whichever autoscaler currently scales the workload. `samples` are the pod metrics of
 /// `metrics.k8s.io`, selected by `labels`.
-pub(crate) async fn looks(
+pub(crate) async fn autoscalers(
     api: Api<DynamicObject>,
     workload: WorkloadName,
     samples: Api<DynamicObject>,
@@ -60,7 +60,7 @@ pub(crate) async fn looks(
     };
     let mut autoscalers = watch_objects(api, "");
     while let Some(changes) = autoscalers.next().await {
-        let heard = Instant::now();
+        let received = Instant::now();
         for change in changes {
             match change {
                 Change::Applied(object) if is_its(&object) => {
@@ -72,16 +72,18 @@ pub(crate) async fn looks(
                     } else {
                         None
                     };
-                    let look = WorkloadFact::Look {
+                    let synced = WorkloadFact::Look {
                         desired: status["desiredReplicas"].as_u64().unwrap_or(0) as u32,
                         pressure,
                         age,
                         metrics: status["currentMetrics"].clone(),
                         conditions: conditions(status),
                     };
-                    view.hear(heard, [rule(&object, spec.clone()), look]);
+                    view.update(received, [rule(&object, spec.clone()), synced]);
                 }
-                Change::Deleted(object) if is_its(&object) => view.hear(heard, [rule(&object, Value::Null)]),
+                Change::Deleted(object) if is_its(&object) => {
+                    view.update(received, [rule(&object, Value::Null)])
+                }
                 Change::Applied(_) | Change::Deleted(_) => {}
             }
         }
@@ -97,7 +99,7 @@ pub(crate) async fn images(events: Api<DynamicObject>, view: Arc<View>) {
         if let Ok(watcher::Event::Apply(event)) = event
             && let Some(uid) = event.data["involvedObject"]["uid"].as_str()
         {
-            view.hear(Instant::now(), [WorkloadFact::Pulled { uid: uid.to_owned() }]);
+            view.update(Instant::now(), [WorkloadFact::Pulled { uid: uid.to_owned() }]);
         }
     }
 }
@@ -172,29 +174,29 @@ impl PodOwners {
 }
 
 /// Reports the start-up progress of the workload's pods.
-pub(crate) async fn pods(api: Api<Pod>, labels: String, mut makers: PodOwners, view: Arc<View>) {
+pub(crate) async fn pods(api: Api<Pod>, labels: String, mut owners: PodOwners, view: Arc<View>) {
     let mut pods = watch_objects(api, &labels);
     while let Some(changes) = pods.next().await {
-        let heard = Instant::now();
+        let received = Instant::now();
         let mut facts = Vec::new();
         for change in changes {
             match change {
                 Change::Applied(pod) if has_ended(&pod, jiff::Timestamp::now()) => {
-                    // Its last state says why it ended. A pod that had ended before is no news.
+                    // Its last state says why it ended. A pod that had ended before is not reported again.
                     let last = state(&pod);
                     if view.with(|now| now.pods.contains_key(&last.uid)) {
                         let uid = last.uid.clone();
                         facts.extend([WorkloadFact::Pod(last), WorkloadFact::Gone { uid }]);
                     }
                 }
-                Change::Applied(pod) if makers.made(&pod).await => facts.push(WorkloadFact::Pod(state(&pod))),
+                Change::Applied(pod) if owners.made(&pod).await => facts.push(WorkloadFact::Pod(state(&pod))),
                 Change::Applied(_) => {}
                 Change::Deleted(pod) => facts.push(WorkloadFact::Gone {
                     uid: pod.metadata.uid.unwrap_or_default(),
                 }),
             }
         }
-        view.hear(heard, facts);
+        view.update(received, facts);
         view.list();
     }
 }
@@ -213,9 +215,9 @@ pub(crate) fn scales(autoscaler: &DynamicObject, kind: &str, name: &str) -> bool
 mod tests {
     use super::*;
 
-    /// The files are answers of Kubernetes 1.34.3, for the workload of examples/kubernetes under load.
+    /// The files are responses of Kubernetes 1.34.3, for the workload of examples/kubernetes under load.
     #[test]
-    fn recorded_answers_are_read() {
+    fn recorded_responses_are_read() {
         let object: DynamicObject =
             serde_json::from_str(include_str!("../recorded/autoscaler.json")).unwrap();
         let (spec, status) = (&object.data["spec"], &object.data["status"]);

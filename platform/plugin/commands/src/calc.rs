@@ -77,14 +77,13 @@ fn start(output: &Output) -> Result<TemporaryPlatform, String> {
         daemon: false,
         timeout: START,
     };
-    let mut progress = output.progress();
+    let progress = tally_trial::Foreground::new(output.progress());
     let platform = Platform::start(&options).map_err(|error| error.to_string())?;
     wait_until_ready(
         &Local(platform.state().clone()),
         &options.platform,
         START,
-        &|| false,
-        &mut progress,
+        &progress,
     )?;
     Ok(TemporaryPlatform(platform, folder))
 }

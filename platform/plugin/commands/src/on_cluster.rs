@@ -43,9 +43,9 @@ pub(super) fn up(bundle: Bundle, args: &Up, output: &Output) -> Exit {
     {
         return exit;
     }
-    let mut progress = output.progress();
-    let started = install(&target, true, !args.no_build, &mut progress)
-        .and_then(|()| start(&target, platform, Arm::Own, &|| false, &mut progress));
+    let progress = tally_trial::Foreground::new(output.progress());
+    let started = install(&target, true, !args.no_build, &progress)
+        .and_then(|()| start(&target, platform, Arm::Own, &progress));
     drop(progress);
     match started {
         Ok(platform) => {
@@ -76,8 +76,8 @@ pub(crate) fn install_for_runs(
 ) -> Result<ClusterTarget, Exit> {
     let target = target(bundle, name, cluster, output)?;
     must_have_image(&target, false, output)?;
-    let mut progress = output.progress();
-    let installed = install(&target, false, true, &mut progress);
+    let progress = tally_trial::Foreground::new(output.progress());
+    let installed = install(&target, false, true, &progress);
     drop(progress);
     if let Err(problem) = installed {
         let exit = complain(&problem, Exit::Environment, output);
@@ -138,12 +138,12 @@ pub(super) fn down(bundle: Bundle, args: &Down, output: &Output) -> Exit {
             Err(problem) => complain(&problem, Exit::Environment, output),
         };
     }
-    let mut progress = output.progress();
+    let progress = tally_trial::Foreground::new(output.progress());
     let removed = match (&target.kind, args.delete_cluster) {
         (Some(name), true) => {
-            Deploy::locate(target.bundle).and_then(|deploy| deploy.remove_cluster(name, &mut progress))
+            Deploy::locate(target.bundle).and_then(|deploy| deploy.remove_cluster(name, &progress))
         }
-        _ => deploy::remove(&target.context, &mut progress),
+        _ => deploy::remove(&target.context, &progress),
     };
     drop(progress);
     match removed {

@@ -135,8 +135,7 @@ fn start(options: &Options, file: &StateFile, progress: &mut Progress) -> Result
             &Local(state.clone()),
             &options.platform,
             options.timeout,
-            &|| false,
-            progress,
+            &tally_trial::Foreground::new(progress),
         )
         .map_err(|problem| (Exit::Setup, problem))
     });

@@ -12,7 +12,7 @@ use tally_trial::TrialError;
 use super::gateway::Client;
 
 /// Timeout for reading the platform's settings.
-const ASK: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// Groups of settings that an experiment file does not have.
 const UNNAMED: [&str; 3] = ["timing.", "bounds.", "scaling."];
 
@@ -20,13 +20,13 @@ const UNNAMED: [&str; 3] = ["timing.", "bounds.", "scaling."];
 ///
 /// # Errors
 /// If none runs, or one with other settings.
-pub fn attached(asked: &PlatformConfig) -> Result<State, TrialError> {
+pub fn attached(wanted: &PlatformConfig) -> Result<State, TrialError> {
     let state = StateFile::locate()
         .read()
         .map_err(|error| TrialError::Environment(error.to_string()))?;
     let state =
         state.ok_or_else(|| TrialError::Setup("no platform runs; `tally up` starts one".to_owned()))?;
-    must_match(state.http, asked).map_err(TrialError::Refused)?;
+    must_match(state.http, wanted).map_err(TrialError::Refused)?;
     Ok(state)
 }
 
@@ -34,8 +34,8 @@ pub fn attached(asked: &PlatformConfig) -> Result<State, TrialError> {
 ///
 /// # Errors
 /// The settings that differ, with both values and a remedy.
-fn must_match(http: SocketAddr, asked: &PlatformConfig) -> Result<(), String> {
-    let reply = Client::new(http, ASK)
+fn must_match(http: SocketAddr, wanted: &PlatformConfig) -> Result<(), String> {
+    let reply = Client::new(http, TIMEOUT)
         .status()
         .map_err(|error| error.to_string())?;
     let status: Value = serde_json::from_slice(&reply.body).map_err(|error| error.to_string())?;
@@ -45,7 +45,7 @@ fn must_match(http: SocketAddr, asked: &PlatformConfig) -> Result<(), String> {
              `tally up`), or leave out --attach"
         )
     })?;
-    let differ = differences(&runs, asked);
+    let differ = differences(&runs, wanted);
     if differ.is_empty() {
         return Ok(());
     }
@@ -57,20 +57,20 @@ fn must_match(http: SocketAddr, asked: &PlatformConfig) -> Result<(), String> {
 }
 
 /// One line per setting that differs. The seed may differ.
-fn differences(runs: &PlatformConfig, asked: &PlatformConfig) -> Vec<String> {
-    let (runs, asked) = (settings(runs), settings(asked));
-    let names: BTreeSet<&String> = runs.keys().chain(asked.keys()).collect();
+fn differences(runs: &PlatformConfig, wanted: &PlatformConfig) -> Vec<String> {
+    let (runs, wanted) = (settings(runs), settings(wanted));
+    let names: BTreeSet<&String> = runs.keys().chain(wanted.keys()).collect();
     let shown =
         |of: &BTreeMap<String, String>, name: &String| of.get(name).cloned().unwrap_or_else(|| "none".into());
     let differ = names
         .into_iter()
-        .filter(|name| runs.get(*name) != asked.get(*name));
+        .filter(|name| runs.get(*name) != wanted.get(*name));
     differ
         .map(|name| {
             format!(
                 "{name}: {} runs, the experiment asks for {}",
                 shown(&runs, name),
-                shown(&asked, name)
+                shown(&wanted, name)
             )
         })
         .collect()
@@ -141,16 +141,16 @@ mod tests {
     fn every_setting_that_differs_is_named_with_both_values() {
         let runs = PlatformConfig::default();
         assert!(differences(&runs, &runs).is_empty());
-        let mut asked = PlatformConfig {
+        let mut wanted = PlatformConfig {
             dispatch: Dispatch::Report,
             scaler: Scaler::Fixed(3),
             bounds: Bounds { min: 2, max: 8 },
             ..runs.clone()
         };
-        asked.timing.task_timeout = Duration::from_millis(1500);
-        asked.scaling.objective = Duration::from_secs(1);
-        asked.limits.pending = 7;
-        asked.work[0] = Some(Work {
+        wanted.timing.task_timeout = Duration::from_millis(1500);
+        wanted.scaling.objective = Duration::from_secs(1);
+        wanted.limits.pending = 7;
+        wanted.work[0] = Some(Work {
             kind: WorkKind::Delay,
             mean: Duration::from_millis(20),
             distribution: WorkDistribution::Fixed,
@@ -158,7 +158,7 @@ mod tests {
             processor: 0,
         });
         assert_eq!(
-            differences(&runs, &asked),
+            differences(&runs, &wanted),
             [
                 "dispatch: event runs, the experiment asks for report",
                 "limits.pending: 20000 runs, the experiment asks for 7",

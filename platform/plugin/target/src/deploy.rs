@@ -15,7 +15,7 @@ use script::Script;
 pub use start::{INSTALL_WITH_ROLES, can_make_image, install, start};
 pub use target::{ClusterTarget, Flags, resolve};
 
-use tally_output::Progress;
+use tally_core::Context;
 
 /// The overlay for kind: it works with every policy of the platform; live autoscalers have their own overlays.
 pub const DEFAULT_OVERLAY: &str = "scaling-threshold";
@@ -62,16 +62,16 @@ impl Deploy {
     ///
     /// # Errors
     /// The last lines of the script's output.
-    pub fn cluster(&self, name: &str, progress: &mut Progress) -> Result<(), String> {
+    pub fn cluster(&self, name: &str, cx: &dyn Context) -> Result<(), String> {
         let up = self.script("kind/cluster.sh").args(["up", "--name", name]);
-        up.run(progress).map(|_| ())
+        up.run(cx).map(|_| ())
     }
 
     /// Builds the images and puts them onto a kind cluster.
     ///
     /// # Errors
     /// The last output lines of the script that failed.
-    fn images(&self, name: &str, build: bool, progress: &mut Progress) -> Result<(), String> {
+    fn images(&self, name: &str, build: bool, cx: &dyn Context) -> Result<(), String> {
         if build {
             // Without a program, the script builds one from the checkout.
             let program = self.bundle.has_roles.then(this_program).transpose()?;
@@ -79,34 +79,29 @@ impl Deploy {
             self.script("image.sh")
                 .args([IMAGE])
                 .args(program.as_deref())
-                .run(progress)?;
-            self.script("kind/etcd/image.sh")
-                .args([ETCD_IMAGE])
-                .run(progress)?;
+                .run(cx)?;
+            self.script("kind/etcd/image.sh").args([ETCD_IMAGE]).run(cx)?;
         }
         let load = ["load", IMAGE, ETCD_IMAGE, "--name", name];
-        self.script("kind/cluster.sh")
-            .args(load)
-            .run(progress)
-            .map(|_| ())
+        self.script("kind/cluster.sh").args(load).run(cx).map(|_| ())
     }
 
     /// Applies an overlay of `kind` or `eks`. Its roles stay stopped, because they would run with the overlay's configuration.
-    fn apply(&self, target: &ClusterTarget, overlay: &str, progress: &mut Progress) -> Result<(), String> {
+    fn apply(&self, target: &ClusterTarget, overlay: &str, cx: &dyn Context) -> Result<(), String> {
         let family = if target.kind.is_some() { "kind" } else { "eks" };
         let path = self.folder.join(family).join("overlays").join(overlay);
         let path = path.to_string_lossy().into_owned();
         let apply = [target.context.as_str(), &path, "--stopped"];
-        self.script("apply.sh").args(apply).run(progress).map(|_| ())
+        self.script("apply.sh").args(apply).run(cx).map(|_| ())
     }
 
     /// Removes a kind cluster, and the files that were unpacked for it.
     ///
     /// # Errors
     /// The last lines of the script's output.
-    pub fn remove_cluster(&self, name: &str, progress: &mut Progress) -> Result<(), String> {
+    pub fn remove_cluster(&self, name: &str, cx: &dyn Context) -> Result<(), String> {
         let down = self.script("kind/cluster.sh").args(["down", "--name", name]);
-        down.run(progress)?;
+        down.run(cx)?;
         if self.folder != self.bundle.folder() {
             return Ok(());
         }
@@ -209,9 +204,9 @@ const REMOVAL: [&[&str]; 4] = [
 ///
 /// # Errors
 /// What could not be removed.
-pub fn remove(context: &str, progress: &mut Progress) -> Result<(), String> {
+pub fn remove(context: &str, cx: &dyn Context) -> Result<(), String> {
     for step in REMOVAL {
-        kubectl(context).args(step.iter().copied()).run(progress)?;
+        kubectl(context).args(step.iter().copied()).run(cx)?;
     }
     let bindings = [
         "--namespace",
@@ -222,7 +217,7 @@ pub fn remove(context: &str, progress: &mut Progress) -> Result<(), String> {
         OURS,
         "--ignore-not-found",
     ];
-    kubectl(context).args(bindings).run(progress).map(|_| ())
+    kubectl(context).args(bindings).run(cx).map(|_| ())
 }
 
 fn kubectl(context: &str) -> Script {

@@ -29,7 +29,7 @@ pub(super) struct DrainDeadline {
     until: Instant,
     answered: u64,
     /// Whether the wait was shortened; further answers then do not extend it.
-    hurried: bool,
+    is_shortened: bool,
 }
 
 impl DrainDeadline {
@@ -41,19 +41,19 @@ impl DrainDeadline {
             last: now + silence * SILENCES,
             until: now + silence,
             answered: 0,
-            hurried: false,
+            is_shortened: false,
         }
     }
 
     /// Limits the wait to `time`, counted from the first call.
     pub(super) fn shorten(&mut self, now: Instant, time: Duration) {
-        self.hurried = true;
+        self.is_shortened = true;
         self.until = self.until.min(now + time);
     }
 
     /// Whether the wait is over at `now`, with that many requests `answered` so far.
     pub(super) fn over(&mut self, now: Instant, answered: u64) -> Option<Over> {
-        if answered > self.answered && !self.hurried {
+        if answered > self.answered && !self.is_shortened {
             self.answered = answered;
             self.until = now + self.silence;
         }
@@ -70,7 +70,7 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    fn patience(now: Instant) -> DrainDeadline {
+    fn deadline(now: Instant) -> DrainDeadline {
         let timing = Timing {
             visibility: SECOND * 6,
             start_timeout: SECOND * 4,
@@ -83,37 +83,37 @@ mod tests {
     #[test]
     fn silence_ends_the_wait() {
         let start = Instant::now();
-        let mut patience = patience(start);
-        assert_eq!(patience.over(start, 5), None);
-        assert_eq!(patience.over(start + SECOND * 9, 5), None);
-        assert_eq!(patience.over(start + SECOND * 9, 6), None);
-        assert_eq!(patience.over(start + SECOND * 18, 6), None);
-        assert_eq!(patience.over(start + SECOND * 19, 6), Some(Over::Silent));
+        let mut deadline = deadline(start);
+        assert_eq!(deadline.over(start, 5), None);
+        assert_eq!(deadline.over(start + SECOND * 9, 5), None);
+        assert_eq!(deadline.over(start + SECOND * 9, 6), None);
+        assert_eq!(deadline.over(start + SECOND * 18, 6), None);
+        assert_eq!(deadline.over(start + SECOND * 19, 6), Some(Over::Silent));
     }
 
     /// A platform that keeps answering, but too slowly, is late and not silent.
     #[test]
     fn answers_without_end_are_not_silence() {
         let start = Instant::now();
-        let mut patience = patience(start);
+        let mut deadline = deadline(start);
         for second in 0..30_u32 {
-            assert_eq!(patience.over(start + SECOND * second, u64::from(second)), None);
+            assert_eq!(deadline.over(start + SECOND * second, u64::from(second)), None);
         }
-        assert_eq!(patience.over(start + SECOND * 30, 30), Some(Over::StillAnswering));
+        assert_eq!(deadline.over(start + SECOND * 30, 30), Some(Over::StillAnswering));
     }
 
     /// After an interrupt no answer prolongs the wait.
     #[test]
     fn an_interrupted_run_does_not_wait_longer() {
         let start = Instant::now();
-        let mut patience = patience(start);
-        assert_eq!(patience.over(start, 7), None);
+        let mut deadline = deadline(start);
+        assert_eq!(deadline.over(start, 7), None);
         for second in 0..2 {
             let now = start + SECOND * second;
-            patience.shorten(now, SECOND * 2);
-            assert_eq!(patience.over(now, 8 + u64::from(second)), None);
+            deadline.shorten(now, SECOND * 2);
+            assert_eq!(deadline.over(now, 8 + u64::from(second)), None);
         }
-        patience.shorten(start + SECOND * 2, SECOND * 2);
-        assert_eq!(patience.over(start + SECOND * 2, 20), Some(Over::Silent));
+        deadline.shorten(start + SECOND * 2, SECOND * 2);
+        assert_eq!(deadline.over(start + SECOND * 2, 20), Some(Over::Silent));
     }
 }

@@ -7,7 +7,7 @@ use tally_model::{PlatformConfig, Scaler};
 
 use super::gateway::Client;
 use super::world::World;
-use tally_output::Progress;
+use tally_core::Context;
 
 /// Interval between two readiness checks.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -15,13 +15,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Returns when every layer has its first sets ready.
 ///
 /// # Errors
-/// What was still missing after `timeout`, or when `called_off` returned true.
+/// What was still missing after `timeout`, or when `cx` is cancelled.
 pub fn wait_until_ready(
     world: &dyn World,
     platform: &PlatformConfig,
     timeout: Duration,
-    called_off: &dyn Fn() -> bool,
-    progress: &mut Progress,
+    cx: &dyn Context,
 ) -> Result<(), String> {
     let wanted = match platform.scaler {
         Scaler::Fixed(sets) => u64::from(sets),
@@ -42,7 +41,7 @@ pub fn wait_until_ready(
         if ready.len() == 4 && ready.iter().all(|sets| *sets >= wanted) {
             let replicas = platform.replicas_per_set();
             let sets: u64 = ready.iter().sum();
-            progress.step(&format!(
+            cx.step(&format!(
                 "platform healthy: {sets} set(s), {} process(es), protocol {}",
                 sets * (u64::from(replicas) + 1) + 2,
                 platform.protocol
@@ -50,7 +49,7 @@ pub fn wait_until_ready(
             return Ok(());
         }
         let waited = started.elapsed();
-        if waited > timeout || called_off() {
+        if waited > timeout || cx.is_cancelled() {
             return Err(format!(
                 "not every layer has {wanted} ready set(s) after {:.0} s (ready: {ready:?}); logs are in {}",
                 waited.as_secs_f64(),
@@ -58,7 +57,7 @@ pub fn wait_until_ready(
             ));
         }
         let served = ready.iter().filter(|sets| **sets >= wanted).count();
-        progress.tick(&format!(
+        cx.status(&format!(
             "waiting for workers: {served} of 4 operations have theirs"
         ));
         std::thread::sleep(POLL_INTERVAL);

@@ -15,9 +15,9 @@ use super::recorder::Recorder;
 mod tests;
 
 /// Timeout of one read.
-const ASK: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// A round ends after this many failed reads in a row.
-const TROUBLES: u32 = 2;
+const MAX_FAILURES: u32 = 2;
 /// Requests that one round asks for.
 const ROUND: usize = 256;
 
@@ -45,25 +45,25 @@ pub(super) struct Rereader<'a> {
     cx: &'a dyn Context,
     /// Rounds so far.
     round: usize,
-    troubles: u32,
+    failures: u32,
 }
 
 enum Seen {
     Answer(Box<AnswerMessage>),
     Nothing,
     Unknown,
-    Trouble,
+    Failure,
 }
 
 impl<'a> Rereader<'a> {
     /// Every call ends early if `cx` is cancelled or the platform does not respond.
     pub(super) fn new(http: SocketAddr, recorder: &'a Recorder, cx: &'a dyn Context) -> Self {
         Self {
-            client: Client::new(http, ASK),
+            client: Client::new(http, TIMEOUT),
             recorder,
             cx,
             round: 0,
-            troubles: 0,
+            failures: 0,
         }
     }
 
@@ -75,26 +75,26 @@ impl<'a> Rereader<'a> {
         self.round += 1;
         ids.drain(..first);
         ids.truncate(ROUND);
-        self.ask_for(&ids);
+        self.read_all(&ids);
     }
 
     /// Asks once for every accepted request without an answer. Returns those whose answer may still come, which excludes ids that
     /// the platform does not know and ids that were not asked for because the round ended early.
     pub(super) fn outstanding(&mut self) -> Vec<RequestId> {
         let ids = self.recorder.outstanding();
-        self.ask_for(&ids)
+        self.read_all(&ids)
     }
 
-    fn ask_for(&mut self, ids: &[RequestId]) -> Vec<RequestId> {
-        self.troubles = 0;
+    fn read_all(&mut self, ids: &[RequestId]) -> Vec<RequestId> {
+        self.failures = 0;
         let mut pending = Vec::new();
         for &id in ids {
             if self.gives_up() {
                 break;
             }
-            match self.ask(id) {
+            match self.read(id) {
                 Seen::Answer(message) => self.recorder.read(self.cx.now(), *message),
-                Seen::Nothing | Seen::Trouble => pending.push(id),
+                Seen::Nothing | Seen::Failure => pending.push(id),
                 Seen::Unknown => {}
             }
         }
@@ -103,21 +103,21 @@ impl<'a> Rereader<'a> {
 
     /// Sends every request whose acceptance is unknown again, under its own key, so that it counts once.
     pub(super) fn unresolved(&mut self, address: &Address) {
-        self.troubles = 0;
+        self.failures = 0;
         for (n, wanted) in self.recorder.unresolved() {
             if self.gives_up() {
                 return;
             }
             let (key, stream) = (address.key(n), address.stream(wanted.agent));
             let submission = address.submission(&wanted.expression, &key, wanted.work_key, &stream);
-            let Ok(reply) = self.client.submit(&submission, ASK) else {
-                self.troubles += 1;
+            let Ok(reply) = self.client.submit(&submission, TIMEOUT) else {
+                self.failures += 1;
                 continue;
             };
             let id = serde_json::from_slice::<SubmitResponse>(&reply.body)
                 .ok()
                 .map(|given| given.id);
-            self.troubles += 1;
+            self.failures += 1;
             match (reply.status, id) {
                 (200 | 202, Some(id)) => self.recorder.resolved(n, Some(id), reply.status),
                 // Still unknown: the status of this attempt says nothing about the first.
@@ -126,49 +126,49 @@ impl<'a> Rereader<'a> {
                 // Still unknown.
                 _ => continue,
             }
-            self.troubles = 0;
+            self.failures = 0;
         }
     }
 
     /// Rereads a sample of the answered requests.
     pub(super) fn sample(&mut self) {
-        self.troubles = 0;
+        self.failures = 0;
         for (n, id) in self.recorder.sample() {
             if self.gives_up() {
                 return;
             }
-            let seen = self.ask(id);
+            let seen = self.read(id);
             let at = self.cx.now();
             match seen {
                 Seen::Answer(message) => self.recorder.read(at, *message),
                 Seen::Nothing | Seen::Unknown => self.recorder.vanished(n, at),
-                Seen::Trouble => {}
+                Seen::Failure => {}
             }
         }
     }
 
     fn gives_up(&self) -> bool {
-        self.troubles >= TROUBLES || self.cx.is_cancelled()
+        self.failures >= MAX_FAILURES || self.cx.is_cancelled()
     }
 
-    fn ask(&mut self, id: RequestId) -> Seen {
-        let seen = self.question(id);
-        self.troubles = match seen {
-            Seen::Trouble => self.troubles + 1,
+    fn read(&mut self, id: RequestId) -> Seen {
+        let seen = self.fetch(id);
+        self.failures = match seen {
+            Seen::Failure => self.failures + 1,
             _ => 0,
         };
         seen
     }
 
-    fn question(&mut self, id: RequestId) -> Seen {
+    fn fetch(&mut self, id: RequestId) -> Seen {
         let Ok(reply) = self.client.get(&format!("/v1/expressions/{id}?certificate=true")) else {
-            return Seen::Trouble;
+            return Seen::Failure;
         };
         if reply.status == 404 {
             return Seen::Unknown;
         }
         let Ok(page) = serde_json::from_slice::<Page>(&reply.body) else {
-            return Seen::Trouble;
+            return Seen::Failure;
         };
         match (page.status.as_str(), page.outcome, page.accepted, page.folded) {
             ("done", Some(outcome), Some(accepted), Some(folded)) => Seen::Answer(Box::new(AnswerMessage {
@@ -180,7 +180,7 @@ impl<'a> Rereader<'a> {
                 tag: None,
                 detail: None,
             })),
-            ("done", ..) => Seen::Trouble,
+            ("done", ..) => Seen::Failure,
             _ => Seen::Nothing,
         }
     }

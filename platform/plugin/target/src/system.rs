@@ -35,11 +35,7 @@ impl Target for Platform {
         let config = &trial.experiment.platform;
         let (world, started): (Box<dyn World>, Option<Box<dyn StartedPlatform>>) = match &self.cluster {
             Some((target, arm)) => {
-                let mut started = Err(String::new());
-                trial.runner.with_progress(&mut |progress| {
-                    started = start(target, config.clone(), *arm, &|| trial.is_cancelled(), progress);
-                });
-                let platform = started.map_err(TrialError::Setup)?;
+                let platform = start(target, config.clone(), *arm, trial).map_err(TrialError::Setup)?;
                 (Box::new(Cluster::of(&platform)), Some(Box::new(platform)))
             }
             None if self.attach => (Box::new(Local(attached(config)?)), None),
@@ -75,12 +71,8 @@ fn start_locally(trial: &Trial<'_>) -> Result<(Local, Owned), TrialError> {
     };
     let platform =
         tally_local::Platform::start(&options).map_err(|error| TrialError::Setup(error.to_string()))?;
-    let (world, mut ready) = (Local(platform.state().clone()), Ok(()));
-    trial.runner.with_progress(&mut |progress| {
-        let is_cancelled = || trial.is_cancelled();
-        ready = wait_until_ready(&world, &options.platform, START_TIMEOUT, &is_cancelled, progress);
-    });
-    ready.map_err(TrialError::Setup)?;
+    let world = Local(platform.state().clone());
+    wait_until_ready(&world, &options.platform, START_TIMEOUT, trial).map_err(TrialError::Setup)?;
     Ok((world, Owned { platform, data }))
 }
 
@@ -102,7 +94,7 @@ impl Deployment for RunningPlatform<'_> {
     }
 
     fn agent_hosts(&self, count: u32, limit: Duration) -> Result<Box<dyn AgentHosts>, String> {
-        self.world.hosts(count, limit)
+        self.world.agent_hosts(count, limit)
     }
 
     fn capabilities(&self) -> Capabilities<'_> {

@@ -1,4 +1,4 @@
-//! The interface of the harness to a platform on this machine or on a cluster.
+//! The interface of the harness to a platform on this host or on a cluster.
 
 mod cluster;
 mod hpa;
@@ -46,12 +46,12 @@ pub trait World: Sync {
     }
     /// Returns a function that samples memory use; it returns none where that cannot be measured.
     fn memory(&self) -> Box<dyn FnMut() -> Option<Sizes> + Send>;
-    /// Pods for agents on the platform's own machines, which may run for `longest`.
+    /// Pods for agents on the platform's own nodes, which may run for `longest`.
     ///
     /// # Errors
-    /// If they do not start, or if the platform has no machines of its own.
-    fn hosts(&self, _agents: u32, _longest: Duration) -> Result<Box<dyn AgentHosts>, String> {
-        Err("the platform runs on this machine: leave out --in-cluster".to_owned())
+    /// If they do not start, or if the platform has no cluster.
+    fn agent_hosts(&self, _agents: u32, _longest: Duration) -> Result<Box<dyn AgentHosts>, String> {
+        Err("the platform runs on this host: leave out --in-cluster".to_owned())
     }
     /// What it lets faults do.
     fn capabilities<'a>(&'a self, config: &'a PlatformConfig) -> Capabilities<'a>;

@@ -9,10 +9,10 @@ use tally_core::{Fault, FaultError, Injection};
 use tally_history::{Effect, PodState};
 use tally_kubernetes::watch_named;
 
-use super::Undo;
 use super::pod_loss::{among, chosen};
 use crate::deployed::Deployed;
 use crate::docker::Outage;
+use crate::restore::Undo;
 use crate::view::WorkloadState;
 
 /// How long a machine may take to serve again: its kubelet starts first, then that starts the pods.
@@ -57,7 +57,7 @@ impl<'a> NodeKill<'a> {
     }
 
     fn undo(&self) -> Undo {
-        Undo::StartMachine(self.loss.machine.clone())
+        Undo::StartNode(self.loss.machine.clone())
     }
 
     /// Removes the outage note. A stale note is harmless: it only causes a running machine to be started.
@@ -139,7 +139,7 @@ impl Fault for NodeKill<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
         let chosen = chosen(self.deployed, self.injection.selector)?;
         let least = self.deployed.workload.min_ready;
-        let (machines, seed) = (&self.deployed.machines, self.injection.seed);
+        let (machines, seed) = (&self.deployed.nodes, self.injection.seed);
         self.loss = self
             .deployed
             .view

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use tally_core::{Fault, FaultError, Injection};
 use tally_history::{Effect, PodState};
 
-use super::pod_loss::{HEALED, api, chosen, victim};
+use super::pod_loss::{HEALED, chosen, victim};
 use crate::deployed::Deployed;
 use crate::firewall::Cut;
 use crate::view::WorkloadState;
@@ -41,7 +41,7 @@ impl Fault for Partition<'_> {
     }
 
     fn inject(&mut self) -> Result<(), FaultError> {
-        let (api, name) = (api(self.deployed), &self.victim.name);
+        let (api, name) = (self.deployed.pods(), &self.victim.name);
         let pod = self
             .deployed
             .server

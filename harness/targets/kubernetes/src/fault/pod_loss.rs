@@ -41,11 +41,6 @@ impl<'a> PodLoss<'a> {
     }
 }
 
-pub(crate) fn api(deployed: &Deployed) -> Api<Pod> {
-    let client = deployed.server.client.clone();
-    Api::namespaced(client, &deployed.workload.object.namespace)
-}
-
 /// Uids of the pods that a selector matches; none if it stands for any pod of the workload.
 pub(crate) fn chosen(
     deployed: &Deployed,
@@ -55,7 +50,7 @@ pub(crate) fn chosen(
     if labels == deployed.workload.object.to_string() {
         return Ok(None);
     }
-    let (api, list) = (api(deployed), ListParams::default().labels(labels));
+    let (api, list) = (deployed.pods(), ListParams::default().labels(labels));
     let listed = deployed
         .server
         .call(format!("list pods with {labels}"), api.list(&list));
@@ -145,7 +140,7 @@ impl Fault for PodLoss<'_> {
             }),
             ..DeleteParams::default()
         };
-        let api = api(self.deployed);
+        let api = self.deployed.pods();
         let name = &self.victim.name;
         let server = &self.deployed.server;
         if self.evicts {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kube::api::{Patch, PatchParams};
-use serde_json::{Value, json};
+use serde_json::json;
 use tally_core::{Fault, FaultError, Injection};
 use tally_history::Effect;
 
@@ -32,34 +32,6 @@ impl<'a> Rollout<'a> {
             old_uids: BTreeSet::new(),
         }
     }
-}
-
-/// Refuses a workload with this `spec` if a change of its template would not replace all its pods.
-pub(crate) fn check(spec: &Value) -> Result<(), tally_service::TrialError> {
-    let strategy = &spec["updateStrategy"];
-    let partition = strategy["rollingUpdate"]["partition"].as_u64().unwrap_or(0);
-    let (why, help) = if strategy["type"] == "OnDelete" {
-        (
-            "replace no pod: the StatefulSet's update strategy is OnDelete",
-            "use `pod-delete`, which is how its pods are updated",
-        )
-    } else if partition > 0 {
-        (
-            "not replace all pods: the StatefulSet's rolling update has a `partition`",
-            "set the partition to 0, or use `pod-delete`",
-        )
-    } else if spec["paused"] == true {
-        (
-            "replace no pod: the Deployment is paused",
-            "resume it: kubectl rollout resume",
-        )
-    } else {
-        return Ok(());
-    };
-    Err(tally_service::TrialError::input(
-        format!("`rollout` would {why}"),
-        help,
-    ))
 }
 
 /// Evidence that pods are being replaced.
@@ -132,19 +104,6 @@ mod tests {
     use tally_history::PodState;
 
     use super::*;
-
-    #[test]
-    fn a_rollout_that_would_leave_old_pods_is_refused() {
-        let rolling = |partition: u32| json!({ "updateStrategy": { "type": "RollingUpdate", "rollingUpdate": { "partition": partition } } });
-        assert!(check(&rolling(0)).is_ok() && check(&json!({ "paused": false })).is_ok());
-        for (spec, cause) in [
-            (json!({ "updateStrategy": { "type": "OnDelete" } }), "OnDelete"),
-            (rolling(1), "`partition`"),
-            (json!({ "paused": true }), "paused"),
-        ] {
-            assert!(check(&spec).unwrap_err().to_string().contains(cause), "{spec}");
-        }
-    }
 
     /// A rollout is over when no old pod is left and the new ones are ready, not before.
     #[test]

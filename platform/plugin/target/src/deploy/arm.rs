@@ -5,7 +5,7 @@ use tally_cluster::{Sets, WORKERS};
 use tally_model::{PlatformConfig, Scaler};
 
 use super::{ClusterTarget, DEFAULT_OVERLAY, Deploy, OURS, kubectl};
-use tally_output::Progress;
+use tally_core::Context;
 
 /// Mean CPU that a live autoscaler aims at, in percent of the request.
 const CPU_PERCENT: u32 = 50;
@@ -66,7 +66,7 @@ impl Deploy {
     ///
     /// # Errors
     /// The last output lines of the script that failed.
-    pub fn arm(&self, target: &ClusterTarget, arm: Arm, progress: &mut Progress) -> Result<(), String> {
+    pub fn arm(&self, target: &ClusterTarget, arm: Arm, cx: &dyn Context) -> Result<(), String> {
         let wanted = arm.overlay();
         if annotation(target, OVERLAY)? == wanted {
             return Ok(());
@@ -82,8 +82,8 @@ impl Deploy {
             OURS,
             "--ignore-not-found",
         ];
-        kubectl(&target.context).args(stale).run(progress)?;
-        self.apply(target, wanted, progress)?;
+        kubectl(&target.context).args(stale).run(cx)?;
+        self.apply(target, wanted, cx)?;
         annotate(target, OVERLAY, wanted)
     }
 }

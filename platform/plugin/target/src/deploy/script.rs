@@ -5,10 +5,10 @@ use std::io::{BufRead, BufReader, Read};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use tally_output::Progress;
+use tally_core::Context;
 
 /// How many of a failed program's last output lines go into the error.
-const LAST_WORDS: usize = 12;
+const ERROR_LINES: usize = 12;
 
 /// An external program to run.
 #[derive(Debug)]
@@ -36,9 +36,9 @@ impl Script {
     }
 
     /// Runs it, shows its progress, and returns its standard output.
-    pub(super) fn run(self, progress: &mut Progress) -> Result<String, String> {
-        progress.step(&self.name());
-        self.perform(&mut |line| progress.tick(line))
+    pub(super) fn run(self, cx: &dyn Context) -> Result<String, String> {
+        cx.step(&self.name());
+        self.perform(&mut |line| cx.status(line))
     }
 
     /// Runs it and returns its standard output.
@@ -46,7 +46,7 @@ impl Script {
         self.perform(&mut |_| {})
     }
 
-    fn perform(self, tell: &mut dyn FnMut(&str)) -> Result<String, String> {
+    fn perform(self, on_line: &mut dyn FnMut(&str)) -> Result<String, String> {
         let name = self.name();
         let mut child = Command::new(&self.program)
             .args(&self.arguments)
@@ -70,9 +70,9 @@ impl Script {
             .flat_map(|pipe| BufReader::new(pipe).lines())
         {
             let Ok(line) = line else { break };
-            tell(&line);
+            on_line(&line);
             last.push_back(line);
-            if last.len() > LAST_WORDS {
+            if last.len() > ERROR_LINES {
                 last.pop_front();
             }
         }
@@ -98,8 +98,8 @@ mod tests {
     #[test]
     fn a_failed_program_has_the_last_word() {
         assert_eq!(shell("echo yes; echo no >&2").unwrap(), "yes\n");
-        let told = shell("echo a reason >&2; exit 5").unwrap_err();
-        assert!(told.contains("a reason") && told.contains('5'), "{told}");
+        let error = shell("echo a reason >&2; exit 5").unwrap_err();
+        assert!(error.contains("a reason") && error.contains('5'), "{error}");
         assert!(Script::new("/nonexistent".into()).quiet().is_err());
     }
 }

@@ -4,7 +4,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::time::Duration;
 
 use tally_cluster::{Options, Platform, waits_of_pods};
-use tally_output::Progress;
+use tally_core::Context;
 
 use super::arm::{OVERLAY, annotate, annotation};
 use super::{Arm, ClusterTarget, Deploy, find, leftovers, this_program};
@@ -44,27 +44,22 @@ fn program_stamp() -> Result<String, String> {
 ///
 /// # Errors
 /// The first step that failed, with its last output lines.
-pub fn install(
-    target: &ClusterTarget,
-    anew: bool,
-    build: bool,
-    progress: &mut Progress,
-) -> Result<(), String> {
+pub fn install(target: &ClusterTarget, anew: bool, build: bool, cx: &dyn Context) -> Result<(), String> {
     let deploy = Deploy::locate(target.bundle)?;
     let Some(name) = &target.kind else {
-        return deploy.arm(target, Arm::Own, progress);
+        return deploy.arm(target, Arm::Own, cx);
     };
-    deploy.cluster(name, progress)?;
+    deploy.cluster(name, cx)?;
     let (stamp, installed_by) = (program_stamp()?, annotation(target, PROGRAM)?);
     let has_changed = target.bundle.has_roles && installed_by != stamp;
     if anew || has_changed || leftovers(&target.context)?.is_empty() {
-        deploy.images(name, build, progress)?;
+        deploy.images(name, build, cx)?;
     }
     if has_changed && !annotation(target, OVERLAY)?.is_empty() {
         // Another binary may have carried other manifests.
         annotate(target, OVERLAY, "")?;
     }
-    deploy.arm(target, Arm::Own, progress)?;
+    deploy.arm(target, Arm::Own, cx)?;
     if has_changed {
         annotate(target, PROGRAM, &stamp)?;
     }
@@ -79,8 +74,7 @@ pub fn start(
     target: &ClusterTarget,
     mut platform: tally_model::PlatformConfig,
     arm: Arm,
-    called_off: &dyn Fn() -> bool,
-    progress: &mut Progress,
+    cx: &dyn Context,
 ) -> Result<Platform, String> {
     let (timing, changed) = waits_of_pods(platform.timing);
     platform.timing = timing;
@@ -89,12 +83,9 @@ pub fn start(
             .iter()
             .map(|(name, wait)| format!("{name} {wait:?}"))
             .collect();
-        progress.event(&format!(
-            "waits of pods, which share processors: {}",
-            waits.join(", ")
-        ));
+        cx.event(&format!("waits of pods, which share CPUs: {}", waits.join(", ")));
     }
-    Deploy::locate(target.bundle)?.arm(target, arm, progress)?;
+    Deploy::locate(target.bundle)?.arm(target, arm, cx)?;
     let options = Options {
         context: target.context.clone(),
         sets: arm.sets(&platform),
@@ -102,14 +93,8 @@ pub fn start(
         http: target.gateway,
         timeout: START,
     };
-    progress.step(&format!("starting the roles on {}", target.context));
+    cx.step(&format!("starting the roles on {}", target.context));
     let platform = Platform::start(&options).map_err(|error| error.to_string())?;
-    wait_until_ready(
-        &Cluster::of(&platform),
-        &options.platform,
-        START,
-        called_off,
-        progress,
-    )?;
+    wait_until_ready(&Cluster::of(&platform), &options.platform, START, cx)?;
     Ok(platform)
 }

@@ -36,7 +36,7 @@ pub struct Answer {
 pub enum StreamEvent {
     /// An answer.
     Answer(Answer),
-    /// Nothing was heard between these times (nanoseconds since the start): read outstanding requests again.
+    /// Nothing was received between these times (nanoseconds since the start): read outstanding requests again.
     Lost {
         /// The last time something was read.
         from_ns: u64,

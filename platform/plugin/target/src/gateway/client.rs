@@ -116,18 +116,18 @@ impl Client {
         }
     }
 
-    fn get_within(&mut self, path: &str, patience: Duration) -> Result<Reply, ClientError> {
+    fn get_within(&mut self, path: &str, timeout: Duration) -> Result<Reply, ClientError> {
         let mut request = Vec::new();
         serialise_get(self.connection.target(), path, &mut request);
-        self.exchange(&request, patience)
+        self.exchange(&request, timeout)
     }
 
-    fn exchange(&mut self, request: &[u8], patience: Duration) -> Result<Reply, ClientError> {
+    fn exchange(&mut self, request: &[u8], timeout: Duration) -> Result<Reply, ClientError> {
         let target = self.connection.target();
         let malformed = |reason| ClientError::Malformed { target, reason };
         let response = self
             .connection
-            .exchange(request, patience)
+            .exchange(request, timeout)
             .map_err(|source| match source.kind() {
                 io::ErrorKind::InvalidData => malformed(source.to_string()),
                 _ => ClientError::Io { target, source },

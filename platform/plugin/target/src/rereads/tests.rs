@@ -49,9 +49,9 @@ fn a_silent_platform_is_left_alone() {
     let desk = accepted(1_000);
     let (address, asked) = gateway(None);
     let mut rereader = Rereader::new(address, &desk.recorder, &Silent(|| 0, || false));
-    assert_eq!(rereader.outstanding().len(), TROUBLES as usize);
+    assert_eq!(rereader.outstanding().len(), MAX_FAILURES as usize);
     let after_one = asked.load(Ordering::SeqCst);
-    assert!((1..=2 * TROUBLES).contains(&after_one), "{after_one}");
+    assert!((1..=2 * MAX_FAILURES).contains(&after_one), "{after_one}");
     rereader.some_outstanding();
     assert!(
         asked.load(Ordering::SeqCst) > after_one,
@@ -102,6 +102,6 @@ fn a_full_platform_is_not_asked_about_every_request() {
     };
     let mut rereader = Rereader::new(target, &desk.recorder, &Silent(|| 0, || false));
     rereader.unresolved(&address);
-    assert_eq!(asked.load(Ordering::SeqCst), TROUBLES);
+    assert_eq!(asked.load(Ordering::SeqCst), MAX_FAILURES);
     assert_eq!(desk.recorder.unresolved().len(), 1_000, "all are still unknown");
 }

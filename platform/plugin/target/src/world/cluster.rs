@@ -73,7 +73,7 @@ impl World for Cluster {
         Box::new(|| None)
     }
 
-    fn hosts(&self, agents: u32, longest: Duration) -> Result<Box<dyn AgentHosts>, String> {
+    fn agent_hosts(&self, agents: u32, longest: Duration) -> Result<Box<dyn AgentHosts>, String> {
         let agents = Agents::start(&self.operator, agents, longest).map_err(|error| error.to_string())?;
         let context = self.operator.context().to_owned();
         Ok(Box::new(Jobs { context, agents }))

@@ -6,11 +6,11 @@ use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::api::ListParams;
 use kube::core::DynamicObject;
 use kube::{Api, ResourceExt as _};
-use tally_service::TrialError;
+use tally_trial::TrialError;
 
-use crate::route::refused;
+use super::refused;
 use crate::server::Server;
-use crate::{machine, pods};
+use crate::{nodes, pods};
 
 /// A ready node.
 #[derive(Clone, Debug)]
@@ -45,7 +45,7 @@ pub(crate) fn address(
             .ok_or_else(|| refused("no node of the cluster is ready"))?;
         return Ok((address, None));
     }
-    let (pods, eligible) = (ready_pods(server, object)?, machine::eligible(server, object)?);
+    let (pods, eligible) = (ready_pods(server, object)?, nodes::eligible(server, object)?);
     let candidate = |(name, address)| Candidate {
         pods: pods.get(&name).copied().unwrap_or(0),
         takes_pods: eligible.contains(&name),
@@ -119,7 +119,7 @@ mod tests {
             takes_pods: index > 0,
         };
         let nodes: Vec<Candidate> = [0].iter().chain(workers).enumerate().map(node).collect();
-        local("checkout", &nodes, pods_change).map_err(|problem| problem.to_string())
+        local("checkout", &nodes, pods_change).map_err(|error| error.to_string())
     }
 
     #[test]

@@ -8,16 +8,16 @@ use kube::Api;
 use kube::api::PostParams;
 use kube::config::Kubeconfig;
 use tally_config::{Service, Workload, WorkloadName};
-use tally_core::Primitive;
+use tally_core::{NetworkFault, PodFault, Primitive};
 use tally_kubernetes::{RELIST, in_time};
-use tally_service::TrialError;
+use tally_trial::TrialError;
 
-use crate::fault::{NODE_KILL, PARTITION};
+use crate::discovery;
 use crate::server::Server;
 
 /// One permission, and whether it is granted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Right {
+pub struct Permission {
     /// `get`, `list`, `watch`, `create`, `patch`, `update`, `delete`.
     pub verb: &'static str,
     /// The group of the API; empty for the core group.
@@ -34,6 +34,8 @@ pub struct Right {
     pub optional: bool,
 }
 
+const NODE_KILL: Primitive = Primitive::Pod(PodFault::NodeKill);
+const PARTITION: Primitive = Primitive::Network(NetworkFault::PARTITION);
 const READ: &[&str] = &["get", "list", "watch"];
 
 /// What a trial uses beside the keys of its workload.
@@ -42,78 +44,73 @@ struct Uses {
     url: bool,
     in_cluster: bool,
     keda: bool,
-    /// The workload gets a first autoscaler or one of the other kind, so its size has to be put back.
+    /// The workload gets a first autoscaler or one of the other kind, so its size has to be restored.
     restores_size: bool,
 }
 
-/// All rights that a trial needs, not yet checked. `faults` are the kinds of its faults.
-fn needed(workload: &Workload, faults: &[Primitive], uses: Uses) -> Vec<Right> {
+/// All permissions that a trial needs, not yet checked. `faults` are the kinds of its faults.
+fn needed(workload: &Workload, faults: &[Primitive], uses: Uses) -> Vec<Permission> {
     let kind = workload.object.kind.plural();
     let autoscalers = "horizontalpodautoscalers";
     let mut needed: Vec<(&[&str], &str, &str, &str)> = vec![
-        (READ, "apps", kind, "to see the workload"),
-        (&["list", "watch"], "", "pods", "to see its pods"),
+        (READ, "apps", kind, "to read the workload"),
+        (&["list", "watch"], "", "pods", "to watch its pods"),
         (
             &["list", "watch"],
             "autoscaling",
             autoscalers,
-            "to see its autoscaler",
+            "to watch its autoscaler",
         ),
         (
             &["get", "list", "watch", "create", "patch", "delete"],
             "coordination.k8s.io",
             "leases",
-            "to keep other runs away",
+            "to lock it against other runs",
         ),
     ];
     if kind == "deployments" {
-        needed.push((&["get"], "apps", "replicasets", "to tell its pods from others"));
+        needed.push((&["get"], "apps", "replicasets", "to identify its pods"));
     }
     if !uses.url {
-        needed.push((&["list"], "", "services", "to find the way to it"));
+        needed.push((&["list"], "", "services", "to find its Service"));
     }
-    needed.extend(crate::fault::rights(faults, kind));
+    needed.extend(of_faults(faults, kind));
     needed.extend(of_options(workload, uses));
     if workload.scaler.is_some() || workload.recreate_autoscaler || uses.restores_size {
-        needed.push((
-            &["patch"],
-            "apps",
-            scale_of(kind),
-            "to set the number of its pods",
-        ));
+        needed.push((&["patch"], "apps", scale_of(kind), "to scale it"));
     }
     let namespace = Some(workload.object.namespace.clone());
-    let one = |verb, group, resource, reason| Right {
+    let one = |verb, group, resource, reason| Permission {
         verb,
         group,
         resource,
         namespace: namespace.clone(),
         reason,
         allowed: false,
-        // What may not be watched is listed again and again.
+        // Without `watch`, Tally polls.
         optional: verb == "watch",
     };
     let rows = needed.into_iter();
-    let mut rights: Vec<Right> = rows
+    let mut permissions: Vec<Permission> = rows
         .flat_map(|(verbs, group, resource, reason)| {
             verbs.iter().map(move |verb| (*verb, group, resource, reason))
         })
         .map(|(verb, group, resource, reason)| one(verb, group, resource, reason))
         .collect();
     let about_nodes = nodes(!uses.url && !uses.in_cluster && !workload.port_forward, faults);
-    rights.extend(about_nodes.into_iter().map(|(verb, reason)| Right {
+    permissions.extend(about_nodes.into_iter().map(|(verb, reason)| Permission {
         namespace: None,
         ..one(verb, "", "nodes", reason)
     }));
-    rights.push(Right {
+    permissions.push(Permission {
         optional: true,
-        ..one("list", "metrics.k8s.io", "pods", "to say how old the metric was")
+        ..one("list", "metrics.k8s.io", "pods", "to report the age of metrics")
     });
-    rights.extend(["list", "watch"].map(|verb| Right {
+    permissions.extend(["list", "watch"].map(|verb| Permission {
         optional: true,
         ..one(verb, "", "events", "to time image pulls")
     }));
-    rights
+    permissions
 }
 
 /// The subresource that sets the number of pods.
@@ -128,13 +125,13 @@ pub(crate) fn scale_of(resource: &str) -> &'static str {
 /// Verbs, API group, resource and reason.
 pub(crate) type Need = (&'static [&'static str], &'static str, &'static str, &'static str);
 
-/// The rights needed to change the autoscaler and for other routes of the load.
+/// The permissions needed to change the autoscaler and for other routes of the load.
 fn of_options(workload: &Workload, uses: Uses) -> impl Iterator<Item = Need> {
     const HPA: &str = "horizontalpodautoscalers";
     const WRITE: &[&str] = &["get", "create", "update", "delete"];
     // A WebSocket is opened by `get`, and since Kubernetes 1.35 also needs `create`.
     const STREAM: &[&str] = &["get", "create"];
-    let (change, agents) = ("to change its autoscaler and put it back", "for --in-cluster");
+    let (change, agents) = ("to change and restore its autoscaler", "for --in-cluster");
     let (group, autoscalers) = if uses.keda {
         ("keda.sh", "scaledobjects")
     } else {
@@ -158,7 +155,7 @@ fn of_options(workload: &Workload, uses: Uses) -> impl Iterator<Item = Need> {
         .filter_map(|(is_used, need)| is_used.then_some(need))
 }
 
-/// The rights needed on nodes, with reasons: to read a node's address, and to kill one.
+/// The permissions needed on nodes, with reasons: to read a node's address, and to kill one.
 fn nodes(finds: bool, faults: &[Primitive]) -> Vec<(&'static str, &'static str)> {
     let why = "for the fault node-kill";
     match (finds, faults.contains(&NODE_KILL)) {
@@ -173,24 +170,28 @@ fn nodes(finds: bool, faults: &[Primitive]) -> Vec<(&'static str, &'static str)>
 /// What a trial of `service` does on the cluster, and whether it is allowed to.
 ///
 /// # Errors
-/// If the cluster cannot be asked.
-pub fn rights(service: &Service, faults: &[Primitive], in_cluster: bool) -> Result<Vec<Right>, TrialError> {
+/// If the cluster cannot be queried.
+pub fn permissions(
+    service: &Service,
+    faults: &[Primitive],
+    in_cluster: bool,
+) -> Result<Vec<Permission>, TrialError> {
     let Some(workload) = &service.workload else {
         return Ok(Vec::new());
     };
-    ask(&Server::connect(workload)?, service, workload, faults, in_cluster)
+    query(&Server::connect(workload)?, service, workload, faults, in_cluster)
 }
 
-pub(crate) fn ask(
+pub(crate) fn query(
     server: &Server,
     service: &Service,
     workload: &Workload,
     faults: &[Primitive],
     in_cluster: bool,
-) -> Result<Vec<Right>, TrialError> {
-    let keda = workload.changes_autoscaler() && crate::found::involves_keda(server, service, workload);
-    let restores_size = workload.manifest.is_some()
-        && (keda || matches!(crate::found::autoscaler(server, workload), Ok(None)));
+) -> Result<Vec<Permission>, TrialError> {
+    let keda = workload.changes_autoscaler() && discovery::involves_keda(server, service, workload);
+    let restores_size =
+        workload.manifest.is_some() && (keda || matches!(discovery::autoscaler(server, workload), Ok(None)));
     let uses = Uses {
         url: service.url.is_some(),
         in_cluster,
@@ -200,16 +201,16 @@ pub(crate) fn ask(
     review(server, needed(workload, faults, uses))
 }
 
-/// The context, and the rights for testing any Deployment of a namespace. Those that only some experiments need are optional. The
+/// The context, and the permissions for testing any Deployment of a namespace. Those that only some experiments need are optional. The
 /// defaults of `context` and `namespace` are those of kubectl.
 ///
 /// # Errors
-/// If the cluster cannot be asked.
-pub fn rights_in_namespace(
+/// If the cluster cannot be queried.
+pub fn permissions_in_namespace(
     context: Option<&str>,
     namespace: Option<&str>,
     in_cluster: bool,
-) -> Result<(String, Vec<Right>), TrialError> {
+) -> Result<(String, Vec<Permission>), TrialError> {
     let kubeconfig = Kubeconfig::read().unwrap_or_default();
     let name = context.or(kubeconfig.current_context.as_deref());
     let Some(context) = kubeconfig
@@ -229,7 +230,7 @@ pub fn rights_in_namespace(
     let object = WorkloadName::parse(&format!("{namespace}/deployment/any"));
     let object = object.map_err(|_| {
         TrialError::input(
-            format!("`{namespace}` is no namespace"),
+            format!("`{namespace}` is not a valid namespace"),
             "`kubectl get namespaces` lists them",
         )
     })?;
@@ -237,7 +238,7 @@ pub fn rights_in_namespace(
         contexts: vec![context.name.clone()],
         ..Workload::new(object)
     };
-    let mut rights = needed(
+    let mut permissions = needed(
         &workload,
         &[],
         Uses {
@@ -247,7 +248,7 @@ pub fn rights_in_namespace(
         },
     );
     workload.patch = Some(String::new());
-    let faults = crate::fault::kinds();
+    let faults = fault_kinds();
     let with = |keda| Uses {
         keda,
         restores_size: true,
@@ -257,54 +258,59 @@ pub fn rights_in_namespace(
         .into_iter()
         .flat_map(|keda| needed(&workload, &faults, with(keda)))
     {
-        let optional = Right {
+        let optional = Permission {
             optional: true,
             ..more.clone()
         };
-        if !rights.contains(&more) && !rights.contains(&optional) {
-            rights.push(optional);
+        if !permissions.contains(&more) && !permissions.contains(&optional) {
+            permissions.push(optional);
         }
     }
     Ok((
         context.name.clone(),
-        review(&Server::connect(&workload)?, rights)?,
+        review(&Server::connect(&workload)?, permissions)?,
     ))
 }
 
-/// Asks which of the rights are granted.
-fn review(server: &Server, rights: Vec<Right>) -> Result<Vec<Right>, TrialError> {
+/// Asks which of the permissions are granted.
+fn review(server: &Server, permissions: Vec<Permission>) -> Result<Vec<Permission>, TrialError> {
     let api: Api<SelfSubjectAccessReview> = Api::all(server.client.clone());
-    let review = |right: &Right| SelfSubjectAccessReview {
+    let review = |permission: &Permission| SelfSubjectAccessReview {
         spec: SelfSubjectAccessReviewSpec {
             resource_attributes: Some(ResourceAttributes {
-                verb: Some(right.verb.to_owned()),
-                group: Some(right.group.to_owned()),
-                resource: right.resource.split('/').next().map(str::to_owned),
-                subresource: right.resource.split('/').nth(1).map(str::to_owned),
-                namespace: right.namespace.clone(),
+                verb: Some(permission.verb.to_owned()),
+                group: Some(permission.group.to_owned()),
+                resource: permission.resource.split('/').next().map(str::to_owned),
+                subresource: permission.resource.split('/').nth(1).map(str::to_owned),
+                namespace: permission.namespace.clone(),
                 ..ResourceAttributes::default()
             }),
             ..SelfSubjectAccessReviewSpec::default()
         },
         ..SelfSubjectAccessReview::default()
     };
-    let asked = rights.into_iter().map(|right| {
-        let (api, review) = (&api, review(&right));
+    let reviews = permissions.into_iter().map(|permission| {
+        let (api, review) = (&api, review(&permission));
         async move {
             let parameters = PostParams::default();
-            let answer = in_time("ask for rights".into(), api.create(&parameters, &review)).await?;
-            let allowed = answer.status.is_some_and(|status| status.allowed);
-            Ok(Right { allowed, ..right })
+            let response = in_time("check permissions".into(), api.create(&parameters, &review)).await?;
+            let allowed = response.status.is_some_and(|status| status.allowed);
+            Ok(Permission {
+                allowed,
+                ..permission
+            })
         }
     });
-    let answers = server.runtime.block_on(join_all(asked)).into_iter();
-    let answers: Result<Vec<Right>, tally_kubernetes::Error> = answers.collect();
-    answers.map_err(|error| TrialError::Setup(format!("cluster `{}`: {error}", server.context)))
+    let responses = server.runtime.block_on(join_all(reviews)).into_iter();
+    let responses: Result<Vec<Permission>, tally_kubernetes::Error> = responses.collect();
+    responses.map_err(|error| TrialError::Setup(format!("cluster `{}`: {error}", server.context)))
 }
 
-/// Refuses a trial that would be stopped halfway for want of a right.
-pub(crate) fn must_be_there(rights: &[Right], server: &Server) -> Result<(), TrialError> {
-    let missing = rights.iter().filter(|right| !right.allowed && !right.optional);
+/// Refuses a trial that would be stopped halfway for lack of a permission.
+pub(crate) fn require(permissions: &[Permission], server: &Server) -> Result<(), TrialError> {
+    let missing = permissions
+        .iter()
+        .filter(|permission| !permission.allowed && !permission.optional);
     let missing: Vec<String> = missing.map(ToString::to_string).collect();
     if missing.is_empty() {
         return Ok(());
@@ -315,20 +321,20 @@ pub(crate) fn must_be_there(rights: &[Right], server: &Server) -> Result<(), Tri
     })
 }
 
-/// Says what a trial does without each right that it does not have.
-pub(crate) fn missing(rights: &[Right]) -> impl Iterator<Item = String> {
-    rights.iter().filter(|right| !right.allowed).map(|right| {
-        if right.verb == "watch" && right.resource != "events" {
+/// Says what a trial does without each permission that it does not have.
+pub(crate) fn missing(permissions: &[Permission]) -> impl Iterator<Item = String> {
+    permissions.iter().filter(|permission| !permission.allowed).map(|permission| {
+        if permission.verb == "watch" && permission.resource != "events" {
             format!(
-                "you may not {right}: Tally asks every {RELIST:?} instead, so times may be that much late"
+                "you may not {permission}: Tally polls every {RELIST:?} instead, so times may be that much late"
             )
         } else {
-            format!("you may not {right}: the report goes without")
+            format!("you may not {permission}: the report omits that")
         }
     })
 }
 
-impl std::fmt::Display for Right {
+impl std::fmt::Display for Permission {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self {
             verb,
@@ -346,15 +352,44 @@ impl std::fmt::Display for Right {
     }
 }
 
+/// What `faults` do in the namespace of a workload of this `resource`, such as `deployments`.
+fn of_faults(faults: &[Primitive], resource: &'static str) -> impl Iterator<Item = Need> {
+    fault_needs(resource)
+        .into_iter()
+        .filter_map(|(fault, need)| faults.contains(&fault).then_some(need))
+}
+
+/// Every kind of fault that needs a permission.
+fn fault_kinds() -> Vec<Primitive> {
+    let in_namespace = fault_needs("").into_iter().map(|(fault, _)| fault);
+    in_namespace.chain([NODE_KILL]).collect()
+}
+
+fn fault_needs(resource: &'static str) -> Vec<(Primitive, Need)> {
+    vec![
+        (
+            Primitive::Pod(PodFault::PodDelete),
+            (&["delete"], "", "pods", "for the fault pod-delete"),
+        ),
+        (PARTITION, (&["get"], "", "pods", "for the fault partition")),
+        (
+            Primitive::Pod(PodFault::Evict),
+            (&["create"], "", "pods/eviction", "for the fault evict"),
+        ),
+        (
+            Primitive::Pod(PodFault::Rollout),
+            (&["patch"], "apps", resource, "for the fault rollout"),
+        ),
+    ]
+}
+
 #[cfg(test)]
 mod tests {
-    use tally_core::PodFault;
-
     use super::*;
 
-    /// Each fault requires its own rights and nothing else requires them, so a minimal Role is enough without the fault.
+    /// Each fault requires its own permissions and nothing else requires them, so a minimal Role is enough without the fault.
     #[test]
-    fn a_fault_needs_its_own_rights() {
+    fn a_fault_needs_its_own_permissions() {
         let file = r#"
             version = 1
             name = "a"
@@ -365,11 +400,11 @@ mod tests {
         "#;
         let service = tally_config::parse(file).unwrap().service.unwrap();
         let workload = service.workload.clone().unwrap();
-        let rights = |faults: &[Primitive]| {
+        let permissions = |faults: &[Primitive]| {
             let needed = needed(&workload, faults, Uses::default());
             needed.iter().map(ToString::to_string).collect::<Vec<_>>()
         };
-        let without = rights(&[]);
+        let without = permissions(&[]);
         for (fault, wanted) in [
             (Primitive::Pod(PodFault::PodDelete), "delete pods in shop"),
             (Primitive::Pod(PodFault::Evict), "create pods/eviction in shop"),
@@ -380,8 +415,11 @@ mod tests {
             (PARTITION, "get pods in shop"),
             (NODE_KILL, "watch nodes of the cluster"),
         ] {
-            let with = rights(std::slice::from_ref(&fault));
-            let more: Vec<_> = with.iter().filter(|right| !without.contains(right)).collect();
+            let with = permissions(std::slice::from_ref(&fault));
+            let more: Vec<_> = with
+                .iter()
+                .filter(|permission| !without.contains(permission))
+                .collect();
             assert!(
                 matches!(more[..], [one] if one.starts_with(wanted)),
                 "{fault:?}: {more:?}"

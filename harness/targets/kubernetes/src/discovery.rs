@@ -4,30 +4,31 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
 use kube::core::DynamicObject;
 use kube::{Api, ResourceExt};
+use serde_json::Value;
 use tally_config::{Fault, Service, Workload};
 use tally_core::{FaultAction as _, PodFault, Primitive};
-use tally_service::TrialError;
+use tally_trial::TrialError;
 
-use crate::autoscaler::{Autoscalers, Kind, least, most};
+use crate::autoscaler::{Autoscalers, Kind, most};
 use crate::change::Change;
 use crate::keda::OriginalHpa;
 use crate::route::Route;
 use crate::server::Server;
-use crate::{lock, machine, rights, route, watch};
+use crate::{manifest, nodes, route, watch};
 
 /// What belongs to a workload.
-pub(crate) struct Found {
+pub(crate) struct Discovered {
     /// The workload itself.
     pub(crate) object: DynamicObject,
     pub(crate) route: Route,
     pub(crate) autoscaler: Option<DynamicObject>,
     /// The trial's change to the autoscaler.
     pub(crate) change: Option<Change>,
-    /// Machines that a fault may kill; empty if no fault kills one.
-    pub(crate) machines: Vec<String>,
+    /// Nodes that a fault may kill; empty if no fault kills one.
+    pub(crate) nodes: Vec<String>,
 }
 
-impl Found {
+impl Discovered {
     /// Finds it; nothing is changed.
     pub(crate) fn of(
         server: &Server,
@@ -44,13 +45,17 @@ impl Found {
         let faults = kinds(faults);
         let pods_change = !faults.is_empty() || autoscaler.is_some() || workload.changes_autoscaler();
         let route = route::find(server, service, workload, object, in_cluster, pods_change)?;
-        let machines = if faults.contains(&crate::fault::NODE_KILL) {
-            machine::find(server, workload, object, &route.url.host)?
+        let nodes = if faults.contains(&Primitive::Pod(PodFault::NodeKill)) {
+            nodes::find(server, workload, object, &route.url.host)?
         } else {
             Vec::new()
         };
         for kind in &faults {
-            crate::fault::check(kind, server, object)?;
+            match kind {
+                Primitive::Network(_) => nodes::check_partition(server, object)?,
+                Primitive::Pod(PodFault::Rollout) => check_rollout(&object.data["spec"])?,
+                _ => {}
+            }
         }
         let maker = match &autoscaler {
             // A scaling program cannot replace KEDA; that case is rejected like any other owner.
@@ -80,47 +85,16 @@ impl Found {
             .any(|fault| *fault != Primitive::Pod(PodFault::Rollout))
         {
             let in_trial = change.as_ref().map(|change| &change.wanted);
-            can_be_hurt(workload, object, in_trial.or(autoscaler.as_ref()))?;
+            has_pod_to_spare(workload, object, in_trial.or(autoscaler.as_ref()))?;
         }
         Ok(Self {
             object: object.clone(),
             route,
             autoscaler,
             change,
-            machines,
+            nodes,
         })
     }
-}
-
-/// The result of [`check`].
-#[derive(Debug, Default)]
-pub struct Checked {
-    /// What a killed run had left changed, and is put back now.
-    pub put_back: Option<String>,
-    /// The fewest pods with which a trial can begin; none if the service is no workload.
-    pub fewest_pods: Option<u64>,
-}
-
-/// Checks that a trial of `service` could begin, so that no arm of a comparison is refused after others were played. Changes
-/// nothing, except that it undoes and reports changes left by a killed run.
-///
-/// # Errors
-/// What is not there, not allowed or not taken, with its remedy.
-pub fn check(service: &Service, faults: &[Fault], in_cluster: bool) -> Result<Checked, TrialError> {
-    let Some(workload) = &service.workload else {
-        return Ok(Checked::default());
-    };
-    let server = Server::connect(workload)?;
-    let rights = rights::ask(&server, service, workload, &kinds(faults), in_cluster)?;
-    rights::must_be_there(&rights, &server)?;
-    let put_back = lock::clear(&server, &workload.object)?;
-    let found = Found::of(&server, service, workload, faults, in_cluster)?;
-    let autoscaler = found.change.map(|change| change.wanted).or(found.autoscaler);
-    let fixed = found.object.data["spec"]["replicas"].as_u64();
-    Ok(Checked {
-        put_back,
-        fewest_pods: autoscaler.as_ref().map(least).or(fixed),
-    })
 }
 
 pub(crate) fn kinds(faults: &[Fault]) -> Vec<Primitive> {
@@ -185,11 +159,11 @@ pub(crate) fn involves_keda(server: &Server, service: &Service, workload: &Workl
         || workload
             .manifest
             .iter()
-            .any(|file| crate::is_of_keda(&service.file(file)))
+            .any(|file| manifest::has_scaled_object(&service.file(file)))
 }
 
 /// Refuses faults that would take the last pods that must stay.
-fn can_be_hurt(
+fn has_pod_to_spare(
     workload: &Workload,
     object: &DynamicObject,
     autoscaler: Option<&DynamicObject>,
@@ -201,7 +175,7 @@ fn can_be_hurt(
     }
     Err(TrialError::Input {
         what: format!(
-            "{} never has more than {most} pod(s), and `min_ready = {least}` must stay: none can be hit",
+            "{} never has more than {most} pod(s), and `min_ready = {least}` must stay: no fault can remove one",
             workload.object
         ),
         help: "give it more pods, or lower `min_ready` in [safety]".to_owned(),
@@ -212,11 +186,11 @@ fn can_be_hurt(
 fn object(server: &Server, workload: &Workload) -> Result<DynamicObject, TrialError> {
     let name = &workload.object;
     let api = server.workloads(name);
-    let told =
+    let failed =
         |error: tally_kubernetes::Error| TrialError::Setup(format!("cluster `{}`: {error}", server.context));
     let found = server
         .call(format!("get {name}"), api.get_opt(&name.name))
-        .map_err(told)?;
+        .map_err(failed)?;
     if let Some(found) = found {
         return Ok(found);
     }
@@ -250,7 +224,7 @@ pub(crate) fn autoscaler(server: &Server, workload: &Workload) -> Result<Option<
         let names: Vec<String> = found.iter().map(ResourceExt::name_any).collect();
         return Err(TrialError::Input {
             what: format!(
-                "{} autoscalers work against each other on {name}: {}",
+                "{} autoscalers conflict on {name}: {}",
                 found.len(),
                 names.join(", ")
             ),
@@ -260,11 +234,52 @@ pub(crate) fn autoscaler(server: &Server, workload: &Workload) -> Result<Option<
     Ok(found.pop())
 }
 
+/// Refuses a workload with this `spec` if a change of its template would not replace all its pods.
+fn check_rollout(spec: &Value) -> Result<(), TrialError> {
+    let strategy = &spec["updateStrategy"];
+    let partition = strategy["rollingUpdate"]["partition"].as_u64().unwrap_or(0);
+    let (why, help) = if strategy["type"] == "OnDelete" {
+        (
+            "replace no pod: the StatefulSet's update strategy is OnDelete",
+            "use `pod-delete`, which is how its pods are updated",
+        )
+    } else if partition > 0 {
+        (
+            "not replace all pods: the StatefulSet's rolling update has a `partition`",
+            "set the partition to 0, or use `pod-delete`",
+        )
+    } else if spec["paused"] == true {
+        (
+            "replace no pod: the Deployment is paused",
+            "resume it: kubectl rollout resume",
+        )
+    } else {
+        return Ok(());
+    };
+    Err(TrialError::input(format!("`rollout` would {why}"), help))
+}
+
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_rollout_that_would_leave_old_pods_is_refused() {
+        let rolling = |partition: u32| json!({ "updateStrategy": { "type": "RollingUpdate", "rollingUpdate": { "partition": partition } } });
+        assert!(check_rollout(&rolling(0)).is_ok() && check_rollout(&json!({ "paused": false })).is_ok());
+        for (spec, cause) in [
+            (json!({ "updateStrategy": { "type": "OnDelete" } }), "OnDelete"),
+            (rolling(1), "`partition`"),
+            (json!({ "paused": true }), "paused"),
+        ] {
+            assert!(
+                check_rollout(&spec).unwrap_err().to_string().contains(cause),
+                "{spec}"
+            );
+        }
+    }
 
     /// The most pods are those of the trial's autoscaler, of either kind, or of the workload itself.
     #[test]
@@ -278,8 +293,8 @@ mod tests {
             serde_json::from_value(object).unwrap()
         };
         let two = object("Deployment", json!({ "replicas": 2 }));
-        let with = |kind, spec| can_be_hurt(&workload, &two, Some(&object(kind, spec))).is_ok();
-        assert!(can_be_hurt(&workload, &two, None).is_err());
+        let with = |kind, spec| has_pod_to_spare(&workload, &two, Some(&object(kind, spec))).is_ok();
+        assert!(has_pod_to_spare(&workload, &two, None).is_err());
         assert!(with("HorizontalPodAutoscaler", json!({ "maxReplicas": 3 })));
         assert!(!with("HorizontalPodAutoscaler", json!({ "maxReplicas": 2 })));
         assert!(!with("ScaledObject", json!({ "maxReplicaCount": 2 })));

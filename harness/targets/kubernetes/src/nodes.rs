@@ -1,4 +1,4 @@
-//! The machines of a cluster, and which of them the faults `node-kill` and `partition` can reach.
+//! The nodes of a cluster, and which of them the faults `node-kill` and `partition` can reach.
 
 use std::collections::BTreeMap;
 
@@ -8,25 +8,25 @@ use kube::api::ListParams;
 use kube::core::DynamicObject;
 use serde_json::Value;
 use tally_config::Workload;
-use tally_service::TrialError;
+use tally_trial::TrialError;
 
 use crate::docker;
 use crate::server::Server;
 
-/// How kind marks machines that are containers of Docker, in their `providerID` (kind, `pkg/cluster/internal/kubeadm/config.go`).
+/// How kind marks nodes that are containers of Docker, in their `providerID` (kind, `pkg/cluster/internal/kubeadm/config.go`).
 const KIND: &str = "kind://docker/";
-/// Labels of machines with an API server; the second is that of Kubernetes before 1.24.
+/// Labels of nodes with an API server; the second is that of Kubernetes before 1.24.
 const CONTROL: [&str; 2] = [
     "node-role.kubernetes.io/control-plane",
     "node-role.kubernetes.io/master",
 ];
 
-/// A machine, as its cluster knows it.
+/// A node, as its cluster knows it.
 #[derive(Clone, Debug, Default)]
-struct Machine {
+struct ClusterNode {
     name: String,
     provider: String,
-    /// `/etc/machine-id`.
+    /// `/etc/node-id`.
     id: String,
     addresses: Vec<String>,
     has_api: bool,
@@ -34,7 +34,7 @@ struct Machine {
     takes_pods: bool,
 }
 
-impl Machine {
+impl ClusterNode {
     /// Reads it; `pod` is the `spec` of the workload's pods.
     fn read(node: &Node, pod: &Value) -> Self {
         let labels = node.metadata.labels.clone().unwrap_or_default();
@@ -72,7 +72,7 @@ fn tolerates(pod: &Value, taint: &Taint) -> bool {
     taint.effect == "PreferNoSchedule" || pod["tolerations"].as_array().into_iter().flatten().any(matches)
 }
 
-/// Whether a machine with these labels is one that the pods' `nodeSelector` chooses.
+/// Whether a node with these labels is one that the pods' `nodeSelector` chooses.
 fn is_selected(pod: &Value, labels: &BTreeMap<String, String>) -> bool {
     let wanted = pod["nodeSelector"].as_object().into_iter().flatten();
     wanted
@@ -80,55 +80,59 @@ fn is_selected(pod: &Value, labels: &BTreeMap<String, String>) -> bool {
         .all(|(key, value)| labels.get(key).map(String::as_str) == value.as_str())
 }
 
-/// Why a machine has to stay; none if it can be spared.
-fn needed_for(machine: &Machine, all: &[Machine], route: &str) -> Option<&'static str> {
+/// Why a node has to stay; none if it can be spared.
+fn needed_for(node: &ClusterNode, all: &[ClusterNode], route: &str) -> Option<&'static str> {
     let with_api = all.iter().filter(|one| one.has_api).count();
     // etcd works as long as more than half of its members do.
-    if machine.has_api && with_api < 3 {
+    if node.has_api && with_api < 3 {
         return Some("the API server needs it");
     }
-    let is_door = machine.addresses.iter().any(|address| address == route);
-    is_door.then_some("the load comes by it")
+    let is_entry = node.addresses.iter().any(|address| address == route);
+    is_entry.then_some("it receives the load")
 }
 
-fn must_be_of_kind(fault: &str, all: &[Machine]) -> Result<(), TrialError> {
-    match all.iter().find(|machine| !machine.provider.starts_with(KIND)) {
-        Some(Machine { name, .. }) => Err(TrialError::input(
-            format!("`{fault}` needs machines that kind made with Docker, and `{name}` is none of them"),
-            "use `evict`, which takes a pod from its machine on every cluster",
+fn must_be_of_kind(fault: &str, all: &[ClusterNode]) -> Result<(), TrialError> {
+    match all.iter().find(|node| !node.provider.starts_with(KIND)) {
+        Some(ClusterNode { name, .. }) => Err(TrialError::input(
+            format!("`{fault}` needs a kind cluster on Docker, and node `{name}` is not part of one"),
+            "use `evict`, which works on every cluster",
         )),
         None => Ok(()),
     }
 }
 
-/// The machines that may be killed, among `all` of the cluster; the load goes to the host `route`.
-fn spare<'a>(all: &'a [Machine], workload: &Workload, route: &str) -> Result<Vec<&'a Machine>, TrialError> {
+/// The nodes that may be killed, among `all` of the cluster; the load goes to the host `route`.
+fn spare<'a>(
+    all: &'a [ClusterNode],
+    workload: &Workload,
+    route: &str,
+) -> Result<Vec<&'a ClusterNode>, TrialError> {
     must_be_of_kind("node-kill", all)?;
-    let more = "give the cluster one more worker: a line `- role: worker` in `nodes` of kind's configuration";
-    let homes: Vec<&Machine> = all.iter().filter(|machine| machine.takes_pods).collect();
-    let (kept, spare): (Vec<&Machine>, Vec<&Machine>) = homes
+    let more = "add a worker to the cluster: a line `- role: worker` in `nodes` of kind's configuration";
+    let eligible: Vec<&ClusterNode> = all.iter().filter(|node| node.takes_pods).collect();
+    let (kept, spare): (Vec<&ClusterNode>, Vec<&ClusterNode>) = eligible
         .iter()
-        .partition(|machine| needed_for(machine, all, route).is_some());
+        .partition(|node| needed_for(node, all, route).is_some());
     let object = &workload.object;
     if spare.is_empty() {
-        let why = |machine: &&Machine| {
-            let why = needed_for(machine, all, route).unwrap_or_default();
-            format!("`{}` must stay, because {why}", machine.name)
+        let why = |node: &&ClusterNode| {
+            let why = needed_for(node, all, route).unwrap_or_default();
+            format!("`{}` must stay, because {why}", node.name)
         };
         let mut why: Vec<String> = kept.iter().map(why).collect();
         if why.is_empty() {
-            why.push("none takes its pods at the moment".to_owned());
+            why.push("no node can schedule its pods".to_owned());
         }
         return Err(TrialError::Input {
-            what: format!("`node-kill` can hit no machine of {object}: {}", why.join("; ")),
+            what: format!("`node-kill` cannot kill any node of {object}: {}", why.join("; ")),
             help: more.to_owned(),
         });
     }
     let least = workload.min_ready;
-    if let ([only], 1..) = (&homes[..], least) {
+    if let ([only], 1..) = (&eligible[..], least) {
         return Err(TrialError::Input {
             what: format!(
-                "all pods of {object} are on the machine `{}`, and `min_ready = {least}` must stay when it is killed",
+                "all pods of {object} are on the node `{}`, and `min_ready = {least}` must stay when it is killed",
                 only.name
             ),
             help: format!("{more}; or write `min_ready = 0` in [safety], and every pod is lost"),
@@ -137,7 +141,7 @@ fn spare<'a>(all: &'a [Machine], workload: &Workload, route: &str) -> Result<Vec
     Ok(spare)
 }
 
-/// The names of the machines that `node-kill` may kill. `object` is the workload, and the load goes to the host `route`.
+/// The names of the nodes that `node-kill` may kill. `object` is the workload, and the load goes to the host `route`.
 ///
 /// # Errors
 /// If there is none, with the remedy.
@@ -150,22 +154,21 @@ pub(crate) fn find(
     let all = list(server, object)?;
     let spare = spare(&all, workload, route)?.into_iter();
     spare
-        .map(|machine| must_be_here("node-kill", machine).map(|()| machine.name.clone()))
+        .map(|node| must_be_local("node-kill", node).map(|()| node.name.clone()))
         .collect()
 }
 
 /// Refuses `partition` where a pod of the workload `object` could not be cut off, or not alone.
-pub(crate) fn can_cut_off(server: &Server, object: &DynamicObject) -> Result<(), TrialError> {
+pub(crate) fn check_partition(server: &Server, object: &DynamicObject) -> Result<(), TrialError> {
     if object.data["spec"]["template"]["spec"]["hostNetwork"] == true {
         return Err(TrialError::input(
-            "`partition` would cut off a whole machine, because the pods have `hostNetwork`",
+            "`partition` would cut off a whole node, because the pods have `hostNetwork`",
             "use `node-kill`",
         ));
     }
     let all = list(server, object)?;
     must_be_of_kind("partition", &all)?;
-    all.iter()
-        .try_for_each(|machine| must_be_here("partition", machine))
+    all.iter().try_for_each(|node| must_be_local("partition", node))
 }
 
 /// The names of the nodes on which pods of the workload `object` can be scheduled, going by taints and `nodeSelector`.
@@ -177,24 +180,28 @@ pub(crate) fn eligible(server: &Server, object: &DynamicObject) -> Result<Vec<St
         .collect())
 }
 
-fn list(server: &Server, object: &DynamicObject) -> Result<Vec<Machine>, TrialError> {
+fn list(server: &Server, object: &DynamicObject) -> Result<Vec<ClusterNode>, TrialError> {
     let api: Api<Node> = Api::all(server.client.clone());
     let listed = server.call("list nodes", api.list(&ListParams::default()));
     let listed = listed.map_err(|error| TrialError::Setup(error.to_string()))?;
     let pod = &object.data["spec"]["template"]["spec"];
-    Ok(listed.items.iter().map(|node| Machine::read(node, pod)).collect())
+    Ok(listed
+        .items
+        .iter()
+        .map(|node| ClusterNode::read(node, pod))
+        .collect())
 }
 
-/// Two kind clusters on two machines can have the same names.
-fn must_be_here(fault: &str, machine: &Machine) -> Result<(), TrialError> {
-    let why = match docker::machine_id(&machine.name) {
-        Ok(id) if id == machine.id => return Ok(()),
+/// Kind clusters on two hosts can have the same names.
+fn must_be_local(fault: &str, node: &ClusterNode) -> Result<(), TrialError> {
+    let why = match docker::machine_id(&node.name) {
+        Ok(id) if id == node.id => return Ok(()),
         Ok(_) => "the container of that name belongs to another cluster".to_owned(),
         Err(why) => why,
     };
     Err(TrialError::input(
-        format!("`{fault}` cannot reach the machine `{}`: {why}", machine.name),
-        "run Tally where kind runs, as somebody who may use Docker: `docker ps` lists the machines",
+        format!("`{fault}` cannot reach the node `{}`: {why}", node.name),
+        "run Tally where kind runs, as a user with access to Docker: `docker ps` lists the nodes",
     ))
 }
 
@@ -205,8 +212,8 @@ mod tests {
 
     use super::*;
 
-    /// A machine that kind made: its taint is that of a control plane in a cluster with workers.
-    fn node(name: &str, provider: &str) -> Value {
+    /// A node that kind made: its taint is that of a control plane in a cluster with workers.
+    fn kind_node(name: &str, provider: &str) -> Value {
         let is_control = name.contains("control");
         let taint = json!([{ "key": CONTROL[0], "effect": "NoSchedule" }]);
         json!({
@@ -216,17 +223,17 @@ mod tests {
         })
     }
 
-    /// The machines that may be killed, separated by spaces, or what is wrong and the remedy.
+    /// The nodes that may be killed, separated by spaces, or what is wrong and the remedy.
     fn judge(names: &[&str], pod: &Value, least: u32) -> Result<String, String> {
         let read = |name: &&str| {
-            let node = node(name, "kind://docker/shop/");
-            Machine::read(&serde_json::from_value(node).unwrap(), pod)
+            let node = kind_node(name, "kind://docker/shop/");
+            ClusterNode::read(&serde_json::from_value(node).unwrap(), pod)
         };
-        let all: Vec<Machine> = names.iter().map(read).collect();
-        told(&all, least)
+        let all: Vec<ClusterNode> = names.iter().map(read).collect();
+        describe(&all, least)
     }
 
-    fn told(all: &[Machine], least: u32) -> Result<String, String> {
+    fn describe(all: &[ClusterNode], least: u32) -> Result<String, String> {
         let workload = Workload {
             min_ready: least,
             ..Workload::new(WorkloadName::parse("shop/deployment/a").unwrap())
@@ -242,9 +249,9 @@ mod tests {
         }
     }
 
-    /// A machine can go if the API server, the load and `min_ready` pods can do without it.
+    /// A node can go if the API server, the load and `min_ready` pods can do without it.
     #[test]
-    fn a_machine_goes_only_if_the_cluster_can_spare_it() {
+    fn a_node_is_killed_only_if_the_cluster_can_spare_it() {
         let (any, everywhere) = (json!({}), json!({ "tolerations": [{ "operator": "Exists" }] }));
         let two = ["control", "worker"];
         assert_eq!(
@@ -253,37 +260,37 @@ mod tests {
         );
         assert_eq!(judge(&two, &any, 0), Ok("worker".to_owned()));
         assert_eq!(judge(&two, &everywhere, 1), Ok("worker".to_owned()));
-        // One of three etcd members may be lost, but not the machine through which the load enters.
+        // One of three etcd members may be lost, but not the node through which the load enters.
         let three = ["control", "control2", "control3"];
         assert_eq!(judge(&three, &everywhere, 1), Ok("control2 control3".to_owned()));
         let fast = json!({ "nodeSelector": { "disk": "two" } });
         for (names, pod, why) in [
             (&two[..], &any, "`min_ready = 1`"),
-            (&["control", "one", "two"], &fast, "on the machine `two`"),
+            (&["control", "one", "two"], &fast, "on the node `two`"),
             (
                 &["control"],
                 &everywhere,
                 "`control` must stay, because the API server",
             ),
             (&three[..2], &everywhere, "`control2` must stay"),
-            (&["control"], &any, "none takes its pods"),
+            (&["control"], &any, "no node can schedule"),
         ] {
-            let told = judge(names, pod, 1).unwrap_err();
+            let text = judge(names, pod, 1).unwrap_err();
             assert!(
-                told.contains(why) && told.contains("- role: worker"),
-                "{why}: {told}"
+                text.contains(why) && text.contains("- role: worker"),
+                "{why}: {text}"
             );
         }
     }
 
-    /// Machines that are no containers of Docker are refused by name, with what works there.
+    /// Nodes that are not Docker containers are refused by name, with what works there.
     #[test]
-    fn a_machine_that_is_none_of_ours_is_refused() {
+    fn a_node_that_is_not_of_kind_is_refused() {
         for provider in ["aws:///eu-central-1a/", "kind://podman/shop/", ""] {
-            let node = node("one", provider);
-            let one = Machine::read(&serde_json::from_value(node).unwrap(), &Value::Null);
-            let told = told(&[one], 0).unwrap_err();
-            assert!(told.contains("`one`") && told.contains("`evict`"), "{told}");
+            let node = kind_node("one", provider);
+            let one = ClusterNode::read(&serde_json::from_value(node).unwrap(), &Value::Null);
+            let text = describe(&[one], 0).unwrap_err();
+            assert!(text.contains("`one`") && text.contains("`evict`"), "{text}");
         }
     }
 
