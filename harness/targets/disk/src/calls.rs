@@ -1,4 +1,4 @@
-//! Answers the kernel's calls. Locks are left to the kernel, which keeps them itself for a file system that does not ask for them.
+//! Handles the kernel's calls. Locks are left to the kernel, which keeps them itself for a file system that does not ask for them.
 
 use std::ffi::OsStr;
 use std::io;
@@ -216,7 +216,7 @@ impl Filesystem for Calls {
         );
     }
 
-    /// Without `FOPEN_KEEP_CACHE`, so that the kernel drops pages that it has from before a loss of power.
+    /// Without `FOPEN_KEEP_CACHE`, so that the kernel drops pages that it has from before a power loss.
     fn open(&self, _: &Request, _: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
         reply.opened(FileHandle(0), FopenFlags::empty());
     }
@@ -323,7 +323,7 @@ impl Filesystem for Calls {
     }
 
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
-        let Ok(real) = rustix::fs::fstatvfs(&self.0.tree().folder) else {
+        let Ok(real) = rustix::fs::fstatvfs(&self.0.tree().directory) else {
             return reply.error(Errno::EIO);
         };
         let free = if self.0.health.is_full() { 0 } else { real.f_bavail };

@@ -20,7 +20,7 @@ const PAGE: u64 = 4096;
 /// descriptors.
 #[derive(Debug)]
 pub(crate) struct Content {
-    folder: Arc<File>,
+    directory: Arc<File>,
     name: String,
     length: u64,
     synced_length: u64,
@@ -33,10 +33,10 @@ pub(crate) struct Content {
 }
 
 impl Content {
-    /// An empty file, to be kept in `folder` under its number.
-    pub(crate) fn new(folder: Arc<File>, number: u64) -> Self {
+    /// An empty file, to be kept in `directory` under its number.
+    pub(crate) fn new(directory: Arc<File>, number: u64) -> Self {
         Self {
-            folder,
+            directory,
             name: number.to_string(),
             length: 0,
             synced_length: 0,
@@ -52,7 +52,7 @@ impl Content {
 
     fn open(&self, name: &str) -> io::Result<File> {
         let flags = OFlags::RDWR | OFlags::CREATE | OFlags::CLOEXEC;
-        Ok(openat(&self.folder, name, flags, Mode::RUSR | Mode::WUSR)?.into())
+        Ok(openat(&self.directory, name, flags, Mode::RUSR | Mode::WUSR)?.into())
     }
 
     fn undo_name(&self) -> String {
@@ -87,7 +87,7 @@ impl Content {
     pub(crate) fn link(&self, path: &Path) -> io::Result<()> {
         // A file that was never written to has no backing file yet.
         self.open(&self.name)?;
-        Ok(linkat(&self.folder, &self.name, CWD, path, AtFlags::empty())?)
+        Ok(linkat(&self.directory, &self.name, CWD, path, AtFlags::empty())?)
     }
 
     pub(crate) fn resize(&mut self, length: u64) -> io::Result<()> {
@@ -174,7 +174,7 @@ impl Content {
 impl Drop for Content {
     fn drop(&mut self) {
         for name in [&self.name, &self.undo_name()] {
-            let _never_made = unlinkat(&self.folder, name, AtFlags::empty());
+            let _never_made = unlinkat(&self.directory, name, AtFlags::empty());
         }
     }
 }
@@ -196,8 +196,8 @@ mod tests {
             steps in prop::collection::vec((0..8_u8, 0..20_000_usize, 1..9_000_usize, 1..=255_u8), 1..40),
         ) {
             const SIZE: usize = PAGE as usize;
-            let folder = tempfile::tempdir().unwrap();
-            let mut content = Content::new(Arc::new(File::open(folder.path()).unwrap()), 2);
+            let directory = tempfile::tempdir().unwrap();
+            let mut content = Content::new(Arc::new(File::open(directory.path()).unwrap()), 2);
             let (mut now, mut synced) = (Vec::new(), Vec::new());
             // Pages that a failed sync dropped, and pages that were written since the last sync.
             let (mut dropped, mut dirty) = (BTreeSet::new(), BTreeSet::new());

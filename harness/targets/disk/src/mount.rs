@@ -13,7 +13,7 @@ use rustix::process::{getegid, geteuid};
 
 use crate::calls::Calls;
 use crate::export::export;
-use crate::harm::{Harm, Power};
+use crate::fault::{DiskFault, Power};
 use crate::tree::{Loss, Tree};
 use crate::volume::Volume;
 
@@ -26,21 +26,21 @@ const THREADS: usize = 16;
 #[derive(Debug)]
 pub struct Disk {
     volume: Arc<Volume>,
-    folder: PathBuf,
+    directory: PathBuf,
     session: BackgroundSession,
 }
 
 impl Disk {
-    /// Mounts an empty disk over an empty folder.
+    /// Mounts an empty disk over an empty directory.
     ///
     /// # Errors
-    /// If this machine has no FUSE, or this user may not use it.
-    pub fn mount(folder: &Path) -> io::Result<Self> {
+    /// If this host has no FUSE, or this user may not use it.
+    pub fn mount(directory: &Path) -> io::Result<Self> {
         let owner = Owner {
             uid: geteuid().as_raw(),
             gid: getegid().as_raw(),
         };
-        let volume = Arc::new(Volume::new(Tree::new(File::open(folder)?, owner)));
+        let volume = Arc::new(Volume::new(Tree::new(File::open(directory)?, owner)));
         let mut config = Config::default();
         config.mount_options = vec![
             MountOption::FSName("tally".to_owned()),
@@ -52,28 +52,28 @@ impl Disk {
             config.acl = SessionACL::All;
         }
         Ok(Self {
-            folder: folder.to_owned(),
-            session: fuser::spawn_mount(Calls(Arc::clone(&volume)), folder, &config)?,
+            directory: directory.to_owned(),
+            session: fuser::spawn_mount(Calls(Arc::clone(&volume)), directory, &config)?,
             volume,
         })
     }
 
-    /// Unmounts the disk and leaves its files in the folder, as ordinary files.
+    /// Unmounts the disk and leaves its files in the directory, as ordinary files.
     ///
     /// # Errors
     /// If an operation on the real disk fails. Files that were saved by then are in `FOLDER.kept`.
     pub fn unmount(self) -> io::Result<()> {
-        let mut staging = self.folder.clone().into_os_string();
+        let mut staging = self.directory.clone().into_os_string();
         staging.push(".kept");
         export(&mut self.volume.tree(), Path::new(&staging))?;
         drop(self.session);
         self.volume.tree().clear();
-        std::fs::rename(staging, self.folder)
+        std::fs::rename(staging, self.directory)
     }
 
     /// Makes the disk fail until it is healed.
-    pub fn hurt(&self, harm: Harm) {
-        self.volume.health.set(Some(harm));
+    pub fn inject(&self, fault: DiskFault) {
+        self.volume.health.set(Some(fault));
     }
 
     /// Makes the disk work again. Returns how many calls were refused or delayed.
@@ -97,19 +97,24 @@ impl Disk {
     }
 }
 
-/// Tries whether a disk can be mounted here.
+/// Checks whether a disk can be mounted here.
 ///
 /// # Errors
 /// Why a disk cannot be mounted.
 pub fn probe() -> io::Result<()> {
-    let folder = tempfile::tempdir()?;
-    Disk::mount(folder.path()).map(drop)
+    let directory = tempfile::tempdir()?;
+    Disk::mount(directory.path()).map(drop)
 }
 
-/// Unmounts the disk of a process that was killed. If that fails, so will the removal of the folder, which is reported.
-pub fn detach(folder: &Path) {
-    if unmount(folder, UnmountFlags::DETACH) == Err(Errno::PERM) {
-        let by = |helper| Command::new(helper).args(["-u", "-z", "--"]).arg(folder).output();
+/// Unmounts the disk of a process that was killed. If that fails, so will the removal of the directory, which is reported.
+pub fn detach(directory: &Path) {
+    if unmount(directory, UnmountFlags::DETACH) == Err(Errno::PERM) {
+        let by = |helper| {
+            Command::new(helper)
+                .args(["-u", "-z", "--"])
+                .arg(directory)
+                .output()
+        };
         let _reported_later = by("fusermount3").or_else(|_| by("fusermount"));
     }
 }

@@ -33,11 +33,11 @@ pub(crate) struct Inode {
     pub(crate) attributes: FileAttr,
     /// The content, if this is a regular file.
     pub(crate) content: Content,
-    /// The entries, if this is a folder.
+    /// The entries, if this is a directory.
     pub(crate) entries: BTreeMap<OsString, INodeNo>,
     /// The target, if this is a symbolic link.
     pub(crate) target: PathBuf,
-    /// The folder in which it was named last.
+    /// The directory in which it was named last.
     pub(crate) parent: INodeNo,
     /// The kernel's reference count. An unlinked file lives until it drops to zero.
     lookups: u64,
@@ -61,8 +61,8 @@ impl Inode {
 
 #[derive(Debug)]
 pub(crate) struct Tree {
-    /// The folder under the mount, which stores the contents.
-    pub(crate) folder: Arc<File>,
+    /// The directory under the mount, which stores the contents.
+    pub(crate) directory: Arc<File>,
     inodes: BTreeMap<u64, Inode>,
     newest: u64,
     written: u64,
@@ -70,9 +70,9 @@ pub(crate) struct Tree {
 
 impl Tree {
     /// An empty tree, whose root only `owner` may enter.
-    pub(crate) fn new(folder: File, owner: Owner) -> Self {
+    pub(crate) fn new(directory: File, owner: Owner) -> Self {
         let mut tree = Self {
-            folder: Arc::new(folder),
+            directory: Arc::new(directory),
             inodes: BTreeMap::new(),
             newest: 0,
             written: 0,
@@ -108,7 +108,7 @@ impl Tree {
         };
         self.inodes.entry(number).or_insert(Inode {
             attributes,
-            content: Content::new(Arc::clone(&self.folder), number),
+            content: Content::new(Arc::clone(&self.directory), number),
             entries: BTreeMap::new(),
             target: PathBuf::new(),
             parent: INodeNo::ROOT,
@@ -141,13 +141,13 @@ impl Tree {
         let inode = self.inode(number)?;
         inode.attributes.nlink += 1;
         inode.parent = parent;
-        let folder = self.inode(parent)?;
-        folder.entries.insert(name.to_owned(), number);
-        folder.touch();
+        let directory = self.inode(parent)?;
+        directory.entries.insert(name.to_owned(), number);
+        directory.touch();
         Ok(())
     }
 
-    /// Removes the name of a file or of an empty folder.
+    /// Removes the name of a file or of an empty directory.
     pub(crate) fn remove(&mut self, parent: INodeNo, name: &OsStr) -> io::Result<()> {
         let number = self.find(parent, name)?;
         if !self.inode(number)?.entries.is_empty() {
@@ -157,9 +157,9 @@ impl Tree {
     }
 
     fn unlink(&mut self, number: INodeNo, parent: INodeNo, name: &OsStr) -> io::Result<()> {
-        let folder = self.inode(parent)?;
-        folder.entries.remove(name);
-        folder.touch();
+        let directory = self.inode(parent)?;
+        directory.entries.remove(name);
+        directory.touch();
         self.inode(number)?.attributes.nlink -= 1;
         self.forget(number, 0);
         Ok(())

@@ -1,4 +1,4 @@
-//! What the threads of a disk share: its files, its health, and the folders that are being listed.
+//! What the threads of a disk share: its files, its health, and the directories that are being listed.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use fuser::{FileAttr, FileHandle, FileType, INodeNo};
 
-use crate::harm::Health;
+use crate::fault::Health;
 use crate::tree::{Inode, Tree};
 
 type Listing = Arc<Vec<(OsString, INodeNo, FileType)>>;
@@ -16,7 +16,7 @@ type Listing = Arc<Vec<(OsString, INodeNo, FileType)>>;
 pub(crate) struct Volume {
     pub(crate) health: Health,
     tree: Mutex<Tree>,
-    /// Folder snapshots by handle, each taken when its listing began: removing names meanwhile must not hide others.
+    /// Directory snapshots by handle, each taken when its listing began: removing names meanwhile must not hide others.
     listings: Mutex<BTreeMap<u64, Listing>>,
 }
 
@@ -82,12 +82,12 @@ impl Volume {
         FileHandle(handle)
     }
 
-    /// The names in a folder; `anew` rereads them, for when a listing begins or is rewound.
-    pub(crate) fn listing(&self, folder: INodeNo, handle: FileHandle, anew: bool) -> io::Result<Listing> {
+    /// The names in a directory; `anew` rereads them, for when a listing begins or is rewound.
+    pub(crate) fn listing(&self, directory: INodeNo, handle: FileHandle, anew: bool) -> io::Result<Listing> {
         if anew {
             let mut tree = self.tree();
-            let inode = tree.inode(folder)?;
-            let dots = [(".".into(), folder), ("..".into(), inode.parent)];
+            let inode = tree.inode(directory)?;
+            let dots = [(".".into(), directory), ("..".into(), inode.parent)];
             let names = dots.into_iter().chain(inode.entries.clone());
             let rows = names.map(|(name, number)| Ok((name, number, tree.inode(number)?.attributes.kind)));
             let rows = rows.collect::<io::Result<_>>()?;

@@ -12,20 +12,20 @@ use std::path::Path;
 use std::time::Duration;
 
 use rustix::fs::OFlags;
-use tally_disk::{Disk, Harm, Loss, Power};
+use tally_disk::{Disk, DiskFault, Loss, Power};
 
 fn mounted(test: impl FnOnce(&Disk, &Path)) {
-    let folder = tempfile::tempdir().unwrap();
-    match Disk::mount(folder.path()) {
-        Ok(disk) => test(&disk, folder.path()),
+    let directory = tempfile::tempdir().unwrap();
+    match Disk::mount(directory.path()) {
+        Ok(disk) => test(&disk, directory.path()),
         Err(why) => skip::skip(format_args!("no FUSE: {why}")),
     }
 }
 
 #[test]
 fn a_sync_that_meets_a_power_loss_never_succeeds() {
-    mounted(|disk, folder| {
-        let mut log = File::create(folder.join("log")).unwrap();
+    mounted(|disk, directory| {
+        let mut log = File::create(directory.join("log")).unwrap();
         log.write_all(b"safe").unwrap();
         log.sync_data().unwrap();
         log.write_all(b" lost").unwrap();
@@ -34,15 +34,15 @@ fn a_sync_that_meets_a_power_loss_never_succeeds() {
         disk.set_power(Power::Off);
         assert!(syncing.join().unwrap().is_err());
         disk.lose_power().unwrap();
-        assert_eq!(fs::read(folder.join("log")).unwrap(), b"safe");
-        File::open(folder.join("log")).unwrap().sync_data().unwrap();
+        assert_eq!(fs::read(directory.join("log")).unwrap(), b"safe");
+        File::open(directory.join("log")).unwrap().sync_data().unwrap();
     });
 }
 
 #[test]
 fn a_loss_of_power_takes_exactly_what_was_not_synced() {
-    mounted(|disk, folder| {
-        let mut log = File::create(folder.join("log")).unwrap();
+    mounted(|disk, directory| {
+        let mut log = File::create(directory.join("log")).unwrap();
         log.write_all(b"safe").unwrap();
         log.sync_data().unwrap();
         log.write_all(b" lost").unwrap();
@@ -53,14 +53,15 @@ fn a_loss_of_power_takes_exactly_what_was_not_synced() {
             .create(true)
             .custom_flags(OFlags::DSYNC.bits() as i32);
         options
-            .open(folder.join("direct"))
+            .open(directory.join("direct"))
             .unwrap()
             .write_all(b"kept")
             .unwrap();
-        fs::write(folder.join("new"), "never").unwrap();
-        fs::rename(folder.join("new"), folder.join("renamed")).unwrap();
+        fs::write(directory.join("new"), "never").unwrap();
+        fs::rename(directory.join("new"), directory.join("renamed")).unwrap();
         drop(log);
-        let all = || ["log", "direct", "renamed"].map(|name| fs::read_to_string(folder.join(name)).unwrap());
+        let all =
+            || ["log", "direct", "renamed"].map(|name| fs::read_to_string(directory.join(name)).unwrap());
         assert_eq!(all(), ["cafe lost", "kept", "never"]);
         assert_eq!(
             disk.lose_power().unwrap(),
@@ -76,41 +77,44 @@ fn a_loss_of_power_takes_exactly_what_was_not_synced() {
 
 #[test]
 fn a_full_disk_refuses_writes_and_names_but_can_be_read() {
-    mounted(|disk, folder| {
-        let mut file = File::create(folder.join("a")).unwrap();
+    mounted(|disk, directory| {
+        let mut file = File::create(directory.join("a")).unwrap();
         file.write_all(b"1").unwrap();
-        disk.hurt(Harm::Full);
+        disk.inject(DiskFault::Full);
         assert_eq!(file.write_all(b"2").unwrap_err().kind(), ErrorKind::StorageFull);
         assert_eq!(
-            fs::create_dir(folder.join("b")).unwrap_err().kind(),
+            fs::create_dir(directory.join("b")).unwrap_err().kind(),
             ErrorKind::StorageFull
         );
-        assert_eq!(rustix::fs::statvfs(folder).unwrap().f_bavail, 0);
-        assert_eq!(fs::read(folder.join("a")).unwrap(), b"1");
+        assert_eq!(rustix::fs::statvfs(directory).unwrap().f_bavail, 0);
+        assert_eq!(fs::read(directory.join("a")).unwrap(), b"1");
         assert_eq!(disk.heal(), 2);
         file.write_all(b"3").unwrap();
-        assert_eq!(fs::read(folder.join("a")).unwrap(), b"13");
+        assert_eq!(fs::read(directory.join("a")).unwrap(), b"13");
     });
 }
 
 #[test]
 fn a_sync_that_failed_makes_nothing_safe_and_a_slow_one_does() {
-    for (harm, kept) in [(Harm::Fail, ""), (Harm::Slow(Duration::from_millis(1)), "1")] {
-        mounted(|disk, folder| {
-            disk.hurt(harm);
-            fs::write(folder.join("a"), "1").unwrap();
-            let synced = File::open(folder.join("a")).unwrap().sync_all();
-            assert_eq!((synced.is_err(), disk.heal()), (harm == Harm::Fail, 1));
+    for (fault, kept) in [
+        (DiskFault::Fail, ""),
+        (DiskFault::Slow(Duration::from_millis(1)), "1"),
+    ] {
+        mounted(|disk, directory| {
+            disk.inject(fault);
+            fs::write(directory.join("a"), "1").unwrap();
+            let synced = File::open(directory.join("a")).unwrap().sync_all();
+            assert_eq!((synced.is_err(), disk.heal()), (fault == DiskFault::Fail, 1));
             disk.lose_power().unwrap();
-            assert_eq!(fs::read_to_string(folder.join("a")).unwrap(), kept);
+            assert_eq!(fs::read_to_string(directory.join("a")).unwrap(), kept);
         });
     }
 }
 
 #[test]
 fn names_and_locks_behave_as_on_any_disk() {
-    mounted(|_, folder| {
-        let at = |name: &str| folder.join(name);
+    mounted(|_, directory| {
+        let at = |name: &str| directory.join(name);
         fs::create_dir_all(at("a/b")).unwrap();
         // More entries than fit into one reply to the kernel.
         for number in 0..1_500 {
@@ -136,16 +140,16 @@ fn names_and_locks_behave_as_on_any_disk() {
 
 #[test]
 fn a_later_sync_does_not_save_what_a_failed_one_dropped() {
-    mounted(|disk, folder| {
-        let file = File::create(folder.join("records")).unwrap();
+    mounted(|disk, directory| {
+        let file = File::create(directory.join("records")).unwrap();
         file.write_all_at(&[1; 4096], 0).unwrap();
-        disk.hurt(Harm::Fail);
+        disk.inject(DiskFault::Fail);
         assert!(file.sync_data().is_err());
         disk.heal();
         file.write_all_at(&[2; 4096], 4096).unwrap();
         file.sync_data().unwrap();
         drop(file);
-        let read = || fs::read(folder.join("records")).unwrap();
+        let read = || fs::read(directory.join("records")).unwrap();
         assert!(read() == [[1; 4096], [2; 4096]].concat());
         assert_eq!(disk.lose_power().unwrap().bytes, 4096);
         assert!(read() == [[0; 4096], [2; 4096]].concat());
@@ -155,22 +159,22 @@ fn a_later_sync_does_not_save_what_a_failed_one_dropped() {
 #[test]
 fn unmounting_leaves_ordinary_files() {
     let around = tempfile::tempdir().unwrap();
-    let folder = around.path().join("store");
-    fs::create_dir(&folder).unwrap();
-    let disk = match Disk::mount(&folder) {
+    let directory = around.path().join("store");
+    fs::create_dir(&directory).unwrap();
+    let disk = match Disk::mount(&directory) {
         Ok(disk) => disk,
         Err(why) => return skip::skip(format_args!("no FUSE: {why}")),
     };
-    fs::create_dir(folder.join("wal")).unwrap();
+    fs::create_dir(directory.join("wal")).unwrap();
     // Backing files have names like this one.
-    fs::write(folder.join("3"), "three").unwrap();
-    fs::write(folder.join("wal/log"), "unsynced").unwrap();
-    File::create(folder.join("empty")).unwrap();
-    symlink("wal/log", folder.join("current")).unwrap();
+    fs::write(directory.join("3"), "three").unwrap();
+    fs::write(directory.join("wal/log"), "unsynced").unwrap();
+    File::create(directory.join("empty")).unwrap();
+    symlink("wal/log", directory.join("current")).unwrap();
     disk.unmount().unwrap();
     for (name, content) in [("3", "three"), ("current", "unsynced"), ("empty", "")] {
-        assert_eq!(fs::read_to_string(folder.join(name)).unwrap(), content);
+        assert_eq!(fs::read_to_string(directory.join(name)).unwrap(), content);
     }
-    assert_eq!(fs::read_dir(&folder).unwrap().count(), 4);
+    assert_eq!(fs::read_dir(&directory).unwrap().count(), 4);
     assert_eq!(fs::read_dir(around.path()).unwrap().count(), 1);
 }

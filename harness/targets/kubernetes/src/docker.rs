@@ -1,4 +1,4 @@
-//! Machines of a kind cluster are containers of Docker: kills one, and has it started again whatever becomes of this process.
+//! Nodes of a kind cluster are containers of Docker: kills one, and has it started again whatever becomes of this process.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, ChildStdout, Command, Stdio};
@@ -8,7 +8,7 @@ use tally_core::FaultError;
 
 /// Kills the container `$1` and reports when it has stopped. Restarts it when standard input closes, which happens at once if
 /// Tally is killed, or after `$2` seconds at the latest. SIGPIPE is ignored, so that a closed output cannot end the script.
-const KEEP: &str = r#"
+const OUTAGE: &str = r#"
 trap '' PIPE
 timeout 60 docker kill "$1" >/dev/null && timeout 60 docker wait "$1" >/dev/null && echo gone && timeout "$2" cat >/dev/null
 tries=0
@@ -18,79 +18,79 @@ until timeout 60 docker start "$1" >/dev/null; do
   sleep 1
 done
 "#;
-/// How much longer than planned a machine may be down if this process stands still.
+/// How much longer than planned a node may be down if this process stands still.
 const MARGIN: Duration = Duration::from_mins(1);
 
-/// A machine that is down until this is ended or dropped.
+/// A node that is down until this is ended or dropped.
 #[derive(Debug)]
 pub(crate) struct Outage {
-    keeper: Child,
-    told: Option<BufReader<ChildStdout>>,
+    script: Child,
+    stdout: Option<BufReader<ChildStdout>>,
 }
 
 /// The script in a session of its own, out of reach of Ctrl-C.
-fn keeper(machine: &str, length: Duration) -> Command {
+fn script(node: &str, length: Duration) -> Command {
     let most = (length + MARGIN).as_secs().to_string();
-    let mut keeper = Command::new("setsid");
-    keeper
-        .args(["sh", "-c", KEEP, "sh", machine, &most])
+    let mut script = Command::new("setsid");
+    script
+        .args(["sh", "-c", OUTAGE, "sh", node, &most])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
-    keeper
+    script
 }
 
 impl Outage {
-    /// Begins to kill a machine that is to be down for `length`.
-    pub(crate) fn begin(machine: &str, length: Duration) -> Result<Self, FaultError> {
-        Self::keep(keeper(machine, length))
+    /// Begins to kill a node that is to be down for `length`.
+    pub(crate) fn begin(node: &str, length: Duration) -> Result<Self, FaultError> {
+        Self::spawn(script(node, length))
     }
 
-    fn keep(mut keeper: Command) -> Result<Self, FaultError> {
-        let started = keeper.spawn();
-        let mut keeper = started.map_err(|error| FaultError(format!("setsid: {error}")))?;
+    fn spawn(mut script: Command) -> Result<Self, FaultError> {
+        let started = script.spawn();
+        let mut script = started.map_err(|error| FaultError(format!("setsid: {error}")))?;
         Ok(Self {
-            told: keeper.stdout.take().map(BufReader::new),
-            keeper,
+            stdout: script.stdout.take().map(BufReader::new),
+            script,
         })
     }
 
-    /// Waits until Docker says that the machine does not run.
+    /// Waits until Docker says that the node does not run.
     ///
     /// # Errors
     /// Docker's error message.
     pub(crate) fn gone(&mut self) -> Result<(), FaultError> {
         let mut line = String::new();
-        let read = self.told.as_mut().map(|told| told.read_line(&mut line));
+        let read = self.stdout.as_mut().map(|stdout| stdout.read_line(&mut line));
         if matches!(read, Some(Ok(1..))) {
             return Ok(());
         }
         Err(FaultError(format!(
-            "the machine was not killed: {}",
-            self.complaint()
+            "the node was not killed: {}",
+            self.error_line()
         )))
     }
 
-    /// Has the machine started again, and waits for that.
+    /// Has the node started again, and waits for that.
     ///
     /// # Errors
     /// If Docker does not start it.
     pub(crate) fn end(mut self) -> Result<(), FaultError> {
-        drop(self.keeper.stdin.take());
-        match self.keeper.wait() {
+        drop(self.script.stdin.take());
+        match self.script.wait() {
             Ok(status) if status.success() => Ok(()),
             _ => Err(FaultError(format!(
-                "the machine was not started again: {}",
-                self.complaint()
+                "the node was not started again: {}",
+                self.error_line()
             ))),
         }
     }
 
     /// The first line of the script's error output.
-    fn complaint(&mut self) -> String {
+    fn error_line(&mut self) -> String {
         let mut line = String::new();
-        let told = self.keeper.stderr.take().map(BufReader::new);
-        let read = told.map(|mut told| told.read_line(&mut line));
+        let stdout = self.script.stderr.take().map(BufReader::new);
+        let read = stdout.map(|mut stdout| stdout.read_line(&mut line));
         match read {
             Some(Ok(1..)) => line.trim().to_owned(),
             _ => "Docker does not say why".to_owned(),
@@ -99,31 +99,31 @@ impl Outage {
 }
 
 /// Runs `docker` and returns its output, or why it failed.
-fn ask(arguments: &[&str]) -> Result<String, String> {
-    let answer = Command::new("docker").args(arguments).output();
-    let answer = answer.map_err(|error| format!("docker: {error}"))?;
+fn docker(arguments: &[&str]) -> Result<String, String> {
+    let output = Command::new("docker").args(arguments).output();
+    let output = output.map_err(|error| format!("docker: {error}"))?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
-    if answer.status.success() {
-        Ok(text(&answer.stdout))
+    if output.status.success() {
+        Ok(text(&output.stdout))
     } else {
-        Err(text(&answer.stderr))
+        Err(text(&output.stderr))
     }
 }
 
-/// The id that a running machine has; each has its own (`man 5 machine-id`).
+/// The id that a running node has; each has its own (`man 5 node-id`).
 ///
 /// # Errors
 /// If it is no container here, or does not run.
-pub(crate) fn machine_id(machine: &str) -> Result<String, String> {
-    ask(&["exec", machine, "cat", "/etc/machine-id"])
+pub(crate) fn machine_id(node: &str) -> Result<String, String> {
+    docker(&["exec", node, "cat", "/etc/machine-id"])
 }
 
-/// Starts a machine; one that runs stays as it is.
+/// Starts a node; one that runs stays as it is.
 ///
 /// # Errors
 /// If it is no container here, or cannot be started.
-pub(crate) fn start(machine: &str) -> Result<(), String> {
-    ask(&["start", "--", machine]).map(drop)
+pub(crate) fn start(node: &str) -> Result<(), String> {
+    docker(&["start", "--", node]).map(drop)
 }
 
 #[cfg(test)]
@@ -150,15 +150,15 @@ mod tests {
     fn outage(folder: &Path) -> Outage {
         let path = std::env::var_os("PATH").unwrap();
         let places = std::iter::once(folder.to_owned()).chain(std::env::split_paths(&path));
-        let mut keeper = keeper("worker", Duration::from_secs(1));
-        keeper.env("PATH", std::env::join_paths(places).unwrap());
-        keeper.current_dir(folder);
-        Outage::keep(keeper).unwrap()
+        let mut script = script("worker", Duration::from_secs(1));
+        script.env("PATH", std::env::join_paths(places).unwrap());
+        script.current_dir(folder);
+        Outage::spawn(script).unwrap()
     }
 
-    /// A machine that is killed is started when its time is over, not before.
+    /// A node that is killed is started when its time is over, not before.
     #[test]
-    fn a_machine_is_down_until_its_outage_ends() {
+    fn a_node_is_down_until_its_outage_ends() {
         let folder = folder("ends");
         let mut outage = outage(&folder);
         outage.gone().unwrap();
@@ -171,23 +171,23 @@ mod tests {
 
     /// The script is connected to Tally only by its pipes, which close when Tally is killed.
     #[test]
-    fn a_machine_is_started_again_if_nobody_is_left_to_say_so() {
+    fn a_node_is_restarted_if_tally_is_killed() {
         let folder = folder("left");
         let mut outage = outage(&folder);
         outage.gone().unwrap();
         drop((
-            outage.told.take(),
-            outage.keeper.stderr.take(),
-            outage.keeper.stdin.take(),
+            outage.stdout.take(),
+            outage.script.stderr.take(),
+            outage.script.stdin.take(),
         ));
-        assert!(outage.keeper.wait().unwrap().success());
+        assert!(outage.script.wait().unwrap().success());
         assert!(folder.join("start").exists());
         std::fs::remove_dir_all(&folder).unwrap();
     }
 
-    /// Docker's error is reported verbatim, and the machine is still started: it may have been killed before the error.
+    /// Docker's error is reported verbatim, and the node is still started: it may have been killed before the error.
     #[test]
-    fn a_refusal_is_told() {
+    fn a_refusal_is_reported() {
         let folder = folder("refused");
         // A dangling link, so that `touch` fails.
         symlink("nowhere/kill", folder.join("kill")).unwrap();

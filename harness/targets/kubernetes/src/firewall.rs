@@ -1,4 +1,4 @@
-//! Drops all packets of one address on a machine of kind, and lets them pass again whatever becomes of this process.
+//! Drops all packets of one address on a node of kind, and lets them pass again whatever becomes of this process.
 //!
 //! A NetworkPolicy would not do: many networks ignore it, others spare open connections, and none counts what it dropped.
 
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use tally_core::FaultError;
 
-/// Runs on the machine. Has `$1` (iptables) drop packets of the address `$2` until standard input closes, as it does when Tally is killed,
+/// Runs on the node. Has `$1` (iptables) drop packets of the address `$2` until standard input closes, as it does when Tally is killed,
 /// or for `$3` seconds. Then prints the counters of its rule. The table `mangle` sees every packet of open connections too, and on the
 /// way out a Service's address has been replaced by the pod's.
 const CUT: &str = r#"
@@ -31,19 +31,19 @@ const MARGIN: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(crate) struct Cut {
     script: Child,
-    told: BufReader<ChildStdout>,
+    stdout: BufReader<ChildStdout>,
 }
 
 impl Cut {
     /// Returns when the rules are in place.
-    pub(crate) fn begin(machine: &str, address: IpAddr, length: Duration) -> Result<Self, FaultError> {
+    pub(crate) fn begin(node: &str, address: IpAddr, length: Duration) -> Result<Self, FaultError> {
         let tool = if address.is_ipv4() {
             "iptables"
         } else {
             "ip6tables"
         };
         let started = Command::new("docker")
-            .args(["exec", "-i", machine, "sh", "-c", CUT, "sh", tool])
+            .args(["exec", "-i", node, "sh", "-c", CUT, "sh", tool])
             .args([address.to_string(), (length + MARGIN).as_secs().to_string()])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -52,29 +52,29 @@ impl Cut {
             .process_group(0)
             .spawn();
         let mut script = started.map_err(docker)?;
-        let mut told = BufReader::new(script.stdout.take().ok_or("docker has no output")?);
+        let mut stdout = BufReader::new(script.stdout.take().ok_or("docker has no output")?);
         let mut line = String::new();
-        told.read_line(&mut line).map_err(docker)?;
+        stdout.read_line(&mut line).map_err(docker)?;
         if line.trim() != "cut" {
             let ended = script.wait_with_output().map_err(docker)?;
             return Err(failed("nothing was cut off", &ended.stderr));
         }
-        Ok(Self { script, told })
+        Ok(Self { script, stdout })
     }
 
     /// Removes the rules. Returns how many packets they dropped.
     pub(crate) fn end(mut self) -> Result<u64, FaultError> {
         let ended = self.script.wait_with_output().map_err(docker)?;
         if !ended.status.success() {
-            return Err(failed("its rules may be left on the machine", &ended.stderr));
+            return Err(failed("its rules may be left on the node", &ended.stderr));
         }
         let mut counters = String::new();
-        self.told.read_to_string(&mut counters).map_err(docker)?;
+        self.stdout.read_to_string(&mut counters).map_err(docker)?;
         let packets = counters
             .split_whitespace()
             .next()
             .and_then(|first| first.parse().ok());
-        packets.ok_or_else(|| failed("iptables told no number of packets", counters.as_bytes()))
+        packets.ok_or_else(|| failed("iptables printed no number of packets", counters.as_bytes()))
     }
 }
 

@@ -7,7 +7,7 @@ use rand::SeedableRng;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 use tally_core::{DiskFault, Fault, FaultError, Injection, ProcessFault};
-use tally_disk::{Harm, Loss};
+use tally_disk::Loss;
 use tally_history::Effect;
 
 use crate::message::Instruction;
@@ -31,7 +31,7 @@ pub enum Action {
     /// Limits its memory to this many bytes.
     Memory(u64),
     /// Makes its disk fail.
-    Disk(Harm),
+    Disk(tally_disk::DiskFault),
     /// Kills it and discards what it had not synced.
     PowerLoss,
 }
@@ -49,9 +49,9 @@ impl From<ProcessFault> for Action {
 impl From<DiskFault> for Action {
     fn from(fault: DiskFault) -> Self {
         match fault {
-            DiskFault::Full => Self::Disk(Harm::Full),
-            DiskFault::Slow(delay) => Self::Disk(Harm::Slow(delay)),
-            DiskFault::Fail => Self::Disk(Harm::Fail),
+            DiskFault::Full => Self::Disk(tally_disk::DiskFault::Full),
+            DiskFault::Slow(delay) => Self::Disk(tally_disk::DiskFault::Slow(delay)),
+            DiskFault::Fail => Self::Disk(tally_disk::DiskFault::Fail),
             DiskFault::PowerLoss(_) => Self::PowerLoss,
         }
     }
@@ -214,11 +214,11 @@ impl<'a> ProgramFault<'a> {
 }
 
 /// What a disk counted while it failed.
-fn disk_hits(harm: Harm, label: &str, now: &View) -> Result<String, FaultError> {
-    let (call, fate) = match harm {
-        Harm::Full => ("write", "refused for lack of space"),
-        Harm::Slow(_) => ("sync", "delayed"),
-        Harm::Fail => ("sync", "answered with an error"),
+fn disk_hits(fault: tally_disk::DiskFault, label: &str, now: &View) -> Result<String, FaultError> {
+    let (call, fate) = match fault {
+        tally_disk::DiskFault::Full => ("write", "refused for lack of space"),
+        tally_disk::DiskFault::Slow(_) => ("sync", "delayed"),
+        tally_disk::DiskFault::Fail => ("sync", "answered with an error"),
     };
     match now.disk_hits {
         0 => Err(FaultError(format!(
@@ -298,7 +298,7 @@ impl Fault for ProgramFault<'_> {
             Action::Kill => Instruction::Kill(millis),
             Action::Pause => Instruction::Pause(millis),
             Action::Memory(most) => Instruction::LimitMemory(most, millis),
-            Action::Disk(harm) => Instruction::Disk(harm, millis),
+            Action::Disk(fault) => Instruction::Disk(fault, millis),
             Action::PowerLoss => Instruction::PowerLoss(millis),
         };
         self.injection.begin();
@@ -312,12 +312,12 @@ impl Fault for ProgramFault<'_> {
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
         let evidence: Vec<String> = match self.kind {
-            Action::Disk(harm) => {
+            Action::Disk(fault) => {
                 // The disk reports its counts only when it is healed.
                 let limit = self.injection.duration + EFFECT;
                 let views = self.all("healed", limit, |before, now| now.disk_heals > before.disk_heals)?;
                 let hit = self.hit.iter().zip(&views);
-                hit.map(|(victim, view)| disk_hits(harm, &victim.label, view))
+                hit.map(|(victim, view)| disk_hits(fault, &victim.label, view))
                     .collect::<Result<_, _>>()?
             }
             Action::Kill | Action::PowerLoss => {

@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 
 use serde::{Deserialize, Serialize};
-use tally_disk::{Harm, Loss};
+use tally_disk::{DiskFault, Loss};
 use tally_supervisor::CommandLine;
 
 /// What a supervisor runs. It is in the first line that it reads, with the secrets to mask in its log.
@@ -67,7 +67,7 @@ pub(crate) enum Instruction {
     /// Limit its memory to `.0` bytes for `.1` milliseconds; above the limit, kill and restart it.
     LimitMemory(u64, u64),
     /// Make its disk fail for this many milliseconds.
-    Disk(Harm, u64),
+    Disk(DiskFault, u64),
     /// Like `Kill`, and discard what was not synced to its disk.
     PowerLoss(u64),
     /// End all active faults at once.

@@ -8,13 +8,13 @@ use tokio::net::TcpStream;
 use tokio::sync::watch::Receiver;
 use tokio::task::JoinSet;
 
-use crate::harm::Harm;
-use crate::pass::{Lane, pass};
-use crate::schedule::Slowdown;
-use crate::way::{State, Way};
+use crate::fault::NetworkFault;
+use crate::link::{Link, State};
+use crate::relay::{Lane, relay};
+use crate::slowdown::Slowdown;
 
 /// How long one address of the program may take to be reached.
-const REACH: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A local program accepts a connection within this time unless its listen queue is full.
 const SOON: Duration = Duration::from_millis(10);
 
@@ -28,54 +28,54 @@ enum End {
     HalfOpen,
 }
 
-/// Serves a client until it, the program or the way ends the connection.
-pub(crate) async fn serve(way: &Way, mut client: TcpStream, number: u64) {
-    let mut state = way.state();
-    let begun = state.borrow_and_update().turn;
+/// Serves a client until it, the program or the link ends the connection.
+pub(crate) async fn serve(link: &Link, mut client: TcpStream, number: u64) {
+    let mut state = link.state();
+    let begun = state.borrow_and_update().generation;
     let reached = tokio::select! {
         end = broken(&mut state, begun) => Err(end),
-        reached = reach(way, number) => reached.map_err(|_| End::Reset),
+        reached = reach(link, number) => reached.map_err(|_| End::Reset),
     };
     let mut program = match reached {
         Ok(program) => program,
         Err(_) => {
-            if is_broken(&way.state().borrow()) {
-                way.broke(number);
+            if is_broken(&link.state().borrow()) {
+                link.broke(number);
             }
             // If the reset cannot be set up, the socket is closed normally, which ends the connection too.
             let _closes = client.set_zero_linger();
             return;
         }
     };
-    way.reached();
+    link.reached();
     let end = {
         let (from_client, to_client) = client.split();
         let (from_program, to_program) = program.split();
-        let lane = |there| Lane {
-            there,
+        let lane = |upstream| Lane {
+            upstream,
             connection: number,
         };
         tokio::select! {
             end = broken(&mut state, begun) => end,
             passed = async { tokio::try_join!(
-                pass(way, lane(true), from_client, to_program),
-                pass(way, lane(false), from_program, to_client),
+                relay(link, lane(true), from_client, to_program),
+                relay(link, lane(false), from_program, to_client),
             ) } => if passed.is_ok() { End::Closed } else { End::Reset },
         }
     };
     match end {
         End::Closed => {}
         End::Reset => {
-            if is_broken(&way.state().borrow()) {
-                way.broke(number);
+            if is_broken(&link.state().borrow()) {
+                link.broke(number);
             }
             let _closes = (client.set_zero_linger(), program.set_zero_linger());
         }
         End::HalfOpen => {
-            way.broke(number);
+            link.broke(number);
             drop(program);
-            let turn = state.borrow_and_update().turn;
-            let _ended = state.wait_for(|now| now.turn != turn).await;
+            let generation = state.borrow_and_update().generation;
+            let _ended = state.wait_for(|now| now.generation != generation).await;
             let _closes = client.set_zero_linger();
         }
     }
@@ -83,12 +83,13 @@ pub(crate) async fn serve(way: &Way, mut client: TcpStream, number: u64) {
 
 /// Whether connections are reset now.
 fn is_broken(state: &State) -> bool {
-    matches!(state.harm, Some(Harm::Refuse | Harm::Reset))
+    matches!(state.fault, Some(NetworkFault::Refuse | NetworkFault::Reset))
 }
 
-/// Waits until the way breaks a connection that was made in the turn `begun`.
+/// Waits until the link breaks a connection that was made in the turn `begun`.
 async fn broken(state: &mut Receiver<State>, begun: u64) -> End {
-    let breaks = |now: &State| is_broken(now) || (now.harm == Some(Harm::HalfOpen) && now.turn > begun);
+    let breaks =
+        |now: &State| is_broken(now) || (now.fault == Some(NetworkFault::HalfOpen) && now.generation > begun);
     match state.wait_for(breaks).await.map(|now| is_broken(&now)) {
         Ok(false) => End::HalfOpen,
         Ok(true) | Err(_) => End::Reset,
@@ -96,46 +97,46 @@ async fn broken(state: &mut Receiver<State>, begun: u64) -> End {
 }
 
 /// Connects to the program, after any delay that the current fault adds.
-async fn reach(way: &Way, number: u64) -> io::Result<TcpStream> {
-    let mut state = way.state();
-    let silent = |now: &State| now.harm.is_some_and(|harm| harm.silences(true));
-    if silent(&state.borrow_and_update()) {
-        way.held(number, 0);
-        let _over = state.wait_for(|now| !silent(now)).await;
+async fn reach(link: &Link, number: u64) -> io::Result<TcpStream> {
+    let mut state = link.state();
+    let blocked = |now: &State| now.fault.is_some_and(|fault| fault.blocks(true));
+    if blocked(&state.borrow_and_update()) {
+        link.held(number, 0);
+        let _over = state.wait_for(|now| !blocked(now)).await;
     }
     let now = *state.borrow_and_update();
-    if let Some(Harm::Slow(slow, direction)) = now.harm {
+    if let Some(NetworkFault::Slow(slow, direction)) = now.fault {
         // The delays of SYN and SYN-ACK.
-        let takes = [true, false].map(|there| {
+        let takes = [true, false].map(|upstream| {
             let mut rng = Lane {
-                there,
+                upstream,
                 connection: number,
             }
-            .chance(!now.seed);
-            Slowdown::of(&slow, direction, there).map_or(0, |course| course.connecting(&mut rng))
+            .rng(!now.seed);
+            Slowdown::of(&slow, direction, upstream).map_or(0, |slowdown| slowdown.connecting(&mut rng))
         });
         let takes = takes[0].saturating_add(takes[1]);
         if takes > 0 {
-            way.held(number, 0);
+            link.held(number, 0);
         }
-        let due = way.now().saturating_add(takes);
+        let due = link.now().saturating_add(takes);
         tokio::select! {
-            () = way.clock.until(due) => {}
+            () = link.clock.until(due) => {}
             _healed = state.changed() => {}
         }
     }
-    let mut trouble = io::Error::other("the program has no address");
-    for address in &way.to {
+    let mut last_error = io::Error::other("the program has no address");
+    for address in &link.to {
         match connect(*address).await {
             Ok(program) => return Ok(program),
-            Err(error) => trouble = error,
+            Err(error) => last_error = error,
         }
     }
-    Err(trouble)
+    Err(last_error)
 }
 
 async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
-    let program = tokio::time::timeout(REACH, first(address)).await??;
+    let program = tokio::time::timeout(CONNECT_TIMEOUT, first(address)).await??;
     program.set_nodelay(true)?;
     Ok(program)
 }

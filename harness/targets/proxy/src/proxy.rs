@@ -1,4 +1,4 @@
-//! Runs the proxy's routes on a thread of their own, and takes orders for faults.
+//! Runs the proxy's routes on a thread of their own, and injects faults into them.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -6,12 +6,19 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use rustix::net::{Shutdown, listen, shutdown};
 use tokio::sync::oneshot;
+use tokio::task::JoinSet;
 
 use crate::clock::Clock;
-use crate::counts::Counts;
-use crate::harm::Harm;
-use crate::way::{BACKLOG, Way, serve};
+use crate::connection;
+use crate::fault::NetworkFault;
+use crate::link::{Counts, Link};
+
+/// Length of the listen queue.
+const BACKLOG: i32 = 4_096;
+/// Delay after a failed accept; file descriptors become free as other connections end.
+const PAUSE: Duration = Duration::from_millis(50);
 
 /// The listening port and the destination of a route.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,10 +29,10 @@ pub struct Route {
     pub to: Vec<SocketAddr>,
 }
 
-/// Routes that forward everything until a fault is ordered. Dropping this closes them and all their connections.
+/// Routes that forward everything until a fault is injected. Dropping this closes them and all their connections.
 #[derive(Debug)]
 pub struct Proxy {
-    ways: Vec<Arc<Way>>,
+    links: Vec<Arc<Link>>,
     ports: Vec<u16>,
     stop: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
@@ -35,71 +42,71 @@ impl Proxy {
     /// Listens on the port of every route.
     ///
     /// # Errors
-    /// The operating system's, for example if somebody has the port.
+    /// Returns an I/O error, for example if the port is in use.
     pub fn start(routes: Vec<Route>) -> io::Result<Self> {
-        let (mut ways, mut listeners, mut ports) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut links, mut listeners, mut ports) = (Vec::new(), Vec::new(), Vec::new());
         let clock = Arc::new(Clock::start()?);
         for Route { port, to } in routes {
             let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
             listener.set_nonblocking(true)?;
-            rustix::net::listen(&listener, BACKLOG)?;
+            listen(&listener, BACKLOG)?;
             ports.push(listener.local_addr()?.port());
             listeners.push(listener);
-            ways.push(Arc::new(Way::new(to, Arc::clone(&clock))));
+            links.push(Arc::new(Link::new(to, Arc::clone(&clock))));
         }
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()?;
         let (stop, stopped) = oneshot::channel();
-        let served = ways.clone();
+        let served = links.clone();
         let thread = std::thread::Builder::new().name("proxy".into()).spawn(move || {
             runtime.block_on(async {
-                for (way, listener) in served.into_iter().zip(listeners) {
+                for (link, listener) in served.into_iter().zip(listeners) {
                     // If listening fails, the port refuses all clients, which the fault on this route notices.
-                    tokio::spawn(serve(way, listener));
+                    tokio::spawn(accept(link, listener));
                 }
                 let _gone = stopped.await;
             });
         })?;
         Ok(Self {
-            ways,
+            links,
             ports,
             stop: Some(stop),
             thread: Some(thread),
         })
     }
 
-    /// The port of a way, by its place among the routes.
-    pub fn port(&self, way: usize) -> u16 {
-        self.ports[way]
+    /// The port of a link, by its index among the routes.
+    pub fn port(&self, link: usize) -> u16 {
+        self.ports[link]
     }
 
-    /// Applies `harm` to a route until it is healed, replacing any earlier harm. `seed` determines the random draws.
-    pub fn hurt(&self, way: usize, harm: Harm, seed: u64) {
-        self.ways[way].change(Some(harm), seed);
+    /// Applies `fault` to a route until it is healed, replacing any earlier fault. `seed` determines the random draws.
+    pub fn inject(&self, link: usize, fault: NetworkFault, seed: u64) {
+        self.links[link].change(Some(fault), seed);
     }
 
     /// Everything passes again. What was held arrives at once.
-    pub fn heal(&self, way: usize) {
-        self.ways[way].change(None, 0);
+    pub fn heal(&self, link: usize) {
+        self.links[link].change(None, 0);
     }
 
-    /// What a way counted.
-    pub fn counts(&self, way: usize) -> Counts {
-        self.ways[way].ledger.now()
+    /// What a link counted.
+    pub fn counts(&self, link: usize) -> Counts {
+        self.links[link].counters.now()
     }
 
-    /// Waits until `seen` holds of what a way counted; none if it does not within `limit`.
-    pub fn until(&self, way: usize, limit: Duration, seen: impl Fn(&Counts) -> bool) -> Option<Counts> {
-        self.ways[way].ledger.until(limit, seen)
+    /// Waits until `seen` holds of what a link counted; none if it does not within `limit`.
+    pub fn until(&self, link: usize, limit: Duration, seen: impl Fn(&Counts) -> bool) -> Option<Counts> {
+        self.links[link].counters.until(limit, seen)
     }
 
-    /// Tries to connect to a way as a client does.
+    /// Tries to connect to a link as a client does.
     ///
     /// # Errors
-    /// How the kernel refused it.
-    pub fn knock(&self, way: usize, limit: Duration) -> io::Result<TcpStream> {
-        TcpStream::connect_timeout(&SocketAddr::from((Ipv4Addr::LOCALHOST, self.ports[way])), limit)
+    /// The kernel's error.
+    pub fn connect(&self, link: usize, limit: Duration) -> io::Result<TcpStream> {
+        TcpStream::connect_timeout(&SocketAddr::from((Ipv4Addr::LOCALHOST, self.ports[link])), limit)
     }
 }
 
@@ -110,5 +117,46 @@ impl Drop for Proxy {
             // If it panicked, its connections are closed all the same.
             let _ended = thread.join();
         }
+    }
+}
+
+/// Accepts connections as long as the route exists, and refuses them while a fault demands it.
+///
+/// # Errors
+/// If the port cannot be listened on any more.
+async fn accept(link: Arc<Link>, port: TcpListener) -> io::Result<()> {
+    let mut state = link.state();
+    let mut connections = JoinSet::new();
+    let mut number = 0;
+    let refuses = |fault: Option<NetworkFault>| fault == Some(NetworkFault::Refuse);
+    loop {
+        // A new tokio listener for each period of listening: after a shutdown, the old one reports readiness for ever.
+        let listener = tokio::net::TcpListener::from_std(port.try_clone()?)?;
+        while !refuses(state.borrow_and_update().fault) {
+            tokio::select! {
+                changed = state.changed() => if changed.is_err() { return Ok(()) },
+                accepted = listener.accept() => match accepted {
+                    Ok((client, _)) => {
+                        number += 1;
+                        let link = Arc::clone(&link);
+                        connections.spawn(async move {
+                            let _late = client.set_nodelay(true);
+                            connection::serve(&link, client, number).await;
+                        });
+                    }
+                    Err(_) => tokio::time::sleep(PAUSE).await,
+                },
+                Some(_) = connections.join_next() => {}
+            }
+        }
+        drop(listener);
+        // The port stays bound, so that nobody else gets it.
+        shutdown(&port, Shutdown::Both)?;
+        link.counters.note(|counts| counts.is_closed = true);
+        if state.wait_for(|now| !refuses(now.fault)).await.is_err() {
+            return Ok(());
+        }
+        listen(&port, BACKLOG)?;
+        link.counters.note(|counts| counts.is_closed = false);
     }
 }

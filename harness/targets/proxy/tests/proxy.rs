@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
 
-use tally_proxy::{Direction, Harm, Proxy, Route, Slow};
+use tally_proxy::{Direction, NetworkFault, Proxy, Route, Slow};
 
 /// Long enough for the slowest machine; only a test that fails waits for it.
 const LONG: Duration = Duration::from_mins(1);
@@ -17,11 +17,11 @@ const LONG: Duration = Duration::from_mins(1);
 /// An echo server that reports what it receives.
 struct Echo {
     address: SocketAddr,
-    heard: Receiver<Heard>,
+    heard: Receiver<Received>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Heard {
+enum Received {
     Bytes(Vec<u8>),
     End,
 }
@@ -30,29 +30,29 @@ impl Echo {
     fn start() -> Self {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let address = listener.local_addr().unwrap();
-        let (told, heard) = channel();
+        let (events, heard) = channel();
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                let told = told.clone();
-                std::thread::spawn(move || echo(stream, &told));
+                let events = events.clone();
+                std::thread::spawn(move || echo(stream, &events));
             }
         });
         Self { address, heard }
     }
 
-    fn next(&self) -> Heard {
+    fn next(&self) -> Received {
         self.heard.recv_timeout(LONG).unwrap()
     }
 }
 
-fn echo(mut stream: TcpStream, told: &Sender<Heard>) {
+fn echo(mut stream: TcpStream, events: &Sender<Received>) {
     let mut buffer = vec![0; 4_096];
     loop {
         let Ok(length @ 1..) = stream.read(&mut buffer) else {
-            let _test_is_over = told.send(Heard::End);
+            let _test_is_over = events.send(Received::End);
             return;
         };
-        let _test_is_over = told.send(Heard::Bytes(buffer[..length].to_vec()));
+        let _test_is_over = events.send(Received::Bytes(buffer[..length].to_vec()));
         if stream.write_all(&buffer[..length]).is_err() {
             return;
         }
@@ -65,7 +65,7 @@ fn free_port() -> u16 {
     listener.local_addr().unwrap().port()
 }
 
-fn before(echo: &Echo) -> Proxy {
+fn proxy_to(echo: &Echo) -> Proxy {
     let route = Route {
         port: free_port(),
         to: vec![echo.address],
@@ -74,21 +74,21 @@ fn before(echo: &Echo) -> Proxy {
 }
 
 fn client(proxy: &Proxy) -> TcpStream {
-    let stream = proxy.knock(0, LONG).unwrap();
+    let stream = proxy.connect(0, LONG).unwrap();
     stream.set_read_timeout(Some(LONG)).unwrap();
     stream.set_nodelay(true).unwrap();
     stream
 }
 
-fn answer(stream: &mut TcpStream, length: usize) -> Vec<u8> {
-    let mut answer = vec![0; length];
-    stream.read_exact(&mut answer).unwrap();
-    answer
+fn read_reply(stream: &mut TcpStream, length: usize) -> Vec<u8> {
+    let mut read_reply = vec![0; length];
+    stream.read_exact(&mut read_reply).unwrap();
+    read_reply
 }
 
-fn ask(stream: &mut TcpStream, text: &[u8]) -> Vec<u8> {
+fn round_trip(stream: &mut TcpStream, text: &[u8]) -> Vec<u8> {
     stream.write_all(text).unwrap();
-    answer(stream, text.len())
+    read_reply(stream, text.len())
 }
 
 fn is_reset(stream: &mut TcpStream) -> bool {
@@ -99,9 +99,9 @@ fn is_reset(stream: &mut TcpStream) -> bool {
 
 /// More than any buffer holds comes back whole, and each end of the stream is passed on alone.
 #[test]
-fn everything_passes_until_it_is_hurt() {
+fn everything_passes_without_a_fault() {
     let echo = Echo::start();
-    let proxy = before(&echo);
+    let proxy = proxy_to(&echo);
     let mut stream = client(&proxy);
     let sent: Vec<u8> = (0..3_000_000_u32).map(|n| (n % 251) as u8).collect();
     let mut writing = stream.try_clone().unwrap();
@@ -118,15 +118,15 @@ fn everything_passes_until_it_is_hurt() {
     assert_eq!(proxy.counts(0).bytes, 0);
 }
 
-/// Nothing arrives in a silence and nothing is lost by it, neither of old connections nor of new ones.
+/// Nothing arrives in a blackhole and nothing is lost by it, neither of old connections nor of new ones.
 #[test]
-fn a_silence_holds_what_is_sent() {
+fn a_blackhole_holds_what_is_sent() {
     let echo = Echo::start();
-    let proxy = before(&echo);
+    let proxy = proxy_to(&echo);
     let mut old = client(&proxy);
-    assert_eq!(ask(&mut old, b"before"), b"before");
-    assert_eq!(echo.next(), Heard::Bytes(b"before".to_vec()));
-    proxy.hurt(0, Harm::Silence(Direction::Both), 1);
+    assert_eq!(round_trip(&mut old, b"before"), b"before");
+    assert_eq!(echo.next(), Received::Bytes(b"before".to_vec()));
+    proxy.inject(0, NetworkFault::Blackhole(Direction::Both), 1);
     old.write_all(b"old").unwrap();
     let mut new = client(&proxy);
     new.write_all(b"new").unwrap();
@@ -135,21 +135,21 @@ fn a_silence_holds_what_is_sent() {
     assert!(echo.heard.try_recv().is_err());
     proxy.heal(0);
     assert_eq!(
-        (answer(&mut old, 3), answer(&mut new, 3)),
+        (read_reply(&mut old, 3), read_reply(&mut new, 3)),
         (b"old".to_vec(), b"new".to_vec())
     );
     assert!(proxy.until(0, LONG, |counts| counts.longest > 0).is_some());
 }
 
-/// With the return direction silenced, the program handles requests but its answers do not arrive.
+/// With the return direction blocked, the program handles requests but its responses do not arrive.
 #[test]
-fn answers_alone_can_be_silenced() {
+fn a_blackhole_can_hold_responses_alone() {
     let echo = Echo::start();
-    let proxy = before(&echo);
+    let proxy = proxy_to(&echo);
     let mut stream = client(&proxy);
-    proxy.hurt(0, Harm::Silence(Direction::Back), 1);
+    proxy.inject(0, NetworkFault::Blackhole(Direction::Downstream), 1);
     stream.write_all(b"done").unwrap();
-    assert_eq!(echo.next(), Heard::Bytes(b"done".to_vec()));
+    assert_eq!(echo.next(), Received::Bytes(b"done".to_vec()));
     assert!(proxy.until(0, LONG, |counts| counts.bytes == 4).is_some());
     stream.set_nonblocking(true).unwrap();
     assert_eq!(
@@ -158,65 +158,65 @@ fn answers_alone_can_be_silenced() {
     );
     stream.set_nonblocking(false).unwrap();
     proxy.heal(0);
-    assert_eq!(answer(&mut stream, 4), b"done");
+    assert_eq!(read_reply(&mut stream, 4), b"done");
 }
 
 /// Open connections are reset, new ones are refused, and the same port serves again afterwards, repeatedly.
 #[test]
-fn a_way_that_refuses_opens_again() {
+fn a_link_that_refuses_opens_again() {
     let echo = Echo::start();
-    let proxy = before(&echo);
+    let proxy = proxy_to(&echo);
     for _ in 0..3 {
         let mut stream = client(&proxy);
-        assert_eq!(ask(&mut stream, b"x"), b"x");
-        proxy.hurt(0, Harm::Refuse, 1);
+        assert_eq!(round_trip(&mut stream, b"x"), b"x");
+        proxy.inject(0, NetworkFault::Refuse, 1);
         assert!(is_reset(&mut stream));
-        proxy.until(0, LONG, |counts| counts.is_shut).unwrap();
+        proxy.until(0, LONG, |counts| counts.is_closed).unwrap();
         assert_eq!(
-            proxy.knock(0, LONG).unwrap_err().kind(),
+            proxy.connect(0, LONG).unwrap_err().kind(),
             ErrorKind::ConnectionRefused
         );
         // The connection of the round before may end later than this one begins.
         let counts = proxy.until(0, LONG, |counts| counts.connections >= 1);
         assert!(counts.is_some());
         proxy.heal(0);
-        proxy.until(0, LONG, |counts| !counts.is_shut).unwrap();
-        assert_eq!(ask(&mut client(&proxy), b"y"), b"y");
+        proxy.until(0, LONG, |counts| !counts.is_closed).unwrap();
+        assert_eq!(round_trip(&mut client(&proxy), b"y"), b"y");
     }
 }
 
 /// Old connections break at once, new ones as soon as they are made.
 #[test]
-fn a_way_that_resets_breaks_old_and_new() {
+fn a_reset_breaks_old_and_new_connections() {
     let echo = Echo::start();
-    let proxy = before(&echo);
+    let proxy = proxy_to(&echo);
     let mut old = client(&proxy);
-    assert_eq!(ask(&mut old, b"x"), b"x");
-    proxy.hurt(0, Harm::Reset, 1);
+    assert_eq!(round_trip(&mut old, b"x"), b"x");
+    proxy.inject(0, NetworkFault::Reset, 1);
     assert!(is_reset(&mut old));
     // The reset may arrive before `connect` returns.
-    let is_broken = match proxy.knock(0, LONG) {
+    let is_broken = match proxy.connect(0, LONG) {
         Ok(mut new) => is_reset(&mut new),
         Err(error) => error.kind() == ErrorKind::ConnectionReset,
     };
     assert!(is_broken);
     assert!(proxy.until(0, LONG, |counts| counts.connections == 2).is_some());
     proxy.heal(0);
-    assert_eq!(ask(&mut client(&proxy), b"y"), b"y");
+    assert_eq!(round_trip(&mut client(&proxy), b"y"), b"y");
 }
 
-/// The program has lost the connection, and its client learns of it only when the way is healed; new connections are well.
+/// The program has lost the connection, and its client learns of it only when the link is healed; new connections work.
 #[test]
 fn a_half_open_connection_ends_for_the_program_alone() {
     let echo = Echo::start();
-    let proxy = before(&echo);
+    let proxy = proxy_to(&echo);
     let mut old = client(&proxy);
-    assert_eq!(ask(&mut old, b"x"), b"x");
-    assert_eq!(echo.next(), Heard::Bytes(b"x".to_vec()));
-    proxy.hurt(0, Harm::HalfOpen, 1);
-    assert_eq!(echo.next(), Heard::End);
+    assert_eq!(round_trip(&mut old, b"x"), b"x");
+    assert_eq!(echo.next(), Received::Bytes(b"x".to_vec()));
+    proxy.inject(0, NetworkFault::HalfOpen, 1);
+    assert_eq!(echo.next(), Received::End);
     old.write_all(b"is anybody there?").unwrap();
-    assert_eq!(ask(&mut client(&proxy), b"new"), b"new");
+    assert_eq!(round_trip(&mut client(&proxy), b"new"), b"new");
     old.set_nonblocking(true).unwrap();
     assert_eq!(old.read(&mut [0; 4]).unwrap_err().kind(), ErrorKind::WouldBlock);
     old.set_nonblocking(false).unwrap();
@@ -226,19 +226,19 @@ fn a_half_open_connection_ends_for_the_program_alone() {
 
 /// Never earlier than the delay says, in the right order, and healed in the middle nothing is lost.
 #[test]
-fn a_slow_way_is_late_and_loses_nothing() {
+fn a_slow_link_is_late_and_loses_nothing() {
     let echo = Echo::start();
-    let proxy = before(&echo);
+    let proxy = proxy_to(&echo);
     let mut stream = client(&proxy);
-    assert_eq!(ask(&mut stream, b"x"), b"x");
+    assert_eq!(round_trip(&mut stream, b"x"), b"x");
     let delay = Duration::from_millis(50);
     let slow = Slow {
         delay,
         ..Slow::default()
     };
-    proxy.hurt(0, Harm::Slow(slow, Direction::Both), 1);
+    proxy.inject(0, NetworkFault::Slow(slow, Direction::Both), 1);
     let begun = Instant::now();
-    assert_eq!(ask(&mut stream, b"late"), b"late");
+    assert_eq!(round_trip(&mut stream, b"late"), b"late");
     assert!(begun.elapsed() >= delay);
     assert_eq!(proxy.counts(0).connections, 1);
     let narrow = Slow {
@@ -247,33 +247,33 @@ fn a_slow_way_is_late_and_loses_nothing() {
         loss: 0.5,
         ..Slow::default()
     };
-    proxy.hurt(0, Harm::Slow(narrow, Direction::Both), 1);
+    proxy.inject(0, NetworkFault::Slow(narrow, Direction::Both), 1);
     let sent: Vec<u8> = (0..10_000_u32).map(|n| (n % 251) as u8).collect();
     stream.write_all(&sent).unwrap();
     assert!(proxy.until(0, LONG, |counts| counts.bytes == 10_000).is_some());
     proxy.heal(0);
-    assert!(answer(&mut stream, sent.len()) == sent);
+    assert!(read_reply(&mut stream, sent.len()) == sent);
 }
 
 /// If a lossy route happens to lose nothing, it counts no affected connection.
 #[test]
 fn what_was_not_late_does_not_count() {
     let echo = Echo::start();
-    let proxy = before(&echo);
+    let proxy = proxy_to(&echo);
     let lucky = Slow {
         loss: 1e-9,
         ..Slow::default()
     };
-    proxy.hurt(0, Harm::Slow(lucky, Direction::Both), 1);
-    assert_eq!(ask(&mut client(&proxy), b"in time"), b"in time");
+    proxy.inject(0, NetworkFault::Slow(lucky, Direction::Both), 1);
+    assert_eq!(round_trip(&mut client(&proxy), b"in time"), b"in time");
     assert_eq!((proxy.counts(0).connections, proxy.counts(0).bytes), (0, 0));
 }
 
-/// Whatever is done to a way in between, every client gets its own answers, whole and in order.
+/// Whatever is done to a link in between, every client gets its own responses, whole and in order.
 #[test]
-fn answers_stay_with_who_asked() {
+fn each_client_gets_its_own_responses() {
     let echo = Echo::start();
-    let proxy = before(&echo);
+    let proxy = proxy_to(&echo);
     let over = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let clients: Vec<_> = (0..8)
@@ -282,7 +282,7 @@ fn answers_stay_with_who_asked() {
                 scope.spawn(move || {
                     for n in 0..300 {
                         let text = format!("{client} asks {n};");
-                        assert_eq!(ask(&mut stream, text.as_bytes()), text.as_bytes());
+                        assert_eq!(round_trip(&mut stream, text.as_bytes()), text.as_bytes());
                     }
                 })
             })
@@ -294,15 +294,15 @@ fn answers_stay_with_who_asked() {
                 ..Slow::default()
             };
             let harms = [
-                Harm::Silence(Direction::Both),
-                Harm::Slow(slow, Direction::Both),
-                Harm::Silence(Direction::Back),
+                NetworkFault::Blackhole(Direction::Both),
+                NetworkFault::Slow(slow, Direction::Both),
+                NetworkFault::Blackhole(Direction::Downstream),
             ];
-            for (seed, harm) in harms.into_iter().cycle().enumerate() {
+            for (seed, fault) in harms.into_iter().cycle().enumerate() {
                 if over.load(Ordering::Acquire) {
                     return;
                 }
-                proxy.hurt(0, harm, seed as u64);
+                proxy.inject(0, fault, seed as u64);
                 proxy.until(0, Duration::from_millis(5), |counts| counts.connections == 8);
                 proxy.heal(0);
                 std::thread::yield_now();
@@ -322,32 +322,32 @@ fn answers_stay_with_who_asked() {
 #[test]
 fn nothing_outlives_the_proxy() {
     let echo = Echo::start();
-    let proxy = before(&echo);
+    let proxy = proxy_to(&echo);
     let mut stream = client(&proxy);
-    assert_eq!(ask(&mut stream, b"x"), b"x");
+    assert_eq!(round_trip(&mut stream, b"x"), b"x");
     let port = proxy.port(0);
     drop(proxy);
     assert!(matches!(stream.read(&mut [0; 4]), Ok(0) | Err(_)));
-    let again = TcpStream::connect((Ipv4Addr::LOCALHOST, port));
-    assert_eq!(again.unwrap_err().kind(), ErrorKind::ConnectionRefused);
+    let rto = TcpStream::connect((Ipv4Addr::LOCALHOST, port));
+    assert_eq!(rto.unwrap_err().kind(), ErrorKind::ConnectionRefused);
 }
 
 /// A large message is in flight all at once, so it is delayed once and not once for each window.
 #[test]
 fn a_delay_does_not_limit_the_bandwidth() {
     let echo = Echo::start();
-    let proxy = before(&echo);
+    let proxy = proxy_to(&echo);
     let mut stream = client(&proxy);
-    assert_eq!(ask(&mut stream, b"open"), b"open");
+    assert_eq!(round_trip(&mut stream, b"open"), b"open");
     let slow = Slow {
         delay: LONG * 10,
         ..Slow::default()
     };
-    proxy.hurt(0, Harm::Slow(slow, Direction::There), 1);
+    proxy.inject(0, NetworkFault::Slow(slow, Direction::Upstream), 1);
     let sent = vec![7; 8 << 20];
     stream.set_write_timeout(Some(LONG)).unwrap();
     stream.write_all(&sent).unwrap();
     assert!(proxy.until(0, LONG, |counts| counts.bytes == 8 << 20).is_some());
     proxy.heal(0);
-    assert!(answer(&mut stream, sent.len()) == sent);
+    assert!(read_reply(&mut stream, sent.len()) == sent);
 }

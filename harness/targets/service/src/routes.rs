@@ -15,13 +15,13 @@ use tally_trial::TrialError;
 #[derive(Debug, Default)]
 pub(crate) struct ProxiedRoutes {
     /// In the order of the proxy's routes.
-    pub(crate) all: Vec<Way>,
+    pub(crate) all: Vec<Link>,
     pub(crate) proxy: Option<Proxy>,
 }
 
 /// The connections from the load or a program to another program.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Way {
+pub(crate) struct Link {
     /// A program, or [`LOAD`].
     pub(crate) from: String,
     pub(crate) to: String,
@@ -37,7 +37,7 @@ impl ProxiedRoutes {
         addresses: &[SocketAddr],
         scope: &Scope,
     ) -> Result<Self, TrialError> {
-        let is_hurt = |from: &str, to: &str| {
+        let is_affected = |from: &str, to: &str| {
             plan.faults.iter().any(|fault| match fault.kind.primitive() {
                 Some(Primitive::Network(network)) => network.may_affect(from, to, &fault.among),
                 _ => false,
@@ -46,7 +46,7 @@ impl ProxiedRoutes {
         let trouble = |error: std::io::Error| TrialError::Setup(format!("no way can be opened: {error}"));
         let (mut all, mut routes) = (Vec::new(), Vec::new());
         for (from, to) in service.ways() {
-            if !is_hurt(from, to) {
+            if !is_affected(from, to) {
                 continue;
             }
             let own = scope.ports.iter().find(|(name, _)| name == to);
@@ -66,7 +66,7 @@ impl ProxiedRoutes {
             }
             let port = reserve_port().map_err(trouble)?;
             routes.push(Route { port, to: behind });
-            all.push(Way {
+            all.push(Link {
                 from: from.to_owned(),
                 to: to.to_owned(),
                 port,
@@ -82,15 +82,15 @@ impl ProxiedRoutes {
 
     /// The proxy addresses for the load, if its route is proxied.
     pub(crate) fn entry(&self) -> Option<Vec<SocketAddr>> {
-        let way = self.all.iter().find(|way| way.from == LOAD)?;
-        Some(vec![SocketAddr::from((Ipv4Addr::LOCALHOST, way.port))])
+        let link = self.all.iter().find(|link| link.from == LOAD)?;
+        Some(vec![SocketAddr::from((Ipv4Addr::LOCALHOST, link.port))])
     }
 
     /// Replaces the ports by which `program` reaches other programs with those of its proxied routes.
     pub(crate) fn lead(&self, program: &str, ports: &mut [(String, u16)]) {
-        for way in self.all.iter().filter(|way| way.from == program) {
-            for (_, port) in ports.iter_mut().filter(|(name, _)| *name == way.to) {
-                *port = way.port;
+        for link in self.all.iter().filter(|link| link.from == program) {
+            for (_, port) in ports.iter_mut().filter(|(name, _)| *name == link.to) {
+                *port = link.port;
             }
         }
     }

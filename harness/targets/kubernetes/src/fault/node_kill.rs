@@ -1,4 +1,4 @@
-//! `node-kill`: the machine of a pod is gone for a while, and everything on it.
+//! `node-kill`: the node of a pod is gone for a while, and everything on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,10 +15,10 @@ use crate::docker::Outage;
 use crate::restore::Undo;
 use crate::view::WorkloadState;
 
-/// How long a machine may take to serve again: its kubelet starts first, then that starts the pods.
+/// How long a node may take to serve again: its kubelet starts first, then that starts the pods.
 const HEALED: Duration = Duration::from_mins(5);
 
-/// The outage of one machine.
+/// The outage of one node.
 pub(crate) struct NodeKill<'a> {
     deployed: &'a Deployed,
     injection: Injection<'a>,
@@ -26,10 +26,10 @@ pub(crate) struct NodeKill<'a> {
     outage: Option<Outage>,
 }
 
-/// What the workload loses with the machine.
+/// What the workload loses with the node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Loss {
-    machine: String,
+    node: String,
     /// The workload's pods on it that were ready, by uid, with how often their containers had been started again.
     pods: BTreeMap<String, u32>,
     /// Pods that were ready in all.
@@ -46,7 +46,7 @@ impl<'a> NodeKill<'a> {
         }
     }
 
-    /// Restarts the machine if it is down. The outage note stays if that fails.
+    /// Restarts the node if it is down. The outage note stays if that fails.
     fn end(&mut self) -> Result<(), FaultError> {
         let Some(outage) = self.outage.take() else {
             return Ok(());
@@ -57,23 +57,21 @@ impl<'a> NodeKill<'a> {
     }
 
     fn undo(&self) -> Undo {
-        Undo::StartNode(self.loss.machine.clone())
+        Undo::StartNode(self.loss.node.clone())
     }
 
-    /// Removes the outage note. A stale note is harmless: it only causes a running machine to be started.
+    /// Removes the outage note. A stale note is harmless: it only causes a running node to be started.
     fn forget(&self) {
         if let Err(problem) = self.deployed.forget(&self.undo()) {
             tracing::warn!(%problem, "the note of an outage is left");
         }
     }
 
-    /// Waits until the kubelet of the machine says that it takes pods.
-    async fn machine_ready(&self) {
+    /// Waits until the kubelet of the node says that it takes pods.
+    async fn node_ready(&self) {
         let api: Api<Node> = Api::all(self.deployed.server.client.clone());
-        let machine = watch_named(api, &self.loss.machine);
-        machine
-            .until(|nodes| nodes.iter().any(|node| is_ready(node)))
-            .await;
+        let node = watch_named(api, &self.loss.node);
+        node.until(|nodes| nodes.iter().any(|node| is_ready(node))).await;
     }
 }
 
@@ -83,20 +81,20 @@ fn is_ready(node: &Node) -> bool {
     conditions.any(|one| one.type_ == "Ready" && one.status == "True")
 }
 
-/// Picks a random pod and its machine, one of `machines`, if enough pods are ready on other machines. The machine's pods count as
+/// Picks a random pod and its node, one of `nodes`, if enough pods are ready on other nodes. The node's pods count as
 /// lost from then on.
 fn take(
     now: &mut WorkloadState,
     chosen: Option<&BTreeSet<String>>,
-    machines: &[String],
-    least: u32,
+    nodes: &[String],
+    min_ready: u32,
     seed: u64,
 ) -> Result<Loss, FaultError> {
     let on = |pod: &PodState| pod.node.clone().unwrap_or_default();
-    let elsewhere = |machine: &str| now.ready().filter(|pod| on(pod) != machine).count();
+    let elsewhere = |node: &str| now.ready().filter(|pod| on(pod) != node).count();
     let hosts: Vec<String> = among(now, chosen)?.into_iter().map(on).collect();
-    let can_go: Vec<&String> = hosts.iter().filter(|host| machines.contains(host)).collect();
-    let spare = can_go.iter().filter(|host| elsewhere(host) >= least as usize);
+    let can_go: Vec<&String> = hosts.iter().filter(|host| nodes.contains(host)).collect();
+    let spare = can_go.iter().filter(|host| elsewhere(host) >= min_ready as usize);
     let spare: Vec<&&String> = spare.collect();
     let Some(last) = can_go.last() else {
         let kept = hosts.into_iter().collect::<BTreeSet<_>>();
@@ -107,16 +105,16 @@ fn take(
     };
     if spare.is_empty() {
         return Err(FaultError(format!(
-            "without machine {last} only {} pod(s) would be ready, and `min_ready = {least}` must stay",
+            "without node {last} only {} pod(s) would be ready, and `min_ready = {min_ready}` must stay",
             elsewhere(last)
         )));
     }
-    let machine = String::clone(spare[(seed % spare.len() as u64) as usize]);
-    let there = now.ready().filter(|pod| on(pod) == machine);
+    let node = String::clone(spare[(seed % spare.len() as u64) as usize]);
+    let there = now.ready().filter(|pod| on(pod) == node);
     let loss = Loss {
         pods: there.map(|pod| (pod.uid.clone(), pod.restarts)).collect(),
         ready: now.ready().count(),
-        machine,
+        node,
     };
     now.hit.extend(loss.pods.keys().cloned());
     Ok(loss)
@@ -138,20 +136,20 @@ fn replaced(now: &WorkloadState, loss: &Loss) -> Option<String> {
 impl Fault for NodeKill<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
         let chosen = chosen(self.deployed, self.injection.selector)?;
-        let least = self.deployed.workload.min_ready;
-        let (machines, seed) = (&self.deployed.nodes, self.injection.seed);
+        let min_ready = self.deployed.workload.min_ready;
+        let (nodes, seed) = (&self.deployed.nodes, self.injection.seed);
         self.loss = self
             .deployed
             .view
-            .with(|now| take(now, chosen.as_ref(), machines, least, seed))?;
-        Ok(self.loss.machine.clone())
+            .with(|now| take(now, chosen.as_ref(), nodes, min_ready, seed))?;
+        Ok(self.loss.node.clone())
     }
 
     fn inject(&mut self) -> Result<(), FaultError> {
-        let machine = &self.loss.machine;
+        let node = &self.loss.node;
         self.deployed.remember(self.undo())?;
         self.injection.begin();
-        match Outage::begin(machine, self.injection.duration) {
+        match Outage::begin(node, self.injection.duration) {
             Ok(outage) => self.outage = Some(outage),
             Err(problem) => {
                 self.forget();
@@ -164,9 +162,9 @@ impl Fault for NodeKill<'_> {
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
         let outage = self.outage.as_mut().ok_or("it was not begun")?;
         outage.gone()?;
-        let Loss { machine, pods, .. } = &self.loss;
+        let Loss { node, pods, .. } = &self.loss;
         Ok(self.injection.effect(format!(
-            "machine {machine} does not run, and had {} ready pod(s)",
+            "node {node} does not run, and had {} ready pod(s)",
             pods.len()
         )))
     }
@@ -177,16 +175,16 @@ impl Fault for NodeKill<'_> {
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
-        let Loss { machine, .. } = &self.loss;
+        let Loss { node, .. } = &self.loss;
         let seen = self.deployed.view.wait(HEALED, |now| replaced(now, &self.loss));
         let evidence =
             seen.ok_or_else(|| FaultError(format!("its pods were not ready within {HEALED:?}")))?;
         let runtime = &self.deployed.server.runtime;
-        let ready = runtime.block_on(async { tokio::time::timeout(HEALED, self.machine_ready()).await });
-        ready.map_err(|_| FaultError(format!("machine {machine} was not ready within {HEALED:?}")))?;
+        let ready = runtime.block_on(async { tokio::time::timeout(HEALED, self.node_ready()).await });
+        ready.map_err(|_| FaultError(format!("node {node} was not ready within {HEALED:?}")))?;
         Ok(self
             .injection
-            .recovery(format!("machine {machine} is ready, and {evidence}")))
+            .recovery(format!("node {node} is ready, and {evidence}")))
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {
@@ -202,15 +200,15 @@ impl Fault for NodeKill<'_> {
 mod tests {
     use super::*;
 
-    /// Pods by name, each with its machine and how often it was started again; all are ready.
+    /// Pods by name, each with its node and how often it was started again; all are ready.
     fn now(pods: &[(&str, &str, u32)]) -> WorkloadState {
         let mut now = WorkloadState::default();
         now.size = Some([pods.len() as u32, 0, 0]);
-        for (name, machine, restarts) in pods {
+        for (name, node, restarts) in pods {
             let pod = PodState {
                 name: (*name).into(),
                 uid: (*name).into(),
-                node: Some((*machine).into()),
+                node: Some((*node).into()),
                 ready: true,
                 restarts: *restarts,
                 ..PodState::default()
@@ -222,35 +220,35 @@ mod tests {
 
     const THREE: &[(&str, &str, u32)] = &[("a", "one", 0), ("b", "two", 0), ("c", "two", 3)];
 
-    /// All pods on a machine count as lost, not only the victim, and protected machines are never chosen.
+    /// All pods on a node count as lost, not only the victim, and protected nodes are never chosen.
     #[test]
-    fn a_machine_goes_only_with_the_pods_that_can_be_spared() {
-        let machine = |machines: &[&str], least, seed| {
-            let machines: Vec<String> = machines.iter().map(|name| (*name).to_owned()).collect();
-            take(&mut now(THREE), None, &machines, least, seed).map(|loss| loss.machine)
+    fn a_node_is_killed_only_if_enough_pods_stay() {
+        let node = |nodes: &[&str], min_ready, seed| {
+            let nodes: Vec<String> = nodes.iter().map(|name| (*name).to_owned()).collect();
+            take(&mut now(THREE), None, &nodes, min_ready, seed).map(|loss| loss.node)
         };
-        assert_eq!(machine(&["one", "two"], 1, 0), Ok("one".to_owned()));
-        assert_eq!(machine(&["one", "two"], 1, 2), Ok("two".to_owned()));
-        // One pod would be left without machine two.
+        assert_eq!(node(&["one", "two"], 1, 0), Ok("one".to_owned()));
+        assert_eq!(node(&["one", "two"], 1, 2), Ok("two".to_owned()));
+        // One pod would be left without node two.
         for seed in 0..9 {
-            assert_eq!(machine(&["one", "two"], 2, seed), Ok("one".to_owned()));
+            assert_eq!(node(&["one", "two"], 2, seed), Ok("one".to_owned()));
         }
-        assert!(machine(&["two"], 2, 0).is_err_and(|FaultError(why)| why.contains("only 1 pod(s)")));
-        assert!(machine(&["other"], 0, 0).is_err_and(|FaultError(why)| why.contains("one, two")));
+        assert!(node(&["two"], 2, 0).is_err_and(|FaultError(why)| why.contains("only 1 pod(s)")));
+        assert!(node(&["other"], 0, 0).is_err_and(|FaultError(why)| why.contains("one, two")));
     }
 
-    /// A second fault at the same time finds the pods of the first machine gone, although the API calls them ready.
+    /// A second fault at the same time finds the pods of the first node gone, although the API calls them ready.
     #[test]
-    fn two_machines_are_not_taken_for_one() {
-        let machines = ["one".to_owned(), "two".to_owned()];
+    fn two_faults_do_not_count_the_same_pods() {
+        let nodes = ["one".to_owned(), "two".to_owned()];
         let mut now = now(THREE);
-        assert!(take(&mut now, None, &machines, 1, 0).is_ok());
-        assert!(take(&mut now, None, &machines, 1, 0).is_err());
+        assert!(take(&mut now, None, &nodes, 1, 0).is_ok());
+        assert!(take(&mut now, None, &nodes, 1, 0).is_err());
     }
 
-    /// Stale readiness from a dead machine is no recovery; restarted pods are, on that machine or another.
+    /// Stale readiness from a dead node is no recovery; restarted pods are, on that node or another.
     #[test]
-    fn a_machine_is_back_with_its_pods() {
+    fn a_node_is_back_with_its_pods() {
         let loss = take(&mut now(THREE), None, &["two".to_owned()], 1, 0).unwrap();
         assert_eq!(
             loss.pods,

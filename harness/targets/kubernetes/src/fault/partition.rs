@@ -35,8 +35,8 @@ impl<'a> Partition<'a> {
 impl Fault for Partition<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
         let chosen = chosen(self.deployed, self.injection.selector)?;
-        let (view, least) = (&self.deployed.view, self.deployed.workload.min_ready);
-        self.victim = view.with(|now| victim(now, chosen.as_ref(), least, self.injection.seed))?;
+        let (view, min_ready) = (&self.deployed.view, self.deployed.workload.min_ready);
+        self.victim = view.with(|now| victim(now, chosen.as_ref(), min_ready, self.injection.seed))?;
         Ok(self.victim.name.clone())
     }
 
@@ -51,11 +51,11 @@ impl Fault for Partition<'_> {
             return Err(FaultError(format!("pod {name} was replaced before the fault")));
         }
         let address = pod.status.and_then(|status| status.pod_ip?.parse().ok());
-        let (address, machine) = address
+        let (address, node) = address
             .zip(self.victim.node.as_ref())
             .ok_or("the pod has no address")?;
         self.injection.begin();
-        self.cut = Some(Cut::begin(machine, address, self.injection.duration)?);
+        self.cut = Some(Cut::begin(node, address, self.injection.duration)?);
         Ok(())
     }
 

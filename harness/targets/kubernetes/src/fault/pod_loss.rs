@@ -80,14 +80,14 @@ pub(crate) fn among<'a>(
 pub(crate) fn victim(
     now: &mut WorkloadState,
     chosen: Option<&BTreeSet<String>>,
-    least: u32,
+    min_ready: u32,
     seed: u64,
 ) -> Result<PodState, FaultError> {
     let among = among(now, chosen)?;
     let ready = now.ready().count();
-    if ready <= least as usize {
+    if ready <= min_ready as usize {
         return Err(FaultError(format!(
-            "{ready} pods are ready, and `min_ready = {least}` of them must stay"
+            "{ready} pods are ready, and `min_ready = {min_ready}` of them must stay"
         )));
     }
     let victim = among[(seed % among.len() as u64) as usize].clone();
@@ -120,12 +120,12 @@ fn replaced(now: &WorkloadState, victim: &PodState, there: &BTreeSet<String>) ->
 impl Fault for PodLoss<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
         let chosen = chosen(self.deployed, self.injection.selector)?;
-        let least = self.deployed.workload.min_ready;
+        let min_ready = self.deployed.workload.min_ready;
         let seed = self.injection.seed;
         self.victim = self
             .deployed
             .view
-            .with(|now| victim(now, chosen.as_ref(), least, seed))?;
+            .with(|now| victim(now, chosen.as_ref(), min_ready, seed))?;
         Ok(self.victim.name.clone())
     }
 
@@ -208,10 +208,10 @@ mod tests {
     /// A pod is not hit if it is not ready, does not match the labels, or must stay.
     #[test]
     fn only_a_pod_that_can_be_spared_is_hit() {
-        let name = |chosen: Option<&[&str]>, least, seed| {
+        let name = |chosen: Option<&[&str]>, min_ready, seed| {
             let chosen = chosen.map(|uids| uids.iter().map(|uid| (*uid).to_owned()).collect());
             let mut two = now(&[("a", true), ("b", true), ("c", false)], 3);
-            victim(&mut two, chosen.as_ref(), least, seed).map(|pod| pod.name)
+            victim(&mut two, chosen.as_ref(), min_ready, seed).map(|pod| pod.name)
         };
         assert_eq!(name(None, 1, 0), Ok("a".to_owned()));
         assert_eq!(name(None, 1, 5), Ok("b".to_owned()));

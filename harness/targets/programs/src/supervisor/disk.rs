@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use tally_disk::{Disk, Harm, Power};
+use tally_disk::{Disk, DiskFault, Power};
 use tally_supervisor::child::report;
 
 use crate::message::{Config, Event};
@@ -44,9 +44,9 @@ impl ProgramDisk {
         self.disk.map_or(Ok(()), Disk::unmount)
     }
 
-    pub(super) fn hurt(&mut self, harm: Harm, until: Instant) {
+    pub(super) fn inject(&mut self, fault: DiskFault, until: Instant) {
         if let Some(disk) = &self.disk {
-            disk.hurt(harm);
+            disk.inject(fault);
             self.fault_ends = Some(until);
         }
     }

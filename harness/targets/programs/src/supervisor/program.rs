@@ -170,8 +170,8 @@ impl Supervisor {
                 self.disk.cut_power();
                 self.apply(Some(Instruction::Kill(millis)));
             }
-            (Some(Instruction::Disk(harm, millis)), DesiredState::Run | DesiredState::Pause { .. }) => {
-                self.disk.hurt(harm, until(millis));
+            (Some(Instruction::Disk(fault, millis)), DesiredState::Run | DesiredState::Pause { .. }) => {
+                self.disk.inject(fault, until(millis));
             }
             (Some(Instruction::Pause(millis)), DesiredState::Run) => {
                 self.desired = DesiredState::Pause {

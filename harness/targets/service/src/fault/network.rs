@@ -1,4 +1,4 @@
-//! Faults of the network in front of a program. The proxy there does them, and counts the bytes and connections that it hit.
+//! Faults of the network in front of a program. The proxy there injects them, and counts the bytes and connections that it hit.
 
 use std::io::ErrorKind;
 use std::num::NonZeroU64;
@@ -10,21 +10,21 @@ use rand_chacha::ChaCha8Rng;
 use tally_config::LOAD;
 use tally_core::{Fault, FaultError, Injection, NetworkFailure, NetworkFault};
 use tally_history::Effect;
-use tally_proxy::{Direction, Harm, Proxy, Slow};
+use tally_proxy::{Direction, Proxy, Slow};
 
 use crate::probe::Probe;
-use crate::routes::{ProxiedRoutes, Way};
+use crate::routes::{Link, ProxiedRoutes};
 
 /// Interval for polling whether the trial was cancelled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long the kernel may take to refuse, and a connection to be made.
-const KNOCK: Duration = Duration::from_secs(5);
-/// How long the service may take to answer again.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long the service may take to respond again.
 const READY: Duration = Duration::from_mins(1);
 
 /// A network fault. It lasts until it is healed here, or until this process and its proxy end.
 pub(super) struct ProxyFault<'a> {
-    routes: &'a [Way],
+    routes: &'a [Link],
     probe: &'a Probe,
     proxy: &'a Proxy,
     network: NetworkFault,
@@ -52,15 +52,15 @@ impl<'a> ProxyFault<'a> {
         })
     }
 
-    fn ways(&self) -> impl Iterator<Item = (usize, &'a Way)> {
-        self.hit.iter().map(|place| (*place, &self.routes[*place]))
+    fn links(&self) -> impl Iterator<Item = (usize, &'a Link)> {
+        self.hit.iter().map(|index| (*index, &self.routes[*index]))
     }
 
-    fn harm(&self) -> Harm {
+    fn proxy_fault(&self) -> tally_proxy::NetworkFault {
         let direction = match self.network.direction {
             tally_core::Direction::Both => Direction::Both,
-            tally_core::Direction::Upstream => Direction::There,
-            tally_core::Direction::Downstream => Direction::Back,
+            tally_core::Direction::Upstream => Direction::Upstream,
+            tally_core::Direction::Downstream => Direction::Downstream,
         };
         match self.network.failure {
             NetworkFailure::Slow {
@@ -78,19 +78,19 @@ impl<'a> ProxyFault<'a> {
                     bandwidth: bandwidth.and_then(NonZeroU64::new),
                     loss: f64::from(loss) / 1e6,
                 };
-                Harm::Slow(slow, direction)
+                tally_proxy::NetworkFault::Slow(slow, direction)
             }
-            NetworkFailure::Blackhole => Harm::Silence(direction),
-            NetworkFailure::Partition => Harm::Silence(Direction::Both),
-            NetworkFailure::Refuse => Harm::Refuse,
-            NetworkFailure::Reset => Harm::Reset,
-            NetworkFailure::HalfOpen => Harm::HalfOpen,
+            NetworkFailure::Blackhole => tally_proxy::NetworkFault::Blackhole(direction),
+            NetworkFailure::Partition => tally_proxy::NetworkFault::Blackhole(Direction::Both),
+            NetworkFailure::Refuse => tally_proxy::NetworkFault::Refuse,
+            NetworkFailure::Reset => tally_proxy::NetworkFault::Reset,
+            NetworkFailure::HalfOpen => tally_proxy::NetworkFault::HalfOpen,
         }
     }
 
-    /// What the ways counted since the fault began, in words.
+    /// What the routes counted since the fault began, in words.
     fn counted(&self) -> Option<String> {
-        let counts = self.hit.iter().map(|place| self.proxy.counts(*place));
+        let counts = self.hit.iter().map(|index| self.proxy.counts(*index));
         let (connections, bytes) = counts.fold((0, 0), |(connections, bytes), counts| {
             (connections + counts.connections, bytes + counts.bytes)
         });
@@ -111,14 +111,16 @@ impl<'a> ProxyFault<'a> {
 
     /// Verifies by connecting that the kernel refuses connections.
     fn is_refused(&self) -> Result<String, FaultError> {
-        for (place, way) in self.ways() {
-            let shut = self.proxy.until(place, KNOCK, |counts| counts.is_shut);
-            let knocked = self.proxy.knock(place, KNOCK);
-            let refused = knocked
+        for (index, link) in self.links() {
+            let closed = self
+                .proxy
+                .until(index, CONNECT_TIMEOUT, |counts| counts.is_closed);
+            let connected = self.proxy.connect(index, CONNECT_TIMEOUT);
+            let refused = connected
                 .as_ref()
                 .is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused);
-            if shut.is_none() || !refused {
-                return Err(FaultError(format!("{} is still open", shown(way))));
+            if closed.is_none() || !refused {
+                return Err(FaultError(format!("{} is still open", describe(link))));
             }
         }
         let reset = self
@@ -129,23 +131,25 @@ impl<'a> ProxyFault<'a> {
 
     fn heal(&mut self) {
         if std::mem::take(&mut self.is_on) {
-            self.hit.iter().for_each(|place| self.proxy.heal(*place));
+            self.hit.iter().for_each(|index| self.proxy.heal(*index));
         }
     }
 
     /// Makes a connection and sees that it gets to the program.
-    fn passes(&self, place: usize, way: &Way) -> Result<(), String> {
-        let before = self.proxy.counts(place).reached;
-        let knocked = self
+    fn passes(&self, index: usize, link: &Link) -> Result<(), String> {
+        let before = self.proxy.counts(index).reached;
+        let connected = self
             .proxy
-            .knock(place, KNOCK)
+            .connect(index, CONNECT_TIMEOUT)
             .map_err(|error| error.to_string())?;
-        let reached = self.proxy.until(place, KNOCK, |counts| counts.reached > before);
-        drop(knocked);
+        let reached = self
+            .proxy
+            .until(index, CONNECT_TIMEOUT, |counts| counts.reached > before);
+        drop(connected);
         if reached.is_none() {
-            return Err(format!("nothing gets from {}", shown(way)));
+            return Err(format!("nothing gets from {}", describe(link)));
         }
-        if way.from == LOAD {
+        if link.from == LOAD {
             self.probe.ask()
         } else {
             Ok(())
@@ -153,13 +157,13 @@ impl<'a> ProxyFault<'a> {
     }
 }
 
-fn caller(way: &Way) -> &str {
-    if way.from == LOAD { "the load" } else { &way.from }
+fn client(link: &Link) -> &str {
+    if link.from == LOAD { "the load" } else { &link.from }
 }
 
 /// Describes a route: `the load to front`.
-fn shown(way: &Way) -> String {
-    format!("{} to {}", caller(way), way.to)
+fn describe(link: &Link) -> String {
+    format!("{} to {}", client(link), link.to)
 }
 
 impl Fault for ProxyFault<'_> {
@@ -169,9 +173,9 @@ impl Fault for ProxyFault<'_> {
         victims.shuffle(&mut ChaCha8Rng::seed_from_u64(self.injection.seed));
         victims.truncate(self.injection.selector.pick.of(among.len()));
         let is_hit = |name: &str| victims.iter().any(|victim| *victim == name);
-        let ways = self.routes.iter().enumerate();
-        let hit = ways.filter(|(_, way)| self.network.affects(&way.from, &way.to, is_hit));
-        self.hit = hit.map(|(place, _)| place).collect();
+        let links = self.routes.iter().enumerate();
+        let hit = links.filter(|(_, link)| self.network.affects(&link.from, &link.to, is_hit));
+        self.hit = hit.map(|(index, _)| index).collect();
         if self.hit.is_empty() {
             let victims: Vec<&str> = victims.iter().map(|victim| victim.as_str()).collect();
             return Err(FaultError(format!(
@@ -179,20 +183,20 @@ impl Fault for ProxyFault<'_> {
                 victims.join(", ")
             )));
         }
-        let ways = self.ways().map(|(_, way)| match (is_hit(&way.to), among) {
-            (false, _) => format!("to {}", way.to),
-            (true, [_]) => format!("from {}", caller(way)),
-            (true, _) => format!("{} from {}", way.to, caller(way)),
+        let links = self.links().map(|(_, link)| match (is_hit(&link.to), among) {
+            (false, _) => format!("to {}", link.to),
+            (true, [_]) => format!("from {}", client(link)),
+            (true, _) => format!("{} from {}", link.to, client(link)),
         });
-        Ok(ways.collect::<Vec<_>>().join(", "))
+        Ok(links.collect::<Vec<_>>().join(", "))
     }
 
     fn inject(&mut self) -> Result<(), FaultError> {
         self.injection.begin();
         self.is_on = true;
-        let harm = self.harm();
-        for place in &self.hit {
-            self.proxy.hurt(*place, harm, self.injection.seed);
+        let proxy_fault = self.proxy_fault();
+        for index in &self.hit {
+            self.proxy.inject(*index, proxy_fault, self.injection.seed);
         }
         Ok(())
     }
@@ -210,9 +214,9 @@ impl Fault for ProxyFault<'_> {
                         "nothing on its way was late or lost while it lasted, so nobody felt it",
                     ));
                 }
-                for place in &self.hit {
+                for index in &self.hit {
                     let share = POLL_INTERVAL / self.hit.len() as u32;
-                    self.proxy.until(*place, share, |counts| counts.connections > 0);
+                    self.proxy.until(*index, share, |counts| counts.connections > 0);
                 }
             }
         };
@@ -227,8 +231,8 @@ impl Fault for ProxyFault<'_> {
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
         let limit = Instant::now() + READY;
-        for (place, way) in self.ways() {
-            while let Err(why) = self.passes(place, way) {
+        for (index, link) in self.links() {
+            while let Err(why) = self.passes(index, link) {
                 if Instant::now() >= limit || self.injection.cx.is_cancelled() {
                     return Err(FaultError(why));
                 }
@@ -239,7 +243,7 @@ impl Fault for ProxyFault<'_> {
         let longest = self
             .hit
             .iter()
-            .map(|place| self.proxy.counts(*place).longest)
+            .map(|index| self.proxy.counts(*index).longest)
             .max();
         let longest = longest
             .filter(|longest| *longest > 0)

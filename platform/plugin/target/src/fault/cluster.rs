@@ -1,9 +1,9 @@
-//! Faults on Kubernetes: kill a container, delete a pod, kill a machine. Effects are confirmed by a watch on the API
+//! Faults on Kubernetes: kill a container, delete a pod, kill a node. Effects are confirmed by a watch on the API
 //! server.
 
-mod harm;
-mod place;
-mod reach;
+mod members;
+mod process;
+mod successor;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -16,12 +16,11 @@ use tally_core::{Fault, FaultError, Injection};
 use tally_history::Effect;
 use tally_model::FaultType;
 
-use super::local::process_state;
 use super::victims::{Selection, Victim, current_sets, replaced};
-use harm::{Process, is_down, kill, kill_machine, outlive};
-use place::{is_at, serves, successor, told_of};
+use process::{Process, is_down, kill, kill_node, outlive};
+use successor::{describe, is_at, serves, successor};
 
-pub(super) use reach::ClusterMembers;
+pub(super) use members::ClusterMembers;
 
 /// How long an effect may take to be seen: a busy kubelet reports late, and one that is gone is noticed after 40 s.
 const EFFECT: Duration = Duration::from_mins(1);
@@ -58,7 +57,7 @@ pub(super) struct ClusterFault<'a> {
     hit: Vec<PodVictim>,
     /// Uids of the pods before the fault; none of them can be a replacement.
     there: BTreeSet<String>,
-    machine: Option<String>,
+    node: Option<String>,
 }
 
 impl<'a> ClusterFault<'a> {
@@ -77,7 +76,7 @@ impl<'a> ClusterFault<'a> {
             injection,
             hit: Vec::new(),
             there: BTreeSet::new(),
-            machine: None,
+            node: None,
         }
     }
 
@@ -130,7 +129,7 @@ impl<'a> ClusterFault<'a> {
         for hit in &mut self.hit {
             let process = Process::of(&hit.pod).ok_or_else(|| {
                 FaultError(format!(
-                    "the process of {} is not on this machine, so it cannot be paused",
+                    "the process of {} is not on this host, so it cannot be paused",
                     hit.pod.name
                 ))
             })?;
@@ -148,14 +147,14 @@ impl<'a> ClusterFault<'a> {
     fn pause_seen(&self, over: bool) -> Option<String> {
         let mut evidence = Vec::new();
         for (hit, process) in self.hit.iter().filter_map(|hit| Some((hit, hit.process?))) {
-            let state = process_state(process);
-            let said = match (over, state) {
-                (false, Some('T')) => "is stopped",
+            let is_stopped = tally_supervisor::Process::read(process).map(|process| process.is_stopped());
+            let text = match (over, is_stopped) {
+                (false, Some(true)) => "is stopped",
                 (true, None) => "was replaced meanwhile",
-                (true, Some(state)) if state != 'T' => "runs again",
+                (true, Some(false)) => "runs again",
                 _ => return None,
             };
-            evidence.push(format!("the process of {} {said}", hit.pod.name));
+            evidence.push(format!("the process of {} {text}", hit.pod.name));
         }
         Some(evidence.join(", "))
     }
@@ -164,9 +163,9 @@ impl<'a> ClusterFault<'a> {
         if self.action == PodAction::Pause {
             return Ok(self.pause_seen(true));
         }
-        if let Some(machine) = &self.machine {
-            let machines = self.operator.nodes().map_err(FaultError::of)?;
-            if !machines.iter().any(|one| one.name == *machine && one.ready) {
+        if let Some(node) = &self.node {
+            let nodes = self.operator.nodes().map_err(FaultError::of)?;
+            if !nodes.iter().any(|one| one.name == *node && one.ready) {
                 return Ok(None);
             }
         }
@@ -179,8 +178,8 @@ impl<'a> ClusterFault<'a> {
                 // The platform replaces pods that it made; others are replaced by their kubelet or Deployment.
                 Some(_) => successor(&mut pods, &hit.pod, &self.there)
                     .filter(|next| serves(&sets, next))
-                    .map(|next| told_of(&next)),
-                None => successor(&mut pods, &hit.pod, &self.there).map(|next| told_of(&next)),
+                    .map(|next| describe(&next)),
+                None => successor(&mut pods, &hit.pod, &self.there).map(|next| describe(&next)),
             };
             match text {
                 Some(text) => evidence.push(text),
@@ -215,7 +214,7 @@ impl Fault for ClusterFault<'_> {
         };
         if self.action == PodAction::KillNode {
             let host = self.hit.first().and_then(|hit| hit.pod.host.clone());
-            self.machine = Some(host.ok_or("the victim is on no machine yet")?);
+            self.node = Some(host.ok_or("the victim is on no node yet")?);
         }
         let names = self.hit.iter().map(|hit| match &hit.victim {
             Some(victim) => victim.node.to_string(),
@@ -235,15 +234,15 @@ impl Fault for ClusterFault<'_> {
                 pods.try_for_each(|pod| self.operator.delete(pod, None).map_err(FaultError::of))
             }
             PodAction::KillNode => {
-                let node = self.machine.as_ref().ok_or("it was not set up")?;
-                kill_machine(node, self.injection.duration)
+                let node = self.node.as_ref().ok_or("it was not set up")?;
+                kill_node(node, self.injection.duration)
             }
         }
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
-        let evidence = if let Some(machine) = self.machine.clone() {
-            let down = || Ok(is_down(&machine).then(|| format!("machine {machine} does not run")));
+        let evidence = if let Some(node) = self.node.clone() {
+            let down = || Ok(is_down(&node).then(|| format!("node {node} does not run")));
             self.injection.poll(EFFECT, down)?.evidence
         } else if self.action == PodAction::Pause {
             self.injection
@@ -262,7 +261,7 @@ impl Fault for ClusterFault<'_> {
     }
 
     fn recover(&mut self) -> Result<(), FaultError> {
-        // The machine is started again at the end of the fault; the platform and the kubelet do the rest.
+        // The node is started again at the end of the fault; the platform and the kubelet do the rest.
         if matches!(self.action, PodAction::KillNode | PodAction::Pause) {
             std::thread::sleep(self.injection.remaining());
         }
@@ -275,14 +274,14 @@ impl Fault for ClusterFault<'_> {
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {
-        let Some(machine) = &self.machine else {
+        let Some(node) = &self.node else {
             return Ok(());
         };
-        let started = Command::new("docker").args(["start", machine]).output();
+        let started = Command::new("docker").args(["start", node]).output();
         match started {
-            Ok(answer) if answer.status.success() => Ok(()),
-            Ok(answer) => Err(FaultError(
-                String::from_utf8_lossy(&answer.stderr).trim().to_owned(),
+            Ok(output) if output.status.success() => Ok(()),
+            Ok(output) => Err(FaultError(
+                String::from_utf8_lossy(&output.stderr).trim().to_owned(),
             )),
             Err(error) => Err(FaultError(format!("docker: {error}"))),
         }

@@ -7,6 +7,7 @@ use tally_core::{Fault, FaultError, Injection};
 use tally_history::Effect;
 use tally_local::{HarmCount, MachineStatus, MemberHarm, Operator, OperatorError};
 use tally_model::{FaultType, NodeId, PodPhase, SetRecord};
+use tally_supervisor::{Process, has_name};
 
 use super::action::Signal;
 use super::member::Members;
@@ -93,7 +94,7 @@ impl<'a> LocalFault<'a> {
         }
         if self.signal == Signal::Pause {
             for (victim, process) in &self.hit {
-                if process_state(*process) != Some('T') {
+                if !Process::read(*process).is_some_and(|process| process.is_stopped()) {
                     return Ok(None);
                 }
                 evidence.push(format!("process {process} of {} is stopped", victim.pod));
@@ -138,15 +139,11 @@ impl<'a> LocalFault<'a> {
 
     /// A resumed process runs, or was replaced while it was stopped.
     fn resumed(&self) -> Option<String> {
-        let states = self
-            .hit
-            .iter()
-            .map(|(victim, process)| (victim, process, process_state(*process)));
         let mut evidence = Vec::new();
-        for (victim, process, state) in states {
-            match state {
-                Some('T') => return None,
-                Some(_) if is_corrupt(*process) => return None,
+        for (victim, process) in &self.hit {
+            match Process::read(*process) {
+                // A worker that computes wrong results shows it in its name.
+                Some(now) if now.is_stopped() || has_name(*process, c"tally-corrupt") => return None,
                 Some(_) => evidence.push(format!("process {process} of {} runs again", victim.pod)),
                 None => evidence.push(format!(
                     "process {process} of {} was replaced meanwhile",
@@ -244,7 +241,7 @@ impl Fault for LocalFault<'_> {
 
 /// How the process of a victim ended; none while it runs.
 fn how_ended(status: &MachineStatus, victim: &Victim, process: u32) -> Option<String> {
-    if process_state(process).is_some_and(|state| state != 'Z') {
+    if Process::read(process).is_some_and(|process| process.is_alive()) {
         return None;
     }
     let occupant = if victim.node == NodeId::Control {
@@ -263,14 +260,4 @@ fn how_ended(status: &MachineStatus, victim: &Victim, process: u32) -> Option<St
     } else {
         ended
     })
-}
-
-/// Whether the name of a process shows that it answers wrongly.
-fn is_corrupt(process: u32) -> bool {
-    tally_supervisor::has_name(process, c"tally-corrupt")
-}
-
-/// The state letter of a process in `/proc`; none if the process does not exist.
-pub(super) fn process_state(process: u32) -> Option<char> {
-    Some(tally_supervisor::Process::read(process)?.state)
 }

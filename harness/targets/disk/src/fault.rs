@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 /// How a disk fails while it has power.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Harm {
+pub enum DiskFault {
     /// Writes and new names fail with `ENOSPC`.
     Full,
     /// Every sync is delayed by this long.
@@ -38,7 +38,7 @@ pub(crate) struct Health {
 
 #[derive(Debug, Default)]
 struct State {
-    harm: Option<Harm>,
+    fault: Option<DiskFault>,
     hits: u64,
     power: Power,
 }
@@ -49,9 +49,9 @@ impl Health {
     }
 
     /// Sets or clears the fault. Returns how many calls the previous fault affected.
-    pub(crate) fn set(&self, harm: Option<Harm>) -> u64 {
+    pub(crate) fn set(&self, fault: Option<DiskFault>) -> u64 {
         let mut state = self.state();
-        state.harm = harm;
+        state.fault = fault;
         self.changed.notify_all();
         std::mem::take(&mut state.hits)
     }
@@ -73,13 +73,13 @@ impl Health {
     }
 
     pub(crate) fn is_full(&self) -> bool {
-        self.state().harm == Some(Harm::Full)
+        self.state().fault == Some(DiskFault::Full)
     }
 
     /// Must be called before every operation that needs space.
     pub(crate) fn before_write(&self) -> io::Result<()> {
         let mut state = self.state();
-        if state.harm != Some(Harm::Full) {
+        if state.fault != Some(DiskFault::Full) {
             return Ok(());
         }
         state.hits += 1;
@@ -90,20 +90,20 @@ impl Health {
     /// its call is pending.
     pub(crate) fn before_sync(&self) -> io::Result<()> {
         let mut state = self.state();
-        match state.harm {
-            Some(Harm::Fail) => {
+        match state.fault {
+            Some(DiskFault::Fail) => {
                 state.hits += 1;
                 Err(Errno::IO.into())
             }
-            harm @ Some(Harm::Slow(delay)) => {
+            fault @ Some(DiskFault::Slow(delay)) => {
                 state.hits += 1;
                 drop(
                     self.changed
-                        .wait_timeout_while(state, delay, |state| state.harm == harm),
+                        .wait_timeout_while(state, delay, |state| state.fault == fault),
                 );
                 Ok(())
             }
-            Some(Harm::Full) | None => Ok(()),
+            Some(DiskFault::Full) | None => Ok(()),
         }
     }
 }

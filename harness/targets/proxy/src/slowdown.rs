@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use rand::{Rng, RngExt as _};
 
-use crate::harm::{Direction, Slow};
+use crate::fault::{Direction, Slow};
 
 /// Retransmission timeout of a lost segment, doubled each time: `TCP_RTO_MIN` of Linux.
-const AGAIN: u64 = 200_000_000;
+const RTO: u64 = 200_000_000;
 /// Retransmission timeout of a connection's first segment (RFC 6298, section 2.1).
-const CONNECT_AGAIN: u64 = 1_000_000_000;
+const CONNECT_RTO: u64 = 1_000_000_000;
 /// Maximum consecutive losses of one segment.
 const ATTEMPTS: u32 = 8;
 
@@ -18,17 +18,17 @@ const ATTEMPTS: u32 = 8;
 pub(crate) struct Slowdown {
     delay: u64,
     jitter: u64,
-    /// Bytes a second; 0 for no limit.
+    /// Bytes per second; 0 for no limit.
     bandwidth: u64,
     loss: f64,
 }
 
 impl Slowdown {
-    /// The slowdown towards the program (`there`) or from it; none if that direction is not affected.
-    pub(crate) fn of(slow: &Slow, direction: Direction, there: bool) -> Option<Self> {
+    /// The slowdown towards the program (`upstream`) or from it; none if that direction is not affected.
+    pub(crate) fn of(slow: &Slow, direction: Direction, upstream: bool) -> Option<Self> {
         let parts = if direction == Direction::Both { 2 } else { 1 };
         let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX) / parts;
-        direction.hurts(there).then(|| Self {
+        direction.includes(upstream).then(|| Self {
             delay: nanos(slow.delay),
             jitter: nanos(slow.jitter),
             bandwidth: slow.bandwidth.map_or(0, u64::from),
@@ -36,7 +36,7 @@ impl Slowdown {
         })
     }
 
-    /// When a piece arrives that is sent `now`. `free` is when the line has nothing more to send, `last` when the piece before it on the
+    /// When a chunk arrives that is sent `now`. `free` is when the line has nothing more to send, `last` when the chunk before it on the
     /// same connection arrives, which it cannot overtake; both are moved on.
     pub(crate) fn arrival(
         &self,
@@ -54,25 +54,25 @@ impl Slowdown {
                 *free
             }
         };
-        let arrives = sent.saturating_add(self.takes(AGAIN, rng));
+        let arrives = sent.saturating_add(self.takes(RTO, rng));
         *last = arrives.max(*last);
         *last
     }
 
-    /// How long the first segment of a connection is on its way.
+    /// How long the first segment of a connection is in flight.
     pub(crate) fn connecting(&self, rng: &mut impl Rng) -> u64 {
-        self.takes(CONNECT_AGAIN, rng)
+        self.takes(CONNECT_RTO, rng)
     }
 
-    fn takes(&self, again: u64, rng: &mut impl Rng) -> u64 {
+    fn takes(&self, rto: u64, rng: &mut impl Rng) -> u64 {
         let late = if self.jitter == 0 {
             self.delay
         } else {
-            let most = self.delay.saturating_add(self.jitter);
-            rng.random_range(self.delay.saturating_sub(self.jitter)..=most)
+            let max = self.delay.saturating_add(self.jitter);
+            rng.random_range(self.delay.saturating_sub(self.jitter)..=max)
         };
         let lost = (0..ATTEMPTS).take_while(|_| self.loss > 0.0 && rng.random_bool(self.loss));
-        lost.fold(late, |late, attempt| late.saturating_add(again << attempt))
+        lost.fold(late, |late, attempt| late.saturating_add(rto << attempt))
     }
 
     /// How many bytes the link holds when it is used to the full: bandwidth times delay.
@@ -85,10 +85,10 @@ impl Slowdown {
     }
 
     /// Maximum chunk size: what the link can send in 20 ms, so that a low bandwidth delivers bytes gradually.
-    pub(crate) fn piece(&self, most: usize) -> usize {
+    pub(crate) fn chunk(&self, max: usize) -> usize {
         match self.bandwidth {
-            0 => most,
-            rate => usize::try_from(rate / 50).unwrap_or(most).clamp(1, most),
+            0 => max,
+            rate => usize::try_from(rate / 50).unwrap_or(max).clamp(1, max),
         }
     }
 }
@@ -104,36 +104,32 @@ mod tests {
 
     const MS: u64 = 1_000_000;
 
-    fn course(slow: &Slow, direction: Direction, there: bool) -> Option<Slowdown> {
-        Slowdown::of(slow, direction, there)
-    }
-
-    /// When pieces arrive that are sent at these times, each of so many bytes.
-    fn arrivals(course: &Slowdown, sent: &[(u64, usize)], seed: u64) -> Vec<u64> {
+    /// When chunks arrive that are sent at these times, each of so many bytes.
+    fn arrivals(slowdown: &Slowdown, sent: &[(u64, usize)], seed: u64) -> Vec<u64> {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let (mut free, mut last) = (0, 0);
         let mut arrival =
-            |(at, bytes): &(u64, usize)| course.arrival(*at, *bytes, &mut free, &mut last, &mut rng);
+            |(at, bytes): &(u64, usize)| slowdown.arrival(*at, *bytes, &mut free, &mut last, &mut rng);
         sent.iter().map(&mut arrival).collect()
     }
 
-    /// 50 ms of delay are 50 ms more for a round trip, whichever way they are put in.
+    /// 50 ms of delay are 50 ms more for a round trip, in whichever direction they are added.
     #[test]
     fn a_round_trip_takes_the_delay_longer() {
         let slow = Slow {
             delay: Duration::from_millis(50),
             ..Slow::default()
         };
-        for direction in [Direction::Both, Direction::There, Direction::Back] {
-            let one_way = |there| {
-                let course = course(&slow, direction, there);
-                course.map_or(7, |course| arrivals(&course, &[(7, 100)], 1)[0]) - 7
+        for direction in [Direction::Both, Direction::Upstream, Direction::Downstream] {
+            let one_way = |upstream| {
+                let slowdown = Slowdown::of(&slow, direction, upstream);
+                slowdown.map_or(7, |slowdown| arrivals(&slowdown, &[(7, 100)], 1)[0]) - 7
             };
             assert_eq!(one_way(true) + one_way(false), 50 * MS, "{direction:?}");
         }
     }
 
-    /// Jitter is drawn by the seed, stays within its bounds, and no piece overtakes another.
+    /// Jitter is drawn by the seed, stays within its bounds, and no chunk overtakes another.
     #[test]
     fn jitter_stays_within_its_bounds_and_in_order() {
         let slow = Slow {
@@ -141,9 +137,9 @@ mod tests {
             jitter: Duration::from_millis(30),
             ..Slow::default()
         };
-        let course = course(&slow, Direction::There, true).unwrap();
+        let slowdown = Slowdown::of(&slow, Direction::Upstream, true).unwrap();
         let apart: Vec<(u64, usize)> = (0..1_000).map(|n| (n * 100 * MS, 1)).collect();
-        let found = arrivals(&course, &apart, 1);
+        let found = arrivals(&slowdown, &apart, 1);
         let late: Vec<u64> = found
             .iter()
             .zip(&apart)
@@ -151,9 +147,9 @@ mod tests {
             .collect();
         assert!(late.iter().all(|late| *late <= 50 * MS));
         assert!(late.iter().any(|late| *late < 5 * MS) && late.iter().any(|late| *late > 45 * MS));
-        assert_eq!(found, arrivals(&course, &apart, 1));
-        assert_ne!(found, arrivals(&course, &apart, 2));
-        let at_once = arrivals(&course, &[(0, 1); 1_000], 1);
+        assert_eq!(found, arrivals(&slowdown, &apart, 1));
+        assert_ne!(found, arrivals(&slowdown, &apart, 2));
+        let at_once = arrivals(&slowdown, &[(0, 1); 1_000], 1);
         assert!(at_once.is_sorted());
     }
 
@@ -164,14 +160,17 @@ mod tests {
             bandwidth: NonZeroU64::new(1_000),
             ..Slow::default()
         };
-        let course = course(&slow, Direction::Both, false).unwrap();
+        let slowdown = Slowdown::of(&slow, Direction::Both, false).unwrap();
         let sent = [(0, 100), (0, 100), (500 * MS, 10)];
-        assert_eq!(arrivals(&course, &sent, 1), [100 * MS, 200 * MS, 510 * MS]);
-        assert_eq!(course.piece(16_384), 20);
+        assert_eq!(arrivals(&slowdown, &sent, 1), [100 * MS, 200 * MS, 510 * MS]);
+        assert_eq!(slowdown.chunk(16_384), 20);
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let (mut free, mut other) = (0, 0);
-        course.arrival(0, 1_000, &mut free, &mut 0, &mut rng);
-        assert_eq!(course.arrival(0, 1, &mut free, &mut other, &mut rng), 1_001 * MS);
+        slowdown.arrival(0, 1_000, &mut free, &mut 0, &mut rng);
+        assert_eq!(
+            slowdown.arrival(0, 1, &mut free, &mut other, &mut rng),
+            1_001 * MS
+        );
     }
 
     /// What is lost comes 200 ms later, 600 ms if it is lost twice; as often as was asked for.
@@ -181,9 +180,9 @@ mod tests {
             loss: 0.1,
             ..Slow::default()
         };
-        let course = course(&slow, Direction::Both, true).unwrap();
+        let slowdown = Slowdown::of(&slow, Direction::Both, true).unwrap();
         let apart: Vec<(u64, usize)> = (0..10_000).map(|n| (n * 1_000_000 * MS, 1)).collect();
-        let found = arrivals(&course, &apart, 1);
+        let found = arrivals(&slowdown, &apart, 1);
         let of = |late: u64| {
             let late = |(at, (sent, _)): &(&u64, &(u64, usize))| **at - sent == late;
             found.iter().zip(&apart).filter(late).count()

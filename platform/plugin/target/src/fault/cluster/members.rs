@@ -12,7 +12,7 @@ use tally_model::SetRecord;
 
 use super::super::member::Members;
 use super::super::victims::{Victim, current_sets};
-use super::place::is_at;
+use super::successor::is_at;
 
 /// Where a member serves gRPC in its pod (deploy/base/config).
 const GRPC: u16 = 7_000;
@@ -29,7 +29,7 @@ struct Tunnel {
 }
 
 impl Tunnel {
-    fn dig(context: &str, pod: &PodFact) -> Result<Self, FaultError> {
+    fn open(context: &str, pod: &PodFact) -> Result<Self, FaultError> {
         let failed = |why: String| FaultError(format!("no way to pod {}: {why}", pod.name));
         let mut forward = Command::new("sh")
             .args(["-c", FORWARD, "sh", "--context", context])
@@ -100,7 +100,7 @@ impl Members for ClusterMembers<'_> {
         let pod = pods.iter().find(is_it).filter(|pod| !pod.gone);
         let pod = pod.ok_or_else(|| FaultError(format!("there is no pod {} any more", victim.pod)))?;
         if !self.tunnels.contains_key(&pod.uid) {
-            let tunnel = Tunnel::dig(self.operator.context(), pod)?;
+            let tunnel = Tunnel::open(self.operator.context(), pod)?;
             self.tunnels.insert(pod.uid.clone(), tunnel);
         }
         let address = self.tunnels.get(&pod.uid).map(|tunnel| tunnel.address.as_str());

@@ -1,4 +1,4 @@
-//! Signals processes and stops machines of a kind cluster, which are processes and containers of this machine.
+//! Signals processes and stops nodes of a kind cluster, which are processes and containers of this host.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -9,8 +9,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use tally_cluster::{Operator, PodFact};
 use tally_core::FaultError;
 
-/// The process of a container, found by the container's name among this machine's control groups: on kind the cluster's
-/// machines are containers here.
+/// The process of a container, found by the container's name among this host's control groups: on kind the cluster's
+/// nodes are containers here.
 fn process_of(container: &str) -> Option<Pid> {
     let entries = std::fs::read_dir("/proc").ok()?;
     let numbers = entries
@@ -32,18 +32,18 @@ pub(super) fn kill(operator: &Operator, pod: &PodFact) -> Result<(), FaultError>
     operator.delete(pod, Some(0)).map_err(FaultError::of)
 }
 
-/// The process of a pod's container on this machine. It belongs to another user, so only the administrator can signal it
-/// from here. Users of Docker can signal it from the cluster's machine, which is a container.
+/// The process of a pod's container on this host. It belongs to another user, so only the administrator can signal it
+/// from here. Users of Docker can signal it from the cluster's node, which is a container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Process {
     /// The process id on this host.
     pub(super) number: u32,
-    /// The cluster's machine, and the process id there.
+    /// The cluster's node, and the process id there.
     there: Option<(String, u32)>,
 }
 
 impl Process {
-    /// None if it is not on this machine.
+    /// None if it is not on this host.
     pub(super) fn of(pod: &PodFact) -> Option<Self> {
         let number = process_of(pod.container.as_deref()?)?.as_raw_nonzero().get() as u32;
         let status = std::fs::read_to_string(format!("/proc/{number}/status")).unwrap_or_default();
@@ -53,7 +53,7 @@ impl Process {
         })
     }
 
-    /// Sends a signal, directly or through the cluster's machine.
+    /// Sends a signal, directly or through the cluster's node.
     pub(super) fn send(&self, signal: Signal) -> Result<(), FaultError> {
         let process = Pid::from_raw(self.number as i32).ok_or("no process has number 0")?;
         let Err(error) = kill_process(process, signal) else {
@@ -64,12 +64,12 @@ impl Process {
         };
         let sent = Command::new("sh").args(["-c", &line]).output();
         match sent {
-            Ok(answer) if answer.status.success() => Ok(()),
-            Ok(answer) => {
-                let said = String::from_utf8_lossy(&answer.stderr).trim().to_owned();
-                Err(FaultError(format!("{error}, and on its machine: {said}")))
+            Ok(output) if output.status.success() => Ok(()),
+            Ok(output) => {
+                let text = String::from_utf8_lossy(&output.stderr).trim().to_owned();
+                Err(FaultError(format!("{error}, and on its node: {text}")))
             }
-            Err(other) => Err(FaultError(format!("{error}, and on its machine: {other}"))),
+            Err(other) => Err(FaultError(format!("{error}, and on its node: {other}"))),
         }
     }
 
@@ -83,13 +83,13 @@ impl Process {
     }
 
     fn there(&self, signal: Signal) -> Option<String> {
-        let (machine, number) = self.there.as_ref()?;
+        let (node, number) = self.there.as_ref()?;
         let signal = signal.as_raw();
-        Some(format!("docker exec {machine} sh -c 'kill -{signal} {number}'"))
+        Some(format!("docker exec {node} sh -c 'kill -{signal} {number}'"))
     }
 }
 
-/// A process's id on the cluster's machine. /proc/PID/status lists its ids on this host, on that machine and in its container.
+/// A process's id on the cluster's node. /proc/PID/status lists its ids on this host, on that node and in its container.
 fn number_there(status: &str) -> Option<u32> {
     let line = status.lines().find_map(|line| line.strip_prefix("NSpid:"))?;
     let numbers: Vec<u32> = line
@@ -117,36 +117,36 @@ pub(super) fn outlive(script: &str) -> Result<(), FaultError> {
     }
 }
 
-/// Kills a machine of a kind cluster and has it started again after `duration` by a process that outlives this one.
-pub(super) fn kill_machine(machine: &str, duration: Duration) -> Result<(), FaultError> {
+/// Kills a node of a kind cluster and has it started again after `duration` by a process that outlives this one.
+pub(super) fn kill_node(node: &str, duration: Duration) -> Result<(), FaultError> {
     let failed = |error: std::io::Error| FaultError(format!("docker: {error}"));
-    let script = format!("sleep {}; docker start {machine}", duration.as_secs_f64());
+    let script = format!("sleep {}; docker start {node}", duration.as_secs_f64());
     outlive(&script)?;
     let killed = Command::new("docker")
-        .args(["kill", machine])
+        .args(["kill", node])
         .output()
         .map_err(failed)?;
     if killed.status.success() {
         Ok(())
     } else {
         let text = String::from_utf8_lossy(&killed.stderr).trim().to_owned();
-        Err(FaultError(format!("machine {machine} was not killed: {text}")))
+        Err(FaultError(format!("node {node} was not killed: {text}")))
     }
 }
 
-/// Whether Docker says that a machine of a kind cluster does not run.
-pub(super) fn is_down(machine: &str) -> bool {
-    let asked = Command::new("docker")
-        .args(["inspect", "--format", "{{.State.Running}}", machine])
+/// Whether Docker says that a node of a kind cluster does not run.
+pub(super) fn is_down(node: &str) -> bool {
+    let inspected = Command::new("docker")
+        .args(["inspect", "--format", "{{.State.Running}}", node])
         .output();
-    asked.is_ok_and(|answer| String::from_utf8_lossy(&answer.stdout).trim() == "false")
+    inspected.is_ok_and(|output| String::from_utf8_lossy(&output.stdout).trim() == "false")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Without the right to signal a process here, it is signalled on the cluster's machine by its process id there.
+    /// Without permission to signal a process here, it is signalled on the cluster's node by its process id there.
     #[test]
     fn a_process_is_reached_on_its_machine() {
         assert_eq!(

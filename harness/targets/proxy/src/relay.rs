@@ -9,14 +9,14 @@ use rand_chacha::ChaCha8Rng;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 
-use crate::harm::Harm;
-use crate::schedule::Slowdown;
-use crate::way::{State, Way};
+use crate::fault::NetworkFault;
+use crate::link::{Link, State};
+use crate::slowdown::Slowdown;
 
 /// Bytes read at once.
-const PIECE: usize = 16 << 10;
+const CHUNK: usize = 16 << 10;
 /// Bytes buffered per direction, apart from those in flight on a slow link; beyond that the sender blocks, as with a full TCP window.
-const ROOM: usize = 256 << 10;
+const WINDOW: usize = 256 << 10;
 /// Maximum bytes in flight on all slow connections of a route together.
 const IN_FLIGHT: usize = 256 << 20;
 
@@ -39,10 +39,10 @@ impl Buffered<'_> {
 
     /// Whether more may be read. A fixed window would limit the bandwidth of a link that is only to be delayed.
     fn has_room(&self, link: &LinkState) -> bool {
-        let Some(in_flight) = self.own.checked_sub(ROOM) else {
+        let Some(in_flight) = self.own.checked_sub(WINDOW) else {
             return true;
         };
-        let fits = matches!(link, LinkState::Slow(course, _) if (in_flight as u64) < course.capacity());
+        let fits = matches!(link, LinkState::Slow(slowdown, _) if (in_flight as u64) < slowdown.capacity());
         fits && self.total.load(Ordering::Relaxed) < IN_FLIGHT
     }
 }
@@ -57,34 +57,36 @@ impl Drop for Buffered<'_> {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Lane {
     /// True for the direction to the program.
-    pub(crate) there: bool,
+    pub(crate) upstream: bool,
     /// The number of their connection.
     pub(crate) connection: u64,
 }
 
 /// A chunk of bytes with its delivery time; an empty one marks the end of the stream.
-struct Piece {
+struct Chunk {
     read: u64,
-    /// `u64::MAX` while the way is silent.
+    /// `u64::MAX` while the link is blocked.
     due: u64,
     bytes: Vec<u8>,
 }
 
-/// How the way treats this direction now.
+/// How the link treats this direction now.
 enum LinkState {
     Open,
     Slow(Slowdown, Box<ChaCha8Rng>),
-    Silent,
+    Blocked,
 }
 
 impl LinkState {
     fn of(state: &State, lane: Lane) -> Self {
-        match state.harm {
-            Some(harm) if harm.silences(lane.there) => Self::Silent,
-            Some(Harm::Slow(slow, direction)) => match Slowdown::of(&slow, direction, lane.there) {
-                Some(course) => Self::Slow(course, Box::new(lane.chance(state.seed))),
-                None => Self::Open,
-            },
+        match state.fault {
+            Some(fault) if fault.blocks(lane.upstream) => Self::Blocked,
+            Some(NetworkFault::Slow(slow, direction)) => {
+                match Slowdown::of(&slow, direction, lane.upstream) {
+                    Some(slowdown) => Self::Slow(slowdown, Box::new(lane.rng(state.seed))),
+                    None => Self::Open,
+                }
+            }
             _ => Self::Open,
         }
     }
@@ -92,9 +94,9 @@ impl LinkState {
 
 impl Lane {
     /// A random generator for this direction of this connection alone, so that other connections do not affect its draws.
-    pub(crate) fn chance(self, seed: u64) -> ChaCha8Rng {
+    pub(crate) fn rng(self, seed: u64) -> ChaCha8Rng {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        rng.set_stream(self.connection * 2 + u64::from(self.there));
+        rng.set_stream(self.connection * 2 + u64::from(self.upstream));
         rng
     }
 }
@@ -103,26 +105,26 @@ impl Lane {
 ///
 /// # Errors
 /// If either side is gone.
-pub(crate) async fn pass(
-    way: &Way,
+pub(crate) async fn relay(
+    link: &Link,
     lane: Lane,
     mut from: ReadHalf<'_>,
     mut to: WriteHalf<'_>,
 ) -> io::Result<()> {
-    let mut state = way.state();
-    let mut mood = LinkState::of(&state.borrow_and_update(), lane);
-    let mut held: VecDeque<Piece> = VecDeque::new();
+    let mut state = link.state();
+    let mut link_state = LinkState::of(&state.borrow_and_update(), lane);
+    let mut held: VecDeque<Chunk> = VecDeque::new();
     let mut buffered = Buffered {
         own: 0,
-        total: &way.buffered,
+        total: &link.buffered,
     };
     let (mut last, mut ended) = (0, false);
-    let mut buffer = vec![0; PIECE];
+    let mut buffer = vec![0; CHUNK];
     loop {
-        let due = held.front().map_or(u64::MAX, |piece| piece.due);
-        let most = match &mood {
-            LinkState::Slow(course, _) => course.piece(PIECE),
-            LinkState::Open | LinkState::Silent => PIECE,
+        let due = held.front().map_or(u64::MAX, |chunk| chunk.due);
+        let max = match &link_state {
+            LinkState::Slow(slowdown, _) => slowdown.chunk(CHUNK),
+            LinkState::Open | LinkState::Blocked => CHUNK,
         };
         tokio::select! {
             biased;
@@ -130,28 +132,28 @@ pub(crate) async fn pass(
                 if changed.is_err() {
                     return Ok(());
                 }
-                mood = LinkState::of(&state.borrow_and_update(), lane);
+                link_state = LinkState::of(&state.borrow_and_update(), lane);
                 last = 0;
-                // Buffered bytes are delivered now, or held until the silence is over.
-                let due = if matches!(mood, LinkState::Silent) { u64::MAX } else { way.now() };
-                for piece in &mut held {
-                    piece.due = due;
+                // Buffered bytes are delivered now, or held until the blackhole is over.
+                let due = if matches!(link_state, LinkState::Blocked) { u64::MAX } else { link.now() };
+                for chunk in &mut held {
+                    chunk.due = due;
                 }
             }
-            () = way.clock.until(due), if due < u64::MAX => {
-                let Some(piece) = held.pop_front() else { continue };
-                buffered.remove(piece.bytes.len());
-                way.passed(way.now().saturating_sub(piece.read));
-                if piece.bytes.is_empty() {
+            () = link.clock.until(due), if due < u64::MAX => {
+                let Some(chunk) = held.pop_front() else { continue };
+                buffered.remove(chunk.bytes.len());
+                link.passed(link.now().saturating_sub(chunk.read));
+                if chunk.bytes.is_empty() {
                     return to.shutdown().await;
                 }
-                to.write_all(&piece.bytes).await?;
+                to.write_all(&chunk.bytes).await?;
             }
-            read = from.read(&mut buffer[..most]), if !ended && buffered.has_room(&mood) => {
+            read = from.read(&mut buffer[..max]), if !ended && buffered.has_room(&link_state) => {
                 let length = read?;
                 ended = length == 0;
-                let now = way.now();
-                let due = match &mut mood {
+                let now = link.now();
+                let due = match &mut link_state {
                     LinkState::Open if held.is_empty() => {
                         if ended {
                             return to.shutdown().await;
@@ -160,14 +162,14 @@ pub(crate) async fn pass(
                         continue;
                     }
                     LinkState::Open => now,
-                    LinkState::Slow(course, rng) => way.arrival(course, lane, (now, length), &mut last, &mut **rng),
-                    LinkState::Silent => u64::MAX,
+                    LinkState::Slow(slowdown, rng) => link.arrival(slowdown, lane.upstream, (now, length), &mut last, &mut **rng),
+                    LinkState::Blocked => u64::MAX,
                 };
                 if due > now {
-                    way.held(lane.connection, length);
+                    link.held(lane.connection, length);
                 }
                 buffered.add(length);
-                held.push_back(Piece { read: now, due, bytes: buffer[..length].to_vec() });
+                held.push_back(Chunk { read: now, due, bytes: buffer[..length].to_vec() });
             }
         }
     }

@@ -46,7 +46,7 @@ pub(super) fn successor(
 }
 
 /// Describes a successor for the ledger.
-pub(super) fn told_of(next: &PodFact) -> String {
+pub(super) fn describe(next: &PodFact) -> String {
     format!(
         "{} serves as {} (restarts: {})",
         next.name, next.component, next.restarts

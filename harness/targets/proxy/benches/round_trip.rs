@@ -12,7 +12,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use tally_benches::Benchmark;
-use tally_proxy::{Direction, Harm, Proxy, Route, Slow};
+use tally_proxy::{Direction, NetworkFault, Proxy, Route, Slow};
 
 const BYTES: usize = 100;
 /// Round trips of one turn.
@@ -53,7 +53,7 @@ fn measure(full: bool) {
             delay: Duration::from_millis(millis),
             ..Slow::default()
         };
-        proxy.hurt(0, Harm::Slow(slow, Direction::Both), 1);
+        proxy.inject(0, NetworkFault::Slow(slow, Direction::Both), 1);
         let mut late = Vec::new();
         turn(&mut proxied, delayed, &mut late);
         show(&format!("with {millis} ms of delay"), &mut late);
