@@ -2,12 +2,12 @@
 
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 
+#[path = "chaos/byzantine.rs"]
+mod byzantine;
 #[path = "chaos/disk.rs"]
 mod disk;
 #[path = "chaos/faults.rs"]
 mod faults;
-#[path = "chaos/lies.rs"]
-mod lies;
 #[path = "chaos/network.rs"]
 mod network;
 #[path = "chaos/planted.rs"]

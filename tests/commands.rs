@@ -6,22 +6,30 @@
 
 #[path = "commands/agents.rs"]
 mod agents;
-#[path = "support/answering.rs"]
-mod answering;
-#[path = "commands/checking.rs"]
-mod checking;
+#[path = "commands/check.rs"]
+mod check;
+#[path = "commands/comparisons.rs"]
+mod comparisons;
+#[path = "commands/custom_autoscaler.rs"]
+mod custom_autoscaler;
 #[path = "commands/disk.rs"]
 mod disk;
+#[path = "commands/disk_full.rs"]
+mod disk_full;
+#[path = "commands/early_errors.rs"]
+mod early_errors;
+#[path = "commands/early_stop.rs"]
+mod early_stop;
+#[path = "commands/encodings.rs"]
+mod encodings;
 #[path = "commands/evaluate.rs"]
 mod evaluate;
 #[path = "commands/faults.rs"]
 mod faults;
-#[path = "commands/first.rs"]
-mod first;
+#[path = "commands/first_use.rs"]
+mod first_use;
 #[path = "commands/flags.rs"]
 mod flags;
-#[path = "commands/full.rs"]
-mod full;
 #[path = "commands/grpc.rs"]
 mod grpc;
 #[path = "commands/import.rs"]
@@ -34,14 +42,14 @@ mod installed;
 mod kernel;
 #[path = "commands/lateness.rs"]
 mod lateness;
-#[path = "commands/life.rs"]
-mod life;
+#[path = "commands/lifecycle.rs"]
+mod lifecycle;
 #[path = "commands/load.rs"]
 mod load;
+#[path = "support/mock_server.rs"]
+mod mock_server;
 #[path = "commands/offline.rs"]
 mod offline;
-#[path = "commands/own_policy.rs"]
-mod own_policy;
 #[path = "commands/policies.rs"]
 mod policies;
 #[path = "support/program.rs"]
@@ -51,12 +59,8 @@ mod program;
 mod rate_limit;
 #[path = "commands/records.rs"]
 mod records;
-#[path = "commands/refusing.rs"]
-mod refusing;
-#[path = "commands/replaying.rs"]
-mod replaying;
-#[path = "commands/saved.rs"]
-mod saved;
+#[path = "commands/replay.rs"]
+mod replay;
 #[path = "commands/secrets.rs"]
 mod secrets;
 #[path = "commands/service.rs"]
@@ -65,16 +69,12 @@ mod service;
 mod shop;
 #[path = "commands/signals.rs"]
 mod signals;
-#[path = "commands/standing.rs"]
-mod standing;
-#[path = "commands/stopping.rs"]
-mod stopping;
-#[path = "commands/supervising.rs"]
-mod supervising;
+#[path = "commands/supervisor.rs"]
+mod supervisor;
+#[path = "commands/validity.rs"]
+mod validity;
 #[path = "commands/verdicts.rs"]
 mod verdicts;
-#[path = "commands/versus.rs"]
-mod versus;
 #[path = "commands/wire.rs"]
 mod wire;
 

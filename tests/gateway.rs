@@ -2,8 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 
-#[path = "support/door.rs"]
-mod door;
+#[path = "support/gateway_client.rs"]
+mod gateway_client;
 #[path = "support/killing.rs"]
 #[allow(dead_code, reason = "shared with tests that use more of it")]
 mod killing;
@@ -15,7 +15,7 @@ use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use door::GatewayClient;
+use gateway_client::GatewayClient;
 use killing::{Killer, Prey};
 use program::{Sandbox, send, turn};
 use rustix::process::Signal;
@@ -35,23 +35,23 @@ fn up() -> Sandbox {
 fn an_idempotency_key_names_one_request() {
     let _turn = turn();
     let sandbox = up();
-    let door = GatewayClient::of(&sandbox);
-    let first = door.submit("one", "(1+2)*3");
+    let gateway = GatewayClient::of(&sandbox);
+    let first = gateway.submit("one", "(1+2)*3");
     assert_eq!(first.status, 202, "{}", first.text());
     let id = first.json()["id"].as_str().unwrap().to_owned();
-    assert_eq!(door.answer(&id)["value"], "9");
-    let again = door.submit("one", "(1+2)*3");
+    assert_eq!(gateway.answer(&id)["value"], "9");
+    let again = gateway.submit("one", "(1+2)*3");
     assert!(matches!(again.status, 200 | 202), "{}", again.text());
     assert_eq!(again.json()["id"], id.as_str());
-    let other = door.submit("one", "(1+2)*4");
+    let other = gateway.submit("one", "(1+2)*4");
     assert_eq!(other.status, 409, "{}", other.text());
     assert!(
         other.text().contains(&id),
         "the id it belongs to is not named: {}",
         other.text()
     );
-    assert_ne!(door.submit("two", "(1+2)*3").json()["id"], id.as_str());
-    assert_eq!(door.answer(&id)["value"], "9");
+    assert_ne!(gateway.submit("two", "(1+2)*3").json()["id"], id.as_str());
+    assert_eq!(gateway.answer(&id)["value"], "9");
 }
 
 /// Accepted requests are answered and answers are kept, whoever is killed: the control plane, or the supervisor with all
@@ -60,25 +60,25 @@ fn an_idempotency_key_names_one_request() {
 fn accepted_requests_outlive_every_process() {
     let _turn = turn();
     let sandbox = up();
-    let door = GatewayClient::of(&sandbox);
+    let gateway = GatewayClient::of(&sandbox);
     let accept = |round: u32| -> Vec<(String, u32)> {
         let one = |n: u32| {
-            let reply = door.submit(&format!("{round}-{n}"), &format!("{n}+{round}"));
+            let reply = gateway.submit(&format!("{round}-{n}"), &format!("{n}+{round}"));
             assert_eq!(reply.status, 202, "{}", reply.text());
             (reply.json()["id"].as_str().unwrap().to_owned(), n + round)
         };
         (0..30).map(one).collect()
     };
     let answered = accept(0);
-    let before: Vec<_> = answered.iter().map(|(id, _)| door.answer(id)).collect();
+    let before: Vec<_> = answered.iter().map(|(id, _)| gateway.answer(id)).collect();
     // Some of these are unanswered when the control plane dies.
     let owed = accept(1);
     Killer::new(&sandbox, 1).kill(Prey::ControlPlane);
     for ((id, _), answer) in answered.iter().zip(&before) {
-        assert_eq!(door.answer(id), *answer, "an answer changed");
+        assert_eq!(gateway.answer(id), *answer, "an answer changed");
     }
     for (id, value) in &owed {
-        assert_eq!(door.answer(id)["value"], value.to_string());
+        assert_eq!(gateway.answer(id)["value"], value.to_string());
     }
 
     let owed_later = accept(2);
@@ -92,12 +92,12 @@ fn accepted_requests_outlive_every_process() {
     sandbox
         .tally(&["up", "--protocol", "none", "--wait", "100"])
         .expect(0);
-    let door = GatewayClient::of(&sandbox);
+    let gateway = GatewayClient::of(&sandbox);
     for ((id, _), answer) in answered.iter().zip(&before) {
-        assert_eq!(door.answer(id), *answer, "an answer changed");
+        assert_eq!(gateway.answer(id), *answer, "an answer changed");
     }
     for (id, value) in owed.iter().chain(&owed_later) {
-        assert_eq!(door.answer(id)["value"], value.to_string());
+        assert_eq!(gateway.answer(id)["value"], value.to_string());
     }
     sandbox.tally(&["down"]).expect(0);
     sandbox.is_deserted();
@@ -106,13 +106,13 @@ fn accepted_requests_outlive_every_process() {
 /// A crashed platform can only be continued with the same protocol and suite, because ready sets could not compute with
 /// others. `up` refuses that, says how to go on, and changes nothing.
 #[test]
-fn a_dead_platform_is_taken_over_by_its_own_kind_alone() {
+fn a_dead_platform_resumes_only_with_the_same_settings() {
     let _turn = turn();
     let sandbox = up();
-    let door = GatewayClient::of(&sandbox);
-    let accepted = door.submit("before", "3*4").json();
+    let gateway = GatewayClient::of(&sandbox);
+    let accepted = gateway.submit("before", "3*4").json();
     let id = accepted["id"].as_str().unwrap();
-    assert_eq!(door.answer(id)["value"], "12");
+    assert_eq!(gateway.answer(id)["value"], "12");
     while let Some(member) = sandbox.members().first() {
         send(member.process, Signal::KILL);
     }
@@ -141,8 +141,8 @@ fn a_dead_platform_is_taken_over_by_its_own_kind_alone() {
     sandbox
         .tally(&["up", "--protocol", "none", "--wait", "100"])
         .expect(0);
-    let door = GatewayClient::of(&sandbox);
-    assert_eq!(door.answer(id)["value"], "12");
+    let gateway = GatewayClient::of(&sandbox);
+    assert_eq!(gateway.answer(id)["value"], "12");
     assert_eq!(sandbox.tally(&["calc", "((3+5)*(4/2))"]).expect(0).out, "16\n");
 
     while let Some(member) = sandbox.members().first() {
@@ -162,13 +162,13 @@ fn a_dead_platform_is_taken_over_by_its_own_kind_alone() {
 fn the_events_of_one_expression_end_with_its_answer() {
     let _turn = turn();
     let sandbox = up();
-    let door = GatewayClient::of(&sandbox);
+    let gateway = GatewayClient::of(&sandbox);
     for (expression, done) in [("((3+5)*(4/2))", "\"16\""), ("1/(2-2)", "error:div_by_zero")] {
-        let id = door.submit(expression, expression).json()["id"]
+        let id = gateway.submit(expression, expression).json()["id"]
             .as_str()
             .unwrap()
             .to_owned();
-        let stream = door.stream(&format!("/v1/expressions/{id}/events"));
+        let stream = gateway.stream(&format!("/v1/expressions/{id}/events"));
         let events: Vec<&str> = stream
             .lines()
             .filter(|line| line.starts_with("event: "))
@@ -183,7 +183,7 @@ fn the_events_of_one_expression_end_with_its_answer() {
 fn bad_requests_are_refused_by_name() {
     let _turn = turn();
     let sandbox = up();
-    let door = GatewayClient::of(&sandbox);
+    let gateway = GatewayClient::of(&sandbox);
     let deep = format!("{}1{}", "(".repeat(300), ")".repeat(300));
     let long = "1+".repeat(40_000);
     let expressions = [
@@ -194,7 +194,7 @@ fn bad_requests_are_refused_by_name() {
     ];
     for (text, status, says) in expressions {
         let body = serde_json::json!({ "expression": text }).to_string();
-        let reply = door.exchange("POST", "/v1/expressions", "application/json", &body);
+        let reply = gateway.exchange("POST", "/v1/expressions", "application/json", &body);
         let shown: String = text.chars().take(60).collect();
         assert_eq!(reply.status, status, "{shown}: {}", reply.text());
         assert!(
@@ -227,7 +227,7 @@ fn bad_requests_are_refused_by_name() {
         ("GET", "/v2", "text/plain", "", 404, "openapi"),
     ];
     for (method, path, kind, body, status, says) in others {
-        let reply = door.exchange(method, path, kind, body);
+        let reply = gateway.exchange(method, path, kind, body);
         assert_eq!(reply.status, status, "{method} {path}: {}", reply.text());
         assert!(
             reply.text().contains(says),
@@ -235,7 +235,7 @@ fn bad_requests_are_refused_by_name() {
             reply.text()
         );
     }
-    let report = door.exchange("POST", "/v1/expressions", "text/plain", "\"string\": (3+5)");
+    let report = gateway.exchange("POST", "/v1/expressions", "text/plain", "\"string\": (3+5)");
     assert_eq!(
         report.status,
         202,
@@ -243,23 +243,23 @@ fn bad_requests_are_refused_by_name() {
         report.text()
     );
     let id = report.json()["id"].as_str().unwrap().to_owned();
-    assert_eq!(door.answer(&id)["value"], "8");
+    assert_eq!(gateway.answer(&id)["value"], "8");
 }
 
 /// The pages for operators work: metrics have the right format and values, the description is JSON, and the probes succeed.
 #[test]
-fn operators_are_told_how_it_stands() {
+fn operators_get_status_and_metrics() {
     let _turn = turn();
     let sandbox = up();
-    let door = GatewayClient::of(&sandbox);
+    let gateway = GatewayClient::of(&sandbox);
     for n in 0..3 {
-        let id = door.submit(&format!("{n}"), "2*3").json()["id"]
+        let id = gateway.submit(&format!("{n}"), "2*3").json()["id"]
             .as_str()
             .unwrap()
             .to_owned();
-        door.answer(&id);
+        gateway.answer(&id);
     }
-    let metrics = door.exchange("GET", "/metrics", "text/plain", "").text();
+    let metrics = gateway.exchange("GET", "/metrics", "text/plain", "").text();
     assert!(metrics.ends_with("# EOF\n"), "{metrics}");
     let answered: f64 = metrics
         .lines()
@@ -267,16 +267,16 @@ fn operators_are_told_how_it_stands() {
         .filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok())
         .sum();
     assert!((answered - 3.0).abs() < 0.5, "{metrics}");
-    let description = door.exchange("GET", "/openapi.json", "text/plain", "").json();
+    let description = gateway.exchange("GET", "/openapi.json", "text/plain", "").json();
     assert!(description["paths"]["/v1/expressions"].is_object());
     for probe in ["/healthz", "/readyz"] {
         assert_eq!(
-            door.exchange("GET", probe, "text/plain", "").status,
+            gateway.exchange("GET", probe, "text/plain", "").status,
             200,
             "{probe}"
         );
     }
-    let status = door.exchange("GET", "/v1/status", "text/plain", "").json();
+    let status = gateway.exchange("GET", "/v1/status", "text/plain", "").json();
     assert_eq!(status["layers"].as_array().unwrap().len(), 4, "{status}");
 }
 
@@ -298,7 +298,7 @@ fn a_full_disk_for_logs_costs_no_answer() {
     sandbox
         .tally(&["up", "--protocol", "none", "--wait", "100"])
         .expect(0);
-    let door = GatewayClient::of(&sandbox);
+    let gateway = GatewayClient::of(&sandbox);
     let mut killer = Killer::new(&sandbox, 6);
     for prey in [
         Prey::Member(MemberRole::Worker),
@@ -306,12 +306,12 @@ fn a_full_disk_for_logs_costs_no_answer() {
         Prey::Member(MemberRole::Worker),
     ] {
         killer.kill(prey);
-        let id = door.submit(&format!("{prey:?}"), "1+2").json()["id"]
+        let id = gateway.submit(&format!("{prey:?}"), "1+2").json()["id"]
             .as_str()
             .unwrap()
             .to_owned();
-        assert_eq!(door.answer(&id)["value"], "3");
-        assert_eq!(door.exchange("GET", "/readyz", "text/plain", "").status, 200);
+        assert_eq!(gateway.answer(&id)["value"], "3");
+        assert_eq!(gateway.exchange("GET", "/readyz", "text/plain", "").status, 200);
     }
     sandbox.tally(&["down"]).expect(0);
     sandbox.is_deserted();

@@ -17,9 +17,9 @@
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 #![allow(clippy::print_stderr, reason = "a failure shows the earlier tries")]
 
-#[path = "support/answering.rs"]
+#[path = "support/mock_server.rs"]
 #[allow(dead_code, reason = "shared with tests that use more of it")]
-mod answering;
+mod mock_server;
 #[path = "golden/outage.rs"]
 mod outage;
 #[path = "golden/planted.rs"]
@@ -27,8 +27,8 @@ mod planted;
 #[path = "support/program.rs"]
 #[allow(dead_code, reason = "shared with tests that use more of it")]
 mod program;
-#[path = "golden/times.rs"]
-mod times;
+#[path = "golden/timings.rs"]
+mod timings;
 
 use program::{Done, Sandbox};
 use serde_json::Value;

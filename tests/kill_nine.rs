@@ -2,9 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 
-#[path = "support/door.rs"]
+#[path = "support/gateway_client.rs"]
 #[allow(dead_code, reason = "shared with tests that use more of it")]
-mod door;
+mod gateway_client;
 #[path = "support/killing.rs"]
 #[allow(dead_code, reason = "shared with tests that use more of it")]
 mod killing;
@@ -14,7 +14,7 @@ mod program;
 
 use std::time::Duration;
 
-use door::GatewayClient;
+use gateway_client::GatewayClient;
 use killing::{Killer, Prey};
 use program::{Job, Sandbox, turn, until};
 use rand::rngs::StdRng;
@@ -120,7 +120,7 @@ impl<'a> Load<'a> {
 
 /// Every role is killed in turn, and the control plane three times without a pause; each time a replacement takes over.
 #[test]
-fn nobody_is_needed_for_an_accepted_request_to_be_answered() {
+fn an_accepted_request_survives_the_death_of_any_process() {
     let _turn = turn();
     let sandbox = Sandbox::new();
     sandbox.tally(&["up", "--wait", "100"]).expect(0);
@@ -168,16 +168,16 @@ fn deaths_at_random_moments_cost_no_answer() {
 /// The control plane dies repeatedly while it works on long requests, more often than a message may be delivered without
 /// success. The requests still get their values.
 #[test]
-fn no_request_pays_for_the_deaths_of_its_receivers() {
+fn no_request_is_abandoned_because_its_receivers_were_killed() {
     let _turn = turn();
     let sandbox = Sandbox::new();
     sandbox
         .tally(&["up", "--protocol", "none", "--wait", "100"])
         .expect(0);
-    let door = GatewayClient::of(&sandbox);
+    let gateway = GatewayClient::of(&sandbox);
     let sum = vec!["1"; 2_000].join("+");
     let accept = |n: u32| {
-        let reply = door.submit(&n.to_string(), &sum);
+        let reply = gateway.submit(&n.to_string(), &sum);
         assert_eq!(reply.status, 202, "{}", reply.text());
         reply.json()["id"].as_str().unwrap().to_owned()
     };
@@ -185,13 +185,13 @@ fn no_request_pays_for_the_deaths_of_its_receivers() {
     let mut killer = Killer::new(&sandbox, 4);
     for _ in 0..8 {
         until("a task in hand", || {
-            let status = door.try_get("/v1/status")?.json();
+            let status = gateway.try_get("/v1/status")?.json();
             (status["layers"][0]["in_flight"].as_u64()? > 0).then_some(())
         });
         killer.kill(Prey::ControlPlane);
     }
     for id in &owed {
-        assert_eq!(door.answer(id)["value"], "2000");
+        assert_eq!(gateway.answer(id)["value"], "2000");
     }
     sandbox.tally(&["down"]).expect(0);
     sandbox.is_deserted();

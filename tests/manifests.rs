@@ -9,10 +9,10 @@
 mod identity;
 #[path = "manifests/network.rs"]
 mod network;
+#[path = "manifests/rbac.rs"]
+mod rbac;
 #[path = "manifests/rendered.rs"]
 mod rendered;
-#[path = "manifests/rights.rs"]
-mod rights;
 #[path = "manifests/rules.rs"]
 mod rules;
 #[path = "support/skip.rs"]
@@ -42,18 +42,18 @@ fn every_manifest_keeps_the_rules() {
 
 /// Only the fleet may create pods, in a namespace of its own, and only Kubernetes' autoscaler may read metrics.
 #[test]
-fn nobody_may_do_more_than_the_table_says() {
+fn rbac_grants_no_more_than_the_table() {
     let Some(overlays) = overlays() else { return };
     hold(
-        "rights are as tests/manifests/rights.rs has them",
-        rights::violations,
+        "rights are as tests/manifests/rbac.rs has them",
+        rbac::violations,
         &overlays,
     );
 }
 
 /// On Amazon, all pods that use the queues have the role for it, also those of an overlay's components.
 #[test]
-fn whoever_uses_the_queues_of_amazon_has_the_role() {
+fn every_user_of_sqs_has_the_iam_role() {
     let Some(overlays) = overlays() else { return };
     hold(
         "roles of Amazon are where the queues are used, and nowhere else",
@@ -92,7 +92,7 @@ fn every_rule_finds_what_is_planted() {
     for (what, violations, kind) in [
         (
             "rights",
-            rights::violations as fn(&Rendered) -> Vec<String>,
+            rbac::violations as fn(&Rendered) -> Vec<String>,
             "RoleBinding",
         ),
         ("the network", network::violations, "NetworkPolicy"),

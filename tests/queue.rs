@@ -192,7 +192,7 @@ async fn acknowledged_messages_survive_kill_9() {
 
 /// SIGTERM ends it successfully while a client waits for a message; the client gets an empty answer.
 #[tokio::test(flavor = "multi_thread")]
-async fn it_ends_when_told() {
+async fn it_exits_on_request() {
     let directory = tempfile::tempdir().unwrap();
     let mut server = Server::start(directory.path());
     let queue = server.queue();

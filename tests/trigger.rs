@@ -12,14 +12,14 @@ use tally_model::{Dispatch, PlatformConfig, Protocol, Scaler, Timing};
 use tally_wire::services::TriggerParsingRequest;
 use tally_wire::services::scheduler_client::SchedulerClient;
 
-#[path = "support/door.rs"]
+#[path = "support/gateway_client.rs"]
 #[allow(dead_code, reason = "shared with tests that use more of it")]
-mod door;
+mod gateway_client;
 #[path = "support/program.rs"]
 #[allow(dead_code, reason = "shared with tests that use more of it")]
 mod program;
 
-use door::GatewayClient;
+use gateway_client::GatewayClient;
 use program::{Sandbox, turn, until};
 
 /// Starts a platform in the report's mode, with a period that never ends during the test.
@@ -106,10 +106,10 @@ fn a_call_takes_what_waits_for_the_period() {
     let _turn = turn();
     let sandbox = Sandbox::new();
     let (mut child, state) = up(&sandbox);
-    let (door, scheduler) = (GatewayClient::of(&sandbox), Scheduler::of(&state));
-    let asked = |path: &str| door.exchange("GET", path, "text/plain", "").json();
+    let (gateway, scheduler) = (GatewayClient::of(&sandbox), Scheduler::of(&state));
+    let asked = |path: &str| gateway.exchange("GET", path, "text/plain", "").json();
     let accepted = |key: &str, expression: &str| {
-        let reply = door.submit(key, expression);
+        let reply = gateway.submit(key, expression);
         assert_eq!(reply.status, 202, "{}", reply.text());
         format!("/v1/expressions/{}", reply.json()["id"].as_str().unwrap())
     };

@@ -60,7 +60,7 @@ fn a_disk_that_fails_loses_nothing_that_was_accepted() {
 
 /// The same loss of power with a disk that confirms syncs too early: accepted requests are lost, and the run reports it.
 #[test]
-fn a_disk_that_lies_is_found_out() {
+fn a_volatile_write_cache_is_detected() {
     let _turn = turn();
     let sandbox = Sandbox::new();
     let keys = "kind = \"power-loss\"\ncache = \"1s\"\nat = \"2s\"\nfor = \"500ms\"";

@@ -120,7 +120,7 @@ pub(crate) fn ledgers(sandbox: &Sandbox, name: &str) -> Vec<Value> {
 
 /// One problem in an otherwise good experiment decides its exit code.
 #[test]
-fn a_verdict_is_as_good_as_its_worst_part() {
+fn the_worst_result_decides_the_verdict() {
     let _turn = turn();
     // The workers are unknown while the control plane is paused.
     let nobody = "[[fault]]\nname = \"first\"\nkind = \"kill\"\nrole = \"control-plane\"\nat = \"200ms\"\nfor = \"6s\"\n\
@@ -167,7 +167,7 @@ fn a_verdict_is_as_good_as_its_worst_part() {
 
 /// If the generator was paused, the load was late and the run is inconclusive, whatever the platform did.
 #[test]
-fn a_generator_that_stood_still_makes_the_run_void() {
+fn a_stalled_generator_invalidates_the_run() {
     let _turn = turn();
     let sandbox = Sandbox::new();
     let file = sandbox.write("verdict.toml", PLAIN);
@@ -183,7 +183,7 @@ fn a_generator_that_stood_still_makes_the_run_void() {
 
 /// A fault hits each role; the platform notices every one and recovers.
 #[test]
-fn every_role_can_be_hit_and_is_made_up_for() {
+fn every_role_can_be_hit_and_recovers() {
     let _turn = turn();
     let sandbox = Sandbox::new();
     let file = sandbox.write("everybody.toml", EVERYBODY);

@@ -33,7 +33,7 @@ fn fault(name: &str, keys: &str) -> String {
 
 /// Each fault of the network has its proof, on processes and in virtual time, and costs no answer.
 #[test]
-fn a_broken_network_costs_no_answer() {
+fn network_faults_lose_no_answer() {
     let _turn = turn();
     let sandbox = Sandbox::new();
     let text = [

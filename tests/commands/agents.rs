@@ -4,7 +4,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use super::SMALL;
-use super::answering::{Answering, response};
+use super::mock_server::{MockServer, response};
 use super::program::{Job, Sandbox, send, turn, until};
 
 /// Open load for a minute, answered at once.
@@ -138,7 +138,7 @@ fn agents_never_outlive_their_run() {
 
 /// Flags without effect are refused before anything runs, with a remedy.
 #[test]
-fn agents_where_none_can_be_are_refused() {
+fn agents_are_rejected_where_unsupported() {
     let sandbox = Sandbox::new();
     let small = sandbox.write("small.toml", SMALL);
     let cases: [(&[&str], &str); 5] = [
@@ -159,7 +159,7 @@ fn agents_where_none_can_be_are_refused() {
 /// Agents that load a service get its table and variables and send each request once; acknowledged writes are read back.
 #[test]
 fn agents_load_a_service() {
-    let server = Answering::on("127.0.0.1:0", |request| {
+    let server = MockServer::on("127.0.0.1:0", |request| {
         let is_forgotten = request.starts_with("GET /orders/7 ");
         response(if is_forgotten { "404 Not Found" } else { "200 OK" }, "", b"")
     });
@@ -183,7 +183,7 @@ check = [{ name = "kept", when = "after", request = "GET /orders/{{ n }}", that 
     let environment = [("SHOP", "east".as_ref()), ("DOOR", "2".as_ref())];
     let done = sandbox.start_with(&line, &environment).wait().expect(4);
     assert!(done.out.contains("of 20 acknowledged, 1 lost"), "{}", done.out);
-    let asked = server.asked();
+    let asked = server.requests();
     for n in 0..20 {
         let start = format!("PUT /{n}/{}/east2 ", ["ann", "bob"][n % 2]);
         assert_eq!(

@@ -1,13 +1,13 @@
 //! Tests network faults in front of a service, and the user's own faults: each has the configured effect, and no run passes
 //! without proof of it.
 
-use super::answering::{Answering, response};
+use super::mock_server::{MockServer, response};
 use super::program::{Sandbox, turn};
 use super::service::{are_there, blocks, run};
 
 /// The manual's example adds latency to its server, and the run measures that latency.
 #[test]
-fn a_server_is_as_far_away_as_the_page_puts_it() {
+fn the_network_faults_of_the_manual_take_effect() {
     if !are_there(&["python3"]) {
         return;
     }
@@ -21,7 +21,7 @@ fn a_server_is_as_far_away_as_the_page_puts_it() {
 
 /// An injected delay of 50 ms adds 50 ms, an outage of two seconds is measured as two seconds, and neither loses data.
 #[test]
-fn etcd_is_late_by_what_was_put_in() {
+fn etcd_latency_matches_the_injected_delay() {
     if !are_there(&["etcd"]) {
         return;
     }
@@ -31,7 +31,7 @@ fn etcd_is_late_by_what_was_put_in() {
 
 /// A fault between two programs affects the clients of the first.
 #[test]
-fn a_store_is_cut_off_from_its_front() {
+fn a_store_is_partitioned_from_its_frontend() {
     if !are_there(&["redis-server", "webdis"]) {
         return;
     }
@@ -72,11 +72,11 @@ fn a_fault_that_is_not_proven_is_inconclusive() {
 /// A service that Tally did not start supports every fault that needs no control of its process. Status 503 counts as an
 /// outage.
 #[test]
-fn a_service_behind_a_url_suffers_faults() {
+fn faults_apply_to_a_service_behind_a_url() {
     let _turn = turn();
     let sandbox = Sandbox::new();
     let sign = sandbox.path("on");
-    let server = Answering::on("127.0.0.1:0", move |_| {
+    let server = MockServer::on("127.0.0.1:0", move |_| {
         response(if sign.exists() { "503 Down" } else { "200 OK" }, "", b"")
     });
     let text = format!(

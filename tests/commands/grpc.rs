@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::answering::{Answering, response};
+use super::mock_server::{MockServer, response};
 use super::program::{Done, Sandbox, service_turn};
 use super::{service, shop};
 
@@ -65,7 +65,7 @@ fn lost_orders_are_found() {
 
 /// No `.proto` file is needed if the server supports reflection, also if it is only started for the trial.
 #[test]
-fn a_server_is_asked_for_its_methods() {
+fn methods_are_found_by_reflection() {
     let _turn = service_turn();
     let sandbox = Sandbox::new();
     let file = experiment(&sandbox, "no");
@@ -172,10 +172,10 @@ fn call(sandbox: &Sandbox, url: &str, more: &[&str]) -> Done {
 
 /// An invalid call is reported before anything is sent, with its name and the alternatives.
 #[test]
-fn what_cannot_be_called_is_told() {
+fn invalid_calls_are_reported() {
     let sandbox = Sandbox::new();
     sandbox.write("orders.proto", shop::PROTO);
-    let server = Answering::on("127.0.0.1:0", |_| response("400 Bad Request", "", b""));
+    let server = MockServer::on("127.0.0.1:0", |_| response("400 Bad Request", "", b""));
     let at = |method: &str| format!("grpc://{}/{method}", server.address);
     for (method, body, told) in [
         ("shop.Orders/Crate", "{}", "did you mean `Create`?"),
@@ -205,15 +205,15 @@ fn what_cannot_be_called_is_told() {
         "{}",
         done.err
     );
-    assert!(server.asked().is_empty());
+    assert!(server.requests().is_empty());
 }
 
 /// An HTTP/1.1 server is not mistaken for an unreachable one.
 #[test]
-fn a_server_of_another_version_is_told() {
+fn a_server_of_another_version_is_reported() {
     let sandbox = Sandbox::new();
     sandbox.write("orders.proto", shop::PROTO);
-    let server = Answering::on("127.0.0.1:0", |_| response("400 Bad Request", "", b""));
+    let server = MockServer::on("127.0.0.1:0", |_| response("400 Bad Request", "", b""));
     let done = call(
         &sandbox,
         &format!("grpc://{}/shop.Orders/Create", server.address),

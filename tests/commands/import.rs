@@ -3,7 +3,7 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
-use super::answering::{Answering, response};
+use super::mock_server::{MockServer, response};
 use super::program::{Sandbox, turn};
 
 /// A browser's recording of a shop at `HOST`.
@@ -19,8 +19,8 @@ const RECORDED: &str = r#"{"log": {"version": "1.2", "entries": [
  "response": {"status": 201}}]}}"#;
 
 /// A server that answers only requests with the cookie.
-fn shop() -> Answering {
-    Answering::on("127.0.0.1:0", |request| {
+fn shop() -> MockServer {
+    MockServer::on("127.0.0.1:0", |request| {
         let known = request.to_lowercase().contains("\r\ncookie: id=it's\r\n");
         response(if known { "200 OK" } else { "401 Unauthorized" }, "", b"{}")
     })
@@ -29,7 +29,7 @@ fn shop() -> Answering {
 /// The recorded requests are sent to the server, whatever the encoding of the file. Secrets are written only to their own
 /// file.
 #[test]
-fn a_recording_is_played_without_its_secrets() {
+fn a_recording_is_imported_and_run_without_its_secrets() {
     let _turn = turn();
     let (sandbox, server) = (Sandbox::new(), shop());
     let text = RECORDED.replace("HOST", &server.address.to_string());
@@ -78,7 +78,7 @@ fn a_recording_is_played_without_its_secrets() {
     );
     let run = sandbox.start_with(&["run", "shop.toml"], &[("COOKIE", Path::new("id=it's"))]);
     run.wait().expect_of_run(0);
-    let asked = server.asked();
+    let asked = server.requests();
     let posted = asked
         .iter()
         .find(|request| request.starts_with("POST /cart "))
@@ -100,7 +100,7 @@ fn a_recording_is_played_without_its_secrets() {
 
 /// A curl command becomes a load, also through a pipe; options that cannot be imported are refused with their line.
 #[test]
-fn a_command_of_curl_is_a_load() {
+fn a_curl_command_becomes_a_load() {
     let _turn = turn();
     let (sandbox, server) = (Sandbox::new(), shop());
     let command = format!(
@@ -118,7 +118,7 @@ fn a_command_of_curl_is_a_load() {
     run.wait().expect_of_run(0);
     assert!(
         server
-            .asked()
+            .requests()
             .iter()
             .any(|request| request.starts_with("GET /a?b=1 "))
     );

@@ -1,6 +1,6 @@
 //! Tests the files that requests are made from: tables, bodies and targets, with their limits and their share of the fingerprint.
 
-use super::answering::{Answering, response};
+use super::mock_server::{MockServer, response};
 use super::program::{Sandbox, service_turn};
 
 /// An experiment whose load has these keys.
@@ -16,7 +16,7 @@ fn experiment(url: &str, keys: &str) -> String {
 fn a_large_body_has_the_values_of_its_row() {
     let _turn = service_turn();
     let sandbox = Sandbox::new();
-    let server = Answering::on("127.0.0.1:0", |_| response("200 OK", "", b""));
+    let server = MockServer::on("127.0.0.1:0", |_| response("200 OK", "", b""));
     let row = r#"{"zip": "12345", "gone": null, "tags": ["x"], "v": 94.95886283158103}"#;
     sandbox.write("rows.jsonl", row);
     let template =
@@ -38,7 +38,7 @@ fn a_large_body_has_the_values_of_its_row() {
     ];
     sandbox.tally(&words).expect_of_run(0);
     let posts: Vec<String> = server
-        .asked()
+        .requests()
         .into_iter()
         .filter(|request| request.starts_with("POST"))
         .collect();
@@ -100,7 +100,7 @@ fn line_ends_of_the_experiment_do_not_change_a_body() {
 #[test]
 fn every_input_has_a_limit() {
     let sandbox = Sandbox::new();
-    let server = Answering::on("127.0.0.1:0", |_| response("200 OK", "", b""));
+    let server = MockServer::on("127.0.0.1:0", |_| response("200 OK", "", b""));
     let url = format!("http://{}/", server.address);
     // Sparse: it takes no space.
     let huge = sandbox.write(
@@ -126,7 +126,7 @@ fn every_input_has_a_limit() {
         let done = sandbox.tally(words).expect(2);
         assert!(done.err.contains(expected), "{words:?}: {}", done.err);
     }
-    assert_eq!(server.asked(), [""; 0]);
+    assert_eq!(server.requests(), [""; 0]);
 }
 
 /// A misspelt program name is an error; any other name gets a spare port, and `validate` says so.

@@ -107,7 +107,7 @@ fn a_build_without_the_roles_names_the_feature_before_it_creates_anything() {
 }
 
 #[test]
-fn a_deploy_folder_that_is_none_is_refused() {
+fn an_invalid_deploy_directory_is_rejected() {
     let sandbox = Sandbox::new();
     let (path, deploy) = (impostors(&sandbox, &["kubectl"], 1), sandbox.path("bin"));
     let environment = [("PATH", path.as_path()), ("TALLY_DEPLOY_DIR", deploy.as_path())];

@@ -16,7 +16,7 @@ const ENOSYS: u32 = 38;
 
 /// A whole run needs no system call that Linux 4.18 lacks.
 #[test]
-fn a_run_wants_no_newer_linux() {
+fn a_run_works_on_an_older_linux() {
     let _turn = turn();
     let sandbox = Sandbox::new();
     let small = sandbox.write("small.toml", SMALL);

@@ -4,16 +4,18 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-use super::answering::{Answering, response};
+use super::mock_server::{MockServer, response};
 use super::program::{Done, Sandbox, send, service_turn, until};
 
 /// Loads a server that always responds with `status`, and stops the generator for a second.
 fn late_run(status: &'static str) -> Done {
     let sandbox = Sandbox::new();
-    let server = Answering::on("127.0.0.1:0", move |_| response(status, "", b""));
+    let server = MockServer::on("127.0.0.1:0", move |_| response(status, "", b""));
     let url = format!("http://{}/", server.address);
     let job = sandbox.start(&["load", &url, "--rate", "20/s", "--warmup", "0s", "--for", "5s"]);
-    until("the first requests", || (server.asked().len() > 3).then_some(()));
+    until("the first requests", || {
+        (server.requests().len() > 3).then_some(())
+    });
     send(job.process(), Signal::STOP);
     // The length of the pause is the input of this test; it does not wait for anything.
     std::thread::sleep(Duration::from_secs(1));

@@ -2,7 +2,7 @@
 
 use std::io::Write as _;
 
-use super::answering::{Answering, response};
+use super::mock_server::{MockServer, response};
 use super::program::{Done, Sandbox, service_turn};
 
 /// Runs a second of load, with the extra flags `more`.
@@ -13,12 +13,12 @@ fn load(sandbox: &Sandbox, url: &str, more: &[&str]) -> Done {
 
 /// A redirect counts as the answer, or is followed on request; a redirect to another server is not followed.
 #[test]
-fn redirects_are_followed_when_asked() {
+fn redirects_are_followed_when_enabled() {
     let _turn = service_turn();
     let sandbox = Sandbox::new();
-    let elsewhere = Answering::on("127.0.0.1:0", |_| response("200 OK", "", b""));
+    let elsewhere = MockServer::on("127.0.0.1:0", |_| response("200 OK", "", b""));
     let away = format!("Location: http://{}/\r\n", elsewhere.address);
-    let server = Answering::on("127.0.0.1:0", move |request| match request.split(' ').nth(1) {
+    let server = MockServer::on("127.0.0.1:0", move |request| match request.split(' ').nth(1) {
         Some("/old") => response("301 Moved Permanently", "Location: /new\r\n", b""),
         Some("/away") => response("302 Found", &away, b""),
         _ => response("200 OK", "", b"here"),
@@ -27,7 +27,7 @@ fn redirects_are_followed_when_asked() {
     load(&sandbox, &old, &["--check", "status == 301"]).expect_of_run(0);
     assert!(
         server
-            .asked()
+            .requests()
             .iter()
             .all(|request| !request.starts_with("GET /new"))
     );
@@ -39,7 +39,7 @@ fn redirects_are_followed_when_asked() {
     .expect_of_run(0);
     let told = load(&sandbox, &format!("http://{}/away", server.address), &["-L"]).expect(3);
     assert!(told.out.contains("could not be evaluated"), "{}", told.out);
-    assert!(elsewhere.asked().is_empty());
+    assert!(elsewhere.requests().is_empty());
 }
 
 /// `--connect-to` sends requests to another server under the name of the first; IPv6 servers are reached too.
@@ -47,10 +47,10 @@ fn redirects_are_followed_when_asked() {
 fn a_server_is_reached_by_any_name() {
     let _turn = service_turn();
     let sandbox = Sandbox::new();
-    let first = Answering::on("127.0.0.1:0", |_| response("200 OK", "", b""));
+    let first = MockServer::on("127.0.0.1:0", |_| response("200 OK", "", b""));
     let name = format!("localhost:{}", first.address.port());
     let host = format!("\r\nHost: {name}\r\n");
-    let second = Answering::on("127.0.0.1:0", move |request| {
+    let second = MockServer::on("127.0.0.1:0", move |request| {
         let status = if request.contains(&host) {
             "200 OK"
         } else {
@@ -62,13 +62,13 @@ fn a_server_is_reached_by_any_name() {
     for place in [second.address.to_string(), format!("{name}:{}", second.address)] {
         load(&sandbox, &url, &["--connect-to", &place]).expect_of_run(0);
     }
-    assert!(first.asked().is_empty() && !second.asked().is_empty());
+    assert!(first.requests().is_empty() && !second.requests().is_empty());
     let told = load(&sandbox, &url, &["--connect-to", "nowhere"]).expect(2);
     assert!(told.err.contains("HOST:PORT"), "{}", told.err);
     if std::net::TcpListener::bind("[::1]:0").is_err() {
         return super::program::skip("there is no IPv6");
     }
-    let newer = Answering::on("[::1]:0", |_| response("200 OK", "", b""));
+    let newer = MockServer::on("[::1]:0", |_| response("200 OK", "", b""));
     load(&sandbox, &format!("http://{}/", newer.address), &[]).expect_of_run(0);
     load(
         &sandbox,
@@ -80,14 +80,14 @@ fn a_server_is_reached_by_any_name() {
 
 /// Checks see the decoded body, however it is compressed; one that is too long or damaged is reported as such.
 #[test]
-fn answers_are_read_as_they_are_meant() {
+fn responses_are_decoded() {
     let _turn = service_turn();
     let sandbox = Sandbox::new();
     let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
     packed.write_all(b"{\"user\": \"ann\"}").unwrap();
     let packed = packed.finish().unwrap();
     let long = vec![b'x'; 2 << 20];
-    let server = Answering::on("127.0.0.1:0", move |request| match request.split(' ').nth(1) {
+    let server = MockServer::on("127.0.0.1:0", move |request| match request.split(' ').nth(1) {
         Some("/packed") => response("200 OK", "Content-Encoding: gzip\r\n", &packed),
         Some("/damaged") => response("200 OK", "Content-Encoding: gzip\r\n", b"no gzip at all"),
         Some("/long") => response("200 OK", "", &long),
@@ -110,9 +110,9 @@ fn answers_are_read_as_they_are_meant() {
 
 /// Invalid input is reported with its position before any request is sent.
 #[test]
-fn bad_input_is_told_with_its_place() {
+fn bad_input_is_reported_with_its_location() {
     let sandbox = Sandbox::new();
-    let server = Answering::on("127.0.0.1:0", |_| response("200 OK", "", b""));
+    let server = MockServer::on("127.0.0.1:0", |_| response("200 OK", "", b""));
     let url = |path: &str| format!("http://{}/{path}", server.address);
     let good = sandbox.write("users.csv", "user,age\nann,31\nbob,42\n");
     let broken = sandbox.write("broken.csv", "user,age\nann,31\nbob,42,7\n");
@@ -143,12 +143,12 @@ fn bad_input_is_told_with_its_place() {
     let once = "load.load.rows=\"queue\"";
     let done = sandbox.tally(&["run", &file, "--set", once]).expect(2);
     assert!(done.err.contains("2 rows for 20 requests"), "{}", done.err);
-    assert!(server.asked().is_empty());
+    assert!(server.requests().is_empty());
 }
 
 /// An unreachable server is named, with the number of attempts. This test holds the port without listening on it.
 #[test]
-fn a_server_that_is_not_there_is_named() {
+fn an_unreachable_server_is_named() {
     let _turn = service_turn();
     let sandbox = Sandbox::new();
     let held = rustix::net::socket(
@@ -176,7 +176,7 @@ fn a_server_that_is_not_there_is_named() {
 fn a_run_is_printed_in_other_formats() {
     let _turn = service_turn();
     let sandbox = Sandbox::new();
-    let server = Answering::on("127.0.0.1:0", |_| response("200 OK", "", b""));
+    let server = MockServer::on("127.0.0.1:0", |_| response("200 OK", "", b""));
     load(&sandbox, &format!("http://{}/", server.address), &[]).expect_of_run(0);
     let text = sandbox
         .tally(&["report", "latest", "--format", "openmetrics"])
@@ -204,10 +204,10 @@ fn a_run_is_printed_in_other_formats() {
 /// The stored experiment of a run is played again by its short name, with the files that it names, although that name then leads to the
 /// new run.
 #[test]
-fn a_stored_run_is_played_again_with_its_files() {
+fn a_stored_run_is_reproduced_with_its_files() {
     let _turn = service_turn();
     let sandbox = Sandbox::new();
-    let server = Answering::on("127.0.0.1:0", |_| response("200 OK", "", b""));
+    let server = MockServer::on("127.0.0.1:0", |_| response("200 OK", "", b""));
     let users = sandbox.write("users.csv", "user\nann\nbob\n");
     let url = format!("http://{}/{{{{ row.user }}}}", server.address);
     load(&sandbox, &url, &["--data", &users]).expect_of_run(0);
@@ -216,19 +216,19 @@ fn a_stored_run_is_played_again_with_its_files() {
         .display()
         .to_string();
     sandbox.tally(&["run", &again]).expect_of_run(0);
-    assert!(server.asked().iter().any(|request| request.contains("/bob")));
+    assert!(server.requests().iter().any(|request| request.contains("/bob")));
 }
 
 #[test]
 fn a_program_is_not_started_on_the_port_of_another() {
-    let other = Answering::on("127.0.0.1:0", |_| response("200 OK", "", b""));
+    let other = MockServer::on("127.0.0.1:0", |_| response("200 OK", "", b""));
     let (url, port) = (
         format!("http://{}", other.address),
         other.address.port().to_string(),
     );
     let done = load(&Sandbox::new(), &url, &["--", "sleep", &port]).expect(6);
     assert!((done.out + &done.err).contains("already listens"));
-    assert!(other.asked().is_empty());
+    assert!(other.requests().is_empty());
 }
 
 /// `timeout` applies to Tally's own requests too: the readiness check, and reading back writes.
@@ -236,7 +236,7 @@ fn a_program_is_not_started_on_the_port_of_another() {
 fn a_slow_service_is_ready_and_read_back() {
     let _turn = service_turn();
     let sandbox = Sandbox::new();
-    let server = Answering::on("127.0.0.1:0", |request| {
+    let server = MockServer::on("127.0.0.1:0", |request| {
         let millis = match request.split(' ').nth(1) {
             Some("/") => 1_200,
             Some("/read") => 5_200,
@@ -257,7 +257,7 @@ fn a_slow_service_is_ready_and_read_back() {
     let file = sandbox.write("slow.toml", &experiment);
     sandbox.tally(&["run", &file]).expect_of_run(0);
     let reads = server
-        .asked()
+        .requests()
         .into_iter()
         .filter(|request| request.starts_with("GET /read"));
     assert_eq!(reads.count(), 20, "each is asked once");

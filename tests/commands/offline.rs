@@ -59,7 +59,7 @@ fn help_lists_every_exit_code_and_every_command() {
 
 /// All errors of a file are reported at once, each with its line, and nothing is run.
 #[test]
-fn a_bad_file_is_told_all_its_mistakes_at_once() {
+fn all_errors_of_a_file_are_reported_at_once() {
     let sandbox = Sandbox::new();
     let file = sandbox.write("bad.toml", BAD);
     for command in ["validate", "run", "explain"] {
@@ -302,7 +302,7 @@ fn what_init_writes_is_valid() {
 
 /// The schema is JSON and knows the sections of an experiment; the completions are a script.
 #[test]
-fn schema_and_completions_are_what_they_say() {
+fn schema_and_completions_are_well_formed() {
     let sandbox = Sandbox::new();
     let schema = sandbox.tally(&["schema"]).expect(0).json();
     for section in ["platform", "load", "fault", "expect", "phases"] {
@@ -364,7 +364,7 @@ fn a_broken_environment_ends_with_5() {
 
 /// For a platform of another user, the error names the owner and the remedy, not only that access is denied.
 #[test]
-fn a_platform_of_somebody_else_is_called_that() {
+fn another_users_platform_is_reported_as_such() {
     use std::os::unix::fs::PermissionsExt as _;
     use std::os::unix::process::CommandExt as _;
     if !rustix::process::geteuid().is_root() {

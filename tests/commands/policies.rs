@@ -33,7 +33,7 @@ expr = { kind = "flat", ops = ["+"] }
 
 /// Without requests no policy has a score.
 #[test]
-fn policies_are_not_compared_on_nothing() {
+fn policies_are_not_compared_without_data() {
     let sandbox = Sandbox::new();
     let rare = STEP.replace("\"5/s\"", "\"1/h\"").replace("\"60/s\"", "\"1/h\"");
     let done = sandbox
@@ -78,7 +78,7 @@ fn bad_policies_and_sweeps_are_refused() {
 /// The file's policies on two seeds and two points give one page, the same scores every time, and the regret against the
 /// clairvoyant policy.
 #[test]
-fn a_comparison_of_policies_is_one_page_and_the_same_again() {
+fn a_comparison_of_policies_is_one_reproducible_page() {
     let sandbox = Sandbox::new();
     let file = sandbox.write("step.toml", STEP);
     let line = [
@@ -133,7 +133,7 @@ fn a_comparison_of_policies_is_one_page_and_the_same_again() {
 
 /// An Azure Functions trace of 2019 becomes an experiment for comparing policies; another file is refused line by line.
 #[test]
-fn an_imported_trace_is_compared_on() {
+fn policies_are_compared_on_an_imported_trace() {
     let sandbox = Sandbox::new();
     let traces = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../workloads/traces");
     let [invocations, durations] =

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use super::answering::{Answering, response};
+use super::mock_server::{MockServer, response};
 use super::program::{Sandbox, service_turn};
 
 /// Users who do not think, beside an open load; every write is read back.
@@ -43,7 +43,7 @@ fn max_rate_bounds_loads_agents_and_the_read_back() {
     for agents in [&[][..], &["--agents", "2"]] {
         let arrivals = Arc::new(Mutex::new(Vec::new()));
         let seen = Arc::clone(&arrivals);
-        let server = Answering::on("127.0.0.1:0", move |request| {
+        let server = MockServer::on("127.0.0.1:0", move |request| {
             seen.lock()
                 .unwrap()
                 .push((Instant::now(), request.starts_with("PUT")));
@@ -82,7 +82,7 @@ fn max_rate_bounds_loads_agents_and_the_read_back() {
 
 #[test]
 fn more_agents_than_connections_are_refused() {
-    let server = Answering::on("127.0.0.1:0", |_| response("200 OK", "", b""));
+    let server = MockServer::on("127.0.0.1:0", |_| response("200 OK", "", b""));
     let sandbox = Sandbox::new();
     let url = format!("http://{}", server.address);
     let file = sandbox.write("eager.toml", &EAGER.replace("URL", &url));

@@ -5,13 +5,13 @@ use std::process::{Command, Stdio};
 
 use rustix::process::Signal;
 
-use super::answering::{Answering, response};
+use super::mock_server::{MockServer, response};
 use super::program::{Sandbox, installed, send, service_turn, skip, until};
 
 const TALLY: &str = env!("CARGO_BIN_EXE_tally");
 
-fn server() -> (Answering, String) {
-    let server = Answering::on("127.0.0.1:0", |_| response("200 OK", "", b""));
+fn server() -> (MockServer, String) {
+    let server = MockServer::on("127.0.0.1:0", |_| response("200 OK", "", b""));
     let url = format!("http://{}/", server.address);
     (server, url)
 }
@@ -43,7 +43,7 @@ fn hangups_end_a_run_with_a_report() {
         "-c", restore, TALLY, "-q", "load", &url, "--rate", "20/s", "--for", "10m",
     ]);
     let mut run = run.stdout(Stdio::null()).spawn().unwrap();
-    until("the load", || (server.asked().len() > 3).then_some(()));
+    until("the load", || (server.requests().len() > 3).then_some(()));
     let ended = until("its end", || {
         send(run.id(), Signal::HUP);
         run.try_wait().unwrap()
@@ -64,12 +64,12 @@ fn a_run_under_nohup_ignores_a_hangup() {
     let mut run = command(&sandbox, "nohup");
     run.args([TALLY, "-q", "load", &url, "--rate", "20/s", "--for", "10m"]);
     let mut run = run.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-    until("the load", || (server.asked().len() > 3).then_some(()));
+    until("the load", || (server.requests().len() > 3).then_some(()));
     send(run.id(), Signal::HUP);
-    let before = server.asked().len();
+    let before = server.requests().len();
     until("more load", || {
         assert!(run.try_wait().unwrap().is_none(), "the hangup ended it");
-        (server.asked().len() > before + 30).then_some(())
+        (server.requests().len() > before + 30).then_some(())
     });
     send(run.id(), Signal::TERM);
     assert_eq!(run.wait().unwrap().code(), Some(143));
@@ -151,7 +151,7 @@ for = "3s"
     let check: serde_json::Value =
         serde_json::from_slice(&std::fs::read(sandbox.path("check.json")).unwrap()).unwrap();
     let received = server
-        .asked()
+        .requests()
         .iter()
         .filter(|request| request.starts_with("PUT"))
         .count();

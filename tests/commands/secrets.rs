@@ -5,7 +5,7 @@ use std::path::Path;
 
 use tally_history::{FrameDecoder, FrameReader};
 
-use super::answering::{Answering, response};
+use super::mock_server::{MockServer, response};
 use super::program::{Done, Sandbox, installed, service_turn};
 
 /// Every encoding of it but base64 contains [`CORE`].
@@ -115,7 +115,7 @@ check = [{{ name = "greets", that = "{that}" }}]
 fn typed_credentials_are_not_stored_and_the_run_can_be_repeated() {
     let _turn = service_turn();
     let sandbox = Sandbox::new();
-    let server = Answering::on("127.0.0.1:0", |request| {
+    let server = MockServer::on("127.0.0.1:0", |request| {
         let is_known =
             request.contains("Bearer sesame42x\r\n") && request.contains("?api_key=k3y%2Fk3y%2Fk3y ");
         response(if is_known { "200 OK" } else { "401 Unauthorized" }, "", b"")
@@ -162,7 +162,7 @@ fn typed_credentials_are_not_stored_and_the_run_can_be_repeated() {
 fn credentials_of_arms_and_of_set_are_not_stored() {
     let _turn = service_turn();
     let sandbox = Sandbox::new();
-    let server = Answering::on("127.0.0.1:0", |_| response("200 OK", "", b""));
+    let server = MockServer::on("127.0.0.1:0", |_| response("200 OK", "", b""));
     let text = format!(
         r#"
 version = 1
@@ -193,5 +193,5 @@ new.target.headers.x-api-key = "new-sesame42x"
         .env_remove("TALLY_RUNS_DIR");
     let again = again.output().unwrap();
     let repeated = |request: &String| request.matches(": repeated1\r\n").count() == 2;
-    assert!(server.asked().iter().any(repeated), "{again:?}");
+    assert!(server.requests().iter().any(repeated), "{again:?}");
 }

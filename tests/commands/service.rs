@@ -4,7 +4,7 @@ use std::path::Path;
 
 use rustix::process::Signal;
 
-use super::answering::{Answering, response};
+use super::mock_server::{MockServer, response};
 use super::program::{Done, Sandbox, send, service_turn, until};
 
 fn root() -> std::path::PathBuf {
@@ -71,9 +71,9 @@ fn etcd_keeps_what_it_acknowledged() {
 
 /// Ids that a service returns are captured and read back; if it returns none, the report says that there is nothing to capture.
 #[test]
-fn what_an_answer_names_is_asked_for() {
+fn captured_ids_are_read_back() {
     let links = |named: bool| {
-        Answering::on("127.0.0.1:0", move |request| {
+        MockServer::on("127.0.0.1:0", move |request| {
             let line = request.lines().next().unwrap_or_default().to_owned();
             let number = request.rsplit('#').next().unwrap_or_default();
             match line.strip_prefix("GET /links/k%2F") {
@@ -112,7 +112,7 @@ fn what_an_answer_names_is_asked_for() {
 
 /// Redis loses its data without a file, and keeps it with one that is synced at once. The same experiment shows both.
 #[test]
-fn redis_keeps_what_it_is_told_to_keep() {
+fn redis_keeps_writes_only_with_an_append_only_file() {
     if !are_there(&["redis-server", "webdis"]) {
         return;
     }
@@ -220,7 +220,7 @@ fn inside(sandbox: &Sandbox) -> Vec<String> {
 
 /// A second Ctrl-C ends everything at once: also programs that ignore signals, their children and their data.
 #[test]
-fn nothing_of_a_service_stays() {
+fn no_process_of_a_service_is_left() {
     if !are_there(&["python3", "sleep"]) {
         return;
     }
@@ -250,7 +250,7 @@ fn nothing_of_a_service_stays() {
 
 /// `tally load` gives a verdict: a pass, a failure, or a server that does not answer.
 #[test]
-fn a_line_loads_a_service() {
+fn tally_load_starts_and_loads_a_service() {
     if !are_there(&["python3"]) {
         return;
     }
@@ -285,7 +285,7 @@ fn free_port() -> u16 {
 /// A body that is only a value is no JSON, so it gets no quotes.
 #[test]
 fn a_value_alone_is_sent_as_it_is() {
-    let server = Answering::on("127.0.0.1:0", |request| {
+    let server = MockServer::on("127.0.0.1:0", |request| {
         response("200 OK", "", request.rsplit('\n').next().unwrap().as_bytes())
     });
     let text = r#"
@@ -299,7 +299,7 @@ check = [{ name = "same", that = "body == id" }]
     let sandbox = Sandbox::new();
     let file = sandbox.write("echo.toml", &text.replace("ADDRESS", &server.address.to_string()));
     sandbox.tally(&["run", &file]).expect_of_run(0);
-    assert!(!server.asked().concat().contains("json"));
+    assert!(!server.requests().concat().contains("json"));
 }
 
 /// Manifests and patches of all arms are read without a cluster.

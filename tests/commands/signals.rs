@@ -109,7 +109,7 @@ fn a_signal_ends_the_wait_for_a_service() {
 
 /// The second signal ends the process and its platform at once, without a verdict.
 #[test]
-fn the_second_signal_leaves_at_once() {
+fn the_second_signal_exits_immediately() {
     let _turn = turn();
     let sandbox = Sandbox::new();
     let mut job = begun(&sandbox);
@@ -167,7 +167,7 @@ fn an_interrupted_calc_leaves_nothing() {
 
 /// A process whose parent was killed while starting it ends by itself.
 #[test]
-fn an_orphan_does_not_begin() {
+fn an_orphan_does_not_start() {
     let sandbox = Sandbox::new();
     // Process 1 is never the real parent here.
     let config = tally_local::SupervisorConfig {

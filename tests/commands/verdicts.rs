@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use super::answering::{Answering, response};
+use super::mock_server::{MockServer, response};
 use super::program::{Done, Sandbox, installed, send, service_turn, until};
 
 /// Method, target and body of a request.
@@ -17,8 +17,8 @@ fn parts(request: &str) -> (&str, &str, &str) {
     (words.next().unwrap(), words.next().unwrap(), body)
 }
 
-fn server(answer: impl Fn(&str, &str, &str) -> Vec<u8> + Send + Sync + 'static) -> Answering {
-    Answering::on("127.0.0.1:0", move |request| {
+fn server(answer: impl Fn(&str, &str, &str) -> Vec<u8> + Send + Sync + 'static) -> MockServer {
+    MockServer::on("127.0.0.1:0", move |request| {
         let (method, target, body) = parts(request);
         answer(method, target, body)
     })
@@ -29,7 +29,7 @@ fn status(code: u16) -> Vec<u8> {
 }
 
 /// Twenty writes with a read-back; `check` has the further keys of that check, `rest` further tables.
-fn writes(server: &Answering, check: &str, rest: &str) -> String {
+fn writes(server: &MockServer, check: &str, rest: &str) -> String {
     format!(
         "version = 1\nname = 'writes'\nphases = {{ warmup = '0s', measure = '1s', drain = '2s' }}\n\
          target = {{ url = 'http://{}' }}\n\
@@ -41,7 +41,7 @@ fn writes(server: &Answering, check: &str, rest: &str) -> String {
 }
 
 /// Writes and reads of one key.
-fn register(server: &Answering, value: &str, target: &str) -> String {
+fn register(server: &MockServer, value: &str, target: &str) -> String {
     format!(
         "version = 1\nname = 'register'\nphases = {{ warmup = '0s', measure = '2s', drain = '2s' }}\n\
          [target]\nurl = 'http://{}'\n{target}\n\
@@ -209,7 +209,9 @@ fn a_lost_write_is_shown_with_both_requests_as_sent() {
 }
 
 /// A correct store of one key. `quirk` sees the values so far and the request, and may answer in its place.
-fn key(quirk: impl Fn(&mut Vec<String>, &str, &str) -> Option<Vec<u8>> + Send + Sync + 'static) -> Answering {
+fn key(
+    quirk: impl Fn(&mut Vec<String>, &str, &str) -> Option<Vec<u8>> + Send + Sync + 'static,
+) -> MockServer {
     let values = Mutex::new(vec!["left by an earlier run".to_owned()]);
     server(move |method, target, body| {
         let mut values = values.lock().unwrap();
@@ -346,7 +348,7 @@ fn a_stopped_run_does_not_count_the_requests_that_never_came_due() {
     let (sandbox, store) = (Sandbox::new(), server(|_, _, _| status(200)));
     let text = writes(&store, "that = 'status == 200'", "").replace("measure = '1s'", "measure = '10m'");
     let job = sandbox.start(&["run", &sandbox.write("long.toml", &text)]);
-    until("some requests", || (store.asked().len() > 10).then_some(()));
+    until("some requests", || (store.requests().len() > 10).then_some(()));
     send(job.process(), Signal::TERM);
     job.wait().expect(143);
     let counts = trial(&sandbox)["summary"]["windows"][0]["counts"].take();

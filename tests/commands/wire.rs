@@ -7,7 +7,7 @@ use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
-use super::answering::{Answering, response};
+use super::mock_server::{MockServer, response};
 use super::program::{Sandbox, installed, service_turn};
 
 const CASES: usize = 80;
@@ -126,7 +126,7 @@ fn meaning(request: &[u8]) -> Meaning {
 }
 
 /// The requests that arrived while `send` ran, by the number of their case.
-fn received(server: &Answering, send: impl FnOnce()) -> BTreeMap<usize, Meaning> {
+fn received(server: &MockServer, send: impl FnOnce()) -> BTreeMap<usize, Meaning> {
     let before = server.received().len();
     send();
     let all = server.received().split_off(before);
@@ -183,13 +183,13 @@ fn imported(sandbox: &Sandbox, cases: &[&Vec<String>]) -> String {
 
 /// Whether it is given to `tally load` or imported, a command line of curl makes the request that curl makes.
 #[test]
-fn requests_mean_what_those_of_curl_mean() {
+fn requests_are_equivalent_to_those_of_curl() {
     if !installed(&["curl"]) {
         return;
     }
     let _turn = service_turn();
     let sandbox = Sandbox::new();
-    let server = Answering::on("127.0.0.1:0", |_| response("200 OK", "", b""));
+    let server = MockServer::on("127.0.0.1:0", |_| response("200 OK", "", b""));
     let origin = format!("http://{}", server.address);
     sandbox.write("body.txt", "\u{feff}line 1\r\nline 2\n");
     std::fs::write(sandbox.path("body.bin"), (0..=255).collect::<Vec<u8>>()).unwrap();

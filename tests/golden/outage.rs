@@ -86,7 +86,7 @@ fn repaired(sandbox: &Sandbox, end: f64) -> f64 {
 /// The outage that clients see is as long as the gap in the platform's own answers, and ends when the platform records that a
 /// set serves again.
 #[test]
-fn two_of_four_replicas_are_missed_until_they_are_made_up_for() {
+fn losing_two_of_four_replicas_is_an_outage_until_repaired() {
     let _turn = turn_alone();
     judged(
         "outage",

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use serde_json::Value;
 
-use super::answering::{Answering, response};
+use super::mock_server::{MockServer, response};
 use super::program::{Sandbox, turn_alone};
 
 /// Orders that the server forgets, and others that it changes.
@@ -17,7 +17,7 @@ const CHANGED: [u64; 2] = [11, 30];
 fn every_planted_loss_is_counted() {
     let _turn = turn_alone();
     let orders = Arc::new(Mutex::new(BTreeMap::<String, u64>::new()));
-    let server = Answering::on("127.0.0.1:0", move |request| {
+    let server = MockServer::on("127.0.0.1:0", move |request| {
         let mut words = request.split(' ');
         let (method, path) = (words.next().unwrap(), words.next().unwrap());
         let mut orders = orders.lock().unwrap();

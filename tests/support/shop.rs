@@ -99,10 +99,10 @@ impl Shop {
         Ok(order)
     }
 
-    fn get(&self, asked: &GetOrder) -> Result<Order, Status> {
+    fn get(&self, request: &GetOrder) -> Result<Order, Status> {
         let orders = self.orders.lock().unwrap();
-        let order = orders.get(&asked.key).cloned();
-        order.ok_or_else(|| Status::not_found(format!("no order {}", asked.key)))
+        let order = orders.get(&request.key).cloned();
+        order.ok_or_else(|| Status::not_found(format!("no order {}", request.key)))
     }
 
     /// Saves all orders to the file.
@@ -162,7 +162,7 @@ impl Service<http::Request<Body>> for Shop {
                     Grpc::new(ProstCodec::default()).unary(create, request).await
                 }
                 "/shop.Orders/Get" => {
-                    let get = Method(Box::new(move |asked: GetOrder| shop.get(&asked)));
+                    let get = Method(Box::new(move |request: GetOrder| shop.get(&request)));
                     Grpc::new(ProstCodec::default()).unary(get, request).await
                 }
                 _ => Status::unimplemented("there is no such method").into_http(),

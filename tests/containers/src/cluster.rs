@@ -6,7 +6,7 @@ use std::process::{Command, Output};
 
 use tempfile::TempDir;
 
-use crate::Keeper;
+use crate::CleanupGuard;
 
 /// Errors, with the output of the program that failed.
 #[derive(Debug, thiserror::Error)]
@@ -41,7 +41,7 @@ pub struct Cluster {
     context: String,
     gateway: String,
     // Fields are dropped in this order: the cluster before its kubeconfig.
-    _keeper: Keeper,
+    _guard: CleanupGuard,
     folder: TempDir,
 }
 
@@ -55,7 +55,7 @@ impl Cluster {
         let script = script();
         // Armed first, so that a partly created cluster is removed too.
         let arguments = ["down", "--name", name];
-        let keeper = Keeper::arm(&script, &arguments).map_err(starting("sh"))?;
+        let guard = CleanupGuard::arm(&script, &arguments).map_err(starting("sh"))?;
         let up = run(with_config(&script, folder.path()).args(["up", "--name", name]))?;
         let told = String::from_utf8_lossy(&up.stdout).into_owned();
         let value = |key: &'static str| {
@@ -69,7 +69,7 @@ impl Cluster {
             name: name.to_owned(),
             context: value("context")?,
             gateway: value("gateway")?,
-            _keeper: keeper,
+            _guard: guard,
             folder,
         })
     }

@@ -3,15 +3,15 @@
 //! Single services (`services`, feature `docker`) are run by the `testcontainers` crate: it finds a free port, waits for a line
 //! of the log and removes the container on drop and on signals. A cluster ([`Cluster`]) is run by the `kind` program: two nodes
 //! that kubeadm joins are more than a container each, and the crate has no module for them. The crate does not clean up after
-//! SIGKILL; for the cluster, the [`Keeper`] does.
+//! SIGKILL; for the cluster, the [`CleanupGuard`] does.
 
+mod cleanup;
 mod cluster;
-mod keeper;
 #[cfg(feature = "docker")]
 pub mod services;
 
+pub use cleanup::CleanupGuard;
 pub use cluster::{Cluster, Error};
-pub use keeper::Keeper;
 
 /// Why containers and clusters are not available here; `None` if they are. Tests that need them print the reason and check
 /// nothing.

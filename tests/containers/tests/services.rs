@@ -38,7 +38,7 @@ fn ask(address: &str, path: &str, header: &str, body: &str) -> String {
 
 /// A written value can be read; after the drop the container is gone.
 #[test]
-fn etcd_keeps_what_it_is_given_and_goes_with_its_value() {
+fn etcd_stores_values_and_is_removed_on_drop() {
     if let Some(why) = tally_containers::missing() {
         skip::skip(format_args!("{why}: no service was started"));
         return;
@@ -63,7 +63,7 @@ fn etcd_keeps_what_it_is_given_and_goes_with_its_value() {
 
 /// A message sent is received, in the protocol of Amazon SQS.
 #[test]
-fn the_queue_server_gives_what_it_was_given() {
+fn the_queue_server_delivers_what_was_sent() {
     if let Some(why) = tally_containers::missing() {
         skip::skip(format_args!("{why}: no service was started"));
         return;

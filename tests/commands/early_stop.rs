@@ -94,7 +94,7 @@ fn an_expectation_that_aborts_ends_the_trial() {
 /// If the platform is unhealthy when the first fault is due, the load ends with exit code 6, and the failed expectation is
 /// shown with its value.
 #[test]
-fn a_platform_that_is_not_well_is_not_broken() {
+fn an_unhealthy_platform_gets_no_fault() {
     let _turn = turn();
     for (target, that) in ["local", "sim"].into_iter().zip(NEVER) {
         let sandbox = Sandbox::new();

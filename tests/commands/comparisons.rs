@@ -93,7 +93,7 @@ fn what_cannot_be_compared_is_named() {
 
 /// A dry run prints the order of a comparison: every arm once per trial, one seed per trial.
 #[test]
-fn a_rehearsal_tells_arms_and_seeds() {
+fn a_dry_run_lists_arms_and_seeds() {
     let sandbox = Sandbox::new();
     let file = sandbox.write("small.toml", SMALL);
     let arguments = [
@@ -154,7 +154,7 @@ fn a_live_arm_changes_the_experiment_for_all() {
 /// Two arms give one directory with a page. Comparing the stored runs again gives the same bytes, except for the links to their
 /// pages.
 #[test]
-fn a_comparison_can_be_made_again() {
+fn a_comparison_is_reproducible() {
     let sandbox = Sandbox::new();
     let _turn = turn();
     let file = sandbox.write("small.toml", SMALL);

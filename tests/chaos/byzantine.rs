@@ -36,7 +36,7 @@ fn lie(how: &str, role: &str, operation: &str, at: &str) -> String {
 
 /// A replica lies in several ways, on processes and in virtual time. Each lie is counted, ends, and costs no answer.
 #[test]
-fn a_liar_costs_no_answer() {
+fn a_byzantine_replica_loses_no_answer() {
     let _turn = turn();
     let sandbox = Sandbox::new();
     let text = [
@@ -54,7 +54,7 @@ fn a_liar_costs_no_answer() {
 
 /// A replica that sends no messages cannot lie, so such a fault proves nothing.
 #[test]
-fn a_lie_that_nobody_was_told_is_no_pass() {
+fn a_byzantine_fault_without_effect_is_no_pass() {
     let _turn = turn();
     let sandbox = Sandbox::new();
     let text = [SUMS, &lie("withhold", "follower", "div", "500ms")];

@@ -63,7 +63,7 @@ fn odd_file_names_are_only_names() {
 
 /// Log lines follow `--color` and `--progress`, as all output on standard error does.
 #[test]
-fn log_lines_look_as_asked_for() {
+fn log_lines_have_the_requested_format() {
     let sandbox = Sandbox::new();
     // A role without settings logs an error and ends.
     let log = |flags: &[&str]| {
@@ -109,7 +109,7 @@ fn json_is_a_document_for_any_command_line() {
 
 /// `run` plays the arms of a file, unless others are named; commands that do not compare name the one that does.
 #[test]
-fn a_comparison_in_a_file_is_not_passed_over() {
+fn a_comparison_in_a_file_is_not_ignored() {
     let sandbox = Sandbox::new();
     let text = SMALL.replace("seed = 7", "seed = 7\ntrials = 6");
     sandbox.write(
@@ -151,7 +151,7 @@ fn a_comparison_in_a_file_is_not_passed_over() {
 
 /// A port in use is reported before anything is started.
 #[test]
-fn a_port_in_use_is_told_at_once() {
+fn a_port_in_use_is_reported_immediately() {
     let sandbox = Sandbox::new();
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port().to_string();
@@ -162,7 +162,7 @@ fn a_port_in_use_is_told_at_once() {
 
 /// If the state file cannot be written, no platform is started, or it is stopped again.
 #[test]
-fn up_leaves_nothing_that_nobody_finds() {
+fn up_leaves_no_untracked_platform() {
     let _turn = turn();
     let sandbox = Sandbox::new();
     let occupied = sandbox.write("occupied", "a file where a folder should be\n");

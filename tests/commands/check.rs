@@ -91,7 +91,7 @@ fn every_trial_has_its_interval_logs() {
 
 /// A planned request without a line is reported, also in the file that `check` writes.
 #[test]
-fn a_planned_request_without_a_line_is_missed() {
+fn a_planned_request_missing_from_the_history_is_detected() {
     let sandbox = stored();
     forget_a_request(&sandbox);
     let told = sandbox.tally(&["check", "latest"]).expect(3).out;
@@ -116,7 +116,7 @@ fn answers_that_the_plan_states_are_checked_again() {
 
 /// A run that did not end is not a pass.
 #[test]
-fn a_run_without_an_end_is_no_pass() {
+fn an_unfinished_run_is_no_pass() {
     let sandbox = stored();
     for (status, words) in [
         ("crashed", "its harness was killed"),
@@ -136,7 +136,7 @@ fn a_run_without_an_end_is_no_pass() {
 
 /// A planned trial without a record is reported, and so is a missing plan.
 #[test]
-fn what_should_be_there_and_is_not_is_named() {
+fn missing_files_are_named() {
     let sandbox = stored();
     std::fs::remove_dir_all(sandbox.path("runs/small/latest/trials/0002")).unwrap();
     let told = sandbox.tally(&["check", "latest"]).expect(3).out;
@@ -150,7 +150,7 @@ fn what_should_be_there_and_is_not_is_named() {
 
 /// If the harness was killed, missing lines prove nothing; a wrong answer in the record does.
 #[test]
-fn a_killed_run_is_unsafe_by_what_its_answers_say_alone() {
+fn a_killed_run_is_unsafe_only_if_its_history_proves_it() {
     let sandbox = stored_with("pbft");
     let trial = sandbox.path("runs/small/latest/trials/0001");
     edit(&trial.join("certificates.jsonl.zst"), |lines| {

@@ -3,15 +3,15 @@
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-use super::answering::{Answering, response};
+use super::mock_server::{MockServer, response};
 use super::program::turn_alone;
 use super::{MS, close, judged, latency};
 
 /// An injected delay of 50 ms adds 50 ms to the median. The tolerance is the noise measured without the fault.
 #[test]
-fn a_delay_reads_as_long_as_it_is() {
+fn a_delay_is_measured_with_its_true_length() {
     let _turn = turn_alone();
-    let server = Answering::on("127.0.0.1:0", |_| response("200 OK", "", b""));
+    let server = MockServer::on("127.0.0.1:0", |_| response("200 OK", "", b""));
     let url = format!("http://{}", server.address);
     let text = format!(
         "version = 1\nname = \"delay\"\nphases = {{ warmup = \"500ms\", measure = \"7s\", drain = \"5s\" }}\n\
@@ -48,7 +48,7 @@ fn a_frozen_second_gives_the_closed_form() {
     let text = |_: &_| {
         let thaw = OnceLock::new();
         // The warm-up lasts a second, and its requests are numbered too.
-        let server = Answering::on("127.0.0.1:0", move |request| {
+        let server = MockServer::on("127.0.0.1:0", move |request| {
             let number = request
                 .split(['/', ' '])
                 .nth(2)
@@ -113,7 +113,7 @@ http.server.ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Writing).serve_
 
 /// A program that is paused for ten seconds has a measured outage of ten seconds, as its own log confirms.
 #[test]
-fn a_stop_reads_as_long_as_the_program_noted() {
+fn a_pause_is_measured_as_long_as_the_program_saw_it() {
     if std::process::Command::new("python3").arg("-V").output().is_err() {
         return crate::program::skip("python3 is not installed");
     }

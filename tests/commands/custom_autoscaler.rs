@@ -45,7 +45,7 @@ fn the_autoscaler_of_the_manual_decides() {
 
 /// Claim: if the autoscaler fails, the platform keeps working, and the report says what happened.
 #[test]
-fn an_autoscaler_that_breaks_down_is_told() {
+fn a_failing_autoscaler_is_reported() {
     let _turn = turn();
     let sandbox = Sandbox::new();
     program(

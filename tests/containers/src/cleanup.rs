@@ -10,19 +10,19 @@ use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
 /// It is a shell that waits for the end of its standard input, whose only writer is this process. It has a process group of its own,
 /// so that Ctrl-C in a terminal does not reach it.
 #[derive(Debug)]
-pub struct Keeper {
+pub struct CleanupGuard {
     shell: Child,
     line: Option<ChildStdin>,
 }
 
-impl Keeper {
-    /// Arms the keeper with `program` and its arguments.
+impl CleanupGuard {
+    /// Arms the guard with `program` and its arguments.
     ///
     /// # Errors
     /// If no shell can be started.
     pub fn arm<S: AsRef<OsStr>>(program: impl AsRef<OsStr>, arguments: &[S]) -> io::Result<Self> {
         let mut shell = Command::new("sh")
-            .args(["-c", "cat >/dev/null; exec \"$@\"", "keeper"])
+            .args(["-c", "cat >/dev/null; exec \"$@\"", "guard"])
             .arg(program)
             .args(arguments)
             .stdin(Stdio::piped())
@@ -36,7 +36,7 @@ impl Keeper {
     }
 }
 
-impl Drop for Keeper {
+impl Drop for CleanupGuard {
     /// Runs the command and waits for it.
     fn drop(&mut self) {
         drop(self.line.take());
@@ -45,7 +45,7 @@ impl Drop for Keeper {
         // A failed clean-up fails the test, unless it is already failing.
         assert!(
             is_clean || std::thread::panicking(),
-            "the keeper could not clean up: {ended:?}"
+            "the guard could not clean up: {ended:?}"
         );
     }
 }
@@ -56,9 +56,9 @@ mod tests {
 
     use super::*;
 
-    fn armed(file: &Path) -> Keeper {
+    fn armed(file: &Path) -> CleanupGuard {
         std::fs::write(file, "").unwrap();
-        Keeper::arm("rm", &[file]).unwrap()
+        CleanupGuard::arm("rm", &[file]).unwrap()
     }
 
     /// It runs when the guard is dropped, and has finished when the drop returns.
@@ -66,29 +66,29 @@ mod tests {
     fn it_cleans_up_on_drop() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("thing");
-        let keeper = armed(&file);
+        let guard = armed(&file);
         assert!(file.exists());
-        drop(keeper);
+        drop(guard);
         assert!(!file.exists());
     }
 
     /// The command may write to standard output and standard error without failing.
     #[test]
-    fn it_needs_nobody_to_listen() {
+    fn it_needs_no_reader_for_its_output() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("thing");
         std::fs::write(&file, "").unwrap();
         let script = "echo one >&2 && echo two && readlink /proc/self/fd/2 | grep -q null && rm \"$1\"";
         let arguments = ["-c".as_ref(), script.as_ref(), "sh".as_ref(), file.as_os_str()];
-        drop(Keeper::arm("sh", &arguments).unwrap());
+        drop(CleanupGuard::arm("sh", &arguments).unwrap());
         assert!(!file.exists());
     }
 
-    /// Ctrl-C reaches only the terminal's foreground process group; the keeper has its own, so it can clean up afterwards.
+    /// Ctrl-C reaches only the terminal's foreground process group; the guard has its own, so it can clean up afterwards.
     #[test]
     fn ctrl_c_in_a_terminal_does_not_reach_it() {
         let folder = tempfile::tempdir().unwrap();
-        let keeper = armed(&folder.path().join("thing"));
+        let guard = armed(&folder.path().join("thing"));
         let group = |process: u32| {
             let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap();
             let after_name = stat.rsplit(')').next().unwrap().to_owned();
@@ -99,8 +99,8 @@ mod tests {
                 .parse::<u32>()
                 .unwrap()
         };
-        assert_eq!(group(keeper.shell.id()), keeper.shell.id());
-        assert_ne!(group(std::process::id()), keeper.shell.id());
+        assert_eq!(group(guard.shell.id()), guard.shell.id());
+        assert_ne!(group(std::process::id()), guard.shell.id());
     }
 
     /// A panic unwinds through the guard.
@@ -109,7 +109,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("thing");
         let panicked = std::panic::catch_unwind(|| {
-            let _keeper = armed(&file);
+            let _guard = armed(&file);
             panic!("as a test may");
         });
         assert!(panicked.is_err());

@@ -69,7 +69,7 @@ fn a_program_that_hangs_or_exits_at_its_restart_fails_and_keeps_its_data() {
 }
 
 #[test]
-fn a_program_that_stays_deaf_after_a_pause_fails() {
+fn a_program_that_stays_unresponsive_after_a_pause_fails() {
     if !installed(&["python3"]) {
         return;
     }

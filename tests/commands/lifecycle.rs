@@ -29,7 +29,7 @@ fn calc_answers_with_certificates_and_leaves_nothing() {
 
 /// A platform that does not start in time is a failed set-up, and `down` removes what is left.
 #[test]
-fn a_platform_that_is_late_ends_with_6() {
+fn a_platform_that_starts_too_slowly_exits_with_6() {
     let _turn = turn();
     let sandbox = Sandbox::new();
     sandbox.tally(&["up", "--wait", "0"]).expect(6);
@@ -40,7 +40,7 @@ fn a_platform_that_is_late_ends_with_6() {
 
 /// `down` looks only at processes that use its own folder, and without a state file removes nothing that they still use.
 #[test]
-fn down_minds_its_own_platform_only() {
+fn down_stops_only_its_own_platform() {
     let _turn = turn();
     adopt_orphans();
     let (sandbox, other) = (Sandbox::new(), Sandbox::new());

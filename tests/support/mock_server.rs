@@ -1,43 +1,43 @@
-//! A server on this machine whose answers are chosen by a test, and which records its requests.
+//! A loopback HTTP server that records its requests, and whose responses a test chooses.
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 
 /// Its requests: first line, headers and body as they arrived.
-type Asked = Arc<Mutex<Vec<Vec<u8>>>>;
+type Requests = Arc<Mutex<Vec<Vec<u8>>>>;
 
 /// A listening server; it lives as long as the test process.
-pub(crate) struct Answering {
+pub(crate) struct MockServer {
     pub(crate) address: SocketAddr,
-    asked: Asked,
+    requests: Requests,
 }
 
-impl Answering {
-    /// Listens on `address`; `answer` returns the whole response to a request.
-    pub(crate) fn on(address: &str, answer: impl Fn(&str) -> Vec<u8> + Send + Sync + 'static) -> Self {
+impl MockServer {
+    /// Listens on `address`; `respond` returns the whole response to a request.
+    pub(crate) fn on(address: &str, respond: impl Fn(&str) -> Vec<u8> + Send + Sync + 'static) -> Self {
         let listener = TcpListener::bind(address).unwrap();
         let address = listener.local_addr().unwrap();
-        let (answer, asked) = (Arc::new(answer), Asked::default());
-        let notes = Arc::clone(&asked);
+        let (respond, requests) = (Arc::new(respond), Requests::default());
+        let log = Arc::clone(&requests);
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                let (answer, notes) = (Arc::clone(&answer), Arc::clone(&notes));
-                std::thread::spawn(move || serve(stream, &*answer, &notes));
+                let (respond, log) = (Arc::clone(&respond), Arc::clone(&log));
+                std::thread::spawn(move || serve(stream, &*respond, &log));
             }
         });
-        Self { address, asked }
+        Self { address, requests }
     }
 
     /// Requests so far, in their order.
-    pub(crate) fn asked(&self) -> Vec<String> {
+    pub(crate) fn requests(&self) -> Vec<String> {
         let text = |request: &Vec<u8>| String::from_utf8_lossy(request).into_owned();
         self.received().iter().map(text).collect()
     }
 
     /// The same as bytes.
     pub(crate) fn received(&self) -> Vec<Vec<u8>> {
-        self.asked.lock().unwrap().clone()
+        self.requests.lock().unwrap().clone()
     }
 }
 
@@ -50,26 +50,26 @@ pub(crate) fn response(status: &str, headers: &str, body: &[u8]) -> Vec<u8> {
     [head.as_bytes(), body].concat()
 }
 
-fn serve(mut stream: TcpStream, answer: &dyn Fn(&str) -> Vec<u8>, notes: &Mutex<Vec<Vec<u8>>>) {
+fn serve(mut stream: TcpStream, respond: &dyn Fn(&str) -> Vec<u8>, log: &Mutex<Vec<Vec<u8>>>) {
     let mut received = Vec::new();
-    let mut piece = [0; 4096];
+    let mut chunk = [0; 4096];
     loop {
-        while let Some(length) = whole(&received) {
+        while let Some(length) = request_length(&received) {
             let request = String::from_utf8_lossy(&received[..length]).into_owned();
-            notes.lock().unwrap().push(received.drain(..length).collect());
-            if stream.write_all(&answer(&request)).is_err() {
+            log.lock().unwrap().push(received.drain(..length).collect());
+            if stream.write_all(&respond(&request)).is_err() {
                 return;
             }
         }
-        match stream.read(&mut piece) {
+        match stream.read(&mut chunk) {
             Ok(0) | Err(_) => return,
-            Ok(count) => received.extend_from_slice(&piece[..count]),
+            Ok(count) => received.extend_from_slice(&chunk[..count]),
         }
     }
 }
 
 /// Length of the first request, if all of it is here.
-fn whole(bytes: &[u8]) -> Option<usize> {
+fn request_length(bytes: &[u8]) -> Option<usize> {
     let head = bytes.windows(4).position(|window| window == b"\r\n\r\n")? + 4;
     let text = String::from_utf8_lossy(&bytes[..head]).to_ascii_lowercase();
     let length = text.lines().find_map(|line| line.strip_prefix("content-length:"));

@@ -14,7 +14,7 @@ fn events(out: &str) -> usize {
 
 /// A recorded trial is repeated event by event with the same trace; changed records and runs on real processes are refused.
 #[test]
-fn a_trial_is_played_again_and_held_against_its_record() {
+fn a_trial_is_replayed_and_compared_with_its_trace() {
     let sandbox = Sandbox::new();
     let file = sandbox.write("small.toml", SMALL);
     sandbox.tally(&["run", &file, "--target", "sim"]).expect(0);
@@ -51,7 +51,7 @@ fn a_trial_is_played_again_and_held_against_its_record() {
 
 /// A seed always gives the same trace; without an expected one it is played twice.
 #[test]
-fn a_seed_is_played_again() {
+fn a_seed_is_replayed() {
     let sandbox = Sandbox::new();
     let twice = ["replay", "--seed", "3", "--protocols", "none"];
     let told = sandbox.tally(&twice).expect(0);

@@ -1,4 +1,4 @@
-//! A client of the gateway in plain HTTP/1.1, without code of the product.
+//! A plain HTTP/1.1 client for the gateway that shares no code with the product.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -24,7 +24,7 @@ impl Reply {
     }
 }
 
-/// Where the platform of a desk listens.
+/// The address of the gateway in a sandbox.
 #[derive(Clone, Copy)]
 pub(crate) struct GatewayClient(SocketAddr);
 
@@ -38,20 +38,20 @@ impl GatewayClient {
     pub(crate) fn submit(&self, key: &str, expression: &str) -> Reply {
         let body = serde_json::json!({ "expression": expression }).to_string();
         let header = format!("Content-Type: application/json\r\nIdempotency-Key: {key}\r\n");
-        self.talk("POST", "/v1/expressions", &header, &body).unwrap()
+        self.send("POST", "/v1/expressions", &header, &body).unwrap()
     }
 
-    /// A page of a gateway that may be down for a moment.
+    /// A GET to a gateway that may be temporarily down.
     #[allow(dead_code, reason = "not all tests take it away")]
     pub(crate) fn try_get(&self, path: &str) -> Option<Reply> {
-        self.talk("GET", path, "", "")
+        self.send("GET", path, "", "")
             .ok()
             .filter(|reply| reply.status == 200)
     }
 
     /// One request of any kind.
     pub(crate) fn exchange(&self, method: &str, path: &str, kind: &str, body: &str) -> Reply {
-        self.talk(method, path, &format!("Content-Type: {kind}\r\n"), body)
+        self.send(method, path, &format!("Content-Type: {kind}\r\n"), body)
             .unwrap()
     }
 
@@ -59,7 +59,7 @@ impl GatewayClient {
     pub(crate) fn answer(&self, id: &str) -> Value {
         until("an answer", || {
             let reply = self
-                .talk("GET", &format!("/v1/expressions/{id}?wait=5s"), "", "")
+                .send("GET", &format!("/v1/expressions/{id}?wait=5s"), "", "")
                 .ok()?;
             assert!(
                 reply.status != 404,
@@ -74,12 +74,12 @@ impl GatewayClient {
 
     /// Everything of a stream, until the gateway ends it.
     pub(crate) fn stream(&self, path: &str) -> String {
-        self.talk("GET", path, "Accept: text/event-stream\r\n", "")
+        self.send("GET", path, "Accept: text/event-stream\r\n", "")
             .unwrap()
             .text()
     }
 
-    fn talk(&self, method: &str, path: &str, headers: &str, body: &str) -> std::io::Result<Reply> {
+    fn send(&self, method: &str, path: &str, headers: &str, body: &str) -> std::io::Result<Reply> {
         let stream = TcpStream::connect(self.0)?;
         let length = body.len();
         let head = format!(

@@ -21,7 +21,7 @@ fn edit(sandbox: &Sandbox, name: &str, from: &str, to: &str) {
 
 /// If the harness was paused, expectations about latency are inconclusive, and those about answers still hold.
 #[test]
-fn a_harness_that_stood_still_is_no_slow_platform() {
+fn a_stalled_harness_is_not_reported_as_a_slow_platform() {
     let _turn = turn();
     let sandbox = Sandbox::new();
     let text = SMALL.replace("measure = \"1s\"", "measure = \"4s\"")
@@ -52,7 +52,7 @@ fn a_harness_that_stood_still_is_no_slow_platform() {
 
 /// With no requests nothing is lost, but the run does not pass.
 #[test]
-fn nothing_holds_of_nothing() {
+fn no_expectation_holds_without_data() {
     let sandbox = Sandbox::new();
     let rare = SMALL.replace("20/s", "1/h").replace("when = \"always\"", "");
     let done = sandbox.tally(&["run", &sandbox.write("small.toml", &rare), "--target", "sim"]);
@@ -63,7 +63,7 @@ fn nothing_holds_of_nothing() {
 
 /// Each trial in virtual time has its own seed, so six trials are independent.
 #[test]
-fn trials_are_drawn_each_from_its_own_seed() {
+fn each_trial_has_its_own_seed() {
     let sandbox = Sandbox::new();
     let file = sandbox.write("small.toml", &SMALL.replace("\"constant\"", "\"poisson\""));
     let run = ["run", &file, "--target", "sim", "--trials", "6", "--json"];
@@ -151,7 +151,7 @@ fn a_run_that_never_ran_says_why() {
 
 /// Every command that shows an edited run names the changed files.
 #[test]
-fn an_edited_run_is_not_believed() {
+fn an_edited_run_is_not_trusted() {
     let sandbox = Sandbox::new();
     let file = sandbox.write("small.toml", SMALL);
     for scaler in ["fixed-1", "fixed-2"] {

@@ -37,7 +37,7 @@ fn the_catalog_needs_no_checkout() {
 
 /// `sim` plays an experiment of the catalog, and the commands that the demo recommends work.
 #[test]
-fn an_experiment_of_the_catalog_is_played() {
+fn a_catalog_experiment_runs() {
     let sandbox = Sandbox::new();
     sandbox.tally(&["sim", "smoke"]).expect(0);
     assert!(sandbox.path("runs/smoke/latest/report.html").exists());
@@ -285,7 +285,7 @@ fn the_demo_takes_a_seed() {
 
 /// Only a sample of certificates is verified, unless all are asked for.
 #[test]
-fn an_audit_of_all_looks_at_every_certificate() {
+fn audit_all_verifies_every_certificate() {
     let sandbox = Sandbox::new();
     let many = SMALL
         .replace("protocol = \"none\"", "protocol = \"vote\"")
