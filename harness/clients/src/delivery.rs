@@ -6,8 +6,9 @@
 use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 
-use crate::message::Message;
-use crate::{Response, Sent};
+use crate::codec::Message;
+use crate::response::Response;
+use crate::sent::{Exchange, Sent};
 
 /// A batch is handed over with the first response after it is this old, in nanoseconds, or when it reaches one of the limits below.
 /// That is when the server has just finished, and the checks disturb it least.
@@ -17,36 +18,18 @@ const OLDEST: u64 = 10_000_000;
 const FULL_BYTES: usize = 64 << 10;
 const FULL_ITEMS: usize = 256;
 /// Capacity of the batch channel.
-const PARCELS: usize = 64;
+const BATCHES: usize = 64;
 /// The most bytes of answers that may wait for room in that channel.
 const MOST_WAITING: usize = 64 << 20;
-
-/// One resolved request and its answer, for whoever checks answers.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Exchange {
-    /// What became of the request.
-    pub sent: Sent,
-    /// The answer, unless none came.
-    pub response: Option<Response>,
-}
 
 /// Takes an exchange; returns false if nobody wants it.
 pub(crate) type Check<'a> = dyn Fn(Exchange) -> bool + Sync + 'a;
 
 /// A batch of resolved requests.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct ResultBatch {
     bytes: Vec<u8>,
     items: Vec<(Sent, Option<Message>)>,
-}
-
-impl ResultBatch {
-    fn new() -> Self {
-        Self {
-            bytes: Vec::new(),
-            items: Vec::new(),
-        }
-    }
 }
 
 /// The sending thread's end of the channel.
@@ -57,8 +40,6 @@ pub(crate) struct Delivery {
     open: ResultBatch,
     /// When the open batch got its first item.
     since: u64,
-    /// The answer to the request that is about to be resolved; its bytes are the last of the open batch.
-    answer: Option<Message>,
     waiting: VecDeque<ResultBatch>,
     waiting_bytes: usize,
 }
@@ -72,49 +53,32 @@ pub(crate) struct ResponseBuilder {
 
 /// Creates both ends.
 pub(crate) fn delivery() -> (Delivery, ResponseBuilder) {
-    let (batches, from) = sync_channel(PARCELS);
-    let (back, empty) = sync_channel(PARCELS);
+    let (batches, from) = sync_channel(BATCHES);
+    let (back, empty) = sync_channel(BATCHES);
     for _ in 0..4 {
         // Cannot fail: the channel has room for these batches.
-        let _ = back.try_send(ResultBatch::new());
+        let _ = back.try_send(ResultBatch::default());
     }
     let delivery = Delivery {
         to: batches,
         empty,
-        open: ResultBatch::new(),
+        open: ResultBatch::default(),
         since: 0,
-        answer: None,
-        waiting: VecDeque::with_capacity(PARCELS),
+        waiting: VecDeque::with_capacity(BATCHES),
         waiting_bytes: 0,
     };
-    let checkout = ResponseBuilder { from, empty: back };
-    (delivery, checkout)
+    let builder = ResponseBuilder { from, empty: back };
+    (delivery, builder)
 }
 
 impl Delivery {
-    /// Stores `message`, located in `bytes`, as the answer to the request that may be resolved next.
-    pub(crate) fn answer(&mut self, bytes: &[u8], message: &Message) {
-        self.forget();
-        let start = self.open.bytes.len();
-        self.open
-            .bytes
-            .extend_from_slice(&bytes[message.start..message.end]);
-        self.answer = Some(message.moved_to(start));
-    }
-
-    /// Discards the stored answer, which did not resolve its request.
-    pub(crate) fn forget(&mut self) {
-        if let Some(answer) = self.answer.take() {
-            self.open.bytes.truncate(answer.start);
-        }
-    }
-
-    /// Records a resolved request, with the stored answer if there is one.
-    pub(crate) fn resolved(&mut self, sent: &Sent, now: u64) {
+    /// Records a resolved request, with its response and the buffer that holds it.
+    pub(crate) fn resolved(&mut self, sent: &Sent, response: Option<(Message, &[u8])>, now: u64) {
         if self.open.items.is_empty() {
             self.since = now;
         }
-        self.open.items.push((*sent, self.answer.take()));
+        let response = response.map(|(message, bytes)| message.copy(bytes, &mut self.open.bytes));
+        self.open.items.push((*sent, response));
         let is_full = self.open.items.len() >= FULL_ITEMS || self.open.bytes.len() >= FULL_BYTES;
         if is_full || self.since + OLD <= now {
             self.hand_over();
@@ -134,7 +98,7 @@ impl Delivery {
     /// Hands over pending batches, as far as the channel has room.
     fn hand_over(&mut self) {
         if !self.open.items.is_empty() {
-            let next = self.empty.try_recv().unwrap_or_else(|_| ResultBatch::new());
+            let next = self.empty.try_recv().unwrap_or_default();
             let full = std::mem::replace(&mut self.open, next);
             self.waiting_bytes += full.bytes.len();
             self.waiting.push_back(full);
@@ -169,8 +133,8 @@ impl ResponseBuilder {
         crate::realtime::run_in_background();
         let mut unwanted = 0;
         while let Ok(mut batch) = self.from.recv() {
-            for (sent, answer) in batch.items.drain(..) {
-                let response = answer.map(|message| Response::new(&batch.bytes, &message));
+            for (sent, message) in batch.items.drain(..) {
+                let response = message.map(|message| Response::new(&batch.bytes, &message));
                 unwanted += u64::from(!check(Exchange { sent, response }));
             }
             batch.bytes.clear();

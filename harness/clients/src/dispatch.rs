@@ -10,21 +10,21 @@ use std::time::Duration;
 
 use crate::clock::{Clock, thread_cpu};
 use crate::inbox::Inbox;
+use crate::options::{Loop, Spin};
 use crate::realtime;
+use crate::report::Counters;
 use crate::sender::{IdleWait, Sender};
 use crate::standby::{GENTLE_RELIEF, RELIEF, StandbyReport, Watch, stand_by};
-use crate::tally::Tally;
-use crate::{Loop, Spin};
 
 /// Runs the schedule of the `index`-th sending thread, which is this one, to its end.
 ///
 /// # Errors
 /// When the system gives no second thread.
-pub(crate) fn dispatch(mut sender: Sender<'_>, index: usize) -> io::Result<Tally> {
+pub(crate) fn dispatch(mut sender: Sender<'_>, index: usize) -> io::Result<Counters> {
     let mut inbox = Inbox::new(Arc::clone(&sender.pool.epoll));
     realtime::tighten_timers();
     let options = sender.options;
-    sender.tally.realtime = options.realtime && realtime::request_fifo();
+    sender.counters.report.realtime = options.realtime && realtime::request_fifo();
     let wanted = options.standby && options.mode == Loop::Open && options.spin != Spin::Off;
     let core = wanted.then(realtime::leave_a_core).flatten();
     let clock = sender.clock;
@@ -34,17 +34,11 @@ pub(crate) fn dispatch(mut sender: Sender<'_>, index: usize) -> io::Result<Tally
         Some(core) => drive_relieved(&shared, core, index, &mut inbox, clock)?,
     };
     let sender = shared.into_inner().unwrap_or_else(PoisonError::into_inner);
-    let mut tally = sender.tally;
-    tally.cpu_ns = effort.cpu_ns + relief.cpu_ns;
-    tally.relieved = relief.sent;
-    tally.run_delay_ns = effort.run_delay_ns;
-    tally.elapsed_ns = clock.now();
-    tally.stalled = sender.supply.stalled;
-    sender.supply.close();
-    if let Some(delivery) = sender.delivery {
-        delivery.close();
-    }
-    Ok(tally)
+    let mut counters = sender.close();
+    counters.report.cpu_seconds = (effort.cpu_ns + relief.cpu_ns) as f64 / 1e9;
+    counters.report.relieved = relief.sent;
+    counters.report.run_delay = Duration::from_nanos(effort.run_delay_ns);
+    Ok(counters)
 }
 
 /// The resources that the first thread used since the start of the run.
@@ -87,7 +81,7 @@ fn drive_relieved(
     let lag = if shares_machine { GENTLE_RELIEF } else { RELIEF };
     thread::scope(|scope| {
         let standing_by = thread::Builder::new()
-            .name(format!("tally-relief-{index}"))
+            .name(format!("tally-standby-{index}"))
             .spawn_scoped(scope, || stand_by(core, shared, &watch, clock, lag))?;
         let shift = watch.by(standing_by.thread().clone());
         let effort = drive(shared, Some(&watch), inbox, clock);
@@ -120,16 +114,17 @@ fn drive(shared: &Mutex<Sender<'_>>, watch: Option<&Watch>, inbox: &mut Inbox, c
             let began = clock.now();
             match rest {
                 IdleWait::No => {}
-                IdleWait::Look => inbox.poll(0),
+                IdleWait::Poll => inbox.poll(0),
                 IdleWait::Spin(due) => spin_until(clock, due),
+                IdleWait::Doze(wake) => inbox.poll_coarsely(wake.saturating_sub(began)),
                 IdleWait::Sleep(wake) => inbox.poll(wake.saturating_sub(began)),
             }
             sender = lock(shared);
             match rest {
                 IdleWait::No | IdleWait::Spin(_) => {}
-                IdleWait::Look => sender.read_arrived(inbox),
-                IdleWait::Sleep(wake) => {
-                    sender.woke(inbox, began, wake);
+                IdleWait::Poll => sender.read_arrived(inbox),
+                IdleWait::Sleep(_) | IdleWait::Doze(_) => {
+                    sender.woke(inbox, began, rest);
                     sender.read_arrived(inbox);
                 }
             }
@@ -157,6 +152,6 @@ fn spin_until(clock: Clock, due: u64) {
 fn lock<'a, 'b>(shared: &'a Mutex<Sender<'b>>) -> MutexGuard<'a, Sender<'b>> {
     match shared.lock() {
         Ok(sender) => sender,
-        Err(PoisonError { .. }) => panic!("the thread that stands by panicked"),
+        Err(PoisonError { .. }) => panic!("the standby thread panicked"),
     }
 }

@@ -4,28 +4,8 @@ use std::io;
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-use crate::Tls;
-
-/// The protocol of a connection.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Protocol {
-    /// HTTP/1.1.
-    #[default]
-    Http1,
-    /// HTTP/2, one request at a time on each connection: over TLS if the server agrees, without TLS by prior knowledge. Requests
-    /// are given in HTTP/1.1 format, with bodies of known length.
-    Http2,
-}
-
-impl Protocol {
-    /// The protocol's ALPN name.
-    pub(crate) const fn name(self) -> &'static str {
-        match self {
-            Self::Http1 => "http/1.1",
-            Self::Http2 => "h2",
-        }
-    }
-}
+use crate::codec::{Codec, CodecFactory, Link};
+use crate::tls::Tls;
 
 /// A server.
 #[derive(Clone, Debug)]
@@ -36,8 +16,27 @@ pub struct Endpoint {
     pub others: Vec<SocketAddr>,
     /// For https.
     pub security: Option<Tls>,
-    /// See [`Protocol`].
-    pub protocol: Protocol,
+    /// The wire protocol.
+    pub codec: CodecFactory,
+}
+
+impl Endpoint {
+    /// The TLS settings, offering the codec's protocol.
+    pub(crate) fn tls(&self) -> Option<Tls> {
+        Some(self.security.as_ref()?.offering(self.codec.alpn))
+    }
+
+    /// The codec of a new connection; its greeting is appended to `out`.
+    pub(crate) fn open_codec(&self, response_limit: usize, out: &mut Vec<u8>) -> Box<dyn Codec> {
+        let is_secure = self.security.is_some();
+        self.codec.open(
+            Link {
+                is_secure,
+                response_limit,
+            },
+            out,
+        )
+    }
 }
 
 impl From<SocketAddr> for Endpoint {
@@ -47,7 +46,7 @@ impl From<SocketAddr> for Endpoint {
             address,
             others: Vec::new(),
             security: None,
-            protocol: Protocol::Http1,
+            codec: CodecFactory::http1(),
         }
     }
 }
@@ -55,10 +54,10 @@ impl From<SocketAddr> for Endpoint {
 /// Connects and waits for it, at most `timeout`.
 pub(crate) fn connect(address: SocketAddr, timeout: Duration) -> io::Result<TcpStream> {
     let stream = TcpStream::connect_timeout(&address, timeout.max(Duration::from_millis(1)))?;
-    if met_itself(&stream) {
+    if is_self_connected(&stream) {
         return Err(io::Error::new(
             io::ErrorKind::ConnectionRefused,
-            "nobody listens there",
+            "nothing listens there",
         ));
     }
     stream.set_nodelay(true)?;
@@ -67,16 +66,16 @@ pub(crate) fn connect(address: SocketAddr, timeout: Duration) -> io::Result<TcpS
 
 /// Whether the socket connected to itself: possible on one machine while nobody listens on a port of the range
 /// for outgoing connections (simultaneous open, RFC 9293, section 3.5), and it would keep the server from returning.
-pub(crate) fn met_itself(stream: &TcpStream) -> bool {
-    let met = match (stream.local_addr(), stream.peer_addr()) {
+pub(crate) fn is_self_connected(stream: &TcpStream) -> bool {
+    let is_self = match (stream.local_addr(), stream.peer_addr()) {
         (Ok(local), Ok(peer)) => local == peer,
         _ => false,
     };
-    if met {
+    if is_self {
         // Reset rather than closed: the port is free at once. Without it, a minute later.
         let _ = rustix::net::sockopt::set_socket_linger(stream, Some(Duration::ZERO));
     }
-    met
+    is_self
 }
 
 #[cfg(test)]
@@ -89,7 +88,7 @@ mod tests {
 
     /// A self-connected socket is detected, and its port is free for a server at once.
     #[test]
-    fn who_met_itself_leaves_the_port_to_the_server() {
+    fn who_is_self_connected_leaves_the_port_to_the_server() {
         let reserved = TcpListener::bind("127.0.0.6:0").unwrap();
         let address = reserved.local_addr().unwrap();
         drop(reserved);
@@ -97,11 +96,11 @@ mod tests {
         bind(&alone, &address).unwrap();
         connect(&alone, &address).unwrap();
         let stream = TcpStream::from(alone);
-        assert!(met_itself(&stream));
+        assert!(is_self_connected(&stream));
         drop(stream);
         let server = TcpListener::bind(address).unwrap();
         let client = TcpStream::connect(address).unwrap();
-        assert!(!met_itself(&client));
+        assert!(!is_self_connected(&client));
         drop(server);
     }
 }

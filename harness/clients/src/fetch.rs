@@ -1,4 +1,4 @@
-//! One request and its answer on a dedicated connection, for probes and other untimed requests.
+//! Blocking requests that are not timed, such as probes.
 
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -6,13 +6,10 @@ use std::time::{Duration, Instant};
 
 use thiserror::Error;
 
-use crate::endpoint::connect;
-use crate::http2::request::translate;
-use crate::http2::{ReadProgress, Session};
-use crate::message::{Message, Parsed, Reading};
-use crate::response::BODY_LIMIT;
-use crate::tls::explain;
-use crate::{Endpoint, Protocol, Response};
+use crate::codec::{Codec, Decoded, Event};
+use crate::endpoint::{Endpoint, connect};
+use crate::response::{BODY_LIMIT, Response};
+use crate::tls::{cause, explain};
 
 /// Why there is no answer.
 #[derive(Debug, Error)]
@@ -26,7 +23,7 @@ pub enum FetchError {
         reason: String,
     },
     /// The request was sent, at least in part, and no complete answer came: what the server made of it is unknown.
-    #[error("{address}: no answer: {reason}")]
+    #[error("{address}: no response: {reason}")]
     Lost {
         /// The server's address.
         address: SocketAddr,
@@ -35,7 +32,7 @@ pub enum FetchError {
     },
 }
 
-/// Sends `request`, which is complete and HTTP/1.1, and waits for the answer, `timeout` for everything together.
+/// Sends `request` on a connection of its own and waits for the answer, `timeout` for everything together.
 ///
 /// # Errors
 /// See [`FetchError`].
@@ -45,10 +42,10 @@ pub fn fetch(endpoint: &Endpoint, request: &[u8], timeout: Duration) -> Result<R
     let stream = connect(address, timeout).map_err(|error| refused(error.to_string()))?;
     let end = Instant::now() + timeout;
     let mut stream = DeadlineStream { stream, end };
-    let answer = match &endpoint.security {
-        None => exchange(&mut stream, endpoint, request),
+    let mut session = Session::new(endpoint);
+    let response = match endpoint.tls() {
+        None => session.exchange(&mut stream, request),
         Some(security) => {
-            let security = security.offering(endpoint.protocol.name());
             let mut connection = security.connection().map_err(|error| refused(explain(&error)))?;
             while connection.is_handshaking() {
                 connection
@@ -58,109 +55,131 @@ pub fn fetch(endpoint: &Endpoint, request: &[u8], timeout: Duration) -> Result<R
             if let Some(reason) = security.disagrees(&connection) {
                 return Err(refused(reason.to_owned()));
             }
-            exchange(
-                &mut rustls::Stream::new(&mut connection, &mut stream),
-                endpoint,
-                request,
-            )
+            session.exchange(&mut rustls::Stream::new(&mut connection, &mut stream), request)
         }
     };
-    answer.map_err(|error| FetchError::Lost {
+    response.map_err(|error| FetchError::Lost {
         address,
         reason: cause(&error),
     })
 }
 
-/// Describes the error; for a TLS error, its underlying cause.
-pub(crate) fn cause(error: &io::Error) -> String {
-    let secure = error
-        .get_ref()
-        .and_then(|inner| inner.downcast_ref::<rustls::Error>());
-    match secure {
-        Some(error) => explain(error),
-        None if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
-            "nothing came in time".to_owned()
-        }
-        None => error.to_string(),
-    }
+/// A persistent HTTP/1.1 connection to a server, opened when needed.
+#[derive(Debug)]
+pub struct Client {
+    target: SocketAddr,
+    timeout: Duration,
+    connection: Option<(TcpStream, Session)>,
 }
 
-fn exchange(stream: &mut (impl Read + Write), endpoint: &Endpoint, request: &[u8]) -> io::Result<Response> {
-    if endpoint.protocol == Protocol::Http2 {
-        return exchange_frames(stream, endpoint.security.is_some(), request);
-    }
-    let wrote = stream.write_all(request).and_then(|()| stream.flush());
-    let mut received = Vec::new();
-    // A server may send an answer or an error before reading the whole request, so read even if the write failed.
-    match (
-        wrote,
-        receive(stream, request.starts_with(b"HEAD "), &mut received),
-    ) {
-        (_, Ok(message)) => Ok(Response::new(&received, &message)),
-        (Err(error), Err(said)) if said.kind() != ErrorKind::InvalidData => Err(error),
-        (_, Err(error)) => Err(error),
-    }
-}
-
-/// Exchanges one request and its answer over HTTP/2.
-fn exchange_frames(stream: &mut (impl Read + Write), secure: bool, request: &[u8]) -> io::Result<Response> {
-    let broken = |reason| io::Error::new(ErrorKind::InvalidData, reason);
-    let (mut frames, mut answer, mut written) = (Vec::new(), Vec::new(), 0);
-    translate(request, secure, &mut frames);
-    if frames.is_empty() {
-        return Err(broken("the request is not HTTP/1.1 with a body of known length"));
-    }
-    let mut session = Session::new();
-    let mut piece = vec![0; 64 * 1024];
-    let mut is_silent = true;
-    loop {
-        if written < frames.len() {
-            written = session.submit(&frames, written);
+impl Client {
+    /// Connecting, writing and each pause between bytes of an answer may take `timeout` (at least 1 ms).
+    pub fn new(target: SocketAddr, timeout: Duration) -> Self {
+        Self {
+            target,
+            timeout: timeout.max(Duration::from_millis(1)),
+            connection: None,
         }
-        stream.write_all(&session.out)?;
-        stream.flush()?;
-        session.out.clear();
-        let count = match stream.read(&mut piece) {
-            Err(error) if error.kind() == ErrorKind::Interrupted => continue,
-            read => read?,
+    }
+
+    /// The server.
+    pub const fn target(&self) -> SocketAddr {
+        self.target
+    }
+
+    /// Sends `request`, which is complete, and waits for its answer, which may begin `delay` later than usual. If the server closed the
+    /// kept connection meanwhile, it is sent once more on another.
+    ///
+    /// # Errors
+    /// The connection failed or stayed silent, or what came back is not HTTP (`InvalidData`).
+    pub fn exchange(&mut self, request: &[u8], delay: Duration) -> io::Result<Response> {
+        let was_kept = self.connection.is_some();
+        match self.attempt(request, delay) {
+            Err(error) if was_kept && may_be_stale(&error) => self.attempt(request, delay),
+            outcome => outcome,
+        }
+    }
+
+    /// The connection is kept only after a whole answer.
+    fn attempt(&mut self, request: &[u8], delay: Duration) -> io::Result<Response> {
+        let (mut stream, mut session) = match self.connection.take() {
+            Some(connection) => connection,
+            None => (
+                connect(self.target, self.timeout)?,
+                Session::new(&self.target.into()),
+            ),
         };
-        if count == 0 {
-            let why = if is_silent { SILENT } else { CUT };
-            return Err(io::Error::new(ErrorKind::UnexpectedEof, why));
-        }
-        is_silent = false;
-        match session.read(&piece[..count], &mut answer, BODY_LIMIT) {
-            ReadProgress::Nothing => {}
-            ReadProgress::Answer(message) => return Ok(Response::new(&answer, &message)),
-            ReadProgress::Unread => return Err(broken("the server took no request on this connection")),
-            ReadProgress::Reset => return Err(broken("the server gave the request up")),
-            ReadProgress::Broken(reason) => return Err(broken(reason)),
-        }
+        stream.set_write_timeout(Some(self.timeout))?;
+        stream.set_read_timeout(Some(self.timeout.saturating_add(delay)))?;
+        let response = session.exchange(&mut stream, request)?;
+        self.connection = session.keep_alive.then_some((stream, session));
+        Ok(response)
     }
 }
 
-const CUT: &str = "the connection closed before a whole answer";
-/// An HTTP/2 server always begins by sending a frame.
-const SILENT: &str = "the server hung up without a word; does it want TLS, or speak only HTTP/1.1?";
+fn may_be_stale(error: &io::Error) -> bool {
+    !matches!(
+        error.kind(),
+        ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::InvalidData
+    )
+}
 
-/// Reads one response into `received`, which is empty.
-pub(crate) fn receive(stream: &mut impl Read, headless: bool, received: &mut Vec<u8>) -> io::Result<Message> {
-    let mut reading = Reading::default();
-    let mut piece = vec![0; 64 * 1024];
-    loop {
-        let count = match stream.read(&mut piece) {
-            Err(error) if error.kind() == ErrorKind::Interrupted => continue,
-            read => read?,
-        };
-        received.extend_from_slice(&piece[..count]);
-        if count == 0 {
-            let cut = || io::Error::new(ErrorKind::UnexpectedEof, CUT);
-            return reading.ended(received).ok_or_else(cut);
+/// Drives a codec over a blocking stream, one request at a time.
+#[derive(Debug)]
+struct Session {
+    codec: Box<dyn Codec>,
+    out: Vec<u8>,
+    buffer: Vec<u8>,
+    keep_alive: bool,
+}
+
+impl Session {
+    fn new(endpoint: &Endpoint) -> Self {
+        let mut out = Vec::new();
+        Self {
+            codec: endpoint.open_codec(BODY_LIMIT, &mut out),
+            out,
+            buffer: vec![0; 64 * 1024],
+            keep_alive: false,
         }
-        match reading.read(received, headless, BODY_LIMIT) {
-            Parsed::Partial => {}
-            Parsed::Complete(message) => return Ok(message),
-            Parsed::Refused(reason) => return Err(io::Error::new(ErrorKind::InvalidData, reason)),
+    }
+
+    fn exchange(&mut self, stream: &mut (impl Read + Write), request: &[u8]) -> io::Result<Response> {
+        let invalid = |reason| io::Error::new(ErrorKind::InvalidData, reason);
+        self.codec.encode(0, request, &mut self.out).map_err(invalid)?;
+        let (mut decoded, mut written) = (Decoded::default(), Ok(()));
+        loop {
+            // A server may respond before it has read the whole request, so reading goes on after a failed write.
+            written = written.and_then(|()| stream.write_all(&self.out).and_then(|()| stream.flush()));
+            self.out.clear();
+            let result = match stream.read(&mut self.buffer) {
+                Err(error) if error.kind() == ErrorKind::Interrupted => continue,
+                Err(error) => return written.and(Err(error)),
+                Ok(0) => {
+                    let reason = self
+                        .codec
+                        .eof(&mut decoded)
+                        .unwrap_or("the connection was closed before a complete response");
+                    Err(io::Error::new(ErrorKind::UnexpectedEof, reason))
+                }
+                Ok(count) => self
+                    .codec
+                    .decode(&self.buffer[..count], &mut decoded, &mut self.out)
+                    .map_err(invalid),
+            };
+            match (decoded.events.pop().map(|(_, event)| event), result) {
+                (Some(Event::Response(message)), _) => {
+                    self.keep_alive = message.keep_alive;
+                    return Ok(Response::new(&decoded.bytes, &message));
+                }
+                (Some(Event::Unprocessed), _) => return Err(invalid("the server refused the request")),
+                (Some(Event::Reset), _) => return Err(invalid("the server reset the request")),
+                (Some(Event::Invalid(reason)), _) => return Err(invalid(reason)),
+                (_, Err(error)) if error.kind() == ErrorKind::UnexpectedEof => {
+                    return written.and(Err(error));
+                }
+                (Some(Event::Partial) | None, result) => result?,
+            }
         }
     }
 }

@@ -49,6 +49,13 @@ impl Inbox {
         }
     }
 
+    /// Like `poll`, but in one system call, and up to a millisecond longer.
+    pub(crate) fn poll_coarsely(&mut self, nanos: u64) {
+        let timeout = timespec(nanos.next_multiple_of(1_000_000));
+        self.count = epoll::wait(&self.epoll, self.events.as_mut_slice(), Some(&timeout)).unwrap_or(0);
+        self.cursor = 0;
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.cursor == self.count
     }

@@ -1,29 +1,22 @@
-//! The open-loop generator and its own lag record.
+//! The load engine: sends a schedule of requests on time, and records its own lag.
 //!
-//! A schedule ([`RequestList`], or a [`Source`] that makes its requests as they are needed) is fixed before the run; [`run`] sends it
-//! from its own OS threads, whatever comes back, and reports for every request when it was due, sent and answered ([`Sent`]), and
-//! how well the schedule was kept ([`Report`]). Latency counts from the intended time, so a stalled server cannot hide its stall;
-//! lag is published beside it, so a stalled generator cannot blame the server. [`Client`] is for untimed requests.
+//! A schedule (a [`RequestList`], or a [`Source`] that makes its requests as they are needed) is fixed before the run; [`run`] sends
+//! it from its own OS threads, whatever comes back, and reports for every request when it was due, sent and completed ([`Sent`]),
+//! and how well the schedule was kept ([`Report`]). Latency counts from the intended time, so a stalled server cannot hide its
+//! stall; lag is published beside it, so a stalled generator cannot blame the server. A wire protocol is a [`Codec`]. [`fetch`] and
+//! [`Client`] are for untimed requests.
 
-mod admission;
-mod agenda;
-mod block;
-mod client;
 mod clock;
+mod codec;
+mod connection;
 mod control;
 mod crowding;
 mod delivery;
 mod dispatch;
 mod endpoint;
-mod exchange;
 mod fetch;
-mod files;
-mod handshake;
-mod http2;
 mod inbox;
 mod limits;
-mod message;
-mod opening;
 mod options;
 mod pool;
 mod prefetch;
@@ -33,32 +26,27 @@ mod report;
 mod response;
 mod retry;
 mod run;
-mod secure;
+mod schedule;
 mod sender;
 mod sent;
-mod settle;
-mod shot;
+mod source;
+mod spin;
 mod standby;
-mod supply;
-mod tally;
 mod tls;
 mod validity;
-mod window;
 
-pub use client::Client;
+pub use codec::{Codec, CodecFactory, Decoded, Event, Link, Message, TOO_LARGE};
 pub use control::Control;
-pub use delivery::Exchange;
-pub use endpoint::{Endpoint, Protocol};
-pub use fetch::{FetchError, fetch};
-pub use files::reserve_files;
+pub use endpoint::Endpoint;
+pub use fetch::{Client, FetchError, fetch};
 pub use limits::Limits;
 pub use options::{Loop, Options, RetryPolicy, Spin};
+pub use pool::reserve_files;
 pub use realtime::realtime_allowed;
 pub use report::Report;
 pub use response::{BODY_LIMIT, BodyError, Response, decompress};
 pub use run::{LoadError, run, run_checked};
-pub use sent::{Failure, SendError, Sent};
-pub use shot::{RequestList, ScheduledRequest, Source};
-pub use tally::nanos_histogram;
+pub use sent::{Exchange, Failure, SendError, Sent};
+pub use source::{RequestList, ScheduledRequest, Source};
 pub use tls::{Tls, TlsError, TlsFiles};
-pub use validity::{LAG_FLOOR, is_valid, lag_bound, sent_beyond};
+pub use validity::{LAG_FLOOR, is_valid, lag_bound, nanos_histogram, sent_beyond};

@@ -6,8 +6,8 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::Control;
 use crate::clock::monotonic;
+use crate::control::Control;
 
 /// What a request is to the rate limit. Scheduled requests of an open loop are neither kind: they never wait, because their
 /// schedule is checked against the limit beforehand. They do spend the budget, so the others get what is left.
@@ -114,7 +114,7 @@ impl Limits {
         Quota {
             shared: Arc::clone(&self.shared),
             waits,
-            asked: false,
+            requested: false,
         }
     }
 }
@@ -162,7 +162,7 @@ pub(crate) struct Quota {
     shared: Arc<Shared>,
     waits: Arc<AtomicBool>,
     /// Whether it has waited since it last withdrew.
-    asked: bool,
+    requested: bool,
 }
 
 impl Quota {
@@ -189,7 +189,7 @@ impl Quota {
             return true;
         }
         if waits && self.shared.set_waiting(&pools[own], true) {
-            self.asked = true;
+            self.requested = true;
             let others = pools.iter().enumerate().filter(|(place, _)| *place != own);
             others.for_each(|(_, pool)| pool.control.wake());
         }
@@ -208,7 +208,7 @@ impl Quota {
 
     /// Stops waiting, and returns what was granted and not used.
     pub(crate) fn withdraw(&mut self) {
-        if std::mem::take(&mut self.asked) {
+        if std::mem::take(&mut self.requested) {
             let mut pools = self.shared.pools();
             let own = self.place(&pools);
             self.shared.set_waiting(&pools[own], false);

@@ -3,7 +3,9 @@
 use std::sync::mpsc::SyncSender;
 use std::time::{Duration, Instant};
 
-use crate::{Endpoint, Exchange, Limits, Sent};
+use crate::endpoint::Endpoint;
+use crate::limits::Limits;
+use crate::sent::{Exchange, Sent};
 
 /// How the last microseconds before a due time are spent. The thread spins only if that takes at most a tenth of the gap between two
 /// requests.
@@ -22,7 +24,7 @@ pub enum Spin {
 pub struct RetryPolicy {
     /// Attempts per request, the first included; 1 turns retries off.
     pub attempts: u16,
-    /// An attempt without a complete response after this long is given up and its connection closed.
+    /// An attempt without a complete response after this long is cancelled; in HTTP/1.1 that closes its connection.
     pub attempt_timeout: Duration,
     /// The backoff before the second attempt, doubled for each later one. Jitter scales it by 0.5 to 1.5.
     pub base: Duration,
@@ -63,13 +65,13 @@ impl Default for RetryPolicy {
 /// Whether the schedule or the answers decide when the next request is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loop {
-    /// Every shot at its own time, whatever comes back.
+    /// Every request at its own time, whatever comes back.
     Open,
-    /// This many virtual users; each thinks for the shot's `due_ns`, sends it, and waits until it is answered.
+    /// This many virtual users; each thinks for the request's `due_ns`, sends it, and waits for its response.
     Closed {
         /// At least 1.
         users: u32,
-        /// Whether 202 ends a user's wait, or only [`crate::Control::answered`].
+        /// Whether a user whose response has a [ticket](Options::ticket) goes on waiting, until [`crate::Control::answered`].
         wait_for_answer: bool,
     },
 }
@@ -84,7 +86,7 @@ pub struct Options {
     /// Connections each thread opens before the run; it then also keeps a few in reserve. A server that serves one connection at
     /// a time is blocked by them.
     pub connections_min: usize,
-    /// Connections each thread may have open. When all are busy, due requests wait.
+    /// Connections each thread may have open. A multiplexed one is shared before another is opened. When all are full, due requests wait.
     pub connections_max: usize,
     /// Whether waiting for a connection is latency, because the limit models the client. Otherwise it is lag of the generator.
     pub queues: bool,
@@ -94,9 +96,9 @@ pub struct Options {
     /// real-time priority, and
     /// [`crate::Report::crowded`] is measured.
     pub shares_machine: bool,
-    /// An HTTP/1.1 connection is replaced between two requests after 0.5 to 1.5 times this long; the spread keeps connections
-    /// from all ending at once. This lets a load balancer that distributes connections reach new servers too. None keeps
-    /// connections for as long as the server does.
+    /// For a load balancer that distributes connections, not requests. A connection takes no more requests after 0.5 to 1.5 times
+    /// this long, so that new servers get load too; the spread keeps connections from all ending at once. And requests share a
+    /// connection only when no other may be opened. None keeps connections for as long as the server does.
     pub life: Option<Duration>,
     /// Sent once on every connection opened before the run, and its response read: a warm path. None sends nothing.
     pub warm_up: Option<Vec<u8>>,
@@ -108,7 +110,7 @@ pub struct Options {
     /// `shares_machine`). The two threads stay on
     /// different cores, so this needs two cores. There is no standby thread with [`Spin::Off`].
     pub standby: bool,
-    /// The zero of every time in the run; shots are due relative to it. Leave about 50 ms for warming.
+    /// The zero of every time in the run; requests are due relative to it. Leave about 50 ms for warming.
     pub start: Instant,
     /// A request that is not resolved this long after its intended time is given up. One that [queued](Self::queues) and got a
     /// connection has that much longer.
@@ -119,9 +121,9 @@ pub struct Options {
     pub seed: u64,
     /// Open or closed.
     pub mode: Loop,
-    /// For a server that accepts a request with a 202 and answers it later: extracts the request's id from the body of the 202.
-    /// None if every response is the answer.
-    pub name: Option<fn(&[u8]) -> Option<u128>>,
+    /// For a server that accepts a request and completes it later: extracts the request's ticket from the status and body of a
+    /// response, if that is such an acceptance. None if every response completes its request.
+    pub ticket: Option<fn(u16, &[u8]) -> Option<u128>>,
     /// Gets a copy of every resolved request as it happens. A full channel never delays sending: what does not fit is forwarded
     /// later and counted in [`crate::Report::spilled`]. The run ends when all are forwarded, so the other end has to be emptied
     /// by another thread, or dropped.
@@ -135,7 +137,8 @@ pub struct Options {
     pub redirects: u8,
     /// An answer may be this long, head and body as they are sent; a longer one is malformed.
     pub response_limit: usize,
-    /// Whether the report lists every request. In a long run that costs more memory than everything else.
+    /// Whether the report lists every request. In a long run that costs more memory than everything else. Without it and `live`, the
+    /// requests that a closed loop has not begun when it [finishes](crate::Control::finish) are only counted.
     pub keep: bool,
 }
 
@@ -160,7 +163,7 @@ impl Options {
             retry: RetryPolicy::default(),
             seed: 0,
             mode: Loop::Open,
-            name: None,
+            ticket: None,
             live: None,
             exchanges: None,
             redirects: 0,

@@ -1,36 +1,34 @@
-//! The connections of one thread.
+//! The connections of one sending thread, and which of them gets a request.
 
 use std::io;
 use std::net::{SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
-use rustix::event::{PollFd, PollFlags, epoll, poll};
+use rustix::event::{EventfdFlags, PollFd, PollFlags, epoll, eventfd, poll};
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, ipproto, socket_with, sockopt};
+use rustix::process::{Resource, getrlimit, setrlimit};
 use rustls::ClientConnection;
 
-use crate::Endpoint;
 use crate::clock::timespec;
-use crate::files::reserve_files;
-use crate::handshake::Handshakes;
-use crate::http2::Session;
+use crate::connection::{Connection, InFlight, Phase};
 use crate::limits::Quota;
-use crate::message::Reading;
-
-/// No request.
-pub(crate) const NONE: u32 = u32::MAX;
+use crate::options::Options;
+use crate::tls::handshake::Handshakes;
 
 /// A connection that was idle for longer than this many nanoseconds is checked for a close before it is used.
 const STALE: u64 = 1_000_000;
 /// For how long an address is skipped after a connection to it failed.
 const AVOID: u64 = 1_000_000_000;
+/// File descriptors for everything else that the process has open.
+const OTHER_FILES: u64 = 256;
 
 /// The connection for a request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Choice {
-    /// The idle one in this slot.
-    Idle(u32),
+    /// The one in this slot; the caller must call [`Pool::update`] when it has added the request.
+    Open(u32),
     /// A new one, to the address with this index; the caller must call [`Pool::open`].
     New(usize),
 }
@@ -41,77 +39,25 @@ struct Address {
     socket: SocketAddr,
     /// Its idle connections. The most recently used one is taken first, so that the server can time out those that are not needed.
     idle: Vec<u32>,
+    /// Its connections that have requests in flight and room for more.
+    shared: Vec<u32>,
     avoided_until: u64,
 }
 
-/// What a connection is doing.
+/// The list of its address that a connection is in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Phase {
-    Closed,
-    Connecting,
+enum List {
     Idle,
-    Writing,
-    Awaiting,
-    /// The server closed the connection without an answer; a reset may still arrive and show that it had not read the request.
-    Doubtful,
+    Shared,
 }
 
-/// One slot of the pool.
-#[derive(Debug)]
-pub(crate) struct Connection {
-    /// None while the handshake thread has the socket.
-    pub(crate) stream: Option<TcpStream>,
-    /// The index of its address.
-    pub(crate) address: usize,
-    /// For https.
-    pub(crate) secure: Option<Box<ClientConnection>>,
-    /// For HTTP/2.
-    pub(crate) session: Option<Box<Session>>,
-    /// Whether the server said over TLS that nothing more will come.
-    pub(crate) ended: bool,
-    /// Counts uses of the slot, so that an event of an earlier connection is recognised.
-    pub(crate) generation: u32,
-    pub(crate) phase: Phase,
-    /// The request it carries, or [`NONE`].
-    pub(crate) shot: u32,
-    /// Bytes of the request the kernel has taken.
-    pub(crate) written: usize,
-    /// When it was opened.
-    pub(crate) opened: u64,
-    /// When the attempt began.
-    pub(crate) started: u64,
-    pub(crate) first_byte: u64,
-    /// How long it was idle before it was given the request; none for its first request.
-    pub(crate) idled: Option<u64>,
-    /// When it last became idle.
-    pub(crate) idle_since: u64,
-    /// How long connecting took: an estimate of the round-trip time.
-    pub(crate) round_trip: u64,
-    /// Whether it carries a HEAD, whose response has no body.
-    pub(crate) headless: bool,
-    /// How far the response is read.
-    pub(crate) reading: Reading,
-    /// Start of a response that did not arrive in one piece.
-    pub(crate) pending: Vec<u8>,
-}
-
-impl Connection {
-    /// The connection's epoll token.
-    fn token(&self, slot: u32) -> u64 {
-        u64::from(self.generation) << 32 | u64::from(slot)
+impl Address {
+    const fn list(&mut self, list: List) -> &mut Vec<u32> {
+        match list {
+            List::Idle => &mut self.idle,
+            List::Shared => &mut self.shared,
+        }
     }
-}
-
-/// Registered once for everything, edge-triggered: no `epoll_ctl` on the send path.
-fn watch(epoll: &OwnedFd, stream: &TcpStream, token: u64) -> io::Result<()> {
-    let flags =
-        epoll::EventFlags::IN | epoll::EventFlags::OUT | epoll::EventFlags::RDHUP | epoll::EventFlags::ET;
-    Ok(epoll::add(
-        epoll,
-        stream,
-        epoll::EventData::new_u64(token),
-        flags,
-    )?)
 }
 
 /// All connections of a thread, and the epoll instance that watches them.
@@ -119,10 +65,16 @@ fn watch(epoll: &OwnedFd, stream: &TcpStream, token: u64) -> io::Result<()> {
 pub(crate) struct Pool {
     pub(crate) epoll: Arc<OwnedFd>,
     pub(crate) slots: Vec<Connection>,
+    /// By slot.
+    listed: Vec<Option<List>>,
     addresses: Vec<Address>,
     /// The index of the address that got the last request.
     turn: usize,
     vacant: Vec<u32>,
+    /// [`Options::life`] in nanoseconds.
+    life: Option<u64>,
+    /// The token of the connection that was last drained for another pool.
+    yielded: Option<u64>,
     /// How many slots are [`Phase::Connecting`].
     pub(crate) connecting: usize,
     pub(crate) handshakes: Option<Handshakes>,
@@ -131,38 +83,15 @@ pub(crate) struct Pool {
 }
 
 impl Pool {
-    pub(crate) fn new(
-        endpoint: &Endpoint,
-        most: usize,
-        quota: Quota,
-        handshakes: Option<Handshakes>,
-    ) -> io::Result<Self> {
-        let slots = (0..most).map(|_| Connection {
-            stream: None,
-            address: 0,
-            secure: None,
-            session: None,
-            ended: false,
-            generation: 0,
-            phase: Phase::Closed,
-            shot: NONE,
-            written: 0,
-            opened: 0,
-            started: 0,
-            first_byte: 0,
-            idled: None,
-            idle_since: 0,
-            round_trip: 0,
-            headless: false,
-            reading: Reading::default(),
-            pending: Vec::new(),
-        });
+    pub(crate) fn new(options: &Options, quota: Quota, handshakes: Option<Handshakes>) -> io::Result<Self> {
+        let most = options.connections_max;
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         reserve_files(most);
-        let sockets = std::iter::once(&endpoint.address).chain(&endpoint.others);
+        let sockets = std::iter::once(&options.endpoint.address).chain(&options.endpoint.others);
         let addresses = sockets.map(|socket| Address {
             socket: *socket,
             idle: Vec::with_capacity(most),
+            shared: Vec::new(),
             avoided_until: 0,
         });
         if let Some(handshakes) = &handshakes {
@@ -170,27 +99,36 @@ impl Pool {
         }
         Ok(Self {
             epoll: Arc::new(epoll),
-            slots: slots.collect(),
+            slots: (0..most).map(|_| Connection::default()).collect(),
+            listed: vec![None; most],
             addresses: addresses.collect(),
             turn: 0,
             vacant: (0..most as u32).rev().collect(),
+            life: options.life.map(|life| life.as_nanos() as u64),
+            yielded: None,
             connecting: 0,
             handshakes,
             quota,
         })
     }
 
-    /// Finds the connection for a request, at the address whose turn it is if possible; none if all are busy and no more are allowed.
+    /// Finds the connection for a request, at the address whose turn it is if possible; none if all are full and no more are allowed.
     pub(crate) fn choose(&mut self, now: u64) -> Option<Choice> {
         let address = self.next_address(now);
-        if let Some(slot) = self.take_idle(address, now) {
-            return Some(Choice::Idle(slot));
+        let own = self.take_idle(address, now);
+        // Behind a load balancer, more connections reach more servers.
+        if let Some(slot) = own.or_else(|| self.least_busy(address).filter(|_| self.life.is_none())) {
+            return Some(Choice::Open(slot));
         }
         if !self.vacant.is_empty() && self.quota.acquire(false) {
             return Some(Choice::New(address));
         }
-        if let Some(slot) = (0..self.addresses.len()).find_map(|other| self.take_idle(other, now)) {
-            return Some(Choice::Idle(slot));
+        let count = self.addresses.len();
+        let mut all = (0..count).map(|step| (address + step) % count);
+        if let Some(slot) =
+            all.find_map(|other| self.take_idle(other, now).or_else(|| self.least_busy(other)))
+        {
+            return Some(Choice::Open(slot));
         }
         (!self.vacant.is_empty() && self.quota.acquire(true)).then_some(Choice::New(address))
     }
@@ -211,6 +149,7 @@ impl Pool {
 
     fn take_idle(&mut self, address: usize, now: u64) -> Option<u32> {
         while let Some(slot) = self.addresses[address].idle.pop() {
+            self.listed[slot as usize] = None;
             let connection = &self.slots[slot as usize];
             if now < connection.idle_since + STALE || !connection.stream.as_ref().is_some_and(is_closed) {
                 return Some(slot);
@@ -220,8 +159,17 @@ impl Pool {
         None
     }
 
-    pub(crate) fn idle_count(&self) -> usize {
-        self.addresses.iter().map(|address| address.idle.len()).sum()
+    fn least_busy(&self, address: usize) -> Option<u32> {
+        let shared = self.addresses[address].shared.iter().copied();
+        shared.min_by_key(|slot| self.slots[*slot as usize].in_flight.len())
+    }
+
+    /// How many requests can be sent at once without opening a connection, at least; a multiplexed connection counts for two.
+    pub(crate) fn room(&self) -> usize {
+        self.addresses
+            .iter()
+            .map(|address| address.idle.len() + 2 * address.shared.len())
+            .sum()
     }
 
     /// Whether asking for a new connection may succeed.
@@ -229,12 +177,21 @@ impl Pool {
         !self.vacant.is_empty() && !self.quota.is_waiting()
     }
 
-    /// Closes idle connections for other pools that are waiting; `needs` says that a request of this one is due.
-    pub(crate) fn yield_idle(&mut self, needs: bool) {
+    /// Gives up connections for other pools that are waiting; `needs` says that a request of this one is due.
+    pub(crate) fn yield_connections(&mut self, needs: bool) {
         while let Some(&slot) = self.addresses.iter().find_map(|address| address.idle.first())
             && self.quota.should_yield(needs)
         {
             self.close(slot);
+        }
+        // A multiplexed connection may never become idle by itself. One is drained at a time.
+        if let Some(&slot) = self.addresses.iter().find_map(|address| address.shared.first())
+            && self.yielded.is_none_or(|token| self.slot_of(token).is_none())
+            && self.quota.should_yield(true)
+        {
+            self.slots[slot as usize].is_draining = true;
+            self.yielded = Some(self.slots[slot as usize].token(slot));
+            self.relist(slot, None);
         }
     }
 
@@ -243,18 +200,38 @@ impl Pool {
         self.quota.withdraw();
     }
 
-    pub(crate) fn put_idle(&mut self, slot: u32, now: u64) {
+    /// Makes a connection available for as many requests as it has room for. Closes one that is empty and has no room.
+    pub(crate) fn update(&mut self, slot: u32, now: u64) {
         let connection = &mut self.slots[slot as usize];
-        connection.idle_since = now;
-        connection.phase = Phase::Idle;
-        connection.shot = NONE;
-        connection.pending.clear();
-        connection.reading = Reading::default();
-        self.addresses[connection.address].idle.push(slot);
+        if connection.phase != Phase::Open {
+            return self.relist(slot, None);
+        }
+        match (connection.has_room(), connection.in_flight.is_empty()) {
+            (false, true) => drop(self.close(slot)),
+            (false, false) => self.relist(slot, None),
+            (true, false) => self.relist(slot, Some(List::Shared)),
+            (true, true) if self.listed[slot as usize] == Some(List::Idle) => {}
+            (true, true) => {
+                connection.idle_since = now;
+                self.relist(slot, Some(List::Idle));
+            }
+        }
     }
 
-    /// Whether a connection has been open for about `life` nanoseconds: each has its own limit, between 0.5 and 1.5 times that.
-    pub(crate) fn is_old(&self, slot: u32, life: u64, now: u64) -> bool {
+    fn relist(&mut self, slot: u32, to: Option<List>) {
+        let from = std::mem::replace(&mut self.listed[slot as usize], to);
+        let address = &mut self.addresses[self.slots[slot as usize].address];
+        if let Some(list) = from.filter(|_| from != to) {
+            address.list(list).retain(|listed| *listed != slot);
+        }
+        if let Some(list) = to.filter(|_| from != to) {
+            address.list(list).push(slot);
+        }
+    }
+
+    /// Whether a connection has outlived [`Options::life`]: each has its own limit, between 0.5 and 1.5 times that.
+    pub(crate) fn is_old(&self, slot: u32, now: u64) -> bool {
+        let Some(life) = self.life else { return false };
         let connection = &self.slots[slot as usize];
         // Fibonacci hashing (Knuth, TAOCP 3, 6.4) spreads neighbours evenly.
         let mixed =
@@ -263,45 +240,37 @@ impl Pool {
         now.saturating_sub(connection.opened) >= life / 1_024 * share
     }
 
-    /// Begins to connect; the request `shot` is to be written as soon as that succeeds.
-    pub(crate) fn open(&mut self, address: usize, shot: u32, now: u64) -> io::Result<()> {
-        self.connect(address, shot, now)
+    /// Begins to connect; `request` is to be sent as soon as that succeeds.
+    pub(crate) fn open(&mut self, address: usize, request: Option<u32>, now: u64) -> io::Result<()> {
+        self.connect(address, request, now)
             .inspect_err(|_| self.quota.release())
     }
 
     /// Opens a connection that no request is waiting for; returns false if that is not allowed or fails.
     pub(crate) fn open_ahead(&mut self, now: u64) -> bool {
         let address = self.next_address(now);
-        !self.vacant.is_empty() && self.quota.acquire(false) && self.open(address, NONE, now).is_ok()
+        !self.vacant.is_empty() && self.quota.acquire(false) && self.open(address, None, now).is_ok()
     }
 
-    fn connect(&mut self, address: usize, shot: u32, now: u64) -> io::Result<()> {
+    fn connect(&mut self, address: usize, request: Option<u32>, now: u64) -> io::Result<()> {
         let stream = connect(self.addresses[address].socket)?;
-        let Some(slot) = self.vacant.pop() else {
+        let Some(&slot) = self.vacant.last() else {
             return Err(io::Error::other("the connection pool is full"));
         };
         let connection = &mut self.slots[slot as usize];
-        connection.generation = connection.generation.wrapping_add(1) & 0x7fff_ffff;
-        if let Err(error) = watch(&self.epoll, &stream, connection.token(slot)) {
-            self.vacant.push(slot);
-            return Err(error);
-        }
-        connection.stream = Some(stream);
-        connection.address = address;
-        connection.phase = Phase::Connecting;
+        watch(&self.epoll, &stream, connection.token(slot))?;
+        self.vacant.pop();
         self.connecting += 1;
-        connection.shot = shot;
-        connection.written = 0;
-        connection.opened = now;
-        connection.started = now;
-        connection.idled = None;
-        connection.pending.clear();
-        connection.reading = Reading::default();
+        (connection.phase, connection.stream) = (Phase::Connecting, Some(stream));
+        (connection.address, connection.opened) = (address, now);
+        connection
+            .in_flight
+            .extend(request.map(|id| InFlight::new(id, now, None)));
         Ok(())
     }
 
     /// Hands a connected socket to the handshake thread; returns false if that fails.
-    pub(crate) fn shake(&mut self, slot: u32) -> bool {
+    pub(crate) fn start_handshake(&mut self, slot: u32) -> bool {
         let connection = &mut self.slots[slot as usize];
         let (Some(stream), Some(handshakes)) = (connection.stream.take(), &self.handshakes) else {
             return false;
@@ -314,20 +283,20 @@ impl Pool {
         &mut self,
         slot: u32,
         stream: TcpStream,
-        secure: Box<ClientConnection>,
+        tls: Box<ClientConnection>,
     ) -> io::Result<()> {
         let connection = &mut self.slots[slot as usize];
         watch(&self.epoll, &stream, connection.token(slot))?;
         connection.stream = Some(stream);
-        connection.secure = Some(secure);
+        connection.tls = Some(tls);
         Ok(())
     }
 
-    /// A connection is established and not idle yet.
+    /// A connection is established.
     pub(crate) fn connected(&mut self, slot: u32, now: u64) {
         self.connecting -= 1;
         let connection = &mut self.slots[slot as usize];
-        connection.phase = Phase::Writing;
+        connection.phase = Phase::Open;
         connection.round_trip = now.saturating_sub(connection.opened);
     }
 
@@ -338,26 +307,30 @@ impl Pool {
         (connection.phase != Phase::Closed && u64::from(connection.generation) == token >> 32).then_some(slot)
     }
 
-    /// Closes a connection; returns the request it carried, or [`NONE`].
-    pub(crate) fn close(&mut self, slot: u32) -> u32 {
-        let connection = &mut self.slots[slot as usize];
-        if connection.phase == Phase::Idle {
-            self.addresses[connection.address]
-                .idle
-                .retain(|idle| *idle != slot);
-        }
-        if connection.phase == Phase::Connecting {
-            self.connecting -= 1;
-        }
-        connection.phase = Phase::Closed;
+    /// Closes a connection and returns what is left of it, with the requests that it carried.
+    pub(crate) fn close(&mut self, slot: u32) -> Connection {
+        self.relist(slot, None);
+        let mut connection = self.slots[slot as usize].take();
         connection.stream = None;
-        connection.secure = None;
-        connection.session = None;
-        connection.ended = false;
-        self.vacant.push(slot);
-        self.quota.release();
-        std::mem::replace(&mut connection.shot, NONE)
+        if connection.phase != Phase::Closed {
+            self.connecting -= usize::from(connection.phase == Phase::Connecting);
+            self.vacant.push(slot);
+            self.quota.release();
+        }
+        connection
     }
+}
+
+/// Registered once for everything, edge-triggered: no `epoll_ctl` on the send path.
+fn watch(epoll: &OwnedFd, stream: &TcpStream, token: u64) -> io::Result<()> {
+    let flags =
+        epoll::EventFlags::IN | epoll::EventFlags::OUT | epoll::EventFlags::RDHUP | epoll::EventFlags::ET;
+    Ok(epoll::add(
+        epoll,
+        stream,
+        epoll::EventData::new_u64(token),
+        flags,
+    )?)
 }
 
 /// Whether the server has closed or reset the connection.
@@ -378,5 +351,39 @@ fn connect(target: SocketAddr) -> io::Result<TcpStream> {
     match rustix::net::connect(&socket, &target) {
         Ok(()) | Err(Errno::INPROGRESS) => Ok(socket.into()),
         Err(error) => Err(error.into()),
+    }
+}
+
+/// Makes room for so many connections now. A run does this itself; calling it before the start is fixed leaves the run more lead.
+///
+/// When the descriptor table of a process with threads grows, Linux waits for an RCU grace period (`expand_fdtable` in fs/file.c):
+/// a stall of 10 ms or more, just when a burst needs connections.
+pub fn reserve_files(connections: usize) {
+    let wanted = connections as u64 + OTHER_FILES;
+    let mut limit = getrlimit(Resource::Nofile);
+    if limit.current.is_some_and(|current| current < wanted) {
+        // The usual soft limit of 1,024 is too low for the default number of connections. If it stays, opening one fails and says so.
+        limit.current = Some(limit.maximum.map_or(wanted, |maximum| maximum.min(wanted)));
+        let _ = setrlimit(Resource::Nofile, limit);
+    }
+    let highest = wanted.min(limit.current.unwrap_or(u64::MAX)).saturating_sub(1);
+    // If this fails, the table grows when it has to.
+    let _ = eventfd(0, EventfdFlags::CLOEXEC)
+        .and_then(|file| rustix::io::fcntl_dupfd_cloexec(file, highest as i32));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_table_is_grown_ahead() {
+        reserve_files(700);
+        let status = std::fs::read_to_string("/proc/self/status").unwrap();
+        let size = status
+            .lines()
+            .find_map(|line| line.strip_prefix("FDSize:"))
+            .unwrap();
+        assert!(size.trim().parse::<u64>().unwrap() >= 700 + OTHER_FILES, "{size}");
     }
 }

@@ -1,22 +1,198 @@
 //! Prepares requests ahead of time and collects the records of finished ones; one such thread runs beside each sending thread.
 //!
 //! This way the sending thread never serialises, allocates or waits for a consumer: records that the live channel cannot take at
-//! once are kept here and forwarded later, in full.
+//! once are kept here and forwarded later, in full. Requests are made, sent and given back block by block, so that memory holds
+//! what is due soon and what is not resolved yet, whatever the length of the schedule.
 
 use std::collections::VecDeque;
-use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
+use std::sync::mpsc::{Receiver, SyncSender, TryRecvError, TrySendError, sync_channel};
 
-use crate::block::{BLOCK, Block};
-use crate::http2::request::translate;
-use crate::supply::ClaimedRequests;
-use crate::{Control, Loop, Options, Protocol, Sent, Source};
+use crate::control::Control;
+use crate::options::{Loop, Options};
+use crate::sent::Sent;
+use crate::source::Source;
 
+/// Requests in a block, unless they are large.
+const BLOCK: usize = 512;
 /// Blocks that are ready at once: 8,192 requests, 0.4 s at 20,000 a second.
 const AHEAD: usize = 16;
 /// The size that a block of large requests aims at, in bytes.
 const BLOCK_BYTES: usize = 8 << 20;
 /// How many requests are written to estimate their size.
 const SAMPLE: usize = 32;
+
+/// One request.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Slot {
+    /// Its record, which is also its state.
+    pub(crate) sent: Sent,
+    /// Whether it may have reached the server without a response.
+    pub(crate) exposed: bool,
+    /// Whether its next sending continues the attempt: after a redirect, or at another address of the server.
+    pub(crate) continues: bool,
+    /// Nanoseconds that it queued for a connection. They extend its deadline, so that the server gets its full time.
+    pub(crate) queued: u64,
+    /// Whether the live channel took its record.
+    pub(crate) forwarded: bool,
+    end: u32,
+}
+
+/// Consecutive requests of one thread's schedule.
+#[derive(Debug, Default)]
+struct Block {
+    bytes: Vec<u8>,
+    slots: Vec<Slot>,
+    /// Requests not resolved yet.
+    open: usize,
+}
+
+impl Block {
+    /// Empties the block but keeps its allocations.
+    fn clear(&mut self) {
+        self.bytes.clear();
+        self.slots.clear();
+        self.open = 0;
+    }
+
+    /// Appends a request whose bytes `write` appends.
+    fn push(&mut self, sent: Sent, write: impl FnOnce(&mut Vec<u8>)) {
+        write(&mut self.bytes);
+        self.slots.push(Slot {
+            sent,
+            exposed: false,
+            continues: false,
+            queued: 0,
+            forwarded: false,
+            end: self.bytes.len() as u32,
+        });
+        self.open += 1;
+    }
+
+    /// The bytes of request `place`.
+    fn bytes(&self, place: usize) -> &[u8] {
+        let start = place.checked_sub(1).map_or(0, |before| self.slots[before].end);
+        &self.bytes[start as usize..self.slots[place].end as usize]
+    }
+}
+
+/// The requests that a sending thread may touch: those of blocks it took and has not given back.
+#[derive(Debug)]
+pub(crate) struct ClaimedRequests {
+    ready: Receiver<Block>,
+    used: SyncSender<Block>,
+    held: VecDeque<Option<Block>>,
+    /// Number of the first block in `held`.
+    first: usize,
+    /// Blocks that the other side had no room for; given back later.
+    waiting: Vec<Block>,
+    len: u32,
+    /// Requests in a block.
+    block_len: usize,
+    /// How often the next block was not ready when it was needed.
+    pub(crate) stalled: u64,
+}
+
+impl ClaimedRequests {
+    /// A supply of `len` requests.
+    fn new(ready: Receiver<Block>, used: SyncSender<Block>, len: u32, block_len: usize) -> Self {
+        // Room for every block there will be, so that taking one never allocates.
+        let blocks = (len as usize).div_ceil(block_len);
+        Self {
+            ready,
+            used,
+            held: VecDeque::with_capacity(blocks),
+            first: 0,
+            waiting: Vec::with_capacity(blocks),
+            len,
+            block_len,
+            stalled: 0,
+        }
+    }
+
+    pub(crate) const fn len(&self) -> u32 {
+        self.len
+    }
+
+    /// Makes sure that `id` is there; waits only if nothing was prepared.
+    pub(crate) fn ensure(&mut self, id: u32) {
+        while id as usize / self.block_len >= self.first + self.held.len() {
+            let block = match self.ready.try_recv() {
+                Ok(block) => Some(block),
+                Err(TryRecvError::Empty) => {
+                    self.stalled += 1;
+                    self.ready.recv().ok()
+                }
+                Err(TryRecvError::Disconnected) => None,
+            };
+            let Some(block) = block else {
+                panic!("the thread that prepares requests ended before the last request");
+            };
+            self.held.push_back(Some(block));
+        }
+    }
+
+    /// When `id` is due.
+    pub(crate) fn due(&mut self, id: u32) -> u64 {
+        self.ensure(id);
+        self.slot(id).sent.intended_ns
+    }
+
+    fn block(&self, id: u32) -> &Block {
+        match &self.held[id as usize / self.block_len - self.first] {
+            Some(block) => block,
+            None => unreachable!("a resolved request is not touched again"),
+        }
+    }
+
+    /// A request that was ensured and is not resolved.
+    pub(crate) fn slot(&self, id: u32) -> &Slot {
+        &self.block(id).slots[id as usize % self.block_len]
+    }
+
+    /// Like `slot`, but mutable.
+    pub(crate) fn slot_mut(&mut self, id: u32) -> &mut Slot {
+        match &mut self.held[id as usize / self.block_len - self.first] {
+            Some(block) => &mut block.slots[id as usize % self.block_len],
+            None => unreachable!("a resolved request is not touched again"),
+        }
+    }
+
+    /// The bytes of the request.
+    pub(crate) fn bytes(&self, id: u32) -> &[u8] {
+        self.block(id).bytes(id as usize % self.block_len)
+    }
+
+    /// `id` is resolved and will not be touched again. The last one of a block gives the block back.
+    pub(crate) fn resolved(&mut self, id: u32) {
+        let place = &mut self.held[id as usize / self.block_len - self.first];
+        let Some(block) = place else { return };
+        block.open -= 1;
+        if block.open > 0 {
+            return;
+        }
+        self.waiting.extend(place.take());
+        while let Some(None) = self.held.front() {
+            self.held.pop_front();
+            self.first += 1;
+        }
+        while let Some(block) = self.waiting.pop() {
+            if let Err(TrySendError::Full(block) | TrySendError::Disconnected(block)) =
+                self.used.try_send(block)
+            {
+                return self.waiting.push(block);
+            }
+        }
+    }
+
+    /// Returns the remaining blocks. This may block, so call it only after sending has ended.
+    pub(crate) fn close(self) {
+        drop(self.ready);
+        for block in self.waiting.into_iter().chain(self.held.into_iter().flatten()) {
+            // If the receiver is gone, the records are not needed.
+            let _ = self.used.send(block);
+        }
+    }
+}
 
 /// The collected results of one sending thread's requests.
 #[derive(Debug, Default)]
@@ -27,6 +203,8 @@ pub(crate) struct Collected {
     pub(crate) spilled: u64,
     /// Records that were dropped because the receiver was gone.
     pub(crate) unforwarded: u64,
+    /// Records that wait for room in the live channel.
+    spill: VecDeque<Sent>,
 }
 
 /// The preparing side of one sending thread.
@@ -40,12 +218,8 @@ pub(crate) struct Prefetch<'a> {
     of: usize,
     block_len: usize,
     sorted: bool,
-    /// For HTTP/2: whether it is over TLS.
-    frames: Option<bool>,
     ready: SyncSender<Block>,
     used: Receiver<Block>,
-    spill: VecDeque<Sent>,
-    collected: Collected,
 }
 
 /// Creates a sending thread's supply and the prefetcher that fills it with every `of`-th request from `part` on.
@@ -69,11 +243,8 @@ pub(crate) fn prefetch<'a>(
         of,
         block_len,
         sorted: options.mode == Loop::Open,
-        frames: (options.endpoint.protocol == Protocol::Http2).then_some(options.endpoint.security.is_some()),
         ready,
         used,
-        spill: VecDeque::new(),
-        collected: Collected::default(),
     };
     (
         ClaimedRequests::new(taken, give_back, len as u32, block_len),
@@ -93,31 +264,26 @@ fn block_len(source: &dyn Source) -> usize {
 
 impl Prefetch<'_> {
     /// Prepares everything, in order; returns when the sending thread has given everything back.
-    pub(crate) fn run(mut self) -> Collected {
+    pub(crate) fn run(self) -> Collected {
         let len = self.source.len().saturating_sub(self.part).div_ceil(self.of);
         let order = self.order(len);
         let index = |place: usize| match &order {
             Some(order) => order[place] as usize,
             None => self.part + place * self.of,
         };
-        let mut spare: Vec<Block> = Vec::new();
-        let mut request = Vec::new();
-        let mut spill = std::mem::take(&mut self.spill);
+        let (mut spare, mut collected, live) =
+            (Vec::<Block>::new(), Collected::default(), self.live.as_ref());
         for start in (0..len).step_by(self.block_len) {
             let mut block = spare.pop().unwrap_or_default();
             for place in start..len.min(start + self.block_len) {
                 let index = index(place);
-                let shot = self.source.scheduled(index);
+                let request = self.source.scheduled(index);
                 // After a stop, records are still needed, but the requests' bytes are not.
                 let wanted = !self.control.stopped() && !self.control.is_finishing();
-                let sent = Sent::scheduled(shot.n, shot.due_ns);
-                block.push(index as u32, sent, |bytes| match self.frames {
-                    _ if !wanted => {}
-                    None => self.source.write(index, bytes),
-                    Some(secure) => {
-                        request.clear();
-                        self.source.write(index, &mut request);
-                        translate(&request, secure, bytes);
+                let sent = Sent::scheduled(request.n, request.due_ns);
+                block.push(sent, |bytes| {
+                    if wanted {
+                        self.source.write(index, bytes);
                     }
                 });
             }
@@ -125,34 +291,22 @@ impl Prefetch<'_> {
                 break;
             }
             while let Ok(mut block) = self.used.try_recv() {
-                collect(
-                    &block,
-                    self.keep,
-                    self.live.is_some(),
-                    &mut self.collected,
-                    &mut spill,
-                );
+                collected.take(&block, self.keep, live.is_some());
                 block.clear();
                 spare.push(block);
             }
-            self.collected.unforwarded += forward(self.live.as_ref(), &mut spill);
+            collected.forward(live);
         }
         drop(self.ready);
         while let Ok(block) = self.used.recv() {
-            collect(
-                &block,
-                self.keep,
-                self.live.is_some(),
-                &mut self.collected,
-                &mut spill,
-            );
-            self.collected.unforwarded += forward(self.live.as_ref(), &mut spill);
+            collected.take(&block, self.keep, live.is_some());
+            collected.forward(live);
         }
-        while let Some(sent) = spill.pop_front() {
-            let gone = self.live.as_ref().is_none_or(|live| live.send(sent).is_err());
-            self.collected.unforwarded += u64::from(gone);
+        while let Some(sent) = collected.spill.pop_front() {
+            let gone = live.is_none_or(|live| live.send(sent).is_err());
+            collected.unforwarded += u64::from(gone);
         }
-        self.collected
+        collected
     }
 
     /// The indices of the requests sorted by due time; none if they are already in that order.
@@ -168,36 +322,36 @@ impl Prefetch<'_> {
     }
 }
 
-/// Takes the records out of a block.
-fn collect(block: &Block, keep: bool, live: bool, collected: &mut Collected, spill: &mut VecDeque<Sent>) {
-    for slot in &block.slots {
-        if keep {
-            collected.requests.push(slot.sent);
-        }
-        if live && !slot.forwarded {
-            collected.spilled += 1;
-            spill.push_back(slot.sent);
+impl Collected {
+    /// Takes the records out of a block.
+    fn take(&mut self, block: &Block, keep: bool, is_live: bool) {
+        for slot in &block.slots {
+            if keep {
+                self.requests.push(slot.sent);
+            }
+            if is_live && !slot.forwarded {
+                self.spilled += 1;
+                self.spill.push_back(slot.sent);
+            }
         }
     }
-}
 
-/// Forwards the records that fit now; returns how many were dropped because the receiver was gone.
-fn forward(live: Option<&SyncSender<Sent>>, spill: &mut VecDeque<Sent>) -> u64 {
-    let Some(live) = live else { return 0 };
-    while let Some(sent) = spill.front() {
-        match live.try_send(*sent) {
-            Ok(()) => drop(spill.pop_front()),
-            Err(TrySendError::Full(_)) => return 0,
-            Err(TrySendError::Disconnected(_)) => return spill.drain(..).count() as u64,
+    /// Forwards the records that fit now.
+    fn forward(&mut self, live: Option<&SyncSender<Sent>>) {
+        while let (Some(live), Some(sent)) = (live, self.spill.front()) {
+            match live.try_send(*sent) {
+                Ok(()) => drop(self.spill.pop_front()),
+                Err(TrySendError::Full(_)) => return,
+                Err(TrySendError::Disconnected(_)) => self.unforwarded += self.spill.drain(..).count() as u64,
+            }
         }
     }
-    0
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ScheduledRequest;
+    use crate::source::ScheduledRequest;
 
     /// A million requests of this many bytes.
     #[derive(Debug)]

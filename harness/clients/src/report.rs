@@ -7,8 +7,11 @@ use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
 use crate::prefetch::Collected;
-use crate::tally::{Tally, nanos_histogram, widen};
-use crate::{Sent, is_valid};
+use crate::sent::{Failure, SendError, Sent};
+use crate::validity::{is_valid, nanos_histogram};
+
+/// A request sent later than this many nanoseconds is late.
+const LATE: u64 = 5_000_000;
 
 /// The outcome of a run. Times in nanoseconds unless the type says otherwise.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -72,70 +75,75 @@ pub struct Report {
 impl Default for Report {
     /// The report of a run that sent nothing.
     fn default() -> Self {
-        Self::merge(Vec::new())
+        Self {
+            requests: Vec::new(),
+            lag: nanos_histogram(),
+            sent: 0,
+            late: 0,
+            dropped: 0,
+            refused: 0,
+            unknown: 0,
+            cold: 0,
+            starved: 0,
+            throttled: 0,
+            stalled: 0,
+            relieved: 0,
+            malformed: 0,
+            spilled: 0,
+            unforwarded: 0,
+            unanswered: 0,
+            malformed_reason: None,
+            rate_error: 0.0,
+            realtime: false,
+            cpu_seconds: 0.0,
+            crowded: Duration::ZERO,
+            run_delay: Duration::ZERO,
+            naps: Duration::ZERO,
+            elapsed: Duration::ZERO,
+        }
     }
 }
 
 impl Report {
-    pub(crate) fn merge(parts: Vec<(Tally, Collected)>) -> Self {
-        let mut total = Tally::new();
+    /// Adds up the reports of the sending threads.
+    pub(crate) fn merge(parts: Vec<(Counters, Collected)>) -> Self {
+        let mut all = Counters::default();
+        let total = &mut all.report;
         total.realtime = !parts.is_empty();
-        let mut all = Collected::default();
-        for (part, collected) in parts {
+        for (counters, collected) in parts {
+            let part = counters.report;
             // Equal bounds, so that adding cannot fail.
             let _ = total.lag.add(&part.lag);
-            total.late += part.late;
-            total.cold += part.cold;
-            total.starved += part.starved;
-            total.throttled += part.throttled;
-            total.crowded_ns = total.crowded_ns.max(part.crowded_ns);
-            total.stalled += part.stalled;
-            total.relieved += part.relieved;
-            total.unreadable += part.unreadable;
-            total.malformed_reason = total.malformed_reason.or(part.malformed_reason);
-            total.unanswered += part.unanswered;
             total.sent += part.sent;
+            total.late += part.late;
             total.dropped += part.dropped;
             total.refused += part.refused;
             total.unknown += part.unknown;
-            total.intended = widen(total.intended, part.intended);
-            total.achieved = widen(total.achieved, part.achieved);
+            total.cold += part.cold;
+            total.starved += part.starved;
+            total.throttled += part.throttled;
+            total.stalled += part.stalled;
+            total.relieved += part.relieved;
+            total.malformed += part.malformed;
+            total.spilled += collected.spilled;
+            total.unforwarded += collected.unforwarded;
+            total.unanswered += part.unanswered;
+            total.cpu_seconds += part.cpu_seconds;
+            total.run_delay += part.run_delay;
+            total.naps += part.naps;
+            total.crowded = total.crowded.max(part.crowded);
+            total.elapsed = total.elapsed.max(part.elapsed);
+            total.malformed_reason = total.malformed_reason.take().or(part.malformed_reason);
             total.realtime &= part.realtime;
-            total.cpu_ns += part.cpu_ns;
-            total.run_delay_ns += part.run_delay_ns;
-            total.naps_ns += part.naps_ns;
-            total.elapsed_ns = total.elapsed_ns.max(part.elapsed_ns);
-            all.spilled += collected.spilled;
-            all.unforwarded += collected.unforwarded;
-            all.requests.extend(collected.requests);
+            total.requests.extend(collected.requests);
+            all.intended.cover(counters.intended);
+            all.achieved.cover(counters.achieved);
         }
-        all.requests.sort_by_key(|request| request.n);
-        Self {
-            requests: all.requests,
-            rate_error: rate_error(&total),
-            lag: total.lag,
-            sent: total.sent,
-            dropped: total.dropped,
-            refused: total.refused,
-            unknown: total.unknown,
-            late: total.late,
-            cold: total.cold,
-            starved: total.starved,
-            throttled: total.throttled,
-            crowded: Duration::from_nanos(total.crowded_ns),
-            stalled: total.stalled,
-            relieved: total.relieved,
-            malformed: total.unreadable,
-            malformed_reason: total.malformed_reason,
-            spilled: all.spilled,
-            unforwarded: all.unforwarded,
-            unanswered: total.unanswered,
-            realtime: total.realtime,
-            cpu_seconds: total.cpu_ns as f64 / 1e9,
-            run_delay: Duration::from_nanos(total.run_delay_ns),
-            naps: Duration::from_nanos(total.naps_ns),
-            elapsed: Duration::from_nanos(total.elapsed_ns),
+        total.requests.sort_by_key(|request| request.n);
+        if let (intended @ 1.., achieved @ 1..) = (all.intended.len(), all.achieved.len()) {
+            total.rate_error = intended as f64 / achieved as f64 - 1.0;
         }
+        all.report
     }
 
     /// Intended time to last byte of every request that has a status and was kept.
@@ -185,14 +193,78 @@ mod exactly {
     }
 }
 
-/// How far the rate of first sends was from the intended one.
-fn rate_error(total: &Tally) -> f64 {
-    let span = |(low, high): (u64, u64)| high.saturating_sub(low);
-    let (intended, achieved) = (span(total.intended), span(total.achieved));
-    if intended == 0 || achieved == 0 {
-        return 0.0;
+/// The first and last of some times, if there are any.
+#[derive(Clone, Copy, Debug, Default)]
+struct Span(Option<(u64, u64)>);
+
+impl Span {
+    fn cover(&mut self, other: Self) {
+        self.0 = self
+            .0
+            .into_iter()
+            .chain(other.0)
+            .reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)));
     }
-    intended as f64 / achieved as f64 - 1.0
+
+    fn len(self) -> u64 {
+        self.0.map_or(0, |(first, last)| last - first)
+    }
+}
+
+/// The report of one sending thread, while it runs.
+#[derive(Debug, Default)]
+pub(crate) struct Counters {
+    pub(crate) report: Report,
+    /// When the requests that were sent were due, and when they were sent.
+    intended: Span,
+    achieved: Span,
+    last_starved: Option<u32>,
+    last_throttled: Option<u32>,
+}
+
+impl Counters {
+    pub(crate) fn record_lag(&mut self, nanos: u64) {
+        self.report.lag.saturating_record(nanos.max(1));
+        self.report.late += u64::from(nanos > LATE);
+    }
+
+    /// Counts a malformed response or a failed TLS handshake; the first reason is kept.
+    pub(crate) fn malformed(&mut self, reason: impl Into<Cow<'static, str>>) {
+        self.report.malformed += 1;
+        self.report.malformed_reason.get_or_insert(reason.into());
+    }
+
+    /// Counts a finished request; `is_queued` says that requests are waiting under a connection limit that the user chose.
+    pub(crate) fn resolved(&mut self, request: &Sent, is_queued: bool) {
+        let report = &mut self.report;
+        if let Some(sent) = request.sent_ns {
+            report.sent += 1;
+            self.intended
+                .cover(Span(Some((request.intended_ns, request.intended_ns))));
+            self.achieved.cover(Span(Some((sent, sent))));
+        }
+        let has_no_connection = request.failure == Some(Failure::NoConnection);
+        match request.error {
+            Some(SendError::NeverSent | SendError::Refused) if is_queued && has_no_connection => {
+                report.refused += 1;
+            }
+            Some(SendError::NeverSent) => report.dropped += 1,
+            Some(SendError::Refused) if has_no_connection => report.dropped += 1,
+            Some(SendError::Refused) => report.refused += 1,
+            Some(SendError::Unknown) => report.unknown += 1,
+            None => {}
+        }
+    }
+
+    /// Request `id` had to wait for the rate limit; counted once.
+    pub(crate) fn mark_throttled(&mut self, id: u32) {
+        self.report.throttled += u64::from(self.last_throttled.replace(id) != Some(id));
+    }
+
+    /// Request `id` had to wait because every connection was busy; counted once.
+    pub(crate) fn mark_starved(&mut self, id: u32) {
+        self.report.starved += u64::from(self.last_starved.replace(id) != Some(id));
+    }
 }
 
 #[cfg(test)]
@@ -202,18 +274,19 @@ mod tests {
     /// The threads' counts are summed; the run had real-time scheduling only if every thread had it.
     #[test]
     fn the_report_is_of_all_sending_threads() {
-        let part = |realtime, relieved, cpu_ns| {
-            let mut tally = Tally::new();
-            tally.record_lag(7);
-            (tally.realtime, tally.relieved, tally.cpu_ns) = (realtime, relieved, cpu_ns);
-            (tally, Collected::default())
+        let part = |realtime, relieved, cpu_seconds| {
+            let mut counters = Counters::default();
+            counters.record_lag(7);
+            let report = &mut counters.report;
+            (report.realtime, report.relieved, report.cpu_seconds) = (realtime, relieved, cpu_seconds);
+            (counters, Collected::default())
         };
-        let report = Report::merge(vec![part(true, 2, 1_000_000_000), part(false, 3, 500_000_000)]);
+        let report = Report::merge(vec![part(true, 2, 1.0), part(false, 3, 0.5)]);
         assert_eq!(
             (report.lag.len(), report.relieved, report.realtime),
             (2, 5, false)
         );
         assert_eq!(report.cpu_seconds.to_bits(), 1.5_f64.to_bits());
-        assert!(Report::merge(vec![part(true, 0, 0)]).realtime);
+        assert!(Report::merge(vec![part(true, 0, 0.0)]).realtime);
     }
 }

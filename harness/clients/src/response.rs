@@ -8,8 +8,8 @@ use std::sync::OnceLock;
 use ruzstd::decoding::StreamingDecoder;
 use thiserror::Error;
 
-use crate::http2::hpack;
-use crate::message::{Message, Parsed, Reading, chunk};
+use crate::codec::Message;
+use crate::codec::http1::{Parsed, Parser, chunk};
 
 /// The maximum size of a decompressed body; a few compressed bytes can expand to any size.
 pub const BODY_LIMIT: usize = 64 << 20;
@@ -24,6 +24,7 @@ pub struct Response {
     bytes: Vec<u8>,
     body: usize,
     chunked: bool,
+    encoded: bool,
     /// The trailers, as lines.
     trailers: String,
     /// The combined values of the headers that have several lines, by lower-case name; built when one of them is asked for.
@@ -58,19 +59,24 @@ impl Response {
         let end = message.end - message.trailers;
         let (head, body) = (&bytes[message.start..message.body], &bytes[message.body..end]);
         let mut copy = Vec::with_capacity(head.len() + body.len());
-        match std::str::from_utf8(head) {
-            _ if message.packed => copy = unpack(message.status, head),
-            Ok(head) => copy.extend_from_slice(head.as_bytes()),
+        if head.is_ascii() || std::str::from_utf8(head).is_ok() {
+            copy.extend_from_slice(head);
+        } else {
             // Old servers write ISO 8859-1, of which every byte is a character.
-            Err(_) => copy.extend(
+            copy.extend(
                 head.iter()
                     .copied()
                     .map(char::from)
                     .collect::<String>()
                     .into_bytes(),
-            ),
+            );
         }
-        if copy.windows(2).any(|pair| matches!(pair, [b'\n', b' ' | b'\t'])) {
+        // Without branches, so that the compiler vectorises it.
+        let pairs = head.iter().zip(head.get(1..).unwrap_or_default());
+        let folds = pairs.map(|(first, second)| {
+            u8::from(*first == b'\n') & (u8::from(*second == b' ') | u8::from(*second == b'\t'))
+        });
+        if folds.fold(0, |any, fold| any | fold) != 0 {
             copy = unfold(&copy);
         }
         let start = copy.len();
@@ -80,17 +86,18 @@ impl Response {
             bytes: copy,
             body: start,
             chunked: message.chunked,
-            trailers: lines(&bytes[end..message.end]),
+            encoded: message.encoded,
+            trailers: String::from_utf8_lossy(&bytes[end..message.end]).into_owned(),
             combined: OnceLock::new(),
         }
     }
 
     /// Parses `bytes` as an HTTP/1.1 response after which the server closes the connection.
     pub fn parse(bytes: &[u8]) -> Option<Self> {
-        let mut reading = Reading::default();
-        let message = match reading.read(bytes, false, usize::MAX) {
+        let mut parser = Parser::default();
+        let message = match parser.read(bytes, false, usize::MAX) {
             Parsed::Complete(message) => message,
-            Parsed::Partial => reading.ended(bytes)?,
+            Parsed::Partial => parser.ended(bytes)?,
             Parsed::Refused(_) => return None,
         };
         Some(Self::new(bytes, &message))
@@ -143,6 +150,9 @@ impl Response {
     /// See [`BodyError`].
     pub fn body(&self) -> Result<Cow<'_, [u8]>, BodyError> {
         let mut body = self.whole()?;
+        if !self.encoded {
+            return Ok(body);
+        }
         let codings = |name| {
             let values = self
                 .headers()
@@ -211,27 +221,6 @@ fn unfold(head: &[u8]) -> Vec<u8> {
         }
     }
     unfolded
-}
-
-/// Converts the head of an HTTP/2 answer to HTTP/1.1 lines.
-fn unpack(status: u16, block: &[u8]) -> Vec<u8> {
-    format!("HTTP/2 {status}\r\n{}\r\n", lines(block)).into_bytes()
-}
-
-/// Converts an HPACK block to header lines.
-fn lines(block: &[u8]) -> String {
-    let mut lines = String::new();
-    // Headers must not contain CR or LF (RFC 9113, section 8.2.1); any that occur become spaces, so that they cannot create extra
-    // lines.
-    let plain = |text: &[u8]| String::from_utf8_lossy(text).replace(['\r', '\n'], " ");
-    let told = hpack::decode(block, |name, value| {
-        if !name.starts_with(b":") {
-            lines.extend([&plain(name), ": ", &plain(value), "\r\n"]);
-        }
-    });
-    // The status was already decoded, so any error comes later in the block; the headers before it are kept.
-    let _ = told;
-    lines
 }
 
 /// Undoes one content coding, or the compression of a gRPC message.

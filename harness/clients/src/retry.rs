@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use crate::RetryPolicy;
+use crate::options::RetryPolicy;
 
 /// Requests by the time of their next attempt.
 #[derive(Debug)]
@@ -21,8 +21,8 @@ impl Retries {
         }
     }
 
-    pub(crate) fn push(&mut self, at: u64, shot: u32) {
-        self.queue.push(Reverse((at, shot)));
+    pub(crate) fn push(&mut self, at: u64, id: u32) {
+        self.queue.push(Reverse((at, id)));
     }
 
     pub(crate) fn earliest(&self) -> Option<u64> {
@@ -35,7 +35,7 @@ impl Retries {
     }
 
     pub(crate) fn pop(&mut self) -> Option<u32> {
-        self.queue.pop().map(|Reverse((_, shot))| shot)
+        self.queue.pop().map(|Reverse((_, id))| id)
     }
 
     /// Nanoseconds to wait after attempt number `attempts`: doubling, capped, half to one and a half of that.

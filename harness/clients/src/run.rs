@@ -8,11 +8,13 @@ use thiserror::Error;
 use crate::control::Control;
 use crate::delivery::{Check, delivery};
 use crate::dispatch::dispatch;
-use crate::handshake::handshakes;
+use crate::options::{Loop, Options};
 use crate::prefetch::prefetch;
 use crate::report::Report;
 use crate::sender::{Sender, SenderChannels};
-use crate::{Exchange, Loop, Options, Source};
+use crate::sent::Exchange;
+use crate::source::Source;
+use crate::tls::handshake::handshakes;
 
 /// Why a run could not start. Nothing was sent.
 #[derive(Debug, Error)]
@@ -33,23 +35,23 @@ pub enum LoadError {
     )]
     Setup(#[from] io::Error),
     /// A sending thread panicked: a bug in the generator.
-    #[error("a sending thread panicked; its requests are lost and the run is void; please report this")]
+    #[error("a sending thread panicked; its requests are lost and the run is invalid; please report this")]
     Panicked,
 }
 
-/// Sends `shots` as `options` say and reports when every one is resolved, given up, or the run is stopped.
+/// Sends `source` as `options` say and reports when every one is resolved, given up, or the run is stopped.
 ///
 /// # Errors
 /// See [`LoadError`]; a server that refuses or fails is not an error but the content of the report.
-pub fn run(options: &Options, shots: &dyn Source, control: &Control) -> Result<Report, LoadError> {
+pub fn run(options: &Options, source: &dyn Source, control: &Control) -> Result<Report, LoadError> {
     match &options.exchanges {
         Some(to) => send(
             options,
-            shots,
+            source,
             control,
             Some(&|exchange| to.send(exchange).is_ok()),
         ),
-        None => send(options, shots, control, None),
+        None => send(options, source, control, None),
     }
 }
 
@@ -60,7 +62,7 @@ pub fn run(options: &Options, shots: &dyn Source, control: &Control) -> Result<R
 /// See [`LoadError`].
 pub fn run_checked(
     options: &Options,
-    shots: &dyn Source,
+    source: &dyn Source,
     control: &Control,
     check: &(dyn Fn(Exchange) + Sync),
 ) -> Result<Report, LoadError> {
@@ -68,73 +70,72 @@ pub fn run_checked(
         check(exchange);
         true
     };
-    send(options, shots, control, Some(&check))
+    send(options, source, control, Some(&check))
 }
 
 fn send(
     options: &Options,
-    shots: &dyn Source,
+    source: &dyn Source,
     control: &Control,
     check: Option<&Check<'_>>,
 ) -> Result<Report, LoadError> {
-    validate(options, shots)?;
+    validate(options, source)?;
     let threads = match options.mode {
-        Loop::Open => options.threads.clamp(1, shots.len().max(1)),
+        Loop::Open => options.threads.clamp(1, source.len().max(1)),
         Loop::Closed { .. } => 1,
     };
     thread::scope(|scope| {
         let mut running = Vec::with_capacity(threads);
         let spawn = |name: String| thread::Builder::new().name(name);
         for index in 0..threads {
-            let (supply, prefetch) = prefetch(options, shots, control, index, threads);
-            let preparing = spawn(format!("tally-ready-{index}"))
+            let (supply, prefetch) = prefetch(options, source, control, index, threads);
+            let preparing = spawn(format!("tally-prepare-{index}"))
                 .spawn_scoped(scope, move || prefetch.run())
                 .inspect_err(|_| control.stop())?;
-            let (delivery, checkout) = check.map(|_| delivery()).unzip();
-            let handing = checkout.zip(check).map(|(checkout, check)| {
+            let (delivery, builder) = check.map(|_| delivery()).unzip();
+            let checking = builder.zip(check).map(|(builder, check)| {
                 spawn(format!("tally-check-{index}"))
-                    .spawn_scoped(scope, move || checkout.run(check))
+                    .spawn_scoped(scope, move || builder.run(check))
                     .inspect_err(|_| control.stop())
             });
-            let handing = handing.transpose()?;
-            let handshakes = match &options.endpoint.security {
+            let checking = checking.transpose()?;
+            let handshakes = match options.endpoint.tls() {
                 None => None,
                 Some(security) => {
-                    let security = security.offering(options.endpoint.protocol.name());
                     let timeout = options.retry.attempt_timeout;
                     let (handshakes, worker) = handshakes(security, timeout, options.connections_max)
                         .inspect_err(|_| control.stop())?;
                     // Ends when the sending thread does.
-                    spawn(format!("tally-shake-{index}"))
+                    spawn(format!("tally-tls-{index}"))
                         .spawn_scoped(scope, move || worker.run())
                         .inspect_err(|_| control.stop())?;
                     Some(handshakes)
                 }
             };
-            let beside = SenderChannels { delivery, handshakes };
+            let channels = SenderChannels { delivery, handshakes };
             // Built on its own thread, which thereby also touches all memory it will use.
             let send = move || {
-                Sender::new(options, control, shots, supply, beside)
+                Sender::new(options, control, supply, channels)
                     .and_then(|sender| dispatch(sender, index))
                     .inspect_err(|_| control.stop())
             };
             let sending = spawn(format!("tally-send-{index}")).spawn_scoped(scope, send);
-            running.push((sending.inspect_err(|_| control.stop()), preparing, handing));
+            running.push((sending.inspect_err(|_| control.stop()), preparing, checking));
         }
         let mut parts = Vec::with_capacity(threads);
-        for (sending, preparing, handing) in running {
-            let tally = sending?.join().map_err(|_| LoadError::Panicked)??;
+        for (sending, preparing, checking) in running {
+            let counters = sending?.join().map_err(|_| LoadError::Panicked)??;
             let mut collected = preparing.join().map_err(|_| LoadError::Panicked)?;
-            if let Some(handing) = handing {
-                collected.unforwarded += handing.join().map_err(|_| LoadError::Panicked)?;
+            if let Some(checking) = checking {
+                collected.unforwarded += checking.join().map_err(|_| LoadError::Panicked)?;
             }
-            parts.push((tally, collected));
+            parts.push((counters, collected));
         }
         Ok(Report::merge(parts))
     })
 }
 
-fn validate(options: &Options, shots: &dyn Source) -> Result<(), LoadError> {
+fn validate(options: &Options, source: &dyn Source) -> Result<(), LoadError> {
     let wrong = |option, problem, remedy| {
         Err(LoadError::Option {
             option,
@@ -154,8 +155,8 @@ fn validate(options: &Options, shots: &dyn Source) -> Result<(), LoadError> {
     if options.retry.attempts == 0 {
         return wrong("retry.attempts", "no attempt is allowed", "give 1 for no retries");
     }
-    if u32::try_from(shots.len()).is_err() {
-        return wrong("shots", "more than 2^32 requests", "split the run");
+    if u32::try_from(source.len()).is_err() {
+        return wrong("requests", "more than 2^32 requests", "split the run");
     }
     Ok(())
 }

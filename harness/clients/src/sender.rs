@@ -1,30 +1,39 @@
-//! What is sent when, and what is read in between: the state that [`crate::dispatch`] drives.
+//! The state machine of a sending thread, which [`crate::dispatch`] drives: when to send, when to read, and how each attempt ends.
 //!
-//! It never looks at an answer to decide when to send. Reading stops while a send is near, so an answer cannot delay a request.
+//! It never looks at a response to decide when to send. Reading stops while a send is near, so a response cannot delay a request.
 
-use std::io;
+use std::collections::BTreeMap;
+use std::io::{self, ErrorKind, Read as _};
+use std::time::Duration;
 
-use crate::agenda::Agenda;
+use rustix::event::epoll::EventFlags;
+use rustix::io::Errno;
+
 use crate::clock::Clock;
-use crate::control::Control;
+use crate::codec::{Decoded, Event, Message, TOO_LARGE};
+use crate::connection::{Connection, InFlight, PLAIN_TEXT, Phase, UNSCHEDULED};
+use crate::control::{CONTROL, Control};
 use crate::crowding::Crowding;
 use crate::delivery::Delivery;
-use crate::handshake::{Handshakes, SHAKEN};
-use crate::http2::request::translate;
+use crate::endpoint::is_self_connected;
 use crate::inbox::Inbox;
-use crate::pool::{Phase, Pool};
-use crate::redirect::Redirects;
+use crate::limits::Priority;
+use crate::options::{Loop, Options};
+use crate::pool::{Choice, Pool};
+use crate::prefetch::ClaimedRequests;
+use crate::report::Counters;
+use crate::response::Response;
 use crate::retry::Retries;
-use crate::secure::PLAIN;
-use crate::supply::ClaimedRequests;
-use crate::tally::Tally;
-use crate::window::Window;
-use crate::{Options, Protocol, Source, realtime};
+use crate::schedule::Schedule;
+use crate::sent::{Failure, SendError};
+use crate::spin::Window;
+use crate::tls::handshake::{HANDSHAKE_DONE, Handshakes};
+use crate::{realtime, redirect, tls};
 
 /// The most consecutive sends before answers are read, when the thread is behind.
-pub(crate) const BURST: u64 = 16;
+const BURST: u64 = 16;
 /// A read begins only if the next send is further away than one takes.
-pub(crate) const READ_COST: u64 = 12_000;
+const READ_COST: u64 = 12_000;
 /// The thread spins only if the gap between two requests is this many times as long.
 const SPIN_SHARE: u64 = 10;
 /// Idle connections kept in reserve if [`Options::connections_min`] asks for any, opened when there is time.
@@ -33,6 +42,16 @@ const SPARE_GAP: u64 = 300_000;
 const SPARE_HOLDOFF: u64 = 50_000_000;
 /// How often attempts are checked for having taken too long.
 const SWEEP: u64 = 20_000_000;
+/// How much longer than asked a coarse sleep may take.
+const COARSE: u64 = 2_000_000;
+/// A close that comes later than this after a request, beyond the round trip, did not race with it: the server had the request.
+const RACE: u64 = 100_000_000;
+/// Keep-alive timeouts are a second or more; the client sees a little less.
+const KEEP_ALIVE: u64 = 900_000_000;
+/// How long a reset may take to follow a close.
+const RESET_DELAY: u64 = 250_000_000;
+/// The most free retries of one request: a server that closes this many connections in a row is not just closing idle ones.
+const MAX_RESENDS: u16 = 16;
 
 /// How a sending thread waits until it is needed again. Waiting does not need the lock on the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,11 +59,13 @@ pub(crate) enum IdleWait {
     /// No waiting: there is more to do.
     No,
     /// Polling for events.
-    Look,
+    Poll,
     /// Spinning until the time given.
     Spin(u64),
     /// Waiting for events until the time given.
     Sleep(u64),
+    /// The same when no request is due around that time, so that waking late does no harm.
+    Doze(u64),
 }
 
 /// The sending thread's channels to its auxiliary threads.
@@ -60,37 +81,38 @@ pub(crate) struct SenderChannels {
 pub(crate) struct Sender<'a> {
     pub(crate) options: &'a Options,
     pub(crate) control: &'a Control,
-    pub(crate) source: &'a dyn Source,
     pub(crate) clock: Clock,
-    pub(crate) supply: ClaimedRequests,
-    pub(crate) unresolved: u32,
+    supply: ClaimedRequests,
+    unresolved: u32,
     /// Requests that are started and not resolved.
     pub(crate) in_flight: u32,
-    pub(crate) agenda: Agenda,
-    pub(crate) retries: Retries,
-    pub(crate) redirects: Redirects,
+    schedule: Schedule,
+    retries: Retries,
+    /// The requests that are sent in place of redirected ones, and how many redirects led to each.
+    redirects: BTreeMap<u32, (Vec<u8>, u8)>,
     pub(crate) pool: Pool,
     /// Passes answers on for checking.
-    pub(crate) delivery: Option<Delivery>,
-    pub(crate) tally: Tally,
-    pub(crate) scratch: Box<[u8]>,
+    delivery: Option<Delivery>,
+    pub(crate) counters: Counters,
+    scratch: Box<[u8]>,
     /// The decrypted content of `scratch`, for TLS connections.
-    pub(crate) plain: Box<[u8]>,
-    /// [`Options::warm_up`] as it is sent.
-    pub(crate) warm_up: Vec<u8>,
-    pub(crate) last_refused: u64,
+    plain: Box<[u8]>,
+    decoded: Decoded,
+    /// The connection whose output is held back, so that the requests of one burst share a system call.
+    unflushed: Option<u32>,
+    last_refused: u64,
     pub(crate) started: bool,
     /// Since when due requests have been waiting for connections without a break.
-    pub(crate) blocked_since: Option<u64>,
+    blocked_since: Option<u64>,
     /// Until when the rate limit last held back the users of a closed loop.
-    pub(crate) users_held_until: u64,
+    users_held_until: u64,
     /// The same for retries and redirects.
-    pub(crate) follow_ups_held_until: u64,
+    follow_ups_held_until: u64,
     /// When the last request was started.
-    pub(crate) last_start: u64,
+    last_start: u64,
     /// No scheduled request is sent before this time, so that the next ones go in one batch.
-    pub(crate) next_batch: u64,
-    pub(crate) crowding: Option<Crowding>,
+    next_batch: u64,
+    crowding: Option<Crowding>,
     /// Whether the thread has given up its real-time priority for now.
     demoted: bool,
     window: Window,
@@ -102,51 +124,37 @@ impl<'a> Sender<'a> {
     pub(crate) fn new(
         options: &'a Options,
         control: &'a Control,
-        source: &'a dyn Source,
         mut supply: ClaimedRequests,
-        beside: SenderChannels,
+        channels: SenderChannels,
     ) -> io::Result<Self> {
-        let pool = Pool::new(
-            &options.endpoint,
-            options.connections_max.max(1),
-            options.limits.quota(control),
-            beside.handshakes,
-        )?;
+        let pool = Pool::new(options, options.limits.quota(control), channels.handshakes)?;
         control.register(&pool.epoll)?;
         Ok(Self {
             options,
             control,
-            source,
             clock: Clock::starting_at(options.start),
             unresolved: supply.len(),
             in_flight: 0,
-            agenda: {
+            schedule: {
                 // Waits until the first requests are prepared, so that they are ready before the start.
                 if supply.len() > 0 {
                     supply.ensure(0);
                 }
-                Agenda::new(&mut supply, options.mode)
+                Schedule::new(&mut supply, options.mode)
             },
             retries: Retries::new(supply.len() as usize, options.seed),
-            redirects: Redirects::default(),
+            redirects: BTreeMap::new(),
             supply,
             pool,
-            delivery: beside.delivery,
-            tally: Tally::new(),
+            delivery: channels.delivery,
+            counters: Counters::default(),
             scratch: vec![0; 64 * 1024].into_boxed_slice(),
             plain: match options.endpoint.security {
-                Some(_) => vec![0; PLAIN].into_boxed_slice(),
+                Some(_) => vec![0; PLAIN_TEXT].into_boxed_slice(),
                 None => Box::default(),
             },
-            warm_up: match (&options.warm_up, options.endpoint.protocol) {
-                (None, _) => Vec::new(),
-                (Some(request), Protocol::Http1) => request.clone(),
-                (Some(request), Protocol::Http2) => {
-                    let mut frames = Vec::new();
-                    translate(request, options.endpoint.security.is_some(), &mut frames);
-                    frames
-                }
-            },
+            decoded: Decoded::default(),
+            unflushed: None,
             last_refused: 0,
             started: false,
             blocked_since: None,
@@ -173,13 +181,12 @@ impl<'a> Sender<'a> {
 
     /// Whether a connection opened before the start is not ready yet.
     pub(crate) fn is_warming(&self) -> bool {
-        let is_warming = |phase| matches!(phase, Phase::Connecting | Phase::Writing | Phase::Awaiting);
-        self.pool.slots.iter().any(|slot| is_warming(slot.phase))
+        self.pool.connecting > 0 || self.pool.slots.iter().any(|slot| !slot.in_flight.is_empty())
     }
 
     /// Whether every request is resolved and none is to come.
     pub(crate) fn is_over(&self) -> bool {
-        self.agenda.finished() && self.unresolved == 0
+        self.schedule.finished() && self.unresolved == 0
     }
 
     /// When the next request is to be sent, if one is known and a connection is to be had for it.
@@ -190,11 +197,11 @@ impl<'a> Sender<'a> {
     }
 
     fn can_send(&self) -> bool {
-        self.has_room() && (self.pool.idle_count() > 0 || self.pool.may_grow())
+        self.can_deliver() && (self.pool.room() > 0 || self.pool.may_grow())
     }
 
     /// Whether there is room to buffer more answers.
-    pub(crate) fn has_room(&self) -> bool {
+    fn can_deliver(&self) -> bool {
         self.delivery.as_ref().is_none_or(Delivery::has_room)
     }
 
@@ -208,8 +215,7 @@ impl<'a> Sender<'a> {
     /// Before a request opens a connection, reads the responses that have arrived. A thread that is behind would otherwise open
     /// ever more connections, which puts it further behind and floods the server.
     fn free_connections(&mut self, inbox: &mut Inbox) {
-        let now = self.clock.now();
-        if self.pool.idle_count() == 0 && self.next_due().is_some_and(|due| due <= now) {
+        if self.pool.room() == 0 && self.next_due().is_some_and(|due| due <= self.clock.now()) {
             if inbox.is_empty() {
                 inbox.poll(0);
             }
@@ -235,7 +241,7 @@ impl<'a> Sender<'a> {
         let spin = Some(self.window.nanos()).filter(|spin| spin * SPIN_SHARE <= gap);
         let spin = spin.unwrap_or(0);
         if to_come.is_some_and(|due| due <= now.saturating_add(spin)) {
-            return IdleWait::Look;
+            return IdleWait::Poll;
         }
         if due.is_some() && to_come.is_none() {
             // Behind schedule.
@@ -243,30 +249,35 @@ impl<'a> Sender<'a> {
             self.handle_events(inbox, due);
             return IdleWait::No;
         }
-        self.pool.yield_idle(false);
+        self.pool.yield_connections(false);
         self.add_spare(due, now);
-        let parcel = self.delivery.as_mut().and_then(|delivery| delivery.rest(now));
-        let wake = [
+        let batch = self.delivery.as_mut().and_then(|delivery| delivery.rest(now));
+        let chore = batch.map_or(self.next_sweep, |batch| batch.min(self.next_sweep));
+        let sends = [
             due.map(|due| due - spin),
             self.next_follow_up().filter(|_| self.can_send()),
-            self.agenda.earliest_expiry(),
-            parcel,
-            Some(self.next_sweep),
+            self.schedule.earliest_expiry(),
         ];
-        let wake = wake.into_iter().flatten().min().unwrap_or(self.next_sweep);
-        if wake > now {
-            return IdleWait::Sleep(wake);
+        let send = sends.into_iter().flatten().min().unwrap_or(u64::MAX);
+        if now < chore && chore + COARSE < send {
+            return IdleWait::Doze(chore);
+        }
+        if now < chore.min(send) {
+            return IdleWait::Sleep(chore.min(send));
         }
         inbox.poll(0);
         self.handle_events(inbox, due);
         IdleWait::No
     }
 
-    /// Called after a sleep that began at `slept_at` and was to end at `wake`.
-    pub(crate) fn woke(&mut self, inbox: &Inbox, slept_at: u64, wake: u64) {
+    /// Called after a sleep that began at `slept_at`.
+    pub(crate) fn woke(&mut self, inbox: &Inbox, slept_at: u64, sleep: IdleWait) {
         let now = self.clock.now();
-        let by_timer = inbox.is_empty() && now >= wake;
-        self.window.woke(now - slept_at, by_timer.then(|| now - wake));
+        let overshoot = match sleep {
+            IdleWait::Sleep(wake) if inbox.is_empty() => now.checked_sub(wake),
+            _ => None,
+        };
+        self.window.woke(now - slept_at, overshoot);
     }
 
     /// Reads what has arrived if there is time.
@@ -280,10 +291,10 @@ impl<'a> Sender<'a> {
         let has_time = due.is_none_or(|due| due > now + SPARE_GAP);
         let calm = self.last_refused == 0 || now > self.last_refused + SPARE_HOLDOFF;
         let wanted = SPARE.min(self.options.connections_min);
-        if !(has_time && calm && self.pool.may_grow()) || self.agenda.finished() {
+        if !(has_time && calm && self.pool.may_grow()) || self.schedule.finished() {
             return;
         }
-        let enough = self.pool.idle_count() >= wanted || self.pool.connecting >= wanted;
+        let enough = self.pool.room() >= wanted || self.pool.connecting >= wanted;
         if !enough && !self.pool.open_ahead(now) {
             self.last_refused = now;
         }
@@ -303,8 +314,8 @@ impl<'a> Sender<'a> {
             let Some(event) = inbox.next() else { return };
             handled += 1;
             match event.data.u64() {
-                crate::control::CONTROL => self.take_answers(),
-                SHAKEN => self.take_shaken(),
+                CONTROL => self.take_answers(),
+                HANDSHAKE_DONE => self.take_secured(),
                 token => self.on_event(token, event.flags),
             }
         }
@@ -315,7 +326,7 @@ impl<'a> Sender<'a> {
         self.control.take(&mut answered);
         let now = self.clock.now();
         for id in answered.drain(..) {
-            self.agenda.answered(&mut self.supply, id, now);
+            self.schedule.answered(&mut self.supply, id, now);
         }
         self.answered = answered;
     }
@@ -329,16 +340,16 @@ impl<'a> Sender<'a> {
             self.sweep(now);
             self.share_cpu(now);
         }
-        if let Some(expiry) = self.agenda.earliest_expiry()
+        if let Some(expiry) = self.schedule.earliest_expiry()
             && expiry <= now
         {
-            self.tally.unanswered += self.agenda.expire(&mut self.supply, now);
+            self.counters.report.unanswered += self.schedule.expire(&mut self.supply, now);
         }
         let nap = self
             .window
             .settle(now)
-            .filter(|_| self.tally.realtime && !self.demoted)?;
-        self.tally.naps_ns += nap;
+            .filter(|_| self.counters.report.realtime && !self.demoted)?;
+        self.counters.report.naps += Duration::from_nanos(nap);
         Some(nap)
     }
 
@@ -349,8 +360,8 @@ impl<'a> Sender<'a> {
         };
         crowding.measure(now);
         let demoted = crowding.is_demoted(now);
-        self.tally.crowded_ns = crowding.crowded_ns();
-        if self.tally.realtime && demoted != self.demoted {
+        self.counters.report.crowded = Duration::from_nanos(crowding.crowded_ns());
+        if self.counters.report.realtime && demoted != self.demoted {
             self.demoted = demoted;
             if demoted {
                 realtime::leave_fifo();
@@ -358,5 +369,747 @@ impl<'a> Sender<'a> {
                 realtime::request_fifo();
             }
         }
+    }
+
+    /// Hands over what is left, and returns the counts. This may block, so call it only after sending has ended.
+    pub(crate) fn close(mut self) -> Counters {
+        self.counters.report.elapsed = Duration::from_nanos(self.clock.now());
+        self.counters.report.stalled = self.supply.stalled;
+        self.supply.close();
+        if let Some(delivery) = self.delivery {
+            delivery.close();
+        }
+        self.counters
+    }
+}
+
+/// Admission: starts the requests that are due, as far as the rate limit and the connections allow.
+impl Sender<'_> {
+    /// The time and number of the next request of the schedule. In a closed loop, waiting for the rate limit is think time.
+    fn next_request(&mut self) -> Option<(u64, u32)> {
+        if self.control.is_finishing() {
+            return None;
+        }
+        let (due, id) = self.schedule.peek(&mut self.supply)?;
+        Some((due.max(self.users_held_until), id))
+    }
+
+    /// When the next retry or redirect may be sent.
+    fn next_follow_up(&self) -> Option<u64> {
+        Some(self.retries.earliest()?.max(self.follow_ups_held_until))
+    }
+
+    /// Sends what is due, and trades connections with the other pools that share the limit.
+    fn admit(&mut self) {
+        let now = self.clock.now();
+        let is_due = |due: Option<u64>| due.is_some_and(|due| due <= now);
+        let needs = is_due(self.next_request().map(|(due, _)| due)) || is_due(self.next_follow_up());
+        self.pool.yield_connections(needs);
+        // While connections are short, requests that have begun go first, or they would never get one.
+        if self.blocked_since.is_some() {
+            while self.send_follow_up() {}
+            self.send_due();
+        } else {
+            self.send_due();
+            self.send_follow_up();
+        }
+        self.flush_held();
+        if self.blocked_since.is_none() && !is_due(self.next_follow_up()) {
+            self.pool.withdraw();
+        }
+    }
+
+    /// Sends the requests that are due, at most [`BURST`]; returns how many.
+    pub(crate) fn send_due(&mut self) -> u64 {
+        if self.next_batch > 0 && self.clock.now() < self.next_batch {
+            return 0;
+        }
+        let mut sent = 0;
+        for _ in 0..BURST {
+            let next = self.next_request();
+            let now = self.clock.now();
+            let Some((due, id)) = next.filter(|(due, _)| *due <= now) else {
+                self.blocked_since = None;
+                if sent > 0 && self.options.mode == Loop::Open {
+                    let batch = self.crowding.as_ref().map_or(0, |crowding| crowding.batch_ns);
+                    self.next_batch = now + batch;
+                }
+                break;
+            };
+            self.supply.slot_mut(id).sent.intended_ns = due;
+            if now > self.deadline(id) {
+                self.schedule.pop();
+                self.give_up(id, Failure::NoConnection, now);
+                continue;
+            }
+            if self.options.mode != Loop::Open {
+                let ready = self.ready_at(Priority::User);
+                if ready > now {
+                    (self.users_held_until, self.blocked_since) = (ready, None);
+                    self.counters.mark_throttled(id);
+                    break;
+                }
+            }
+            if !self.can_deliver() {
+                self.blocked_since = None;
+                self.counters.mark_starved(id);
+                break;
+            }
+            let Some(choice) = self.pool.choose(now) else {
+                self.blocked_since.get_or_insert(now);
+                self.counters.mark_starved(id);
+                break;
+            };
+            self.schedule.pop();
+            sent += 1;
+            self.counters.report.cold += u64::from(matches!(choice, Choice::New(_)));
+            // Under a limit that the user chose, a request counts as sent from when it began to wait for a connection.
+            let queued = self.blocked_since.filter(|_| self.options.queues);
+            let began = queued.map_or(now, |since| since.max(due));
+            self.supply.slot_mut(id).queued = now - began;
+            self.begin_attempt(id, began);
+            self.start(choice, id, now);
+            let is_scheduled = self.options.mode == Loop::Open && queued.is_none();
+            self.spend(if is_scheduled { due } else { now });
+        }
+        self.flush_held();
+        sent
+    }
+
+    /// Sends or gives up one retry or redirect, unless a scheduled request is due within the time that takes; returns whether it did.
+    fn send_follow_up(&mut self) -> bool {
+        let Some((due, id)) = self.retries.peek().filter(|(due, _)| *due <= self.clock.now()) else {
+            return false;
+        };
+        let now = self.clock.now();
+        let is_near = self.next_due().is_some_and(|due| due < now + READ_COST);
+        if is_near && self.pool.room() < 2 && self.blocked_since.is_none() {
+            return false;
+        }
+        let choice = if now >= self.deadline(id) {
+            None
+        } else if self.ready_at(Priority::FollowUp) > now {
+            self.follow_ups_held_until = self.ready_at(Priority::FollowUp);
+            return false;
+        } else {
+            let Some(choice) = self.pool.choose(now) else {
+                return false;
+            };
+            Some(choice)
+        };
+        self.retries.pop();
+        if self.follow_ups_held_until > due {
+            // The wait is in the request's latency, and it is not the server's doing.
+            self.counters.mark_throttled(id);
+            self.counters.record_lag(now - due);
+        }
+        match choice {
+            Some(choice) => {
+                self.begin_attempt(id, now);
+                self.start(choice, id, now);
+                self.spend(now);
+            }
+            None => self.give_up_waiting(id, Failure::NoConnection, now),
+        }
+        true
+    }
+
+    /// Counts an attempt of `id` that begins `at`; the first one is what lag is measured on.
+    fn begin_attempt(&mut self, id: u32, at: u64) {
+        let slot = self.supply.slot_mut(id);
+        slot.sent.indeterminate = slot.exposed;
+        if std::mem::take(&mut slot.continues) {
+            return;
+        }
+        let record = &mut slot.sent;
+        record.attempts += 1;
+        if record.attempts == 1 {
+            record.sent_ns = Some(at);
+            self.control.count_started();
+            self.in_flight += 1;
+            self.counters.record_lag(at - record.intended_ns);
+        }
+    }
+
+    fn start(&mut self, choice: Choice, id: u32, now: u64) {
+        self.last_start = now;
+        match choice {
+            Choice::Open(slot) => {
+                let connection = &mut self.pool.slots[slot as usize];
+                let is_idle = connection.in_flight.is_empty();
+                let idled = if is_idle {
+                    now.saturating_sub(connection.idle_since)
+                } else {
+                    0
+                };
+                connection
+                    .in_flight
+                    .push_back(InFlight::new(id, now, Some(idled)));
+                self.encode(slot, now);
+            }
+            Choice::New(address) => self.open_for(address, id, now),
+        }
+    }
+
+    fn ready_at(&self, priority: Priority) -> u64 {
+        self.clock.relative(self.options.limits.ready_at(priority))
+    }
+
+    fn spend(&self, at: u64) {
+        self.options.limits.spend(self.clock.absolute(at));
+    }
+}
+
+/// IO: opens connections, and moves bytes between their sockets and their codecs.
+impl Sender<'_> {
+    /// Opens a connection for `id`, as [`Pool::choose`] allowed.
+    fn open_for(&mut self, address: usize, id: u32, now: u64) {
+        if let Err(error) = self.pool.open(address, Some(id), now) {
+            self.last_refused = now;
+            match Errno::from_io_error(&error) {
+                // Running out of file descriptors or local ports is not the server's doing.
+                Some(Errno::MFILE | Errno::NFILE | Errno::ADDRNOTAVAIL | Errno::NOMEM | Errno::NOBUFS) => {
+                    self.counters
+                        .malformed(format!("this machine cannot open another connection: {error}"));
+                    self.attempt_failed(id, Failure::NoConnection);
+                }
+                _ => self.connect_failed(address, id),
+            }
+        }
+    }
+
+    /// Goes on to the server's next address, as other clients do; the attempt has failed if there is none.
+    fn connect_failed(&mut self, address: usize, id: u32) {
+        let now = self.clock.now();
+        if self.pool.avoid(address, now) && now < self.deadline(id) {
+            self.supply.slot_mut(id).continues = true;
+            self.retries.push(now, id);
+        } else {
+            self.attempt_failed(id, Failure::Refused);
+        }
+    }
+
+    /// Handles an epoll event for a connection that is being opened.
+    fn on_opening(&mut self, slot: u32, flags: EventFlags) {
+        let stream = self.pool.slots[slot as usize].stream.as_ref();
+        if flags.intersects(EventFlags::ERR | EventFlags::HUP) {
+            self.last_refused = self.clock.now();
+            self.lose(slot, Failure::Refused);
+        } else if stream.is_some_and(is_self_connected) {
+            self.lose(slot, Failure::Refused);
+        } else if !flags.contains(EventFlags::OUT) {
+            // Not connected yet.
+        } else if self.pool.handshakes.is_none() {
+            self.on_established(slot);
+        } else if !self.pool.start_handshake(slot) {
+            self.lose(slot, Failure::NoConnection);
+        }
+    }
+
+    /// Takes back the connections whose handshakes have finished.
+    fn take_secured(&mut self) {
+        while let Some((token, outcome)) = self.pool.handshakes.as_ref().and_then(Handshakes::next) {
+            // If there is no such connection, it was closed during the handshake.
+            let Some(slot) = self.pool.slot_of(token) else {
+                continue;
+            };
+            let secured = outcome.and_then(|(stream, secure)| {
+                let secured = self.pool.secured(slot, stream, secure);
+                secured.map_err(|error| error.to_string())
+            });
+            match secured {
+                Ok(()) => self.on_established(slot),
+                Err(reason) => {
+                    self.counters.malformed(reason);
+                    self.last_refused = self.clock.now();
+                    self.lose(slot, Failure::Tls);
+                }
+            }
+        }
+    }
+
+    /// Starts the codec of a new connection, and sends the request that it was opened for.
+    fn on_established(&mut self, slot: u32) {
+        let now = self.clock.now();
+        self.pool.connected(slot, now);
+        let (connection, options) = (&mut self.pool.slots[slot as usize], self.options);
+        connection.codec = Some(
+            options
+                .endpoint
+                .open_codec(options.response_limit, &mut connection.out),
+        );
+        if connection.in_flight.is_empty() && !self.started && options.warm_up.is_some() {
+            connection
+                .in_flight
+                .push_back(InFlight::new(UNSCHEDULED, now, None));
+        }
+        self.encode(slot, now);
+        self.flush_held();
+        // The handshake thread may have read past the handshake: some servers speak first.
+        self.receive(slot, 0, false);
+    }
+
+    /// The bytes of a request that is not resolved.
+    fn bytes<'b>(
+        options: &'b Options,
+        supply: &'b ClaimedRequests,
+        redirects: &'b BTreeMap<u32, (Vec<u8>, u8)>,
+        id: u32,
+    ) -> &'b [u8] {
+        match redirects.get(&id) {
+            Some((bytes, _)) => bytes,
+            None if id == UNSCHEDULED => options.warm_up.as_deref().unwrap_or_default(),
+            None => supply.bytes(id),
+        }
+    }
+
+    /// Encodes the newest request of a connection, and sends it unless more of the same burst may follow there.
+    fn encode(&mut self, slot: u32, now: u64) {
+        let connection = &mut self.pool.slots[slot as usize];
+        if let Some(id) = connection.in_flight.back().map(|request| request.id)
+            && let Err(reason) =
+                connection.encode(Self::bytes(self.options, &self.supply, &self.redirects, id))
+        {
+            connection.in_flight.pop_back();
+            let failure = self.reject(reason);
+            if id != UNSCHEDULED {
+                self.attempt_failed(id, failure);
+            }
+        }
+        if self.unflushed != Some(slot) {
+            self.flush_held();
+            self.unflushed = Some(slot);
+        }
+        if !self.pool.slots[slot as usize].has_room() {
+            self.flush_held();
+        }
+        self.pool.update(slot, now);
+    }
+
+    /// Sends the output that [`Self::encode`] has held back.
+    fn flush_held(&mut self) {
+        let Some(slot) = self.unflushed.take() else { return };
+        if let Err(error) = self.pool.slots[slot as usize].flush() {
+            if error.kind() != ErrorKind::WouldBlock {
+                // The server may have responded without reading on.
+                self.read(slot, EventFlags::HUP);
+            }
+            self.pool.update(slot, self.clock.now());
+        }
+    }
+
+    /// Handles an epoll event for the connection of `token`.
+    fn on_event(&mut self, token: u64, flags: EventFlags) {
+        let Some(slot) = self.pool.slot_of(token) else {
+            return;
+        };
+        let connection = &self.pool.slots[slot as usize];
+        match connection.phase {
+            Phase::Connecting => self.on_opening(slot, flags),
+            Phase::Open => {
+                if connection.is_blocked {
+                    self.unflushed = Some(slot);
+                    self.flush_held();
+                    self.pool.update(slot, self.clock.now());
+                }
+                self.read(slot, flags);
+            }
+            Phase::HalfClosed(_) if flags.intersects(EventFlags::ERR | EventFlags::HUP) => {
+                self.lose(slot, Failure::Reset)
+            }
+            Phase::HalfClosed(_) | Phase::Closed => {}
+        }
+    }
+
+    /// Reads what has arrived.
+    fn read(&mut self, slot: u32, flags: EventFlags) {
+        let is_ending = flags.intersects(EventFlags::RDHUP | EventFlags::HUP | EventFlags::ERR);
+        let mut has_more = is_ending || flags.contains(EventFlags::IN);
+        while has_more && self.pool.slots[slot as usize].phase == Phase::Open {
+            let Some(stream) = &mut self.pool.slots[slot as usize].stream else {
+                return;
+            };
+            match stream.read(&mut self.scratch) {
+                Ok(0) => return self.on_eof(slot),
+                Ok(count) => {
+                    self.receive(slot, count, is_ending);
+                    has_more = is_ending || count == self.scratch.len();
+                }
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) if error.kind() == ErrorKind::WouldBlock => return,
+                Err(error) if error.kind() == ErrorKind::BrokenPipe || self.raced(slot, 0) => {
+                    return self.disconnect(slot, true, Failure::Reset);
+                }
+                Err(_) => return self.lose(slot, Failure::Reset),
+            }
+        }
+    }
+
+    /// Decodes the first `count` bytes of `scratch`; `is_ending` says that the server is closing the connection.
+    fn receive(&mut self, slot: u32, count: usize, is_ending: bool) {
+        let now = self.clock.now();
+        let connection = &mut self.pool.slots[slot as usize];
+        let input = match connection.decrypt(&self.scratch[..count], &mut self.plain) {
+            Ok(input) => input,
+            Err(error) => {
+                self.counters.malformed(tls::explain(&error));
+                return self.lose(slot, Failure::Tls);
+            }
+        };
+        connection.is_draining |= is_ending || connection.tls_closed;
+        let mut result = Ok(());
+        if let (Some(codec), false) = (&mut connection.codec, input.is_empty()) {
+            connection.last_read = now;
+            result = codec.decode(input, &mut self.decoded, &mut connection.out);
+        }
+        self.on_decoded(slot, now);
+        if let Err(reason) = result {
+            let failure = self.reject(reason);
+            return self.disconnect(slot, false, failure);
+        }
+        // A lost connection is reported by an epoll event.
+        let _ = self.pool.slots[slot as usize].flush();
+        self.pool.update(slot, now);
+    }
+
+    /// Acts on what a codec has reported.
+    fn on_decoded(&mut self, slot: u32, now: u64) {
+        let mut decoded = std::mem::take(&mut self.decoded);
+        for &(id, event) in &decoded.events {
+            let is_old = self.pool.is_old(slot, now);
+            let connection = &mut self.pool.slots[slot as usize];
+            let Some(index) = connection.in_flight.iter().position(|request| request.id == id) else {
+                continue;
+            };
+            let first_byte = *connection.in_flight[index].first_byte.get_or_insert(now);
+            if event == Event::Partial {
+                continue;
+            }
+            connection.in_flight.remove(index);
+            // The server may have responded before it had all of the request.
+            let is_cut = connection.is_blocked && !connection.cancel(id);
+            let is_last = matches!(event, Event::Response(message) if !message.keep_alive);
+            connection.is_draining |= is_old || is_cut || is_last;
+            let failure = match event {
+                Event::Invalid(reason) => self.reject(reason),
+                _ => Failure::Reset,
+            };
+            match event {
+                _ if id == UNSCHEDULED => {}
+                Event::Response(message) => self.on_response(id, message, &decoded.bytes, first_byte, now),
+                Event::Unprocessed => self.resend(id),
+                _ => {
+                    self.supply.slot_mut(id).exposed = true;
+                    self.attempt_failed(id, failure);
+                }
+            }
+        }
+        decoded.clear();
+        self.decoded = decoded;
+    }
+
+    /// Handles the server closing the connection, which may mark the end of a response.
+    fn on_eof(&mut self, slot: u32) {
+        let now = self.clock.now();
+        let connection = &mut self.pool.slots[slot as usize];
+        // Over TLS, a close without `close_notify` could come from anyone, so it does not complete a response.
+        if let (Some(codec), true) = (
+            &mut connection.codec,
+            connection.tls.is_none() || connection.tls_closed,
+        ) {
+            codec.eof(&mut self.decoded);
+            self.on_decoded(slot, now);
+        }
+        let connection = &self.pool.slots[slot as usize];
+        let last = connection
+            .in_flight
+            .back()
+            .filter(|last| !connection.is_blocked && connection.is_last_word(last));
+        let is_unread = last.is_some() && (connection.was_closed_before() || self.raced(slot, KEEP_ALIVE));
+        let is_decisive = last.is_some_and(|last| last.id != UNSCHEDULED && self.is_last_attempt(last.id));
+        if is_decisive && !is_unread && connection.in_flight.len() == 1 {
+            self.pool.slots[slot as usize].phase = Phase::HalfClosed(now);
+            return self.pool.update(slot, now);
+        }
+        self.disconnect(slot, is_unread, Failure::Reset);
+    }
+
+    /// Whether the last request raced with the close of a connection that had been idle for `idle` nanoseconds or more, as far as
+    /// timing can tell. That is no proof, so it applies only to safe requests (RFC 9110, section 9.2.2). A reset shows unread
+    /// bytes. An orderly close usually means that the server read the request and dropped it; only after a keep-alive timeout can
+    /// it be a proxy passing on the server's close.
+    fn raced(&self, slot: u32, idle: u64) -> bool {
+        let connection = &self.pool.slots[slot as usize];
+        let (Some(request), Some(codec)) = (connection.in_flight.back(), &connection.codec) else {
+            return false;
+        };
+        request.idled.is_some_and(|idled| idled >= idle)
+            && self.clock.now() <= request.started + connection.round_trip + RACE
+            && codec.is_safe(Self::bytes(
+                self.options,
+                &self.supply,
+                &self.redirects,
+                request.id,
+            ))
+    }
+
+    /// Counts a request or response that cannot be used.
+    fn reject(&mut self, reason: &'static str) -> Failure {
+        self.counters.malformed(reason);
+        if reason == TOO_LARGE {
+            Failure::TooLarge
+        } else {
+            Failure::Malformed
+        }
+    }
+
+    /// Handles a lost connection; its requests are retried if the policy allows.
+    fn lose(&mut self, slot: u32, failure: Failure) {
+        let is_unread = self.pool.slots[slot as usize].was_closed_before();
+        self.disconnect(slot, is_unread, failure);
+    }
+
+    /// Closes a connection and fails its requests; `is_unread` says that the server never read the last bytes.
+    fn disconnect(&mut self, slot: u32, is_unread: bool, failure: Failure) {
+        let connection = self.pool.close(slot);
+        for request in connection
+            .in_flight
+            .iter()
+            .filter(|request| request.id != UNSCHEDULED)
+        {
+            let is_exposed = connection.has_sent(request) && !(is_unread && connection.is_last_word(request));
+            self.supply.slot_mut(request.id).exposed |= is_exposed;
+            match failure {
+                Failure::Stopped => self.give_up(request.id, failure, self.clock.now()),
+                Failure::Refused => self.connect_failed(connection.address, request.id),
+                // A server that closes a new connection is not closing an idle one.
+                Failure::Reset if !is_exposed && request.idled.is_some() => self.resend(request.id),
+                _ => self.attempt_failed(request.id, failure),
+            }
+        }
+    }
+
+    /// Ends attempts that take too long and requests past their deadline.
+    fn sweep(&mut self, now: u64) {
+        for slot in 0..self.pool.slots.len() as u32 {
+            let connection = &self.pool.slots[slot as usize];
+            match connection.phase {
+                Phase::Open => self.cancel_expired(slot, now),
+                Phase::HalfClosed(since) if now >= since + RESET_DELAY => self.lose(slot, Failure::Reset),
+                Phase::Connecting
+                    if self.is_timed_out(connection.opened, now)
+                        || self.expired(connection, now).is_some() =>
+                {
+                    // Without a stream, the handshake thread has the socket.
+                    let failure = if connection.stream.is_none() {
+                        Failure::Tls
+                    } else {
+                        Failure::Refused
+                    };
+                    self.lose(slot, failure);
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn is_timed_out(&self, started: u64, now: u64) -> bool {
+        now >= started.saturating_add(self.options.retry.attempt_timeout.as_nanos() as u64)
+    }
+
+    /// The index of a request in flight whose time is up.
+    fn expired(&self, connection: &Connection, now: u64) -> Option<usize> {
+        connection.in_flight.iter().position(|request| {
+            self.is_timed_out(request.started, now)
+                || (request.id != UNSCHEDULED && now >= self.deadline(request.id))
+        })
+    }
+
+    fn cancel_expired(&mut self, slot: u32, now: u64) {
+        while let Some(index) = self.expired(&self.pool.slots[slot as usize], now) {
+            let connection = &mut self.pool.slots[slot as usize];
+            let request = connection.in_flight[index].clone();
+            if !connection.cancel(request.id) {
+                return self.lose(slot, Failure::Timeout);
+            }
+            connection.in_flight.remove(index);
+            // A connection that was silent all that time may lead nowhere. Its other requests keep their time.
+            connection.is_draining |= connection.last_read < request.started;
+            // A lost connection is reported by an epoll event.
+            let _ = connection.flush();
+            self.pool.update(slot, now);
+            if request.id != UNSCHEDULED {
+                // Even output that is still queued may be sent later.
+                self.supply.slot_mut(request.id).exposed = true;
+                self.attempt_failed(request.id, Failure::Timeout);
+            }
+        }
+    }
+}
+
+/// Outcomes: decides after each attempt whether the request is resolved, retried or given up.
+impl Sender<'_> {
+    /// A complete response came; it resolves the request unless it is a redirect to follow, or asks for a retry that the policy allows.
+    fn on_response(&mut self, id: u32, message: Message, bytes: &[u8], first_byte: u64, now: u64) {
+        if self.follow_redirect(id, &message, bytes).is_some() {
+            return self.retries.push(now, id);
+        }
+        let record = &mut self.supply.slot_mut(id).sent;
+        (record.first_byte_ns, record.last_byte_ns) = (first_byte, now);
+        (record.status, record.retry_after) = (message.status, message.retry_after);
+        record.id = self
+            .options
+            .ticket
+            .and_then(|ticket| ticket(message.status, &bytes[message.body..message.end]));
+        let policy = &self.options.retry;
+        let comes_back = match record.status {
+            429 => policy.busy,
+            503 => policy.busy || policy.unavailable,
+            _ => false,
+        };
+        if comes_back {
+            let wait = u64::from(record.retry_after.unwrap_or(0)) * 1_000_000_000;
+            // After a 503 the server may still have accepted the request.
+            let taken = record.status == 503;
+            if let Some(at) = self.next_attempt(id, now.saturating_add(wait)) {
+                self.supply.slot_mut(id).exposed |= taken;
+                return self.retries.push(at, id);
+            }
+        }
+        let slot = self.supply.slot_mut(id);
+        if slot.exposed && matches!(slot.sent.status, 408 | 429) {
+            // The status applies only to this attempt; an earlier one without a response may have been accepted.
+            slot.sent.error = Some(SendError::Unknown);
+        }
+        self.resolve(id, Some((message, bytes)), now);
+    }
+
+    /// Prepares the next request if `message` is a redirect to follow.
+    fn follow_redirect(&mut self, id: u32, message: &Message, bytes: &[u8]) -> Option<()> {
+        let times = self.redirects.get(&id).map_or(0, |(_, times)| *times);
+        if times >= self.options.redirects || !matches!(message.status, 301 | 302 | 303 | 307 | 308) {
+            return None;
+        }
+        let response = Response::new(bytes, message);
+        let (_, location) = response
+            .headers()
+            .find(|(name, _)| name.eq_ignore_ascii_case("location"))?;
+        let request = Self::bytes(self.options, &self.supply, &self.redirects, id);
+        let next = redirect::follow(
+            request,
+            message.status,
+            location,
+            self.options.endpoint.security.is_some(),
+        )?;
+        self.redirects.insert(id, (next, times + 1));
+        // A redirect shows that the server has processed the original request.
+        let slot = self.supply.slot_mut(id);
+        (slot.exposed, slot.continues) = (true, true);
+        Some(())
+    }
+
+    /// An attempt got no response.
+    fn attempt_failed(&mut self, id: u32, failure: Failure) {
+        let now = self.clock.now();
+        match self.next_attempt(id, now) {
+            Some(at) => self.retries.push(at, id),
+            None => self.give_up(id, failure, now),
+        }
+    }
+
+    /// When to try `id` again, backing off from `earliest`; none if the policy or the deadline forbids it.
+    fn next_attempt(&mut self, id: u32, earliest: u64) -> Option<u64> {
+        let attempts = self.supply.slot(id).sent.attempts;
+        let at = earliest.saturating_add(self.retries.pause(&self.options.retry, attempts));
+        (!self.is_last_attempt(id) && at < self.deadline(id)).then_some(at)
+    }
+
+    /// Whether the policy allows no other attempt of `id`.
+    fn is_last_attempt(&self, id: u32) -> bool {
+        let sent = &self.supply.slot(id).sent;
+        sent.attempts.saturating_sub(sent.resent) >= self.options.retry.attempts
+    }
+
+    /// Resends a request that the server did not process. This cannot make the server do anything twice.
+    fn resend(&mut self, id: u32) {
+        let now = self.clock.now();
+        let until = self.deadline(id);
+        let sent = &mut self.supply.slot_mut(id).sent;
+        if sent.resent >= MAX_RESENDS || now >= until {
+            return self.attempt_failed(id, Failure::Reset);
+        }
+        sent.resent += 1;
+        self.retries.push(now, id);
+    }
+
+    /// Resolves `id` without a response.
+    fn give_up(&mut self, id: u32, failure: Failure, now: u64) {
+        let slot = self.supply.slot_mut(id);
+        let (exposed, record) = (slot.exposed, &mut slot.sent);
+        record.status = 0;
+        record.last_byte_ns = now;
+        record.failure = Some(failure);
+        record.error = Some(match (record.attempts, exposed) {
+            (0, _) => SendError::NeverSent,
+            (_, true) => SendError::Unknown,
+            (_, false) => SendError::Refused,
+        });
+        self.resolve(id, None, now);
+    }
+
+    /// Resolves a request that is waiting for its next attempt or redirect.
+    fn give_up_waiting(&mut self, id: u32, failure: Failure, now: u64) {
+        let slot = self.supply.slot_mut(id);
+        slot.sent.indeterminate = slot.exposed;
+        self.give_up(id, failure, now);
+    }
+
+    /// Gives up everything: the run was stopped.
+    pub(crate) fn abandon(&mut self) {
+        let now = self.clock.now();
+        for slot in 0..self.pool.slots.len() as u32 {
+            self.disconnect(slot, false, Failure::Stopped);
+        }
+        let options = self.options;
+        if options.mode != Loop::Open
+            && self.control.is_finishing()
+            && !options.keep
+            && options.live.is_none()
+        {
+            let skipped = self.schedule.skip_rest();
+            self.unresolved -= skipped;
+            self.counters.report.dropped += u64::from(skipped);
+        }
+        while let Some(id) = self.retries.pop() {
+            self.give_up_waiting(id, Failure::Stopped, now);
+        }
+        while let Some(id) = self.schedule.abandon() {
+            self.supply.ensure(id);
+            self.give_up(id, Failure::Stopped, now);
+        }
+    }
+
+    fn resolve(&mut self, id: u32, response: Option<(Message, &[u8])>, now: u64) {
+        self.unresolved -= 1;
+        let until = self.deadline(id);
+        let is_queued = self.options.queues && self.blocked_since.is_some();
+        let slot = self.supply.slot_mut(id);
+        let ticket = slot.sent.id;
+        self.in_flight -= u32::from(slot.sent.attempts > 0);
+        self.counters.resolved(&slot.sent, is_queued);
+        if let Some(live) = &self.options.live {
+            slot.forwarded = live.try_send(slot.sent).is_ok();
+        }
+        if let Some(delivery) = &mut self.delivery {
+            delivery.resolved(&slot.sent, response, now);
+        }
+        self.redirects.remove(&id);
+        self.supply.resolved(id);
+        self.schedule.resolved(&mut self.supply, ticket, until, now);
+    }
+
+    fn deadline(&self, id: u32) -> u64 {
+        let slot = self.supply.slot(id);
+        (slot.sent.intended_ns + slot.queued).saturating_add(self.options.deadline.as_nanos() as u64)
     }
 }

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::response::Response;
+
 /// Why a request has no response: it never reached the server, or its fate is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -27,7 +29,7 @@ pub enum Failure {
     Refused,
     /// The TLS handshake failed, or a TLS record could not be decrypted.
     Tls,
-    /// The response cannot be decoded as HTTP.
+    /// The response cannot be decoded.
     Malformed,
     /// The response is larger than [`crate::Options::response_limit`].
     TooLarge,
@@ -35,6 +37,15 @@ pub enum Failure {
     NoConnection,
     /// The run was stopped before the request was sent or its response came.
     Stopped,
+}
+
+/// One resolved request and its answer, for whoever checks answers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Exchange {
+    /// What became of the request.
+    pub sent: Sent,
+    /// The answer, unless none came.
+    pub response: Option<Response>,
 }
 
 /// One request: when it was due, what was done, what came back. All times are nanoseconds since the start of the run.
@@ -50,9 +61,9 @@ pub struct Sent {
     pub first_byte_ns: u64,
     /// Last byte of the response that resolved it, or when it was given up.
     pub last_byte_ns: u64,
-    /// HTTP status; zero when `error` is set.
+    /// The HTTP status, or the one that the codec gave in its place; zero when `error` is set.
     pub status: u16,
-    /// The id given in a 202, see [`crate::Options::name`].
+    /// The ticket that its response gave; see [`crate::Options::ticket`].
     pub id: Option<u128>,
     /// The number of attempts, including those that were `resent`.
     pub attempts: u16,

@@ -123,7 +123,7 @@ pub(crate) fn stand_by(
         // Never block on the lock: if the first thread holds it, that thread is running.
         match shared.try_lock() {
             Ok(mut sender) if !sender.control.stopped() => {
-                sent += sender.fire_due();
+                sent += sender.send_due();
                 watch.post(sender.next_due());
             }
             Ok(_) | Err(TryLockError::WouldBlock) => pause = (pause * 2).min(LONGEST),
@@ -147,11 +147,13 @@ mod tests {
     use rustix::net::sockopt::{Timeout, set_socket_timeout};
 
     use super::*;
+    use crate::control::Control;
+    use crate::options::Options;
     use crate::prefetch::prefetch;
     use crate::sender::SenderChannels;
-    use crate::{Control, Options, RequestList};
+    use crate::source::RequestList;
 
-    const SHOTS: u64 = 40;
+    const REQUESTS: u64 = 40;
 
     /// Runs `first` as the first thread of a run whose requests are all due. Returns what the standby thread did, and the total
     /// sent.
@@ -163,17 +165,17 @@ mod tests {
             start: Instant::now(),
             ..Options::to(listener.local_addr().unwrap())
         };
-        let mut shots = RequestList::new();
-        for n in 0..SHOTS {
-            shots.push(n, Duration::ZERO, |bytes| {
+        let mut requests = RequestList::new();
+        for n in 0..REQUESTS {
+            requests.push(n, Duration::ZERO, |bytes| {
                 bytes.extend_from_slice(b"GET / HTTP/1.1\r\n\r\n");
             });
         }
         let control = Control::new(0).unwrap();
-        let (supply, preparing) = prefetch(&options, &shots, &control, 0, 1);
+        let (supply, preparing) = prefetch(&options, &requests, &control, 0, 1);
         thread::scope(|scope| {
             scope.spawn(|| preparing.run());
-            let sender = Sender::new(&options, &control, &shots, supply, SenderChannels::default()).unwrap();
+            let sender = Sender::new(&options, &control, supply, SenderChannels::default()).unwrap();
             let clock = sender.clock;
             let shared = Mutex::new(sender);
             let watch = Watch::default();
@@ -185,9 +187,9 @@ mod tests {
                 second.join().unwrap()
             });
             let mut sender = shared.into_inner().unwrap();
-            let sent = sender.tally.lag.len();
+            let sent = sender.counters.report.lag.len();
             sender.abandon();
-            sender.supply.close();
+            sender.close();
             (relief, sent)
         })
     }
@@ -197,11 +199,11 @@ mod tests {
     fn what_the_first_thread_does_not_send_the_second_does() {
         let (relief, sent) = relieved(|_, listener, watch| {
             watch.post(Some(0));
-            for _ in 0..SHOTS {
+            for _ in 0..REQUESTS {
                 listener.accept().unwrap();
             }
         });
-        assert_eq!((relief.sent, sent), (SHOTS, SHOTS));
+        assert_eq!((relief.sent, sent), (REQUESTS, REQUESTS));
     }
 
     /// While the first thread holds the lock, the standby thread sends nothing, however late it is, and does not poll constantly.

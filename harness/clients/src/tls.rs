@@ -1,10 +1,11 @@
 //! TLS configuration: trusted authorities and the client's identity.
 
+pub(crate) mod handshake;
 mod verifier;
 
 use std::fmt;
 use std::fs::File;
-use std::io::Read as _;
+use std::io::{self, ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -21,6 +22,7 @@ use verifier::{InsecureVerifier, TrustedVerifier};
 const LONGEST: u64 = 16 << 20;
 /// The header of an encrypted key in OpenSSL's traditional format (RFC 1421, section 4.6.1.1).
 const OLD_ENCRYPTION: &str = "Proc-Type: 4,ENCRYPTED";
+const WRONG_VERSION: &str = "the server does not support the required version of HTTP";
 const DAMAGED: &str = "its PEM is damaged: a block is cut off, or is not base64";
 
 /// Files that https may need, all in PEM.
@@ -146,9 +148,9 @@ impl Tls {
     }
 
     /// A copy of these settings that offers `protocol` by ALPN.
-    pub(crate) fn offering(&self, protocol: &str) -> Self {
+    pub(crate) fn offering(&self, protocol: Option<&str>) -> Self {
         let mut config = (*self.config).clone();
-        config.alpn_protocols = vec![protocol.as_bytes().to_vec()];
+        config.alpn_protocols = protocol.map(Vec::from).into_iter().collect();
         Self {
             name: self.name.clone(),
             config: Arc::new(config),
@@ -158,8 +160,8 @@ impl Tls {
     /// An error message if the handshake did not negotiate the required protocol.
     pub(crate) fn disagrees(&self, connection: &rustls::ClientConnection) -> Option<&'static str> {
         let agreed = connection.alpn_protocol().unwrap_or(b"http/1.1");
-        let wanted = self.config.alpn_protocols.iter().any(|name| name == agreed);
-        (!wanted).then_some("the server does not speak the version of HTTP that is asked for")
+        let required = self.config.alpn_protocols.first()?;
+        (required != agreed).then_some(WRONG_VERSION)
     }
 
     /// A new TLS client session, before its handshake.
@@ -235,6 +237,16 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     }
 }
 
+/// Describes the error; for a TLS error, its underlying cause.
+pub(crate) fn cause(error: &io::Error) -> String {
+    let secure = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
+    match secure {
+        Some(error) => explain(error),
+        None if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => "timed out".to_owned(),
+        None => error.to_string(),
+    }
+}
+
 /// Explains a failed handshake in terms that the user can act on.
 pub(crate) fn explain(error: &Error) -> String {
     match error {
@@ -249,9 +261,7 @@ pub(crate) fn explain(error: &Error) -> String {
         Error::AlertReceived(AlertDescription::CertificateRequired | AlertDescription::BadCertificate) => {
             format!("the server wants another certificate of this client, or one at all ({error})")
         }
-        Error::AlertReceived(AlertDescription::NoApplicationProtocol) => {
-            "the server does not speak the version of HTTP that is asked for".to_owned()
-        }
+        Error::AlertReceived(AlertDescription::NoApplicationProtocol) => WRONG_VERSION.to_owned(),
         Error::InvalidMessage(_) => format!("the server does not speak TLS here ({error}); is it http?"),
         error => error.to_string(),
     }

@@ -4,8 +4,18 @@ use std::time::Duration;
 
 use hdrhistogram::Histogram;
 
+/// An hour in nanoseconds: more lag than a run can have.
+const LONGEST: u64 = 3_600_000_000_000;
 /// Lag that is always tolerated.
 pub const LAG_FLOOR: Duration = Duration::from_millis(5);
+
+/// An empty histogram of nanoseconds, three significant digits.
+pub fn nanos_histogram() -> Histogram<u64> {
+    match Histogram::new_with_bounds(1, LONGEST, 3) {
+        Ok(histogram) => histogram,
+        Err(error) => unreachable!("constant bounds are valid: {error}"),
+    }
+}
 
 /// The lag that a send may have in a trial with this latency p99: the larger of 5 ms and a tenth of the latency.
 pub fn lag_bound(latency_p99: Duration) -> Duration {
@@ -18,7 +28,7 @@ pub fn sent_beyond(lag: &Histogram<u64>, bound: Duration) -> u64 {
     lag.count_between(lag.next_non_equivalent(bound), u64::MAX)
 }
 
-/// Whether the generator kept its schedule well enough for the trial to count. A void trial is not a slow platform.
+/// Whether the generator kept its schedule well enough for the trial to count. An invalid trial is not a slow service.
 ///
 /// It did if its lag p99.9 is within the [`lag_bound`]. With fewer than a thousand sends that percentile is the maximum, so one
 /// send may exceed the bound: a pause of the machine that hit a single request moves no percentile that is shown.
@@ -31,7 +41,7 @@ mod tests {
     use super::*;
 
     fn valid(lags_us: &[(u64, u64)], latency_ms: u64) -> bool {
-        let mut lag = crate::tally::nanos_histogram();
+        let mut lag = nanos_histogram();
         for (micros, times) in lags_us {
             lag.record_n(micros * 1000, *times).unwrap();
         }
@@ -40,7 +50,7 @@ mod tests {
 
     /// The bound is the larger of the two terms.
     #[test]
-    fn a_trial_is_void_beyond_five_milliseconds_or_a_tenth_of_its_latency() {
+    fn a_trial_is_invalid_beyond_five_milliseconds_or_a_tenth_of_its_latency() {
         for (lag_us, latency_ms, is_kept) in [
             (0, 0, true),
             (4_990, 1, true),
@@ -59,7 +69,7 @@ mod tests {
 
     /// One send in a thousand may be late; with fewer sends, one may be.
     #[test]
-    fn one_late_send_in_a_thousand_is_no_void_trial() {
+    fn one_late_send_in_a_thousand_is_still_valid() {
         for (in_time, late, is_kept) in [
             (631, 1, true),
             (631, 2, false),

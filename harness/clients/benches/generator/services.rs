@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use rustix::time::{ClockId, clock_gettime};
 use tally_clients::{
-    Control, Endpoint, Options, Protocol, RequestList, RetryPolicy, Spin, Tls, TlsFiles, run,
+    CodecFactory, Control, Endpoint, Options, RequestList, RetryPolicy, Spin, Tls, TlsFiles, run,
 };
 
 const CONNECTIONS: usize = 16;
@@ -21,7 +21,7 @@ const BODY: &str = "{\"answer\":42}";
 /// A protocol variant; its index selects nginx's port.
 struct Way {
     name: &'static str,
-    protocol: Protocol,
+    is_http2: bool,
     secure: bool,
     /// Programs to compare with, and their arguments before the URL; `N` stands for the number of requests.
     peers: &'static [(&'static str, &'static str)],
@@ -30,7 +30,7 @@ struct Way {
 const WAYS: [Way; 4] = [
     Way {
         name: "HTTP/1.1",
-        protocol: Protocol::Http1,
+        is_http2: false,
         secure: false,
         peers: &[
             ("wrk", "-t1 -c16 -d2s"),
@@ -41,19 +41,19 @@ const WAYS: [Way; 4] = [
     },
     Way {
         name: "HTTP/1.1 over TLS",
-        protocol: Protocol::Http1,
+        is_http2: false,
         secure: true,
         peers: &[("wrk", "-t1 -c16 -d2s"), ("h2load", "--h1 -t1 -c16 -nN")],
     },
     Way {
         name: "HTTP/2",
-        protocol: Protocol::Http2,
+        is_http2: true,
         secure: false,
         peers: &[("h2load", "-t1 -c16 -m1 -nN")],
     },
     Way {
         name: "HTTP/2 over TLS",
-        protocol: Protocol::Http2,
+        is_http2: true,
         secure: true,
         peers: &[("h2load", "-t1 -c16 -m1 -nN")],
     },
@@ -134,7 +134,11 @@ fn ours(way: &Way, address: SocketAddr, server: &Server, count: u64) -> f64 {
             address,
             others: Vec::new(),
             security,
-            protocol: way.protocol,
+            codec: if way.is_http2 {
+                CodecFactory::http2()
+            } else {
+                CodecFactory::http1()
+            },
         })
     };
     let before = cpu_seconds();
@@ -211,11 +215,7 @@ impl Server {
         let mut servers = String::new();
         for (way, address) in WAYS.iter().zip(&addresses) {
             let secure = if way.secure { " ssl" } else { "" };
-            let frames = if way.protocol == Protocol::Http2 {
-                " http2"
-            } else {
-                ""
-            };
+            let frames = if way.is_http2 { " http2" } else { "" };
             let _ = writeln!(
                 servers,
                 "server {{ listen {address}{secure}{frames} backlog=4096; location / {{ return 200 '{BODY}'; }} }}"

@@ -6,13 +6,14 @@
 
 mod checking;
 mod closed;
-mod fate;
-mod frames;
+mod http2;
 mod limits;
+mod multiplexing;
 mod open;
+mod outcomes;
 mod redirects;
-mod secure;
 mod sink;
+mod tls;
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -48,7 +49,8 @@ pub(crate) fn submission(target: SocketAddr, n: u64, body: &str, out: &mut Vec<u
 }
 
 /// Extracts the request's id from the sink's 202.
-fn name(body: &[u8]) -> Option<u128> {
+fn ticket(status: u16, body: &[u8]) -> Option<u128> {
+    let body = (status == 202).then_some(body)?;
     let digits = body.strip_prefix(b"{\"id\":\"")?.get(..32)?;
     u128::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()
 }
@@ -70,7 +72,7 @@ pub(crate) fn options(target: SocketAddr) -> Options {
             busy: false,
             unavailable: false,
         },
-        name: Some(name),
+        ticket: Some(ticket),
         ..Options::to(target)
     }
 }

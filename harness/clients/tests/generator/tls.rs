@@ -14,7 +14,7 @@ use rcgen::{
 use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig, ServerConnection, StreamOwned};
 use tally_clients::{
-    Control, Endpoint, FetchError, Options, Protocol, RequestList, RetryPolicy, Tls, TlsFiles, fetch, run,
+    CodecFactory, Control, Endpoint, FetchError, Options, RequestList, RetryPolicy, Tls, TlsFiles, fetch, run,
 };
 
 use crate::options;
@@ -129,7 +129,7 @@ fn endpoint(address: SocketAddr, tls: Tls) -> Endpoint {
         address,
         others: Vec::new(),
         security: Some(tls),
-        protocol: Protocol::Http1,
+        codec: CodecFactory::http1(),
     }
 }
 

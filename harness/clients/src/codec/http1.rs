@@ -1,11 +1,92 @@
-//! Where an HTTP/1 response ends, found while its bytes arrive (RFC 9112, section 6.3).
+//! HTTP/1.1: requests are sent as they are, and the end of a response is found while its bytes arrive (RFC 9112, section 6.3).
 
 use std::mem::MaybeUninit;
 use std::ops::Range;
 
 use httparse::Status;
 
+use super::{Codec, Decoded, Event, Link, Message, TOO_LARGE};
+
 const HEADERS: usize = 128;
+
+/// One connection, with one request at a time.
+#[derive(Debug)]
+pub(super) struct Http1 {
+    limit: usize,
+    /// The request in flight, and whether it is a HEAD, whose response has no body.
+    request: Option<(u32, bool)>,
+    parser: Parser,
+    /// The start of a response that did not arrive in one piece.
+    pending: Vec<u8>,
+    /// Whether the server sent bytes without a request. They must not be taken for the next response.
+    is_dirty: bool,
+}
+
+impl Http1 {
+    pub(super) fn new(link: Link) -> Self {
+        Self {
+            limit: link.response_limit,
+            request: None,
+            parser: Parser::default(),
+            pending: Vec::new(),
+            is_dirty: false,
+        }
+    }
+}
+
+impl Codec for Http1 {
+    fn capacity(&self) -> usize {
+        usize::from(!self.is_dirty)
+    }
+
+    fn encode(&mut self, id: u32, request: &[u8], out: &mut Vec<u8>) -> Result<(), &'static str> {
+        (self.request, self.parser) = (Some((id, request.starts_with(b"HEAD "))), Parser::default());
+        out.extend_from_slice(request);
+        Ok(())
+    }
+
+    fn decode(&mut self, input: &[u8], decoded: &mut Decoded, _: &mut Vec<u8>) -> Result<(), &'static str> {
+        let Some((id, headless)) = self.request else {
+            self.is_dirty = true;
+            return Ok(());
+        };
+        let is_first = self.pending.is_empty();
+        if !is_first {
+            self.pending.extend_from_slice(input);
+        }
+        let received = if is_first { input } else { &self.pending };
+        match self.parser.read(received, headless, self.limit) {
+            Parsed::Partial if is_first => {
+                self.pending.extend_from_slice(input);
+                decoded.event(id, Event::Partial);
+            }
+            Parsed::Partial => {}
+            Parsed::Refused(reason) => return Err(reason),
+            Parsed::Complete(message) => {
+                self.request = None;
+                if is_first {
+                    decoded.message(id, input, message);
+                } else {
+                    decoded.take_message(id, &mut self.pending, message);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn eof(&mut self, decoded: &mut Decoded) -> Option<&'static str> {
+        if let (Some((id, _)), Some(message)) = (self.request.take(), self.parser.ended(&self.pending)) {
+            decoded.take_message(id, &mut self.pending, message);
+        }
+        None
+    }
+
+    /// RFC 9110, section 9.2.1.
+    fn is_safe(&self, request: &[u8]) -> bool {
+        let methods: [&[u8]; 3] = [b"GET ", b"HEAD ", b"OPTIONS "];
+        methods.iter().any(|method| request.starts_with(method))
+    }
+}
 
 /// The result of parsing the bytes received so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,40 +99,6 @@ pub(crate) enum Parsed {
     Refused(&'static str),
 }
 
-/// A complete response, as offsets into the buffer that holds it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Message {
-    pub(crate) status: u16,
-    /// Where its head begins, after any informational (1xx) responses.
-    pub(crate) start: usize,
-    /// Where its body begins.
-    pub(crate) body: usize,
-    /// Where the message ends.
-    pub(crate) end: usize,
-    /// The length of the HPACK-encoded trailers at the end of the message.
-    pub(crate) trailers: usize,
-    /// Whether the body is in chunks.
-    pub(crate) chunked: bool,
-    /// Whether the head is HPACK-encoded (HTTP/2).
-    pub(crate) packed: bool,
-    /// Whether the connection may be used again.
-    pub(crate) keep_alive: bool,
-    /// `Retry-After` in seconds; its date form reads as none.
-    pub(crate) retry_after: Option<u32>,
-}
-
-impl Message {
-    /// The same message with its offsets shifted, after it was copied to `start`.
-    pub(crate) fn moved_to(self, start: usize) -> Self {
-        Self {
-            start,
-            body: start + self.body - self.start,
-            end: start + self.end - self.start,
-            ..self
-        }
-    }
-}
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Ending {
     Length(usize),
@@ -62,14 +109,14 @@ enum Ending {
 
 /// An incremental response parser; it parses nothing twice except an incomplete line.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Reading {
+pub(crate) struct Parser {
     /// What is known of the message, once its head is there.
     head: Option<(Message, Ending)>,
     /// The head, or the next chunk, begins here.
     at: usize,
 }
 
-impl Reading {
+impl Parser {
     /// Continues parsing. `bytes` are all received since the request, of which at most `limit` may be needed; `headless` says
     /// that a response to HEAD is awaited.
     pub(crate) fn read(&mut self, bytes: &[u8], headless: bool, limit: usize) -> Parsed {
@@ -78,7 +125,7 @@ impl Reading {
             None => match self.read_head(bytes, headless) {
                 Ok(Some(head)) => head,
                 Ok(None) if bytes.len() < limit => return Parsed::Partial,
-                Ok(None) => return Parsed::Refused(TOO_LONG),
+                Ok(None) => return Parsed::Refused(TOO_LARGE),
                 Err(reason) => return Parsed::Refused(reason),
             },
         };
@@ -91,7 +138,7 @@ impl Reading {
             Ending::Close => None,
         };
         if end.unwrap_or(bytes.len()) > limit {
-            return Parsed::Refused(TOO_LONG);
+            return Parsed::Refused(TOO_LARGE);
         }
         match end {
             Some(end) if end <= bytes.len() => {
@@ -153,7 +200,6 @@ impl Reading {
     }
 }
 
-pub(crate) const TOO_LONG: &str = "the response is larger than `max_answer` allows";
 const NO_CHUNK: &str = "the chunks of the body cannot be told apart";
 
 /// The data of the chunk that begins at `at`, and where the next one begins; after the last, which is empty, where the message ends.
@@ -198,7 +244,7 @@ fn describe(
     let status = head.code.unwrap_or(0);
     let (mut length, mut coding) = (None, None);
     let mut keep_alive = head.version == Some(1);
-    let mut retry_after = None;
+    let (mut retry_after, mut encoded) = (None, false);
     for header in head.headers.iter() {
         let (name, value) = (header.name, header.value);
         if name.eq_ignore_ascii_case("content-length") {
@@ -219,6 +265,8 @@ fn describe(
                     keep_alive = true;
                 }
             }
+        } else if name.eq_ignore_ascii_case("content-encoding") {
+            encoded = true;
         } else if name.eq_ignore_ascii_case("retry-after") {
             retry_after = decimal(value).and_then(|seconds| u32::try_from(seconds).ok());
         }
@@ -236,7 +284,7 @@ fn describe(
         end: body,
         trailers: 0,
         chunked: ending == Ending::Chunked,
-        packed: false,
+        encoded: encoded || coding.is_some(),
         keep_alive: keep_alive && ending != Ending::Close && status != 101,
         retry_after,
     };

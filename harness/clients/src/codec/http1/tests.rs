@@ -7,7 +7,7 @@ use super::*;
 const LIMIT: usize = 4096;
 
 fn read(bytes: &[u8]) -> Parsed {
-    Reading::default().read(bytes, false, LIMIT)
+    Parser::default().read(bytes, false, LIMIT)
 }
 
 /// Self-delimiting responses, each with its raw body and whether the connection is kept.
@@ -29,7 +29,7 @@ const WHOLE: &[(&[u8], &[u8], bool)] = &[
 fn every_cut_of_a_response_is_partial_and_the_whole_is_complete() {
     for (bytes, body, kept) in WHOLE {
         let text = String::from_utf8_lossy(bytes);
-        let mut on = Reading::default();
+        let mut on = Parser::default();
         for cut in 0..bytes.len() {
             assert_eq!(read(&bytes[..cut]), Parsed::Partial, "{text} cut at {cut}");
             assert_eq!(
@@ -59,10 +59,10 @@ fn every_cut_of_a_response_is_partial_and_the_whole_is_complete() {
 #[test]
 fn a_body_may_end_with_the_connection() {
     let bytes = b"HTTP/1.1 200 OK\r\nServer: x\r\n\r\nhello";
-    let mut reading = Reading::default();
-    assert_eq!(reading.ended(b""), None);
-    assert_eq!(reading.read(bytes, false, LIMIT), Parsed::Partial);
-    let message = reading.ended(bytes).unwrap();
+    let mut parser = Parser::default();
+    assert_eq!(parser.ended(b""), None);
+    assert_eq!(parser.read(bytes, false, LIMIT), Parsed::Partial);
+    let message = parser.ended(bytes).unwrap();
     assert_eq!(&bytes[message.body..message.end], b"hello");
     assert!(!message.keep_alive);
 }
@@ -72,7 +72,7 @@ fn a_body_may_end_with_the_connection() {
 fn a_response_to_head_has_no_body() {
     for head in ["Content-Length: 500", "Transfer-Encoding: chunked", "Server: x"] {
         let bytes = format!("HTTP/1.1 200 OK\r\n{head}\r\n\r\n");
-        let parsed = Reading::default().read(bytes.as_bytes(), true, LIMIT);
+        let parsed = Parser::default().read(bytes.as_bytes(), true, LIMIT);
         let Parsed::Complete(message) = parsed else {
             panic!("{head}: {parsed:?}")
         };
@@ -137,11 +137,11 @@ proptest! {
             bytes.extend_from_slice(b"\r\n");
         }
         bytes.extend_from_slice(b"0\r\n\r\n");
-        let mut reading = Reading::default();
+        let mut parser = Parser::default();
         let mut cut = 0;
         for piece in pieces.iter().cycle() {
             cut = bytes.len().min(cut + piece);
-            let parsed = reading.read(&bytes[..cut], false, LIMIT);
+            let parsed = parser.read(&bytes[..cut], false, LIMIT);
             if cut == bytes.len() {
                 prop_assert!(matches!(parsed, Parsed::Complete(message) if message.end == cut && message.keep_alive));
                 break;
@@ -156,9 +156,9 @@ proptest! {
         let head = if chunked { "Transfer-Encoding: chunked" } else { "X: y" };
         let mut whole = format!("HTTP/1.1 200 OK\r\n{head}\r\n\r\n").into_bytes();
         whole.extend_from_slice(&bytes);
-        let mut reading = Reading::default();
+        let mut parser = Parser::default();
         for cut in 0..=whole.len() {
-            let _ = reading.read(&whole[..cut], false, LIMIT);
+            let _ = parser.read(&whole[..cut], false, LIMIT);
         }
         let _ = read(&bytes);
     }

@@ -14,25 +14,24 @@ use std::time::{Duration, Instant};
 use rustix::event::{EventfdFlags, epoll, eventfd};
 use rustls::ClientConnection;
 
-use crate::Tls;
+use super::{Tls, cause, explain};
 use crate::clock::timespec;
-use crate::fetch::cause;
 
 /// The epoll token that notifies the sending thread of finished handshakes.
-pub(crate) const SHAKEN: u64 = u64::MAX - 1;
+pub(crate) const HANDSHAKE_DONE: u64 = u64::MAX - 1;
 /// The epoll token that notifies the handshake thread of new sockets.
-const ASKED: u64 = u64::MAX;
+const NEW_SOCKET: u64 = u64::MAX;
 
 /// A connection after its handshake, or why the handshake failed.
-pub(crate) type Shaken = Result<(TcpStream, Box<ClientConnection>), String>;
+pub(crate) type HandshakeResult = Result<(TcpStream, Box<ClientConnection>), String>;
 
 /// The sending thread's end of the channel.
 #[derive(Debug)]
 pub(crate) struct Handshakes {
     to: SyncSender<(u64, TcpStream)>,
-    from: Receiver<(u64, Shaken)>,
-    asked: Arc<OwnedFd>,
-    shaken: Arc<OwnedFd>,
+    from: Receiver<(u64, HandshakeResult)>,
+    requested: Arc<OwnedFd>,
+    done_event: Arc<OwnedFd>,
 }
 
 /// The handshake thread's end of the channel.
@@ -42,11 +41,11 @@ pub(crate) struct HandshakeWorker {
     timeout: Duration,
     epoll: OwnedFd,
     from: Receiver<(u64, TcpStream)>,
-    to: SyncSender<(u64, Shaken)>,
+    to: SyncSender<(u64, HandshakeResult)>,
     /// Kept open for as long as it is watched.
-    _asked: Arc<OwnedFd>,
+    _requested: Arc<OwnedFd>,
     /// Wakes the sending thread.
-    shaken: Arc<OwnedFd>,
+    done_event: Arc<OwnedFd>,
     open: BTreeMap<u64, (TcpStream, Box<ClientConnection>, Instant)>,
 }
 
@@ -60,16 +59,16 @@ pub(crate) fn handshakes(
     most: usize,
 ) -> io::Result<(Handshakes, HandshakeWorker)> {
     let flags = EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK;
-    let (asked, shaken) = (Arc::new(eventfd(0, flags)?), Arc::new(eventfd(0, flags)?));
+    let (requested, done_event) = (Arc::new(eventfd(0, flags)?), Arc::new(eventfd(0, flags)?));
     let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
-    watch(&epoll, &asked, ASKED)?;
+    watch(&epoll, &requested, NEW_SOCKET)?;
     let (to, from) = sync_channel(most);
     let (done, finished) = sync_channel(most);
     let handshakes = Handshakes {
         to,
         from: finished,
-        asked: Arc::clone(&asked),
-        shaken: Arc::clone(&shaken),
+        requested: Arc::clone(&requested),
+        done_event: Arc::clone(&done_event),
     };
     let worker = HandshakeWorker {
         security,
@@ -77,8 +76,8 @@ pub(crate) fn handshakes(
         epoll,
         from,
         to: done,
-        _asked: asked,
-        shaken,
+        _requested: requested,
+        done_event,
         open: BTreeMap::new(),
     };
     Ok((handshakes, worker))
@@ -101,18 +100,18 @@ impl Handshakes {
     /// # Errors
     /// When the process may watch no more files.
     pub(crate) fn register(&self, epoll: &OwnedFd) -> io::Result<()> {
-        watch(epoll, &self.shaken, SHAKEN)
+        watch(epoll, &self.done_event, HANDSHAKE_DONE)
     }
 
     /// Hands a connected socket to the handshake thread; returns false if its queue is full.
     pub(crate) fn begin(&self, token: u64, stream: TcpStream) -> bool {
         let given = self.to.try_send((token, stream)).is_ok();
-        wake(&self.asked);
+        wake(&self.requested);
         given
     }
 
     /// The next finished handshake, if any.
-    pub(crate) fn next(&self) -> Option<(u64, Shaken)> {
+    pub(crate) fn next(&self) -> Option<(u64, HandshakeResult)> {
         self.from.try_recv().ok()
     }
 }
@@ -121,7 +120,7 @@ impl Drop for Handshakes {
     fn drop(&mut self) {
         // The channels must be closed before the handshake thread is woken to check them.
         self.to = sync_channel(0).0;
-        wake(&self.asked);
+        wake(&self.requested);
     }
 }
 
@@ -141,12 +140,12 @@ impl HandshakeWorker {
             let count = epoll::wait(&self.epoll, &mut events, left.as_ref()).unwrap_or(0);
             for event in &events[..count] {
                 match event.data.u64() {
-                    ASKED => {
+                    NEW_SOCKET => {
                         if !self.take_new() {
                             return;
                         }
                     }
-                    token => self.go_on(token),
+                    token => self.advance(token),
                 }
             }
             let now = Instant::now();
@@ -158,7 +157,7 @@ impl HandshakeWorker {
                 .collect();
             for token in late {
                 self.open.remove(&token);
-                self.tell(
+                self.report(
                     token,
                     Err("the server did not finish the TLS handshake in time".to_owned()),
                 );
@@ -170,28 +169,25 @@ impl HandshakeWorker {
     fn take_new(&mut self) -> bool {
         loop {
             let (token, stream) = match self.from.try_recv() {
-                Ok(asked) => asked,
+                Ok(requested) => requested,
                 Err(TryRecvError::Empty) => return true,
                 Err(TryRecvError::Disconnected) => return false,
             };
-            let connection = self
-                .security
-                .connection()
-                .map_err(|error| crate::tls::explain(&error));
+            let connection = self.security.connection().map_err(|error| explain(&error));
             let watched = watch(&self.epoll, &stream, token).map_err(|error| error.to_string());
             match connection.and_then(|connection| watched.map(|()| connection)) {
                 Ok(connection) => {
                     let end = Instant::now() + self.timeout;
                     self.open.insert(token, (stream, Box::new(connection), end));
-                    self.go_on(token);
+                    self.advance(token);
                 }
-                Err(reason) => self.tell(token, Err(reason)),
+                Err(reason) => self.report(token, Err(reason)),
             }
         }
     }
 
     /// Advances the handshake of `token` as far as possible without blocking.
-    fn go_on(&mut self, token: u64) {
+    fn advance(&mut self, token: u64) {
         let Some((mut stream, mut connection, end)) = self.open.remove(&token) else {
             return;
         };
@@ -213,12 +209,12 @@ impl HandshakeWorker {
                 Err(error) => break Err(cause(&error)),
             }
         };
-        self.tell(token, outcome);
+        self.report(token, outcome);
     }
 
-    fn tell(&self, token: u64, outcome: Shaken) {
+    fn report(&self, token: u64, outcome: HandshakeResult) {
         // This fails only if the run is over.
         let _ = self.to.send((token, outcome));
-        wake(&self.shaken);
+        wake(&self.done_event);
     }
 }

@@ -1,17 +1,17 @@
-//! Which request is due next: read off the schedule, or decided by the answers.
+//! Which request is due next: read off the schedule, or decided by the responses.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 
-use crate::Loop;
-use crate::supply::ClaimedRequests;
+use crate::options::Loop;
+use crate::prefetch::ClaimedRequests;
 
-/// How many answers that arrived before their 202 are remembered.
+/// How many results that arrived before their ticket are remembered.
 const EARLY: usize = 4096;
 
 /// The next due request, for either kind of loop.
 #[derive(Debug)]
-pub(crate) struct Agenda {
+pub(crate) struct Schedule {
     /// The first shot not taken yet.
     cursor: u32,
     len: u32,
@@ -29,9 +29,9 @@ struct Users {
     busy: u32,
 }
 
-impl Agenda {
+impl Schedule {
     pub(crate) fn new(supply: &mut ClaimedRequests, mode: Loop) -> Self {
-        let mut agenda = Self {
+        let mut schedule = Self {
             cursor: 0,
             len: supply.len(),
             users: None,
@@ -41,7 +41,7 @@ impl Agenda {
             wait_for_answer,
         } = mode
         {
-            agenda.users = Some(Users {
+            schedule.users = Some(Users {
                 due: BinaryHeap::with_capacity(users as usize + 1),
                 wait_for_answer,
                 waiting: Vec::with_capacity(users as usize),
@@ -49,10 +49,10 @@ impl Agenda {
                 busy: 0,
             });
             for _ in 0..users.max(1) {
-                agenda.next_of_user(supply, 0);
+                schedule.next_of_user(supply, 0);
             }
         }
-        agenda
+        schedule
     }
 
     /// The time and number of the next shot, if one is known.
@@ -72,7 +72,7 @@ impl Agenda {
         }
     }
 
-    /// A shot is resolved; `accepted` is its id after 202, `until` when its user stops waiting for the answer.
+    /// A shot is resolved; `accepted` is its ticket, if it got one, `until` when its user stops waiting for the answer.
     pub(crate) fn resolved(
         &mut self,
         supply: &mut ClaimedRequests,
@@ -123,14 +123,19 @@ impl Agenda {
         if let Some(users) = &mut self.users {
             users.waiting.clear();
             users.busy += 1;
-            if let Some(Reverse((_, shot))) = users.due.pop() {
-                return Some(shot);
+            if let Some(Reverse((_, id))) = users.due.pop() {
+                return Some(id);
             }
         }
         (self.cursor < self.len).then(|| {
             self.cursor += 1;
             self.cursor - 1
         })
+    }
+
+    /// Skips the requests that no user has taken yet; returns how many.
+    pub(crate) fn skip_rest(&mut self) -> u32 {
+        self.len - std::mem::replace(&mut self.cursor, self.len)
     }
 
     /// Whether nothing is left to send and no waiting user would send more.

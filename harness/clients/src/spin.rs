@@ -1,6 +1,6 @@
 //! How long to spin before a due time, and how much of a CPU that may cost.
 
-use crate::Spin;
+use crate::options::Spin;
 
 /// Beyond 95 % of a second the kernel takes a real-time thread off its CPU for 50 ms; this keeps clear of that.
 const MOST_BUSY: u64 = 88;

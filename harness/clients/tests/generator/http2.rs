@@ -13,22 +13,36 @@ use h2::Reason;
 use h2::server::{Builder, SendResponse};
 use http::{HeaderMap, Request, Response, StatusCode};
 use tally_clients::{
-    Control, Endpoint, Exchange, FetchError, Options, Protocol, RequestList, RetryPolicy, Tls, fetch, run,
+    CodecFactory, Control, Endpoint, Exchange, FetchError, Options, RequestList, RetryPolicy, Tls, fetch, run,
 };
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
 
 use crate::options;
-use crate::secure::Authority;
+use crate::tls::Authority;
 
 const PATIENCE: Duration = Duration::from_mins(2);
 
 /// After so many requests a connection takes no more, as nginx does after a thousand.
 const MOST: usize = 20;
 
-/// A server that sends the path of every request that it answers to `told`.
-fn serve(settings: Builder, tls: Option<ServerConfig>, told: SyncSender<String>) -> SocketAddr {
+/// A connection, with or without TLS.
+pub(crate) trait Socket: AsyncRead + AsyncWrite + Unpin + Send {}
+impl<T: AsyncRead + AsyncWrite + Unpin + Send> Socket for T {}
+
+/// A server that sends the path of every request that it processes to `paths`.
+fn serve(settings: Builder, tls: Option<ServerConfig>, paths: SyncSender<String>) -> SocketAddr {
+    listen(tls, move |stream| {
+        converse(settings.clone(), stream, paths.clone())
+    })
+}
+
+/// Runs `handle` for every connection.
+pub(crate) fn listen<F: Future<Output = ()> + Send + 'static>(
+    tls: Option<ServerConfig>,
+    handle: impl Fn(Box<dyn Socket>) -> F + Clone + Send + 'static,
+) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     listener.set_nonblocking(true).unwrap();
     let address = listener.local_addr().unwrap();
@@ -37,13 +51,14 @@ fn serve(settings: Builder, tls: Option<ServerConfig>, told: SyncSender<String>)
         let listener = tokio::net::TcpListener::from_std(listener).unwrap();
         loop {
             let (stream, _) = listener.accept().await.unwrap();
-            let (settings, acceptor, told) = (settings.clone(), acceptor.clone(), told.clone());
+            stream.set_nodelay(true).unwrap();
+            let (acceptor, handle) = (acceptor.clone(), handle.clone());
             tokio::spawn(async move {
                 match acceptor {
-                    None => converse(settings, stream, told).await,
+                    None => handle(Box::new(stream)).await,
                     Some(acceptor) => {
                         if let Ok(stream) = acceptor.accept(stream).await {
-                            converse(settings, stream, told).await;
+                            handle(Box::new(stream)).await;
                         }
                     }
                 }
@@ -60,7 +75,7 @@ fn serve(settings: Builder, tls: Option<ServerConfig>, told: SyncSender<String>)
     address
 }
 
-async fn converse(settings: Builder, stream: impl AsyncRead + AsyncWrite + Unpin, told: SyncSender<String>) {
+async fn converse(settings: Builder, stream: Box<dyn Socket>, paths: SyncSender<String>) {
     let Ok(mut connection) = settings.handshake(stream).await else {
         return;
     };
@@ -74,7 +89,7 @@ async fn converse(settings: Builder, stream: impl AsyncRead + AsyncWrite + Unpin
             respond.send_reset(Reason::REFUSED_STREAM);
             continue;
         }
-        told.send(request.uri().path().to_owned()).unwrap();
+        paths.send(request.uri().path().to_owned()).unwrap();
         tokio::spawn(answer(request, respond));
     }
 }
@@ -191,10 +206,10 @@ fn all_is_answered(endpoint: Endpoint, arrived: &std::sync::mpsc::Receiver<Strin
 
 #[test]
 fn load_over_http_2_is_answered() {
-    let (told, arrived) = sync_channel(1_000);
-    let address = serve(Builder::new(), None, told);
+    let (paths, arrived) = sync_channel(1_000);
+    let address = serve(Builder::new(), None, paths);
     let endpoint = Endpoint {
-        protocol: Protocol::Http2,
+        codec: CodecFactory::http2(),
         ..address.into()
     };
     all_is_answered(endpoint, &arrived);
@@ -202,20 +217,20 @@ fn load_over_http_2_is_answered() {
 
 #[test]
 fn load_over_http_2_and_tls_is_answered() {
-    let (told, arrived) = sync_channel(1_000);
+    let (paths, arrived) = sync_channel(1_000);
     let authority = Authority::new("frames");
     let mut config = authority.config(false, false);
     config.alpn_protocols = vec![b"h2".to_vec()];
-    let address = serve(Builder::new(), Some(config), told);
+    let address = serve(Builder::new(), Some(config), paths);
     let endpoint = Endpoint {
         address,
         others: Vec::new(),
         security: Some(Tls::new("127.0.0.1", &authority.files()).unwrap()),
-        protocol: Protocol::Http2,
+        codec: CodecFactory::http2(),
     };
     all_is_answered(endpoint.clone(), &arrived);
     let older = Endpoint {
-        protocol: Protocol::Http1,
+        codec: CodecFactory::http1(),
         ..endpoint
     };
     let error = fetch(&older, &request(1), PATIENCE).unwrap_err();
@@ -228,7 +243,7 @@ fn load_over_http_2_and_tls_is_answered() {
 fn a_server_of_another_version_is_named() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let endpoint = Endpoint {
-        protocol: Protocol::Http2,
+        codec: CodecFactory::http2(),
         ..listener.local_addr().unwrap().into()
     };
     thread::spawn(move || {
@@ -238,7 +253,7 @@ fn a_server_of_another_version_is_named() {
         let _ = stream.read_to_end(&mut Vec::new());
     });
     let error = fetch(&endpoint, &request(1), PATIENCE).unwrap_err().to_string();
-    assert!(error.contains("HTTP/1.1, and HTTP/2 is asked for"), "{error}");
+    assert!(error.contains("HTTP/1.1, but HTTP/2 is required"), "{error}");
 }
 
 /// A window smaller than a frame gets the body in pieces that fit.
@@ -246,8 +261,8 @@ fn a_server_of_another_version_is_named() {
 fn small_settings_are_respected() {
     let mut settings = Builder::new();
     settings.header_table_size(0).initial_window_size(1_000);
-    let (told, _arrived) = sync_channel(1_000);
-    let address = serve(settings, None, told);
+    let (paths, _arrived) = sync_channel(1_000);
+    let address = serve(settings, None, paths);
     let mut shots = RequestList::new();
     // The first request is sent before the server's settings are known.
     for n in [1, 7] {
@@ -255,7 +270,7 @@ fn small_settings_are_respected() {
     }
     let options = Options {
         endpoint: Endpoint {
-            protocol: Protocol::Http2,
+            codec: CodecFactory::http2(),
             ..address.into()
         },
         connections_max: 1,

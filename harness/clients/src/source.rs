@@ -36,7 +36,7 @@ pub trait Source: Debug + Send + Sync {
 #[derive(Clone, Debug, Default)]
 pub struct RequestList {
     bytes: Vec<u8>,
-    shots: Vec<ScheduledRequest>,
+    requests: Vec<ScheduledRequest>,
     /// The end offset of each request in the buffer.
     ends: Vec<usize>,
 }
@@ -51,7 +51,7 @@ impl RequestList {
     pub fn push(&mut self, n: u64, due: Duration, write: impl FnOnce(&mut Vec<u8>)) {
         write(&mut self.bytes);
         self.ends.push(self.bytes.len());
-        self.shots.push(ScheduledRequest {
+        self.requests.push(ScheduledRequest {
             n,
             due_ns: u64::try_from(due.as_nanos()).unwrap_or(u64::MAX),
         });
@@ -59,22 +59,22 @@ impl RequestList {
 
     /// The number of requests.
     pub fn len(&self) -> usize {
-        self.shots.len()
+        self.requests.len()
     }
 
     /// Whether there is nothing to send.
     pub fn is_empty(&self) -> bool {
-        self.shots.is_empty()
+        self.requests.is_empty()
     }
 }
 
 impl Source for RequestList {
     fn len(&self) -> usize {
-        self.shots.len()
+        self.requests.len()
     }
 
     fn scheduled(&self, index: usize) -> ScheduledRequest {
-        self.shots[index]
+        self.requests[index]
     }
 
     fn write(&self, index: usize, bytes: &mut Vec<u8>) {

@@ -1,0 +1,198 @@
+//! The seam between the engine and a wire protocol. A codec does no IO: it turns requests into bytes, and bytes into responses.
+
+pub(crate) mod http1;
+mod http2;
+
+use std::fmt::{self, Debug};
+use std::sync::Arc;
+
+/// Why a response over [`Link::response_limit`] is rejected. The engine tells it from a malformed one by this text.
+pub const TOO_LARGE: &str = "the response is larger than `max_answer` allows";
+
+/// The protocol state of one connection. It runs on the sending thread, so it must not block.
+///
+/// A request is given as the bytes that its [`Source`](crate::Source) wrote, with an id that is unique among those in flight.
+pub trait Codec: Debug + Send {
+    /// Appends what the client says before its first request.
+    fn open(&mut self, _out: &mut Vec<u8>) {}
+
+    /// How many requests may be in flight now; 0 if the connection takes no more. The first request is always given.
+    fn capacity(&self) -> usize {
+        1
+    }
+
+    /// Appends `request` in its wire format.
+    ///
+    /// # Errors
+    /// If the protocol cannot express it; nothing was appended, and the connection stays usable.
+    fn encode(&mut self, id: u32, request: &[u8], out: &mut Vec<u8>) -> Result<(), &'static str>;
+
+    /// Consumes all of `input`, reports what it means to `decoded`, and appends any reply that the protocol needs to `out`.
+    ///
+    /// # Errors
+    /// If the connection is no longer usable. What was reported before still counts.
+    fn decode(&mut self, input: &[u8], decoded: &mut Decoded, out: &mut Vec<u8>) -> Result<(), &'static str>;
+
+    /// The server closed the connection, which may complete a response. Returns the likely cause, if the protocol suggests one.
+    fn eof(&mut self, _decoded: &mut Decoded) -> Option<&'static str> {
+        None
+    }
+
+    /// Gives up a request. Returns false if only closing the connection does that.
+    fn cancel(&mut self, _id: u32, _out: &mut Vec<u8>) -> bool {
+        false
+    }
+
+    /// Whether `request` changes nothing, so that it may be resent if it probably raced with the close of an idle connection.
+    fn is_safe(&self, _request: &[u8]) -> bool {
+        false
+    }
+}
+
+/// What a codec is told about its connection.
+#[derive(Clone, Copy, Debug)]
+pub struct Link {
+    /// Whether it runs over TLS.
+    pub is_secure: bool,
+    /// The most bytes of one response.
+    pub response_limit: usize,
+}
+
+/// Creates the codec of each connection to an endpoint.
+#[derive(Clone)]
+pub struct CodecFactory {
+    pub(crate) alpn: Option<&'static str>,
+    create: Arc<dyn Fn(Link) -> Box<dyn Codec> + Send + Sync>,
+}
+
+impl CodecFactory {
+    /// `alpn` is the protocol name that a TLS server must agree to, if there is one.
+    pub fn new<C: Codec + 'static>(
+        alpn: Option<&'static str>,
+        create: impl Fn(Link) -> C + Send + Sync + 'static,
+    ) -> Self {
+        let create = Arc::new(move |link| Box::new(create(link)) as Box<dyn Codec>);
+        Self { alpn, create }
+    }
+
+    /// HTTP/1.1, without pipelining.
+    pub fn http1() -> Self {
+        Self::new(Some("http/1.1"), http1::Http1::new)
+    }
+
+    /// HTTP/2: by ALPN over TLS, otherwise by prior knowledge. Requests are given in HTTP/1.1 format, with bodies of known length.
+    pub fn http2() -> Self {
+        Self::new(Some("h2"), http2::Http2::new)
+    }
+
+    /// The codec of a new connection; its greeting is appended to `out`.
+    pub(crate) fn open(&self, link: Link, out: &mut Vec<u8>) -> Box<dyn Codec> {
+        let mut codec = (self.create)(link);
+        codec.open(out);
+        codec
+    }
+}
+
+impl Debug for CodecFactory {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("CodecFactory").field(&self.alpn).finish()
+    }
+}
+
+/// What happened to a request in flight. Every event but `Partial` ends it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Event {
+    /// Its response has begun.
+    Partial,
+    /// Its response is complete; see [`Decoded::response`].
+    Response(Message),
+    /// The server guarantees that it did not process the request, so it is resent.
+    Unprocessed,
+    /// The server aborted the request; it may have taken effect.
+    Reset,
+    /// Its response cannot be used, for this reason. Other requests on the connection are not affected.
+    Invalid(&'static str),
+}
+
+/// The events of one call to a codec, with the bytes of their responses.
+#[derive(Debug, Default)]
+pub struct Decoded {
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) events: Vec<(u32, Event)>,
+}
+
+impl Decoded {
+    /// Reports an event of request `id`.
+    pub fn event(&mut self, id: u32, event: Event) {
+        self.events.push((id, event));
+    }
+
+    /// Reports a complete response without headers. `status` is the HTTP status that comes closest in meaning.
+    pub fn response(&mut self, id: u32, status: u16, body: &[u8]) {
+        let message = Message {
+            status,
+            end: body.len(),
+            keep_alive: true,
+            ..Message::default()
+        };
+        self.message(id, body, message);
+    }
+
+    /// Reports a complete response that is located in `bytes`.
+    fn message(&mut self, id: u32, bytes: &[u8], message: Message) {
+        let message = message.copy(bytes, &mut self.bytes);
+        self.event(id, Event::Response(message));
+    }
+
+    /// Like `message`, but takes the buffer instead of copying from it if that is possible. Leaves `bytes` empty.
+    fn take_message(&mut self, id: u32, bytes: &mut Vec<u8>, message: Message) {
+        if self.bytes.is_empty() {
+            std::mem::swap(&mut self.bytes, bytes);
+            self.event(id, Event::Response(message));
+        } else {
+            self.message(id, bytes, message);
+            bytes.clear();
+        }
+    }
+
+    pub(crate) fn clear(&mut self) {
+        self.bytes.clear();
+        self.events.clear();
+    }
+}
+
+/// A complete response, as offsets into the buffer that holds it. Head and trailers are in HTTP/1.1 format, and may be empty.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Message {
+    pub(crate) status: u16,
+    /// Where its head begins, after any informational (1xx) responses.
+    pub(crate) start: usize,
+    /// Where its body begins.
+    pub(crate) body: usize,
+    /// Where the message ends.
+    pub(crate) end: usize,
+    /// The length of the trailers at the end of the message.
+    pub(crate) trailers: usize,
+    /// Whether the body is in chunks.
+    pub(crate) chunked: bool,
+    /// Whether a header names a content or transfer coding.
+    pub(crate) encoded: bool,
+    /// Whether the connection may be used again.
+    pub(crate) keep_alive: bool,
+    /// `Retry-After` in seconds; its date form reads as none.
+    pub(crate) retry_after: Option<u32>,
+}
+
+impl Message {
+    /// Appends the message, which is located in `from`, to `to`; returns its offsets there.
+    pub(crate) fn copy(self, from: &[u8], to: &mut Vec<u8>) -> Self {
+        let start = to.len();
+        to.extend_from_slice(&from[self.start..self.end]);
+        Self {
+            start,
+            body: start + self.body - self.start,
+            end: to.len(),
+            ..self
+        }
+    }
+}

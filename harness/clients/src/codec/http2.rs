@@ -1,0 +1,424 @@
+//! HTTP/2 (RFC 9113) from the `h2` crate, polled over an in-memory pipe: the engine keeps the sockets and the timing, and no
+//! async runtime is involved.
+
+use std::collections::VecDeque;
+use std::io;
+use std::pin::{Pin, pin};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Wake, Waker, ready};
+
+use bytes::Bytes;
+use h2::client::{Builder, Connection, ResponseFuture, SendRequest};
+use h2::{Reason, RecvStream, SendStream};
+use http::header::{CONTENT_ENCODING, RETRY_AFTER};
+use http::uri::{Authority, PathAndQuery, Scheme};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Uri};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use super::{Codec, Decoded, Event, Link, Message, TOO_LARGE};
+
+/// The most streams on one connection, if the server allows more.
+const MAX_STREAMS: usize = 1_024;
+/// The largest flow-control window, so that the client never slows a response down.
+const WINDOW: u32 = 0x7fff_ffff;
+/// The length of a frame header.
+const FRAME_HEADER: usize = 9;
+/// Connection-specific headers, which HTTP/2 does not allow (section 8.2.2).
+const DROPPED: [&str; 6] = [
+    "connection",
+    "keep-alive",
+    "proxy-connection",
+    "transfer-encoding",
+    "upgrade",
+    "http2-settings",
+];
+
+/// One connection, with any number of requests in flight.
+#[derive(Debug)]
+pub(super) struct Http2 {
+    link: Link,
+    pipe: Pipe,
+    sender: SendRequest<Bytes>,
+    /// None once it has ended.
+    connection: Option<Connection<Pipe>>,
+    /// The oldest first.
+    streams: VecDeque<Stream>,
+    capacity: usize,
+    frames: FrameFilter,
+}
+
+impl Http2 {
+    pub(super) fn new(link: Link) -> Self {
+        let (pipe, mut builder) = (Pipe::default(), Builder::new());
+        builder
+            .enable_push(false)
+            .initial_window_size(WINDOW)
+            .initial_connection_window_size(WINDOW)
+            // Until the server's settings arrive, only one stream is sure to be accepted.
+            .initial_max_send_streams(1)
+            // Late responses to requests that timed out count against this limit.
+            .max_local_error_reset_streams(None);
+        let Poll::Ready(Ok((sender, connection))) =
+            pin!(builder.handshake(pipe.clone())).poll(&mut no_wake())
+        else {
+            unreachable!("the handshake only writes the preface, and the pipe accepts every write");
+        };
+        Self {
+            link,
+            pipe,
+            sender,
+            connection: Some(connection),
+            streams: VecDeque::new(),
+            capacity: 1,
+            frames: FrameFilter::default(),
+        }
+    }
+
+    /// Lets `h2` consume its input and produce its output.
+    fn drive(&mut self, out: &mut Vec<u8>) -> Result<(), &'static str> {
+        let Some(connection) = &mut self.connection else {
+            return Ok(());
+        };
+        let polled = Pin::new(connection).poll(&mut no_wake());
+        out.append(&mut self.pipe.lock().output);
+        self.capacity = match self.sender.poll_ready(&mut no_wake()) {
+            Poll::Ready(Ok(())) => self.sender.current_max_send_streams().min(MAX_STREAMS),
+            // After a GOAWAY, or when the stream ids are used up.
+            Poll::Ready(Err(_)) | Poll::Pending => 0,
+        };
+        let Poll::Ready(result) = polled else {
+            return Ok(());
+        };
+        (self.connection, self.capacity) = (None, 0);
+        match result {
+            Err(error) if error.is_library() => Err(VIOLATION),
+            _ => Ok(()),
+        }
+    }
+}
+
+const VIOLATION: &str = "the server violates the HTTP/2 protocol";
+
+impl Codec for Http2 {
+    fn open(&mut self, out: &mut Vec<u8>) {
+        // Nothing can fail before the server has sent anything.
+        let _ = self.drive(out);
+    }
+
+    fn capacity(&self) -> usize {
+        self.capacity
+    }
+
+    fn encode(&mut self, id: u32, request: &[u8], out: &mut Vec<u8>) -> Result<(), &'static str> {
+        const UNFIT: &str = "the request cannot be sent over HTTP/2";
+        let (head, body) = translate(request, self.link.is_secure).ok_or(UNFIT)?;
+        let has_upload = !body.is_empty();
+        let (response, mut upload) = self.sender.send_request(head, !has_upload).map_err(|_| UNFIT)?;
+        if has_upload {
+            // `h2` holds the body back for as long as flow control requires. This fails only if the stream is already closed,
+            // which its response reports.
+            let _ = upload.send_data(body, true);
+        }
+        self.streams.push_back(Stream {
+            id,
+            upload,
+            has_upload,
+            state: State::Head(response),
+            woken: Arc::new(Woken(AtomicBool::new(true))),
+            bytes: Vec::new(),
+            message: Message::default(),
+        });
+        // Protocol errors come from input only.
+        let _ = self.drive(out);
+        Ok(())
+    }
+
+    fn decode(&mut self, input: &[u8], decoded: &mut Decoded, out: &mut Vec<u8>) -> Result<(), &'static str> {
+        self.frames.pass(input, &mut self.pipe.lock().input)?;
+        let result = self.drive(out);
+        let (limit, mut has_cancelled) = (self.link.response_limit, false);
+        self.streams.retain_mut(|stream| {
+            if !stream.woken.0.load(Ordering::Relaxed) {
+                return true;
+            }
+            stream.woken.0.store(false, Ordering::Relaxed);
+            let (waker, had_begun) = (Waker::from(Arc::clone(&stream.woken)), stream.has_begun());
+            match stream.poll(&mut Context::from_waker(&waker), limit) {
+                Poll::Pending => {
+                    if !had_begun && stream.has_begun() {
+                        decoded.event(stream.id, Event::Partial);
+                    }
+                    return true;
+                }
+                Poll::Ready(Ok(())) => decoded.message(stream.id, &stream.bytes, stream.message),
+                Poll::Ready(Err(event)) => decoded.event(stream.id, event),
+            }
+            // Ends a stream that is still open: an upload that the server did not wait for, or a response that is too large.
+            has_cancelled |= stream.cancel();
+            false
+        });
+        if has_cancelled {
+            result.and(self.drive(out))
+        } else {
+            result
+        }
+    }
+
+    fn eof(&mut self, _: &mut Decoded) -> Option<&'static str> {
+        // An HTTP/2 server begins with its settings, unasked.
+        (!self.frames.has_begun).then_some(
+            "the server closed the connection and sent nothing; does it need TLS, or speak only HTTP/1.1?",
+        )
+    }
+
+    fn cancel(&mut self, id: u32, out: &mut Vec<u8>) -> bool {
+        let index = self.streams.iter().position(|stream| stream.id == id);
+        if let Some(mut stream) = index.and_then(|index| self.streams.remove(index)) {
+            stream.cancel();
+        }
+        self.drive(out).is_ok()
+    }
+}
+
+/// The connection is polled after everything that could wake it.
+fn no_wake() -> Context<'static> {
+    Context::from_waker(Waker::noop())
+}
+
+/// A request in flight.
+#[derive(Debug)]
+struct Stream {
+    id: u32,
+    upload: SendStream<Bytes>,
+    has_upload: bool,
+    state: State,
+    woken: Arc<Woken>,
+    /// The response so far, in HTTP/1.1 format.
+    bytes: Vec<u8>,
+    message: Message,
+}
+
+#[derive(Debug)]
+enum State {
+    Head(ResponseFuture),
+    Body(RecvStream),
+}
+
+/// Set when something has arrived for a stream, so that the others need not be polled.
+#[derive(Debug)]
+struct Woken(AtomicBool);
+
+impl Wake for Woken {
+    fn wake(self: Arc<Self>) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+impl Stream {
+    const fn has_begun(&self) -> bool {
+        matches!(self.state, State::Body(_))
+    }
+
+    /// Resets the stream unless it is closed; returns whether there may be a frame to send.
+    fn cancel(&mut self) -> bool {
+        let is_open = self.has_upload || self.message.end == 0;
+        if is_open {
+            self.upload.send_reset(Reason::CANCEL);
+        }
+        is_open
+    }
+
+    /// Collects what has arrived of the response.
+    fn poll(&mut self, cx: &mut Context<'_>, limit: usize) -> Poll<Result<(), Event>> {
+        let body = match &mut self.state {
+            State::Body(body) => body,
+            State::Head(response) => {
+                let (head, body) = ready!(Pin::new(response).poll(cx))
+                    .map_err(before_response)?
+                    .into_parts();
+                self.bytes.reserve(512);
+                for part in ["HTTP/2 ", head.status.as_str(), "\r\n"] {
+                    self.bytes.extend_from_slice(part.as_bytes());
+                }
+                write_fields(&head.headers, &mut self.bytes);
+                self.bytes.extend_from_slice(b"\r\n");
+                let retry_after = head.headers.get(RETRY_AFTER);
+                self.message = Message {
+                    status: head.status.as_u16(),
+                    body: self.bytes.len(),
+                    encoded: head.headers.contains_key(CONTENT_ENCODING),
+                    keep_alive: true,
+                    retry_after: retry_after.and_then(|value| value.to_str().ok()?.parse().ok()),
+                    ..Message::default()
+                };
+                self.state = State::Body(body);
+                return self.poll(cx, limit);
+            }
+        };
+        while self.bytes.len() <= limit {
+            let Some(data) = ready!(body.poll_data(cx)).transpose().map_err(aborted)? else {
+                let end = self.bytes.len();
+                if let Some(trailers) = ready!(body.poll_trailers(cx)).map_err(aborted)? {
+                    write_fields(&trailers, &mut self.bytes);
+                }
+                (self.message.end, self.message.trailers) = (self.bytes.len(), self.bytes.len() - end);
+                return Poll::Ready(Ok(()));
+            };
+            self.bytes.extend_from_slice(&data);
+            // This fails only for more than was received.
+            let _ = body.flow_control().release_capacity(data.len());
+        }
+        Poll::Ready(Err(Event::Invalid(TOO_LARGE)))
+    }
+}
+
+/// The server has not processed a stream that it refuses, or one above the last that its GOAWAY names (section 8.7). `h2` fails
+/// only the latter with the GOAWAY; the others go on.
+fn before_response(error: h2::Error) -> Event {
+    if error.is_remote() && (error.is_go_away() || error.reason() == Some(Reason::REFUSED_STREAM)) {
+        Event::Unprocessed
+    } else {
+        aborted(error)
+    }
+}
+
+fn aborted(error: h2::Error) -> Event {
+    if error.is_library() {
+        Event::Invalid(VIOLATION)
+    } else {
+        Event::Reset
+    }
+}
+
+fn write_fields(fields: &HeaderMap, out: &mut Vec<u8>) {
+    for (name, value) in fields {
+        for part in [name.as_str().as_bytes(), b": ", value.as_bytes(), b"\r\n"] {
+            out.extend_from_slice(part);
+        }
+    }
+}
+
+/// The head and body of a request in HTTP/1.1 format.
+fn translate(request: &[u8], is_secure: bool) -> Option<(Request<()>, Bytes)> {
+    // One copy, which the path, the header values and the body share.
+    let request = Bytes::copy_from_slice(request);
+    let mut fields = [const { std::mem::MaybeUninit::uninit() }; 128];
+    let mut parsed = httparse::Request::new(&mut []);
+    let httparse::Status::Complete(length) = parsed.parse_with_uninit_headers(&request, &mut fields).ok()?
+    else {
+        return None;
+    };
+    let (mut head, mut uri) = (Request::new(()), http::uri::Parts::default());
+    *head.method_mut() = Method::from_bytes(parsed.method?.as_bytes()).ok()?;
+    let path = parsed.path?;
+    let shared = PathAndQuery::from_maybe_shared(request.slice_ref(path.as_bytes()));
+    // `http` rejects these characters, which RFC 3986 does not allow either.
+    let escaped = |_| {
+        path.replace('<', "%3C")
+            .replace('>', "%3E")
+            .replace('`', "%60")
+            .replace('"', "%22")
+            .parse()
+    };
+    uri.path_and_query = Some(shared.or_else(escaped).ok()?);
+    for field in parsed.headers.iter() {
+        let (name, value) = (
+            HeaderName::from_bytes(field.name.as_bytes()).ok()?,
+            request.slice_ref(field.value),
+        );
+        match name.as_str() {
+            "host" => {
+                uri.scheme = Some(if is_secure { Scheme::HTTPS } else { Scheme::HTTP });
+                uri.authority = Some(Authority::from_maybe_shared(value).ok()?);
+            }
+            "te" if value != "trailers" => {}
+            name if DROPPED.contains(&name) => {}
+            _ => drop(
+                head.headers_mut()
+                    .append(name, HeaderValue::from_maybe_shared(value).ok()?),
+            ),
+        }
+    }
+    *head.uri_mut() = Uri::from_parts(uri).ok()?;
+    Some((head, request.slice(length..)))
+}
+
+/// Removes DATA frames without payload or flags from the input. They are valid and mean nothing, but `h2` takes more than 100 on
+/// one connection for an attack.
+#[derive(Debug, Default)]
+struct FrameFilter {
+    /// The part of the next frame header that has arrived.
+    header: Vec<u8>,
+    /// The bytes that are still to come of the current frame.
+    payload: usize,
+    has_begun: bool,
+}
+
+impl FrameFilter {
+    fn pass(&mut self, mut input: &[u8], out: &mut VecDeque<u8>) -> Result<(), &'static str> {
+        while !input.is_empty() {
+            let (payload, rest) = input.split_at(self.payload.min(input.len()));
+            out.extend(payload);
+            self.payload -= payload.len();
+            let (header, rest) = rest.split_at((FRAME_HEADER - self.header.len()).min(rest.len()));
+            self.header.extend_from_slice(header);
+            input = rest;
+            if let [high, middle, low, kind, flags, _, _, _, _] = self.header[..] {
+                if !std::mem::replace(&mut self.has_begun, true) && self.header.starts_with(b"HTTP/1.") {
+                    return Err("the server responds in HTTP/1.1, but HTTP/2 is required");
+                }
+                self.payload = u32::from_be_bytes([0, high, middle, low]) as usize;
+                if (self.payload, kind, flags) != (0, 0, 0) {
+                    out.extend(&self.header);
+                }
+                self.header.clear();
+            }
+        }
+        Ok(())
+    }
+}
+
+/// What `h2` takes for its socket.
+#[derive(Clone, Debug, Default)]
+struct Pipe(Arc<Mutex<Buffers>>);
+
+#[derive(Debug, Default)]
+struct Buffers {
+    input: VecDeque<u8>,
+    output: Vec<u8>,
+}
+
+impl Pipe {
+    fn lock(&self) -> MutexGuard<'_, Buffers> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl AsyncRead for Pipe {
+    fn poll_read(self: Pin<&mut Self>, _: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let input = &mut self.lock().input;
+        let count = input.as_slices().0.len().min(into.remaining());
+        if count == 0 {
+            return Poll::Pending;
+        }
+        into.put_slice(&input.as_slices().0[..count]);
+        input.drain(..count);
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncWrite for Pipe {
+    fn poll_write(self: Pin<&mut Self>, _: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.lock().output.extend_from_slice(bytes);
+        Poll::Ready(Ok(bytes.len()))
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+}

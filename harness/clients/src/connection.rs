@@ -1,0 +1,235 @@
+//! One connection: its socket, its TLS session, its codec, and the requests in flight on it.
+
+use std::collections::VecDeque;
+use std::io::{self, ErrorKind, Read as _, Write as _};
+use std::net::TcpStream;
+use std::ops::Range;
+
+use rustls::ClientConnection;
+
+use crate::codec::Codec;
+
+/// The id of a request that is not part of the schedule: the warm-up request.
+pub(crate) const UNSCHEDULED: u32 = u32::MAX;
+/// Room for the plain text of one read of the socket, and of one unfinished TLS record before it.
+pub(crate) const PLAIN_TEXT: usize = 96 * 1024;
+/// The output buffer shrinks to this size after a large upload.
+const OUTPUT_KEPT: usize = 64 * 1024;
+
+/// What a connection is doing.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Phase {
+    #[default]
+    Closed,
+    Connecting,
+    Open,
+    /// The server closed it at this time without a response; a reset may still arrive and show that it had not read the request.
+    HalfClosed(u64),
+}
+
+/// A request on a connection.
+#[derive(Clone, Debug)]
+pub(crate) struct InFlight {
+    pub(crate) id: u32,
+    /// When the attempt began.
+    pub(crate) started: u64,
+    /// When its response began.
+    pub(crate) first_byte: Option<u64>,
+    /// How long the connection was idle before; none if it was opened for this request.
+    pub(crate) idled: Option<u64>,
+    /// Its place in the connection's output, once it is encoded.
+    pub(crate) output: Option<Range<u64>>,
+}
+
+impl InFlight {
+    pub(crate) const fn new(id: u32, started: u64, idled: Option<u64>) -> Self {
+        Self {
+            id,
+            started,
+            first_byte: None,
+            idled,
+            output: None,
+        }
+    }
+}
+
+/// One slot of a pool. Times are those of the run's clock.
+#[derive(Debug, Default)]
+pub(crate) struct Connection {
+    pub(crate) phase: Phase,
+    /// None while the handshake thread has the socket.
+    pub(crate) stream: Option<TcpStream>,
+    pub(crate) tls: Option<Box<ClientConnection>>,
+    /// Whether the server has sent TLS's `close_notify`.
+    pub(crate) tls_closed: bool,
+    /// None until it is established.
+    pub(crate) codec: Option<Box<dyn Codec>>,
+    /// The oldest first.
+    pub(crate) in_flight: VecDeque<InFlight>,
+    /// The output that has not been flushed, of which `written` bytes are with the kernel; `flushed` bytes came before it.
+    pub(crate) out: Vec<u8>,
+    written: usize,
+    flushed: u64,
+    /// Whether the last flush was incomplete.
+    pub(crate) is_blocked: bool,
+    /// Whether it takes no more requests, and is closed after the last response.
+    pub(crate) is_draining: bool,
+    /// The index of its address.
+    pub(crate) address: usize,
+    /// Counts uses of the slot, so that an event of an earlier connection is recognised.
+    pub(crate) generation: u32,
+    pub(crate) opened: u64,
+    /// When the server last sent anything.
+    pub(crate) last_read: u64,
+    /// When it last became idle.
+    pub(crate) idle_since: u64,
+    /// How long connecting took: an estimate of the round-trip time.
+    pub(crate) round_trip: u64,
+}
+
+impl Connection {
+    /// Empties the slot; returns the connection that it held.
+    pub(crate) fn take(&mut self) -> Self {
+        let vacant = Self {
+            generation: self.generation.wrapping_add(1) & 0x7fff_ffff,
+            ..Self::default()
+        };
+        std::mem::replace(self, vacant)
+    }
+
+    /// The epoll token of this connection in `slot`.
+    pub(crate) fn token(&self, slot: u32) -> u64 {
+        u64::from(self.generation) << 32 | u64::from(slot)
+    }
+
+    /// Whether it can take another request now.
+    pub(crate) fn has_room(&self) -> bool {
+        let capacity = self.codec.as_ref().map_or(0, |codec| codec.capacity());
+        self.phase == Phase::Open && !self.is_draining && !self.is_blocked && self.in_flight.len() < capacity
+    }
+
+    /// Appends `bytes`, the newest request in flight, to the output.
+    pub(crate) fn encode(&mut self, bytes: &[u8]) -> Result<(), &'static str> {
+        let (Some(codec), Some(request), false) =
+            (&mut self.codec, self.in_flight.back_mut(), bytes.is_empty())
+        else {
+            return Err("a request is empty");
+        };
+        let start = self.flushed + self.out.len() as u64;
+        codec.encode(request.id, bytes, &mut self.out)?;
+        request.output = Some(start..self.flushed + self.out.len() as u64);
+        Ok(())
+    }
+
+    /// Gives up request `id`; returns false if that takes closing the connection.
+    pub(crate) fn cancel(&mut self, id: u32) -> bool {
+        self.codec
+            .as_mut()
+            .is_some_and(|codec| codec.cancel(id, &mut self.out))
+    }
+
+    /// Whether any of `request` may have left this machine.
+    pub(crate) fn has_sent(&self, request: &InFlight) -> bool {
+        let sent = self.flushed + self.written as u64;
+        request.output.as_ref().is_some_and(|output| output.start < sent)
+    }
+
+    /// Whether nothing was sent after `request` and nothing has come for it. Only of such a request does a server's reset show
+    /// that it was not read.
+    pub(crate) fn is_last_word(&self, request: &InFlight) -> bool {
+        let end = self.flushed + self.out.len() as u64;
+        request.first_byte.is_none() && request.output.as_ref().is_some_and(|output| output.end == end)
+    }
+
+    /// Whether the server closed the connection before the last bytes arrived, so that it never read them.
+    ///
+    /// A closed socket sends FIN, and then RST in reply to later bytes (RFC 9293, section 3.6.1); Linux reports that sequence as
+    /// `EPIPE`. A server that read the request and then died sends only FIN or only RST.
+    pub(crate) fn was_closed_before(&self) -> bool {
+        let error = self.stream.as_ref().and_then(|stream| stream.take_error().ok()?);
+        error.is_some_and(|error| error.kind() == ErrorKind::BrokenPipe)
+    }
+
+    /// Hands the output to the kernel, until all is done or it takes no more.
+    pub(crate) fn flush(&mut self) -> io::Result<()> {
+        let (Some(stream), false) = (&mut self.stream, self.out.is_empty()) else {
+            return Ok(());
+        };
+        let result = match &mut self.tls {
+            None => write(stream, &self.out, &mut self.written),
+            Some(tls) => encrypt(stream, tls, &self.out, &mut self.written),
+        };
+        self.is_blocked = result.is_err();
+        if result.is_ok() {
+            self.flushed += std::mem::take(&mut self.written) as u64;
+            self.out.clear();
+            self.out.shrink_to(OUTPUT_KEPT);
+        }
+        result
+    }
+
+    /// The plain text of `received`: the same bytes, or their decryption in `buffer`, which holds [`PLAIN_TEXT`] bytes.
+    pub(crate) fn decrypt<'a>(
+        &mut self,
+        mut received: &'a [u8],
+        buffer: &'a mut [u8],
+    ) -> Result<&'a [u8], rustls::Error> {
+        let Some(tls) = &mut self.tls else {
+            return Ok(received);
+        };
+        let mut count = 0;
+        loop {
+            // Reading from memory fails only when plain text waits, and none does here. Nothing follows `close_notify`.
+            if !received.is_empty() && matches!(tls.read_tls(&mut received), Ok(0)) {
+                received = &[];
+            }
+            self.tls_closed |= tls.process_new_packets()?.peer_has_closed();
+            while let Ok(more @ 1..) = tls.reader().read(&mut buffer[count..]) {
+                count += more;
+            }
+            if received.is_empty() {
+                return Ok(&buffer[..count]);
+            }
+        }
+    }
+}
+
+fn write(stream: &mut TcpStream, bytes: &[u8], written: &mut usize) -> io::Result<()> {
+    while *written < bytes.len() {
+        match stream.write(&bytes[*written..]) {
+            Ok(count) => *written += count,
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
+}
+
+fn encrypt(
+    stream: &mut TcpStream,
+    tls: &mut ClientConnection,
+    bytes: &[u8],
+    written: &mut usize,
+) -> io::Result<()> {
+    let (before, mut taken) = (*written, 0);
+    loop {
+        if *written < bytes.len() {
+            *written += tls.writer().write(&bytes[*written..])?;
+        } else if !tls.wants_write() {
+            return Ok(());
+        }
+        while tls.wants_write() {
+            match tls.write_tls(stream) {
+                Ok(count) => taken += count,
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(error) => {
+                    if before == 0 && taken == 0 && error.kind() != ErrorKind::WouldBlock {
+                        // Nothing has left this machine.
+                        *written = 0;
+                    }
+                    return Err(error);
+                }
+            }
+        }
+    }
+}
