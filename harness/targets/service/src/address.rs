@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, ToSocketAddrs as _};
 use std::time::Duration;
 
-use tally_clients::{Endpoint, Protocol, Tls, TlsFiles};
+use tally_clients::{CodecFactory, Endpoint, Tls, TlsFiles};
 use tally_config::{Program, Service, Url};
 
 use tally_trial::TrialError;
@@ -112,10 +112,10 @@ pub(crate) fn endpoint(service: &Service, url: &Url, address: SocketAddr) -> Res
         address,
         others: Vec::new(),
         security,
-        protocol: if connection.http2 {
-            Protocol::Http2
+        codec: if connection.http2 {
+            CodecFactory::http2()
         } else {
-            Protocol::Http1
+            CodecFactory::http1()
         },
     })
 }

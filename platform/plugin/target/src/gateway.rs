@@ -9,4 +9,4 @@ pub use answers::{Answer, AnswerStream, StreamEvent};
 pub use client::{Client, ClientError, Reply};
 pub use submission::{Submission, serialise};
 
-pub(crate) use answers::name;
+pub(crate) use answers::ticket;

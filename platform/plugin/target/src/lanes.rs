@@ -9,7 +9,7 @@ use tally_clients::{Control, LoadError, Loop, Options, Report, RetryPolicy, Sche
 use tally_config::{ClosedLoad, MAX_CLOSED, Plan, PlannedRequest, Share};
 use tally_trial::Lane;
 
-use super::gateway::{Submission, name, serialise};
+use super::gateway::{Submission, serialise, ticket};
 use super::recorder::Expected;
 
 /// The most finished requests that wait to be recorded; the generator forwards further ones later.
@@ -237,7 +237,7 @@ pub(super) fn run(
         deadline,
         seed,
         mode: lane.mode,
-        name: Some(name),
+        ticket: Some(ticket),
         connections_min: 32,
         connections_max: 1_024,
         retry: RetryPolicy {

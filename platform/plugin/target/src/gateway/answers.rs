@@ -276,8 +276,8 @@ fn accept_head(bytes: &[u8]) -> io::Result<Option<(Framing, usize)>> {
 }
 
 /// The id in the gateway's response to an accepted request, as a number for the generator.
-pub(crate) fn name(body: &[u8]) -> Option<u128> {
-    scan_id(body).map(|id| id.0)
+pub(crate) fn ticket(status: u16, body: &[u8]) -> Option<u128> {
+    (status == 202).then(|| scan_id(body))?.map(|id| id.0)
 }
 
 /// The first `"id":"<32 hexadecimal digits>"` of a JSON text, found by scanning.
