@@ -22,7 +22,7 @@ const CLOCK_SAMPLES: u32 = 5;
 /// The agents of one trial.
 pub struct AgentGroup {
     agents: Vec<AgentProcess>,
-    hosts: Box<dyn AgentHosts>,
+    hosts: AgentHosts,
     clock_uncertainty: u64,
     /// In the order of `agents`.
     states: Mutex<Vec<State>>,
@@ -49,7 +49,7 @@ impl std::fmt::Debug for AgentGroup {
 
 impl AgentGroup {
     /// A group whose agents are not started yet. It must be stopped even if [`AgentGroup::connect`] fails.
-    pub fn on(hosts: Box<dyn AgentHosts>) -> Self {
+    pub fn on(hosts: AgentHosts) -> Self {
         Self {
             agents: Vec::new(),
             hosts,
@@ -64,10 +64,10 @@ impl AgentGroup {
     /// # Errors
     /// The first agent that fails, and why.
     pub fn connect(&mut self, mut assignment: Assignment, plan: &Plan) -> Result<(), String> {
-        if let Some(address) = self.hosts.address() {
+        if let Some(address) = self.hosts.address {
             (assignment.address, assignment.others) = (address, Vec::new());
         }
-        for (index, (name, mut command)) in (0..).zip(self.hosts.commands()?) {
+        for (index, (name, mut command)) in (0..).zip(std::mem::take(&mut self.hosts.commands)) {
             let agent = AgentProcess::start(format!("agent {index} ({name})"), &mut command)?;
             assignment.index = index;
             let assign = Instruction::Assign(Box::new(assignment.clone()));
@@ -162,7 +162,7 @@ impl AgentGroup {
     /// If something could not be removed.
     pub fn stop(self) -> Result<(), String> {
         drop(self.agents);
-        self.hosts.remove()
+        (self.hosts.remove)()
     }
 
     fn states(&self) -> MutexGuard<'_, Vec<State>> {

@@ -1,43 +1,42 @@
 //! Where agents run.
 
+use std::net::SocketAddr;
 use std::process::Command;
 
-/// The hosts on which agents run, created for one trial.
-pub trait AgentHosts: Send + Sync {
-    /// The address at which agents reach the system under test, if it differs from the harness's.
-    fn address(&self) -> Option<std::net::SocketAddr> {
-        None
-    }
+/// The hosts of one trial's agents.
+pub struct AgentHosts {
     /// For each agent, a name to show and the command whose standard streams are those of the agent.
-    ///
-    /// # Errors
-    /// If the program of the agents is not found.
-    fn commands(&self) -> Result<Vec<(String, Command)>, String>;
-    /// Removes the resources that were created for the agents.
-    ///
-    /// # Errors
-    /// Names what could not be removed.
-    fn remove(self: Box<Self>) -> Result<(), String>;
+    pub commands: Vec<(String, Command)>,
+    /// The address at which agents reach the system under test, if it differs from the harness's.
+    pub address: Option<SocketAddr>,
+    /// Removes the resources that were created for the agents; the error names what is left.
+    pub remove: Box<dyn FnOnce() -> Result<(), String> + Send + Sync>,
 }
 
-/// Runs this many agents as child processes of this process.
-#[derive(Clone, Copy, Debug)]
-pub struct ChildProcesses(pub u32);
+impl std::fmt::Debug for AgentHosts {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_list().entries(&self.commands).finish()
+    }
+}
 
-impl AgentHosts for ChildProcesses {
-    fn commands(&self) -> Result<Vec<(String, Command)>, String> {
+impl AgentHosts {
+    /// Child processes of this process.
+    ///
+    /// # Errors
+    /// If this program's file is not found.
+    pub fn child_processes(count: u32) -> Result<Self, String> {
         let program =
             std::env::current_exe().map_err(|error| format!("cannot find this program: {error}"))?;
-        let spawn = |_| {
+        let child = |_| {
             let mut command = Command::new(&program);
             command.args(["serve", "agent"]);
             ("a child process".to_owned(), command)
         };
-        Ok((0..self.0).map(spawn).collect())
-    }
-
-    fn remove(self: Box<Self>) -> Result<(), String> {
-        Ok(())
+        Ok(Self {
+            commands: (0..count).map(child).collect(),
+            address: None,
+            remove: Box::new(|| Ok(())),
+        })
     }
 }
 

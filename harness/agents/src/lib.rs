@@ -5,7 +5,7 @@
 //!          <--frames: results and status----------   its standard output
 //! ```
 //!
-//! The pipes lead to a child process on this machine, or to a pod through the Kubernetes API. Reports of agents go into the
+//! The pipes lead to a child process on this host, or to a pod through the Kubernetes API. Reports of agents go into the
 //! same recorder as the harness's own requests, so such a run is recorded like any other. All agents follow the plan from a
 //! common start time; responses do not change what they send.
 
@@ -19,7 +19,7 @@ mod trial_start;
 
 pub use agent::{Harness, serve};
 pub use group::AgentGroup;
-pub use hosts::{AgentHosts, ChildProcesses, attach};
+pub use hosts::{AgentHosts, attach};
 pub use message::{Assignment, Data, LaneReport};
 pub use trial_start::{TrialStart, wall};
 

@@ -6,7 +6,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::thread::ScopedJoinHandle;
 use std::time::Duration;
 
-use tally_agents::{AgentGroup, Agents, Assignment, ChildProcesses, LaneReport};
+use tally_agents::{AgentGroup, AgentHosts, Agents, Assignment, LaneReport};
 use tally_core::Context as _;
 use tally_history::{FaultRecord, Sample, TrialWriter};
 
@@ -102,13 +102,12 @@ fn start_agents(
     let (hosts, place) = if in_cluster {
         trial.step(&format!("starting {count} agent(s) in the cluster"));
         let limit = trial.plan.phases.total().saturating_add(AGENT_OVERTIME);
-        let hosts = deployment.agent_hosts(count, limit);
-        (hosts.map_err(TrialError::Setup)?, "in the cluster")
+        (deployment.agent_hosts(count, limit), "in the cluster")
     } else {
-        (Box::new(ChildProcesses(count)) as _, "on this host")
+        (AgentHosts::child_processes(count), "on this host")
     };
     let connected = group
-        .insert(AgentGroup::on(hosts))
+        .insert(AgentGroup::on(hosts.map_err(TrialError::Setup)?))
         .connect(assignment, trial.plan);
     connected.map_err(TrialError::Setup)?;
     trial.step(&format!("{count} agent(s) ready, {place}"));

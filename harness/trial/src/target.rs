@@ -48,7 +48,7 @@ pub trait Deployment: Sync {
     ///
     /// # Errors
     /// If they do not start, or if it has no cluster.
-    fn agent_hosts(&self, _count: u32, _limit: Duration) -> Result<Box<dyn AgentHosts>, String> {
+    fn agent_hosts(&self, _count: u32, _limit: Duration) -> Result<AgentHosts, String> {
         Err("the target is not on a cluster: leave out --in-cluster".to_owned())
     }
 

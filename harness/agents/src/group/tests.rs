@@ -7,19 +7,14 @@ use super::super::outbox::Outbox;
 use super::*;
 
 /// Fake agents that print the content of their files and accept any instruction.
-struct Readers(Vec<PathBuf>);
-
-impl AgentHosts for Readers {
-    fn commands(&self) -> Result<Vec<(String, Command)>, String> {
-        Ok(self
-            .0
+fn readers(files: &[PathBuf]) -> AgentHosts {
+    AgentHosts {
+        commands: files
             .iter()
             .map(|file| ("reader".to_owned(), reader(file)))
-            .collect())
-    }
-
-    fn remove(self: Box<Self>) -> Result<(), String> {
-        Ok(())
+            .collect(),
+        address: None,
+        remove: Box::new(|| Ok(())),
     }
 }
 
@@ -53,7 +48,7 @@ fn an_agent_with_another_plan_is_refused() {
         let (ready, error) = (Status::Ready(hash.to_owned()), Status::Error("no clock".into()));
         let frames = [ready, error].map(|note| Frame::Status(note).bytes());
         std::fs::write(&file, frames.concat()).unwrap();
-        let mut group = AgentGroup::on(Box::new(Readers(vec![file])));
+        let mut group = AgentGroup::on(readers(&[file]));
         group.connect(assignment.clone(), &plan).unwrap_err()
     };
     let other = connect(&"0".repeat(64));
@@ -80,7 +75,7 @@ fn data_of_all_agents_is_received() {
     }));
     outbox.status(Status::Sent);
     outbox.close();
-    let mut group = AgentGroup::on(Box::new(Readers(Vec::new())));
+    let mut group = AgentGroup::on(readers(&[]));
     for index in 0..3 {
         group.add(AgentProcess::start(format!("agent {index}"), &mut reader(&file)).unwrap());
     }

@@ -1,19 +1,14 @@
 //! `--in-cluster`: agents as the pods of a Job in the workload's namespace.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
-use std::process::Command;
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt as _;
 use kube::api::{DeleteParams, PostParams};
-use kube::core::DynamicObject;
-use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
 use tally_agents::{AgentHosts, attach};
 use tally_core::Context;
 use tally_kubernetes::{Change, in_time, watch_objects};
-use tokio::runtime::Handle;
 
 use crate::deployed::Deployed;
 use crate::pods;
@@ -24,17 +19,6 @@ const IMAGE: &str = "tally:dev";
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long the pods may take to run.
 const START: Duration = Duration::from_mins(2);
-
-/// A Job whose pods run.
-pub(crate) struct Jobs {
-    runtime: Handle,
-    api: Api<DynamicObject>,
-    context: String,
-    namespace: String,
-    name: String,
-    address: Option<SocketAddr>,
-    pods: BTreeSet<String>,
-}
 
 /// Its pods meet the Pod Security Standard `restricted`, and keep away from those that `selector` chooses. They end when their input
 /// does, so the cluster removes the Job by itself if the harness is killed.
@@ -70,7 +54,7 @@ pub(crate) fn start(
     agents: u32,
     longest: Duration,
     cx: &dyn Context,
-) -> Result<Box<dyn AgentHosts>, String> {
+) -> Result<AgentHosts, String> {
     let (server, workload) = (&deployed.server, &deployed.workload);
     let image = workload.agent_image.as_deref().unwrap_or(IMAGE);
     let namespace = workload.object.namespace.clone();
@@ -81,89 +65,77 @@ pub(crate) fn start(
         "create the Job of the agents",
         api.create(&PostParams::default(), &job),
     );
-    let mut jobs = Box::new(Jobs {
-        name: made.map_err(|error| error.to_string())?.name_any(),
-        runtime: server.runtime.handle().clone(),
-        context: server.context.clone(),
-        address: deployed.route.inside,
-        pods: BTreeSet::new(),
-        api,
-        namespace,
-    });
-    let Err(why) = server
-        .runtime
-        .block_on(jobs.until_running(deployed.pods(), agents, cx))
-    else {
-        return Ok(jobs);
-    };
-    let left = jobs
-        .remove()
-        .err()
-        .map_or_else(String::new, |left| format!("; {left}"));
-    Err(format!(
-        "agents of the image {image} do not start: {why}; deploy/image.sh makes the image, `agent_image` in [target] names it{left}"
-    ))
-}
-
-impl Jobs {
-    async fn until_running(&mut self, api: Api<Pod>, agents: u32, cx: &dyn Context) -> Result<(), String> {
-        let mut watch = watch_objects(api, &format!("job-name={}", self.name));
-        let until = tokio::time::Instant::now() + START;
-        let mut why = format!(
-            "not all pods ran within {START:?}; `kubectl -n {} get events` may say why",
-            self.namespace
-        );
-        while tokio::time::Instant::now() < until {
-            if cx.is_cancelled() {
-                return Err("the run was interrupted".to_owned());
-            }
-            let Ok(changes) = tokio::time::timeout(POLL_INTERVAL, watch.next()).await else {
-                continue;
-            };
-            let Some(changes) = changes else { break };
-            for change in changes {
-                let Change::Applied(pod) = change else {
-                    return Err("a pod was deleted".to_owned());
-                };
-                let pod = pods::state(&pod);
-                if pod.started {
-                    self.pods.insert(pod.name);
-                } else if pod.stuck.starts_with("Unschedulable") {
-                    // The cluster may be adding a node.
-                    why = pod.stuck;
-                } else if !pod.stuck.is_empty() {
-                    return Err(pod.stuck);
-                }
-            }
-            if self.pods.len() == agents as usize {
-                return Ok(());
-            }
-        }
-        Err(why)
-    }
-}
-
-impl AgentHosts for Jobs {
-    fn address(&self) -> Option<SocketAddr> {
-        self.address
-    }
-
-    fn commands(&self) -> Result<Vec<(String, Command)>, String> {
-        Ok(self
-            .pods
-            .iter()
-            .map(|pod| attach(&self.context, &self.namespace, pod))
-            .collect())
-    }
-
-    fn remove(self: Box<Self>) -> Result<(), String> {
-        let (call, parameters) = (format!("delete job {}", self.name), DeleteParams::background());
-        match self
-            .runtime
-            .block_on(in_time(call, self.api.delete(&self.name, &parameters)))
-        {
+    let name = made.map_err(|error| error.to_string())?.name_any();
+    let running = (server.runtime).block_on(until_running(deployed, &name, agents, cx));
+    let runtime = server.runtime.handle().clone();
+    let remove = move || {
+        let (call, parameters) = (format!("delete job {name}"), DeleteParams::background());
+        match runtime.block_on(in_time(call, api.delete(&name, &parameters))) {
             Err(error) if error.code() != Some(404) => Err(error.to_string()),
             _ => Ok(()),
         }
+    };
+    match running {
+        Ok(pods) => Ok(AgentHosts {
+            commands: pods
+                .iter()
+                .map(|pod| attach(&server.context, &namespace, pod))
+                .collect(),
+            address: deployed.route.inside,
+            remove: Box::new(remove),
+        }),
+        Err(why) => {
+            let left = remove()
+                .err()
+                .map_or_else(String::new, |left| format!("; {left}"));
+            Err(format!(
+                "agents of the image {image} do not start: {why}; deploy/image.sh builds the image, `agent_image` in [target] names it{left}"
+            ))
+        }
     }
+}
+
+/// Returns the names of the pods of `job` once all are running.
+async fn until_running(
+    deployed: &Deployed,
+    job: &str,
+    agents: u32,
+    cx: &dyn Context,
+) -> Result<BTreeSet<String>, String> {
+    let (mut watch, mut running) = (
+        watch_objects(deployed.pods(), &format!("job-name={job}")),
+        BTreeSet::new(),
+    );
+    let until = tokio::time::Instant::now() + START;
+    let mut why = format!(
+        "not all pods ran within {START:?}; `kubectl -n {} get events` may say why",
+        deployed.workload.object.namespace
+    );
+    while tokio::time::Instant::now() < until {
+        if cx.is_cancelled() {
+            return Err("the run was interrupted".to_owned());
+        }
+        let Ok(changes) = tokio::time::timeout(POLL_INTERVAL, watch.next()).await else {
+            continue;
+        };
+        let Some(changes) = changes else { break };
+        for change in changes {
+            let Change::Applied(pod) = change else {
+                return Err("a pod was deleted".to_owned());
+            };
+            let pod = pods::state(&pod);
+            if pod.started {
+                running.insert(pod.name);
+            } else if pod.stuck.starts_with("Unschedulable") {
+                // The cluster may be adding a node.
+                why = pod.stuck;
+            } else if !pod.stuck.is_empty() {
+                return Err(pod.stuck);
+            }
+        }
+        if running.len() == agents as usize {
+            return Ok(running);
+        }
+    }
+    Err(why)
 }

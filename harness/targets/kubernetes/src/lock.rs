@@ -3,7 +3,6 @@
 //! That is stored before anything is changed, so that the next run can undo the changes of one that was killed.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -16,6 +15,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use tally_config::WorkloadName;
 use tally_kubernetes::watch_named;
+use tally_supervisor::Process;
 use tally_trial::TrialError;
 use tokio::task::JoinHandle;
 
@@ -66,19 +66,15 @@ fn host() -> String {
 }
 
 /// Whether a holder on this host still runs; none for other hosts, where only the Lease's expiry shows it.
-fn runs(holder: &str, host: &str, is_there: impl Fn(&str) -> bool) -> Option<bool> {
+fn runs(holder: &str, host: &str, is_running: impl Fn(&str) -> bool) -> Option<bool> {
     let (other, process) = holder.rsplit_once('/')?;
-    (other == host).then(|| is_there(process))
+    (other == host).then(|| is_running(process))
 }
 
 /// Whether a process runs. A killed one stays listed until its parent reaps it (state Z, man 5 proc).
-fn is_there(process: &str) -> bool {
-    let stat = std::fs::read_to_string(Path::new("/proc").join(process).join("stat"));
-    let state = stat.ok().and_then(|stat| {
-        stat.rsplit_once(") ")
-            .map(|(_, rest)| rest.starts_with(['Z', 'X']))
-    });
-    state.is_some_and(|is_dead| !is_dead)
+fn is_running(process: &str) -> bool {
+    let process = process.parse().ok().and_then(Process::read);
+    process.is_some_and(|process| process.is_alive())
 }
 
 impl LeaseLock {
@@ -198,7 +194,7 @@ pub(crate) fn clear(server: &Server, workload: &WorkloadName) -> Result<Option<S
         .as_ref()
         .and_then(|spec| spec.holder_identity.clone())
         .unwrap_or_default();
-    let lives = match runs(&holder, &host(), is_there) {
+    let lives = match runs(&holder, &host(), is_running) {
         Some(lives) => lives,
         // Clocks of two hosts differ, so what counts is whether the Lease is renewed while we watch.
         None => server.runtime.block_on(renewed(&api, &name, &lease)),
@@ -307,12 +303,12 @@ mod tests {
         assert_eq!(messages("here/17", true), Some(true));
         assert_eq!(messages("there/17", false), None);
         assert_eq!(messages("", false), None);
-        assert!(is_there(&std::process::id().to_string()));
+        assert!(is_running(&std::process::id().to_string()));
         // A zombie: it has exited but was not reaped, so the kernel still lists it.
         let mut child = std::process::Command::new("true").spawn().unwrap();
         let ended = (0..1_000).any(|_| {
             std::thread::sleep(Duration::from_millis(10));
-            !is_there(&child.id().to_string())
+            !is_running(&child.id().to_string())
         });
         assert!(ended);
         child.wait().unwrap();

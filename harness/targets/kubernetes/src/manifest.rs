@@ -235,7 +235,7 @@ spec:
         let taken = of(FAST).unwrap();
         assert_eq!(taken.metadata.namespace.as_deref(), Some("shop"));
         assert_eq!(taken.data["spec"]["maxReplicas"], json!(9));
-        for (from, to, told) in [
+        for (from, to, expected) in [
             ("name: checkout}\n  max", "name: cart}\n  max", "another object"),
             ("kind: HorizontalPodAutoscaler", "kind: Secret", "`Secret`"),
             ("autoscaling/v2", "autoscaling/v1", "autoscaling/v1"),
@@ -251,7 +251,10 @@ spec:
             let text = FAST.replacen(from, to, 1);
             assert_ne!(text, FAST, "{from}");
             let error = of(&text).unwrap_err();
-            assert!(error.contains(told) && error.starts_with("fast.yaml"), "{error}");
+            assert!(
+                error.contains(expected) && error.starts_with("fast.yaml"),
+                "{error}"
+            );
         }
     }
 

@@ -107,7 +107,7 @@ impl Scaler {
                 )
             });
             let [min, max] = self.bounds;
-            let question = Query {
+            let query = Query {
                 time: start.elapsed().as_secs_f64(),
                 ready,
                 wanted,
@@ -115,11 +115,11 @@ impl Scaler {
                 max,
                 cpu,
             };
-            let Ok(question) = serde_json::to_string(&question) else {
+            let Ok(query) = serde_json::to_string(&query) else {
                 return;
             };
             // The program may take its time; watches of the workload must not wait for it.
-            let asked = tokio::task::spawn_blocking(move || (adviser.ask(&question), adviser)).await;
+            let asked = tokio::task::spawn_blocking(move || (adviser.ask(&query), adviser)).await;
             let Ok((answer, same)) = asked else { return };
             adviser = same;
             let pods = match answer.map(|answer| answer.map(|answer| number(&answer))) {

@@ -45,7 +45,7 @@ impl Server {
             .enable_all()
             .build()
             .map_err(|error| TrialError::Setup(format!("cannot start a runtime: {error}")))?;
-        let told =
+        let failed =
             |error: tally_kubernetes::Error| TrialError::Setup(format!("cluster `{context}`: {error}"));
         let access = Access::Context(context.clone());
         let client = runtime.block_on(connect(&access)).map_err(|error| TrialError::Input {
@@ -53,13 +53,15 @@ impl Server {
             help: "`contexts` in [safety] are names of contexts of your kubeconfig: kubectl config get-contexts"
                 .to_owned(),
         })?;
-        let client_without_retries = runtime.block_on(connect_without_retries(&access)).map_err(told)?;
+        let client_without_retries = runtime
+            .block_on(connect_without_retries(&access))
+            .map_err(failed)?;
         let version = runtime
             .block_on(tally_kubernetes::server_version(&client))
-            .map_err(told)?;
+            .map_err(failed)?;
         let autoscaling = runtime
             .block_on(tally_kubernetes::autoscaling_version(&client))
-            .map_err(told)?;
+            .map_err(failed)?;
         Ok(Self {
             context,
             client,

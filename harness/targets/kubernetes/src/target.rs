@@ -55,7 +55,7 @@ impl Deployment for Running<'_> {
         self.client.load()
     }
 
-    fn agent_hosts(&self, count: u32, limit: Duration) -> Result<Box<dyn AgentHosts>, String> {
+    fn agent_hosts(&self, count: u32, limit: Duration) -> Result<AgentHosts, String> {
         jobs::start(&self.workload, count, limit, self.trial)
     }
 

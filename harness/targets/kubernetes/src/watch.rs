@@ -82,7 +82,7 @@ pub(crate) async fn autoscalers(
                     view.update(received, [rule(&object, spec.clone()), synced]);
                 }
                 Change::Deleted(object) if is_its(&object) => {
-                    view.update(received, [rule(&object, Value::Null)])
+                    view.update(received, [rule(&object, Value::Null)]);
                 }
                 Change::Applied(_) | Change::Deleted(_) => {}
             }

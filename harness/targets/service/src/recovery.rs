@@ -4,7 +4,7 @@
 use tally_history::{Cause, Effect, FaultRecord, Outcome, RequestRecord};
 
 const MILLISECOND: u64 = 1_000_000;
-/// After a fault has ended and the load has been well for this long, further trouble is not put down to it.
+/// After a fault has ended and the load has been healthy for this long, later errors are not attributed to it.
 const QUIET: u64 = 5_000 * MILLISECOND;
 /// A wait of this length is a stall while the fault lasts, and one of twice this length afterwards. Shorter ones happen on any
 /// busy machine.
@@ -90,7 +90,7 @@ impl Baseline {
     }
 }
 
-/// The time in which trouble is put down to one fault.
+/// The time in which errors and stalls are attributed to one fault.
 #[derive(Clone, Copy, Debug)]
 struct Span {
     begin: u64,
@@ -101,22 +101,22 @@ struct Span {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Trouble {
+enum Symptom {
     Failure,
     StallUntil(u64),
 }
 
 /// What one load shows of one fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Course {
+enum Impact {
     /// No outage; the first success of a request that was due after the effect, if there is one.
-    Unharmed(Option<u64>),
+    NoOutage(Option<u64>),
     /// The end of the last outage; none if it lasted as long as the load.
     Outage(Option<u64>),
 }
 
 /// `requests` are those of one load, in the order of their due times.
-fn course(requests: &[Availability], baseline: Baseline, span: Span) -> Course {
+fn impact(requests: &[Availability], baseline: Baseline, span: Span) -> Impact {
     let first_success = |due: u64| {
         let later = requests[requests.partition_point(|request| request.due < due)..].iter();
         later
@@ -139,7 +139,7 @@ fn course(requests: &[Availability], baseline: Baseline, span: Span) -> Course {
     };
     let own: Vec<&Availability> = requests.iter().filter(is_own).collect();
     let failures = baseline.unexplained(&own).into_iter();
-    let mut trouble: Vec<(u64, Trouble)> = failures.map(|request| (request.due, Trouble::Failure)).collect();
+    let mut symptoms: Vec<(u64, Symptom)> = failures.map(|request| (request.due, Symptom::Failure)).collect();
     let mut successes: Vec<&Availability> = own.into_iter().filter(|request| request.served).collect();
     successes.sort_unstable_by_key(|request| request.end);
     let mut oldest_waiting = u64::MAX;
@@ -150,26 +150,26 @@ fn course(requests: &[Availability], baseline: Baseline, span: Span) -> Course {
             .map_or(span.begin, |index| successes[index].end);
         let from = previous.max(oldest_waiting);
         if success.end.saturating_sub(from) >= stall(from) {
-            trouble.push((from, Trouble::StallUntil(success.end)));
+            symptoms.push((from, Symptom::StallUntil(success.end)));
         }
     }
-    trouble.sort_unstable();
-    let (mut troubled, mut stalled_until, mut failed_until) = (span.healed, None, None);
-    for (from, kind) in trouble {
-        if from > troubled.saturating_add(QUIET) {
+    symptoms.sort_unstable();
+    let (mut affected_until, mut stalled_until, mut failed_until) = (span.healed, None, None);
+    for (from, kind) in symptoms {
+        if from > affected_until.saturating_add(QUIET) {
             break;
         }
         match kind {
-            Trouble::Failure => failed_until = Some(from + 1),
-            Trouble::StallUntil(end) => stalled_until = stalled_until.max(Some(end)),
+            Symptom::Failure => failed_until = Some(from + 1),
+            Symptom::StallUntil(end) => stalled_until = stalled_until.max(Some(end)),
         }
-        troubled = troubled.max(from).max(stalled_until.unwrap_or(0));
+        affected_until = affected_until.max(from).max(stalled_until.unwrap_or(0));
     }
     match (failed_until, stalled_until) {
-        (None, None) => Course::Unharmed(first_success(span.begin)),
-        (None, end) => Course::Outage(end),
+        (None, None) => Impact::NoOutage(first_success(span.begin)),
+        (None, end) => Impact::Outage(end),
         (Some(due), end) => {
-            Course::Outage(first_success(due.max(span.begin)).map(|at| at.max(end.unwrap_or(0))))
+            Impact::Outage(first_success(due.max(span.begin)).map(|at| at.max(end.unwrap_or(0))))
         }
     }
 }
@@ -212,9 +212,9 @@ pub(crate) fn explain(faults: &mut [FaultRecord], requests: &mut [Availability],
         };
         let (mut outages, mut first_success) = (Vec::new(), Vec::new());
         for (requests, baseline) in &by_load {
-            match course(requests, *baseline, span) {
-                Course::Outage(end) => outages.push(end.map(|end| (end, requests[0].load))),
-                Course::Unharmed(at) => first_success.extend(at),
+            match impact(requests, *baseline, span) {
+                Impact::Outage(end) => outages.push(end.map(|end| (end, requests[0].load))),
+                Impact::NoOutage(at) => first_success.extend(at),
             }
         }
         let outages: Option<Vec<(u64, u16)>> = outages.into_iter().collect();
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn later_trouble_belongs_to_the_next_fault_or_to_none() {
+    fn later_errors_belong_to_the_next_fault_or_to_none() {
         let twice = load(0, 10, |due| {
             (
                 due + 15,

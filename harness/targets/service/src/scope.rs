@@ -53,7 +53,7 @@ pub(crate) fn own_url(service: &Service, scope: &Scope) -> Result<Url, TrialErro
     let port = scope.ports.iter().find(|(name, _)| Some(name.as_str()) == last);
     let Some((_, port)) = port else {
         return Err(TrialError::input(
-            "nobody tells the program its port",
+            "the program is not given its port",
             "put `{{ port }}` into `command`, or say where it listens with `url = \"http://127.0.0.1:8080\"`",
         ));
     };

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 
-use tally_agents::{AgentHosts, Data, TrialStart};
+use tally_agents::{Data, TrialStart};
 use tally_config::Plan;
 use tally_core::Capabilities;
 use tally_history::{Environment, RunStart, RunWriter, TrialReader};
@@ -23,7 +23,7 @@ const EXPERIMENT: &str = r#"
     load = [{ name = "l", pattern = "constant", rate = "5/s", request = "GET /" }]
 "#;
 
-/// Target, deployment, load, agent hosts and runner in one.
+/// Target, deployment, load and runner in one.
 #[derive(Clone, Default)]
 struct Scripted {
     fails_at: &'static str,
@@ -88,9 +88,15 @@ impl Deployment for Scripted {
     fn load(&self) -> Result<Box<dyn Load + '_>, TrialError> {
         self.call("load").map(|()| Box::new(self.clone()) as _)
     }
-    fn agent_hosts(&self, _: u32, _: Duration) -> Result<Box<dyn AgentHosts>, String> {
+    fn agent_hosts(&self, _: u32, _: Duration) -> Result<AgentHosts, String> {
         self.call("hosts").map_err(|error| error.to_string())?;
-        Ok(Box::new(self.clone()))
+        let script = self.clone();
+        Ok(AgentHosts {
+            // This agent exits at once.
+            commands: vec![("pod".to_owned(), Command::new("true"))],
+            address: None,
+            remove: Box::new(move || script.call("remove_hosts").map_err(|error| error.to_string())),
+        })
     }
     fn capabilities(&self) -> Capabilities<'_> {
         Capabilities::default()
@@ -125,16 +131,6 @@ impl Load for Scripted {
     }
     fn read_back(&self, _: &[FaultRecord]) -> Result<(), TrialError> {
         self.call("read_back")
-    }
-}
-
-/// Its agent exits at once.
-impl AgentHosts for Scripted {
-    fn commands(&self) -> Result<Vec<(String, Command)>, String> {
-        Ok(vec![("pod".to_owned(), Command::new("true"))])
-    }
-    fn remove(self: Box<Self>) -> Result<(), String> {
-        self.call("remove_hosts").map_err(|error| error.to_string())
     }
 }
 

@@ -3,7 +3,7 @@
 use tally_config::Experiment;
 use tally_model::{Protocol, Scaler};
 use tally_output::Output;
-use tally_platform_target::Target;
+use tally_platform_target::Location;
 use tally_runner::comparison::{Arm, ArmError};
 
 /// A named baseline that is not a scaler.
@@ -78,7 +78,7 @@ pub(crate) fn parse(text: &str, target: &str) -> Result<Arm, ArmError> {
             changes.extend(changed.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
             continue;
         }
-        if part == Target::Sim.name() {
+        if part == Location::Sim.name() {
             is_simulated = true;
             continue;
         }

@@ -11,7 +11,7 @@ use crate::launcher::Platform;
 use tally_commands::Entry;
 use tally_commands::Global;
 use tally_output::{Exit, Output};
-use tally_platform_target::Target;
+use tally_platform_target::Location;
 use tally_runner::run::{Interrupt, execute};
 
 /// Runs the demo experiment.
@@ -31,7 +31,7 @@ pub(crate) fn run(args: &Demo, global: &Global, output: &Output) -> Exit {
         }
     };
     output.note("tally demo: a platform of real processes, a burst, dependent expressions, two kills, every answer checked");
-    let settings = Platform::at(Target::Local).settings(&global.runs_dir);
+    let settings = Platform::at(Location::Local).settings(&global.runs_dir);
     let started = Instant::now();
     let entry = Entry {
         finished: execute(text, &experiment, &settings, Interrupt::listen(), output),

@@ -3,7 +3,7 @@
 use crate::evaluation::{Remaining, Schedule, TOPICS, Topic, roughly, write};
 use serde_json::{Value, json};
 use tally_output::{Exit, Output};
-use tally_platform_target::Target;
+use tally_platform_target::Location;
 use tally_platform_target::deploy::{Arm, Bundle};
 use tally_reports::{Evaluation, evaluation_summary};
 use tally_runner::run::{Interrupt, Settings};
@@ -15,7 +15,7 @@ use tally_commands::Global;
 
 /// Runs the trials that are still missing, then writes the report.
 pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Output) -> Exit {
-    let target = Target::from_name(&args.target).unwrap_or(Target::Sim);
+    let target = Location::from_name(&args.target).unwrap_or(Location::Sim);
     let wanted = |topic: &&Topic| args.only.is_empty() || args.only.iter().any(|name| name == topic.name);
     let topics: Vec<&Topic> = TOPICS.iter().filter(wanted).collect();
     let schedule = match Schedule::new(&topics, target, args.trials, &global.runs_dir) {
@@ -41,7 +41,7 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
         );
         return Exit::Environment;
     }
-    let is_needed = target != Target::Sim && remaining.iter().any(|left| left.done < left.trials);
+    let is_needed = target != Location::Sim && remaining.iter().any(|left| left.done < left.trials);
     let installed = is_needed.then(|| install_for_runs(bundle, &args.target, &args.cluster, output));
     let cluster = match installed.transpose() {
         Ok(cluster) => cluster,
@@ -65,7 +65,7 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
         return exit;
     };
     let evaluation = Evaluation {
-        is_simulated: target == Target::Sim,
+        is_simulated: target == Location::Sim,
         command: command(args),
         sections,
     };
@@ -122,7 +122,7 @@ fn conclude(evaluation: &Evaluation, into: &std::path::Path, exit: Exit, output:
 /// The command that repeats this report.
 fn command(args: &Evaluate) -> String {
     let mut command = "tally evaluate".to_owned();
-    if args.target != Target::Sim.name() {
+    if args.target != Location::Sim.name() {
         command.push_str(&format!(" --target {}", args.target));
     }
     if args.trials != Evaluate::TRIALS {

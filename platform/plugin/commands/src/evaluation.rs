@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use tally_history::write_documents;
 use tally_output::{Exit, Output};
-use tally_platform_target::Target;
+use tally_platform_target::Location;
 use tally_reports::{Evaluation, EvaluationSection, evaluation_html, evaluation_markdown};
 
 use tally_runner::comparison::{ComparisonPlan, PAGE, finished_trials, link, resume_all, write_comparison};
@@ -25,7 +25,7 @@ const SIMULATION_SPEED: u32 = 10;
 /// The comparisons of an evaluation, ready to run.
 #[derive(Debug)]
 pub(crate) struct Schedule {
-    target: Target,
+    target: Location,
     /// Where the trials are recorded.
     root: PathBuf,
     plans: Vec<(&'static Topic, ComparisonPlan)>,
@@ -53,11 +53,11 @@ impl Schedule {
     /// If the number of trials is not valid in an experiment.
     pub(crate) fn new(
         topics: &[&'static Topic],
-        target: Target,
+        target: Location,
         trials: u32,
         runs_dir: &Path,
     ) -> Result<Self, String> {
-        let plan = |topic: &&'static Topic| Ok((*topic, topic.plan(target == Target::Sim, trials)?));
+        let plan = |topic: &&'static Topic| Ok((*topic, topic.plan(target == Location::Sim, trials)?));
         Ok(Self {
             target,
             root: runs_dir.join(format!("evaluation-{}", target.name())),
@@ -78,7 +78,7 @@ impl Schedule {
             let load = plan
                 .first()
                 .map_or(Duration::ZERO, |first| first.phases.warmup + first.phases.measure);
-            let each = if self.target == Target::Sim {
+            let each = if self.target == Location::Sim {
                 load / SIMULATION_SPEED
             } else {
                 load + POD_START
@@ -135,7 +135,7 @@ impl Schedule {
                 Ok((comparison, arms)) => sections.push(EvaluationSection {
                     name: topic.name,
                     title: topic.title,
-                    method: topic.method(self.target == Target::Sim),
+                    method: topic.method(self.target == Location::Sim),
                     numbers: topic.numbers,
                     summarized: topic.summarized,
                     comparison,

@@ -6,7 +6,7 @@ use tally_config::{Experiment, WorkloadName};
 use tally_model::{Limits, Scaling};
 
 use tally_output::{Exit, Output};
-use tally_platform_target::{Target, own_policy};
+use tally_platform_target::{Location, own_policy};
 
 /// What has no effect, and what to do about it.
 type Idle = (String, String);
@@ -20,7 +20,7 @@ pub(crate) fn in_virtual_time<'a>(
     for experiment in experiments {
         for (problem, help) in comparison(experiment)
             .into_iter()
-            .chain(idle(experiment, Target::Sim))
+            .chain(idle(experiment, Location::Sim))
         {
             output.error(&format!("{}: {problem}", experiment.name), Some(&help));
             fits = Err(Exit::BadInput);
@@ -41,7 +41,7 @@ fn comparison(experiment: &Experiment) -> Option<Idle> {
 }
 
 /// The settings and faults of an experiment that have no effect on `target`.
-pub(crate) fn idle(experiment: &Experiment, target: Target) -> Vec<Idle> {
+pub(crate) fn idle(experiment: &Experiment, target: Location) -> Vec<Idle> {
     let mut idle = Vec::new();
     if let Some(workload) = experiment
         .service
@@ -54,11 +54,11 @@ pub(crate) fn idle(experiment: &Experiment, target: Target) -> Vec<Idle> {
     }
     if experiment.service.is_some() {
         let problem = match target {
-            Target::Local => None,
-            Target::Sim => Some(
+            Location::Local => None,
+            Location::Sim => Some(
                 "only Tally's own platform can run in virtual time, not a service of your own".to_owned(),
             ),
-            Target::Kind | Target::Kube => Some(format!(
+            Location::Kind | Location::Kube => Some(format!(
                 "a service of your own runs on this machine or where its `url` says, not on --target {}",
                 target.name()
             )),
@@ -68,11 +68,11 @@ pub(crate) fn idle(experiment: &Experiment, target: Target) -> Vec<Idle> {
         );
         return idle;
     }
-    if target != Target::Local {
+    if target != Location::Local {
         idle.extend(local_faults(experiment));
     }
     match target {
-        Target::Local | Target::Sim => {
+        Location::Local | Location::Sim => {
             idle.extend(cluster_faults(experiment));
             let program = own_policy::program(&experiment.platform);
             idle.extend(program.err().map(|problem| {
@@ -80,7 +80,7 @@ pub(crate) fn idle(experiment: &Experiment, target: Target) -> Vec<Idle> {
                 (problem, help.to_owned())
             }));
         }
-        Target::Kind | Target::Kube => {
+        Location::Kind | Location::Kube => {
             idle.extend(experiment.platform.scaling.program.as_ref().map(|program| {
                 (
                     format!("{program} runs on this machine, and the platform's pods do not"),
@@ -89,7 +89,7 @@ pub(crate) fn idle(experiment: &Experiment, target: Target) -> Vec<Idle> {
             }));
         }
     }
-    if target == Target::Sim {
+    if target == Location::Sim {
         idle.extend(http_limits(&experiment.platform.limits));
     } else {
         idle.extend(simulated_machine(&experiment.platform.scaling));
@@ -98,8 +98,8 @@ pub(crate) fn idle(experiment: &Experiment, target: Target) -> Vec<Idle> {
 }
 
 /// A workload is tested on the cluster that its file names.
-fn elsewhere(workload: &WorkloadName, target: Target) -> Option<Idle> {
-    (target != Target::Local).then(|| {
+fn elsewhere(workload: &WorkloadName, target: Location) -> Option<Idle> {
+    (target != Location::Local).then(|| {
         (
             format!(
                 "{workload} is where the file says, not on --target {}",
@@ -209,20 +209,20 @@ mod tests {
     /// others.
     #[test]
     fn what_has_no_effect_is_named() {
-        let everywhere = [Target::Local, Target::Sim, Target::Kind, Target::Kube];
+        let everywhere = [Location::Local, Location::Sim, Location::Kind, Location::Kube];
         for (lines, named, idle_on) in [
             ("", "", &[][..]),
-            ("[platform]\nconnections = 9", "`connections`", &[Target::Sim]),
-            ("[platform]\nbody = \"2KiB\"", "`body`", &[Target::Sim]),
+            ("[platform]\nconnections = 9", "`connections`", &[Location::Sim]),
+            ("[platform]\nbody = \"2KiB\"", "`body`", &[Location::Sim]),
             (
                 "[platform]\nidle-timeout = \"1s\"",
                 "`idle-timeout`",
-                &[Target::Sim],
+                &[Location::Sim],
             ),
             (
                 "[platform]\nprocessors = 2",
                 "`processors",
-                &[Target::Local, Target::Kind, Target::Kube],
+                &[Location::Local, Location::Kind, Location::Kube],
             ),
             (
                 "[[fault]]\nname = \"f\"\nkind = \"pod-delete\"\nrole = \"worker\"\nat = \"1s\"\nfor = \"1s\"",

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tally_config::Experiment;
 use tally_platform_target::deploy::{Arm, ClusterTarget};
-use tally_platform_target::{Target, attached};
+use tally_platform_target::{Location, attached};
 use tally_runner::run::{Launch, Launcher, Settings};
 use tally_simulated::Costs;
 use tally_trial::{System, TrialError};
@@ -15,7 +15,7 @@ use crate::simulate::Simulated;
 /// Where and how the platform runs.
 #[derive(Clone, Debug)]
 pub(crate) struct Platform {
-    pub(crate) target: Target,
+    pub(crate) target: Location,
     /// Use the platform that `up` started.
     pub(crate) attach: bool,
     /// What things cost in virtual time.
@@ -25,7 +25,7 @@ pub(crate) struct Platform {
 }
 
 impl Platform {
-    pub(crate) fn at(target: Target) -> Self {
+    pub(crate) fn at(target: Location) -> Self {
         Self {
             target,
             attach: false,
@@ -56,7 +56,7 @@ impl Launcher for Platform {
     }
 
     fn target<'a>(&'a self, launch: Launch<'a>) -> Box<dyn System + 'a> {
-        if self.target == Target::Sim {
+        if self.target == Location::Sim {
             return Box::new(Simulated {
                 costs: self.costs,
                 interrupt: launch.interrupt,
@@ -86,7 +86,7 @@ impl Launcher for Platform {
     fn for_arm(&self, label: &str, is_simulated: bool) -> Option<Arc<dyn Launcher>> {
         let cluster = self.cluster.clone().filter(|_| !is_simulated);
         Some(Arc::new(Self {
-            target: if is_simulated { Target::Sim } else { self.target },
+            target: if is_simulated { Location::Sim } else { self.target },
             cluster: cluster.map(|(cluster, _)| (cluster, Arm::of_label(label))),
             ..self.clone()
         }))

@@ -8,7 +8,7 @@ use tally_commands::Global;
 use tally_commands::run::{Refusal, Run, RunPlugin, needs_a_cluster};
 use tally_config::Experiment;
 use tally_output::{Exit, Output};
-use tally_platform_target::Target;
+use tally_platform_target::Location;
 use tally_platform_target::deploy::{self, Bundle, ClusterTarget};
 use tally_runner::comparison::{Arm, ArmError};
 use tally_runner::run::Settings;
@@ -19,7 +19,7 @@ use crate::on_cluster::{explain_removal, install_for_runs};
 use crate::{arms, fit};
 
 pub(crate) fn run(bundle: Bundle, args: &Run, flags: &RunFlags, global: &Global, output: &Output) -> Exit {
-    let Some(target) = Target::from_name(&flags.target) else {
+    let Some(target) = Location::from_name(&flags.target) else {
         let help = "there are `local`, `sim`, `kind` and `kube`";
         output.error(&format!("unknown target `{}`", flags.target), Some(help));
         return Exit::BadInput;
@@ -36,7 +36,7 @@ pub(crate) fn run(bundle: Bundle, args: &Run, flags: &RunFlags, global: &Global,
 struct PlatformRun<'a> {
     bundle: Bundle,
     flags: &'a RunFlags,
-    target: Target,
+    target: Location,
     cluster: OnceCell<ClusterTarget>,
 }
 
@@ -50,11 +50,11 @@ impl RunPlugin for PlatformRun<'_> {
             .collect();
         let is_service = experiment.service.is_some();
         match (agents, self.target) {
-            (Some(_), Target::Sim) => all.push((
+            (Some(_), Location::Sim) => all.push((
                 "agents send real requests, and the target is `sim`".to_owned(),
                 "remove --agents and --in-cluster, or use --target local or kind".to_owned(),
             )),
-            (Some(agents), Target::Local) if agents.in_cluster && !is_service => {
+            (Some(agents), Location::Local) if agents.in_cluster && !is_service => {
                 all.push(needs_a_cluster(experiment));
             }
             _ => {}
@@ -105,7 +105,7 @@ impl RunPlugin for PlatformRun<'_> {
             attach: *attach,
             ..Platform::at(self.target)
         };
-        if matches!(self.target, Target::Kind | Target::Kube) {
+        if matches!(self.target, Location::Kind | Location::Kube) {
             let installed = install_for_runs(self.bundle, target, cluster, output)?;
             platform.cluster = Some((self.cluster.get_or_init(|| installed).clone(), deploy::Arm::Own));
         }

@@ -17,7 +17,7 @@ use tally_commands::Global;
 use tally_commands::load;
 use tally_commands::run::{pairs, run_all};
 use tally_output::{Exit, Output};
-use tally_platform_target::Target;
+use tally_platform_target::Location;
 use tally_runner::run::{Settings, sets};
 
 /// Seeds of a swarm if nobody says how many.
@@ -149,7 +149,7 @@ fn experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
         changes: sets(&set),
         ..Platform {
             costs,
-            ..Platform::at(Target::Sim)
+            ..Platform::at(Location::Sim)
         }
         .settings(&global.runs_dir)
     };

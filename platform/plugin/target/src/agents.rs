@@ -11,7 +11,7 @@ use crate::driver::{Event, LoadDriver};
 use crate::lanes::Address;
 
 #[cfg(test)]
-mod exact;
+mod properties;
 
 /// Delay before retrying to open the answer stream.
 const AGAIN: Duration = Duration::from_millis(50);
@@ -35,7 +35,7 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
     };
     let (_stream, answers) = in_time(zero.start, || driver.subscribe(zero, share.index()))?;
     let (done, emit) = (&AtomicBool::new(false), &|event: Event| {
-        harness.emit(event.encode())
+        harness.emit(event.encode());
     });
     std::thread::scope(|scope| {
         scope.spawn(move || driver.listen(&answers, done, emit));

@@ -41,7 +41,7 @@ fn must_match(http: SocketAddr, wanted: &PlatformConfig) -> Result<(), String> {
     let status: Value = serde_json::from_slice(&reply.body).map_err(|error| error.to_string())?;
     let runs: PlatformConfig = serde_json::from_value(status["config"].clone()).map_err(|error| {
         format!(
-            "the platform that runs does not tell all of its settings ({error}): start it again with this program (`tally down`, \
+            "the running platform does not report all of its settings ({error}): start it again with this program (`tally down`, \
              `tally up`), or leave out --attach"
         )
     })?;

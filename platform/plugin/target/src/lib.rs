@@ -1,4 +1,4 @@
-//! Tally's own platform as a system under test: started for each trial on this machine or on a cluster, loaded over HTTP, and
+//! Tally's own platform as a system under test: started for each trial on this host or on a cluster, loaded over HTTP, and
 //! subjected to faults.
 //!
 //! [`Platform`] is the target of the trial loop. The load comes from this process or from [`agents`]; both report to one recorder.
@@ -12,6 +12,7 @@ mod fault;
 pub mod gateway;
 mod lanes;
 mod load;
+mod location;
 mod missed;
 pub mod own_policy;
 mod ready;
@@ -20,14 +21,13 @@ mod rehearsal;
 mod request_ids;
 mod rereads;
 mod sampler;
-mod system;
 mod target;
 mod world;
 
 pub use attached::attached;
 pub use fault::{Action, Answered, MessageFault, Selection, Signal, Victim, explain, logged_role};
+pub use location::Location;
 pub use ready::wait_until_ready;
 pub use rehearsal::{Rehearsed, rehearse};
-pub use system::Platform;
-pub use target::Target;
+pub use target::Platform;
 pub use world::{Local, World};

@@ -1,33 +1,121 @@
-//! Where an experiment runs.
+//! The platform as a target of the trial loop: started on this host or on a cluster, or attached to.
 
-/// Where an experiment runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Target {
-    /// Processes on this machine.
-    Local,
-    /// One thread, in virtual time.
-    Sim,
-    /// Pods on a cluster of this machine.
-    Kind,
-    /// Pods on any cluster.
-    Kube,
+use std::net::SocketAddr;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use tally_agents::AgentHosts;
+use tally_core::{Capabilities, Context as _};
+use tally_history::Sample;
+use tally_local::Options;
+use tally_trial::{Deployment, Load, Memory, Target, Trial, TrialError};
+
+use crate::attached::attached;
+use crate::deploy::{Arm, ClusterTarget, start};
+use crate::load::PlatformLoad;
+use crate::own_policy::placed;
+use crate::ready::wait_until_ready;
+use crate::sampler::Sampler;
+use crate::world::{Cluster, Local, Owned, STORE, StartedPlatform, World};
+
+/// How long a platform may take to come up.
+const START_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// Tally's own platform.
+#[derive(Clone, Debug)]
+pub struct Platform {
+    /// Use the one that `up` started.
+    pub attach: bool,
+    /// The cluster, and the objects that make the workers there; none for this host.
+    pub cluster: Option<(ClusterTarget, Arm)>,
 }
 
-impl Target {
-    /// The name used in flags and files.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Local => "local",
-            Self::Sim => "sim",
-            Self::Kind => "kind",
-            Self::Kube => "kube",
+impl Target for Platform {
+    fn start<'a>(&'a self, trial: &'a Trial<'a>) -> Result<Box<dyn Deployment + 'a>, TrialError> {
+        let config = &trial.experiment.platform;
+        let (world, started): (Box<dyn World>, Option<Box<dyn StartedPlatform>>) = match &self.cluster {
+            Some((target, arm)) => {
+                let platform = start(target, config.clone(), *arm, trial).map_err(TrialError::Setup)?;
+                (Box::new(Cluster::of(&platform)), Some(Box::new(platform)))
+            }
+            None if self.attach => (Box::new(Local(attached(config)?)), None),
+            None => {
+                let (world, owned) = start_locally(trial)?;
+                (Box::new(world), Some(Box::new(owned)))
+            }
+        };
+        Ok(Box::new(RunningPlatform {
+            sampler: Mutex::new(Sampler::new(trial, world.as_ref())),
+            started: Mutex::new(started),
+            trial,
+            world,
+        }))
+    }
+}
+
+fn start_locally(trial: &Trial<'_>) -> Result<(Local, Owned), TrialError> {
+    let data = (trial.run.directory()).join(format!("platform-{:04}", trial.number));
+    for file in STORE {
+        trial.runner.remove_on_exit(&data.join(file));
+    }
+    let mut platform = placed(trial.experiment.platform.clone()).map_err(TrialError::Refused)?;
+    if platform.scaling.needs_the_plan(platform.scaler) {
+        platform.scaling.forecast = Some(trial.plan.forecast(&platform));
+    }
+    let options = Options {
+        data: data.clone(),
+        platform,
+        http: None,
+        daemon: false,
+        timeout: START_TIMEOUT,
+    };
+    let platform =
+        tally_local::Platform::start(&options).map_err(|error| TrialError::Setup(error.to_string()))?;
+    let world = Local(platform.state().clone());
+    wait_until_ready(&world, &options.platform, START_TIMEOUT, trial).map_err(TrialError::Setup)?;
+    Ok((world, Owned { platform, data }))
+}
+
+struct RunningPlatform<'a> {
+    trial: &'a Trial<'a>,
+    world: Box<dyn World>,
+    sampler: Mutex<Sampler<'a>>,
+    /// None if the trial only attached to it.
+    started: Mutex<Option<Box<dyn StartedPlatform>>>,
+}
+
+impl Deployment for RunningPlatform<'_> {
+    fn endpoints(&self) -> Vec<SocketAddr> {
+        vec![self.world.http()]
+    }
+
+    fn load(&self) -> Result<Box<dyn Load + '_>, TrialError> {
+        Ok(Box::new(PlatformLoad::new(self.trial, self.world.as_ref())?))
+    }
+
+    fn agent_hosts(&self, count: u32, limit: Duration) -> Result<AgentHosts, String> {
+        self.world.agent_hosts(count, limit)
+    }
+
+    fn capabilities(&self) -> Capabilities<'_> {
+        self.world.capabilities(&self.trial.experiment.platform)
+    }
+
+    fn sample(&self, sample: Sample, peaks: &mut Memory) -> Option<Sample> {
+        let mut sampler = self.sampler.lock().unwrap_or_else(PoisonError::into_inner);
+        sampler.sample(sample, peaks)
+    }
+
+    fn maintain(&self) {
+        let mut started = self.started.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(text) = started.as_mut().and_then(|started| started.maintain()) {
+            self.trial.event(&text);
         }
     }
 
-    /// The reverse of [`Target::name`].
-    pub fn from_name(name: &str) -> Option<Self> {
-        [Self::Local, Self::Sim, Self::Kind, Self::Kube]
-            .into_iter()
-            .find(|target| target.name() == name)
+    fn stop(self: Box<Self>) -> Result<(), String> {
+        drop((self.sampler, self.world));
+        let started = self.started.into_inner().unwrap_or_else(PoisonError::into_inner);
+        started.map_or(Ok(()), StartedPlatform::stop)
     }
 }

@@ -50,7 +50,7 @@ pub trait World: Sync {
     ///
     /// # Errors
     /// If they do not start, or if the platform has no cluster.
-    fn agent_hosts(&self, _agents: u32, _longest: Duration) -> Result<Box<dyn AgentHosts>, String> {
+    fn agent_hosts(&self, _agents: u32, _longest: Duration) -> Result<AgentHosts, String> {
         Err("the platform runs on this host: leave out --in-cluster".to_owned())
     }
     /// What it lets faults do.

@@ -11,7 +11,7 @@ use tally_core::Silent;
 
 use super::*;
 
-/// Answers every question with `reply`, or closes the connection, and counts them.
+/// Responds to every request with `reply`, or closes the connection, and counts them.
 fn gateway(reply: Option<&'static str>) -> (SocketAddr, Arc<AtomicU32>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let (address, asked) = (listener.local_addr().unwrap(), Arc::new(AtomicU32::new(0)));
@@ -59,7 +59,7 @@ fn a_silent_platform_is_left_alone() {
     );
 }
 
-/// Rereading stops as soon as `hurried` returns true.
+/// Rereading stops as soon as it is cancelled.
 #[test]
 fn cancellation_ends_a_round() {
     let desk = accepted(100);

@@ -1,7 +1,6 @@
 //! A platform on a Kubernetes cluster.
 
 use std::net::SocketAddr;
-use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -53,8 +52,8 @@ impl World for Cluster {
     }
 
     fn autoscalers(&self, zero: u64) -> Vec<HpaLine> {
-        let heard = self.operator.live();
-        if !heard
+        let received = self.operator.live();
+        if !received
             .iter()
             .any(|(_, fact)| matches!(fact, LiveFact::Autoscaler(_)))
         {
@@ -65,18 +64,22 @@ impl World for Cluster {
             tracing::warn!(%error, "the version of the API server is not known");
             String::new()
         });
-        hpa::lines(version, heard, &self.operator.observations(), zero, wall())
+        hpa::lines(version, received, &self.operator.observations(), zero, wall())
     }
 
-    /// The memory of processes on other machines is not measured.
+    /// The memory of processes on other nodes is not measured.
     fn memory(&self) -> Box<dyn FnMut() -> Option<Sizes> + Send> {
         Box::new(|| None)
     }
 
-    fn agent_hosts(&self, agents: u32, longest: Duration) -> Result<Box<dyn AgentHosts>, String> {
+    fn agent_hosts(&self, agents: u32, longest: Duration) -> Result<AgentHosts, String> {
         let agents = Agents::start(&self.operator, agents, longest).map_err(|error| error.to_string())?;
-        let context = self.operator.context().to_owned();
-        Ok(Box::new(Jobs { context, agents }))
+        let attach = |pod: &String| attach(self.operator.context(), LOAD, pod);
+        Ok(AgentHosts {
+            commands: agents.pods().iter().map(attach).collect(),
+            address: Some(agents.gateway()),
+            remove: Box::new(move || agents.stop().map_err(|error| error.to_string())),
+        })
     }
 
     fn capabilities<'a>(&'a self, config: &'a PlatformConfig) -> Capabilities<'a> {
@@ -87,27 +90,6 @@ impl World for Cluster {
             observations: Box::new(|| self.observations()),
         };
         faults.capabilities()
-    }
-}
-
-/// Agents that run as Jobs. `kubectl` connects their standard streams through the API server.
-struct Jobs {
-    context: String,
-    agents: Agents,
-}
-
-impl AgentHosts for Jobs {
-    fn address(&self) -> Option<SocketAddr> {
-        Some(self.agents.gateway())
-    }
-
-    fn commands(&self) -> Result<Vec<(String, Command)>, String> {
-        let seat = |pod: &String| attach(&self.context, LOAD, pod);
-        Ok(self.agents.pods().iter().map(seat).collect())
-    }
-
-    fn remove(self: Box<Self>) -> Result<(), String> {
-        self.agents.stop().map_err(|error| error.to_string())
     }
 }
 

@@ -11,7 +11,7 @@ use tally_model::{Instant, Observation, Operation, Step};
 /// the trial and `now` the current time, in nanoseconds by the wall clock.
 pub(super) fn lines(
     version: String,
-    heard: Vec<(Instant, LiveFact)>,
+    received: Vec<(Instant, LiveFact)>,
     observations: &[Observation],
     zero: u64,
     now: u64,
@@ -21,12 +21,12 @@ pub(super) fn lines(
         fact: HpaFact::Server(version),
     }];
     let mut specs = BTreeMap::new();
-    for (at, fact) in heard {
+    for (at, fact) in received {
         let at = since(at, zero);
         match fact {
             LiveFact::Autoscaler(fact) => {
-                let told = autoscaler(fact, &mut specs);
-                lines.extend(told.into_iter().map(|fact| HpaLine { at, fact }));
+                let facts = autoscaler(fact, &mut specs);
+                lines.extend(facts.into_iter().map(|fact| HpaLine { at, fact }));
             }
             LiveFact::Deployment(fact) => lines.push(HpaLine {
                 at,
@@ -52,13 +52,13 @@ pub(super) fn lines(
 
 /// The facts about an autoscaler: its spec if that changed, then its status.
 fn autoscaler(fact: AutoscalerFact, specs: &mut BTreeMap<String, Value>) -> Vec<HpaFact> {
-    let mut told = Vec::new();
+    let mut facts = Vec::new();
     let operation = fact.operation.as_deref().and_then(Operation::from_name);
     if let Some(operation) = operation
         && specs.get(&fact.name) != Some(&fact.spec)
     {
         specs.insert(fact.name.clone(), fact.spec.clone());
-        told.push(HpaFact::Object {
+        facts.push(HpaFact::Object {
             name: fact.name.clone(),
             operation,
             spec: fact.spec,
@@ -70,7 +70,7 @@ fn autoscaler(fact: AutoscalerFact, specs: &mut BTreeMap<String, Value>) -> Vec<
         reason: one.reason,
         message: one.message,
     });
-    told.push(HpaFact::Status {
+    facts.push(HpaFact::Status {
         name: fact.name,
         desired: fact.desired,
         current: fact.current,
@@ -78,7 +78,7 @@ fn autoscaler(fact: AutoscalerFact, specs: &mut BTreeMap<String, Value>) -> Vec<
         conditions: conditions.collect(),
         last_scale: fact.last_scale,
     });
-    told
+    facts
 }
 
 fn answer(seen: &Observation, zero: u64) -> Option<HpaLine> {
@@ -122,7 +122,7 @@ mod tests {
             served(10).with_metric("tally_layer_depth"),
         ];
         let now = begin + Duration::from_secs(9) + HPA_SETTLES;
-        let told = lines(
+        let facts = lines(
             "v1.33.0".to_owned(),
             Vec::new(),
             &observations,
@@ -137,6 +137,6 @@ mod tests {
                 value: Some(9.0),
             },
         };
-        assert_eq!(told[1..], [answer]);
+        assert_eq!(facts[1..], [answer]);
     }
 }

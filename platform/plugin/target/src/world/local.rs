@@ -1,4 +1,4 @@
-//! A platform on this machine: a supervisor and its processes.
+//! A platform on this host: a supervisor and its processes.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ use crate::fault::{PlatformFaults, Site};
 /// The files of the platform's store in its folder.
 pub(crate) const STORE: [&str; 2] = ["tally.redb", "tally.redb-wal"];
 
-/// A platform on this machine.
+/// A platform on this host.
 #[derive(Debug)]
 pub struct Local(pub State);
 
@@ -86,7 +86,7 @@ fn sizes(operator: &mut Operator) -> Option<Sizes> {
     Some(sizes)
 }
 
-/// A platform on this machine that is stopped after the trial.
+/// A platform on this host that is stopped after the trial.
 #[derive(Debug)]
 pub(crate) struct Owned {
     pub platform: Platform,
