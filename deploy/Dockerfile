@@ -1,4 +1,4 @@
-# One program, the libraries it names, and the certificates it trusts (for SQS): no shell, not root. Built by image.sh.
+# The binary, its shared libraries and CA certificates (for SQS); no shell, non-root. Built by image.sh.
 FROM scratch
 COPY files/ /
 USER 65532:65532

@@ -7,7 +7,7 @@
 # With --stopped the control plane has no pods: `tally` starts it once it has written the experiment's configuration.
 #
 # Other flags go to `kubectl apply`. Autoscalers are written as autoscaling/v2; to a server from before 1.23 they go as v2beta2,
-# which has the same fields. $TALLY_RENAME is one more sed expression for what is applied (deploy/eks/check.sh has use for it).
+# which has the same fields. $TALLY_RENAME is an extra sed expression for the rendered manifests; deploy/eks/check.sh uses it.
 set -euo pipefail
 
 [ $# -ge 2 ] || { sed -n '2,/^set /{/^set /!s/^# \{0,1\}//p}' "${BASH_SOURCE[0]}" >&2; exit 2; }

@@ -4,9 +4,9 @@
 //!
 //! | claim | test |
 //! |---|---|
-//! | while a server stands still, requests are sent all the same | `harness/clients/tests/generator/open.rs` |
+//! | requests are still sent while a server is stalled | `harness/clients/tests/generator/open.rs` |
 //! | a delay of a server is the latency that is recorded | `harness/clients/tests/generator/open.rs` |
-//! | etcd is as late as its network was made | `tests/commands/faults.rs` |
+//! | etcd's latency matches the injected delay | `tests/commands/faults.rs` |
 //! | a fault of a service without effect gives exit code 3 | `tests/commands/faults.rs` |
 //! | a fault of the platform without effect gives exit code 3 | `tests/chaos/faults.rs` |
 //! | a defect planted in a record gives exit code 4 | `tests/chaos/planted.rs` |
@@ -38,7 +38,7 @@ const TRIES: usize = 5;
 /// Nanoseconds of a millisecond.
 pub(crate) const MS: f64 = 1e6;
 
-/// Plays an experiment until `judge` accepts the report of its trial; fails with the last complaint. `text` creates the
+/// Runs an experiment until `judge` accepts the report of its trial; fails with the last complaint. `text` creates the
 /// experiment for each attempt, with a fresh server.
 pub(crate) fn judged(
     name: &str,

@@ -1,4 +1,4 @@
-//! Checks the rendered manifests of `deploy/`: nothing runs as root, everything has limits, and nobody has more rights than
+//! Checks the rendered manifests of `deploy/`: nothing runs as root, everything has limits, and no role has more permissions than
 //! needed.
 //!
 //! Needs kubectl (1.27 or newer) or kustomize (5 or newer), and no cluster. Where neither is there, it says so and checks nothing.
@@ -45,7 +45,7 @@ fn every_manifest_keeps_the_rules() {
 fn rbac_grants_no_more_than_the_table() {
     let Some(overlays) = overlays() else { return };
     hold(
-        "rights are as tests/manifests/rbac.rs has them",
+        "permissions are as tests/manifests/rbac.rs has them",
         rbac::violations,
         &overlays,
     );

@@ -98,7 +98,7 @@ impl Scheduler {
     }
 }
 
-/// In the report's mode the scheduler looks at the layers periodically. The call makes it look at once, and returns how
+/// In the report's mode the scheduler polls the layers. The call makes it poll at once, and returns how
 /// many requests are held. Here the period is an hour, so a task is taken only because of the call; one that depends on
 /// another is not even enqueued.
 #[test]

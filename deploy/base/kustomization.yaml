@@ -1,4 +1,4 @@
-# What kind and EKS have in common. Wants kustomize 5, as in kubectl 1.27 and newer.
+# The base that kind and EKS share. Needs kustomize 5, as in kubectl 1.27 and newer.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,5 +1,5 @@
-# Four namespaces, because who may create pods in one holds every secret and service account of it (Kubernetes, RBAC good practices):
-# the fleet creates pods, so it does that where nothing but workers lives.
+# Anyone who can create pods in a namespace can use all its secrets and service accounts (Kubernetes, RBAC good practices). The
+# fleet creates pods, so workers get a namespace of their own.
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -1,5 +1,5 @@
-# Nothing reaches anything, but for the edges of the component graph (docs/platform/overview.md). Kubelets reach the pods of their own
-# node whatever stands here, so probes need no edge.
+# Default deny, with exceptions for the edges of the component graph (docs/platform/overview.md). A kubelet can always reach the
+# pods on its node, so probes need no rule.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -43,7 +43,7 @@ spec:
   ingress:
   - ports: [{protocol: TCP, port: 8080}]
 ---
-# The roles reach each other, the stores, the workers, and names.
+# The roles reach each other, the stores, the workers and DNS.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -79,7 +79,7 @@ spec:
   egress:
   - ports: [{protocol: TCP, port: 443}, {protocol: TCP, port: 6443}]
 ---
-# The stores answer the roles and ask nobody.
+# The stores accept connections from the roles and open none.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -93,7 +93,7 @@ spec:
   - from: [{namespaceSelector: {matchLabels: {tally.dev/namespace: system}}}]
     ports: [{protocol: TCP, port: 2379}, {protocol: TCP, port: 9324}]
 ---
-# Workers and replicas hear the roles and each other, and speak to each other only.
+# Workers and replicas accept connections from the roles and each other, and connect only to each other.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -122,7 +122,7 @@ spec:
   podSelector: {}
   policyTypes: [Ingress, Egress]
 ---
-# Load agents reach the gateway, as any client does, and are reached by nobody.
+# Load agents reach the gateway, as any client does, and accept no connections.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,5 +1,5 @@
-# A scaler that runs away stops here. 160 pods are 8 sets of 4 operations with a worker and 4 replicas each; the rest is room
-# for members that are being replaced.
+# Stops a runaway autoscaler. 160 pods are 8 sets for each of 4 operations, with a worker and 4 replicas per set; the rest is
+# headroom for replacements.
 apiVersion: v1
 kind: ResourceQuota
 metadata:

@@ -1,4 +1,4 @@
-# The fleet makes and removes worker pods; nobody else has anything to say to Kubernetes, so nobody else gets a token.
+# The fleet creates and deletes worker pods. No other role uses the Kubernetes API, so no other gets a token.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -7,7 +7,7 @@ metadata:
   labels: {app.kubernetes.io/part-of: tally, app.kubernetes.io/component: fleet}
 rules:
 - {apiGroups: [""], resources: [pods, services], verbs: [create, get, list, watch, delete]}
-- {apiGroups: [""], resources: [configmaps], resourceNames: [tally-config], verbs: [get]}   # the owner of what it makes
+- {apiGroups: [""], resources: [configmaps], resourceNames: [tally-config], verbs: [get]}   # the owner of the pods that it creates
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -19,7 +19,7 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: fleet}
 subjects:
 - {kind: ServiceAccount, name: fleet, namespace: tally-system}
 ---
-# Whatever runs as a worker can ask Kubernetes for nothing.
+# Workers have no access to the Kubernetes API.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -28,7 +28,7 @@ metadata:
   labels: {app.kubernetes.io/part-of: tally, app.kubernetes.io/component: worker}
 automountServiceAccountToken: false
 ---
-# A load agent talks to the gateway, and with the harness by its standard streams.
+# A load agent talks to the gateway, and to the harness through its standard streams.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Asks an API server whether it would take what is in deploy/eks:  deploy/eks/check.sh CONTEXT
+# Validates deploy/eks against an API server:  deploy/eks/check.sh CONTEXT
 #
-# A server-side dry run of every overlay, in namespaces of its own (tally-check-*), which are made for it and removed again: a
-# platform that runs on that cluster is left alone. Any cluster will do, such as kind's; nothing of AWS is asked.
+# Submits every overlay as a server-side dry run, in temporary namespaces (tally-check-*), so a platform on that cluster is not
+# affected. Any cluster works, including kind; AWS is not contacted.
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)

@@ -1,14 +1,15 @@
 #!/usr/bin/env bash
-# The kind cluster Tally runs on:  cluster.sh COMMAND [--name NAME]
+# Manages Tally's kind cluster:  cluster.sh COMMAND [--name NAME]
 #
-#   up              create the cluster, or bring back the one there is; prints its context and the gateway's address
-#   load IMAGE...   put images of the local Docker daemon onto its nodes
-#   address         where the gateway answers, HOST:PORT
-#   down            remove the cluster; removing nothing is success
+#   up              create or restart the cluster; prints its context and the gateway's address
+#   load IMAGE...   load images from the local Docker daemon onto its nodes
+#   address         print the gateway's HOST:PORT
+#   down            delete the cluster; succeeds if there is none
 #
-# NAME is $TALLY_KIND_CLUSTER or `tally`. Nodes run $TALLY_KIND_NODE_IMAGE if it is set; else the image that node-image/
-# has made here before; else kind's own; and where that cannot be pulled, node-image/ makes one from packages (as
-# root on Debian 12; some minutes the first time). Docker, kind and kubectl (1.27 or newer) are installed the same way. Exit 2: wrong use; 5: something is missing here.
+# NAME defaults to $TALLY_KIND_CLUSTER or `tally`. The node image is the first of: $TALLY_KIND_NODE_IMAGE, an image that node-image/
+# built earlier, kind's own, and a new one that node-image/ builds from packages (only without a registry; takes some minutes, as
+# root on Debian 12). Docker, kind and kubectl (1.27 or newer) are installed the same way if missing. Exits with 2 on bad usage, and
+# 5 if something is missing.
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -17,7 +18,7 @@ made_image=localhost/kind-node
 say() { printf '%s\n' "$*" >&2; }
 die() { say "error: $1"; exit "${2:-5}"; }
 
-# tools: Docker answers, kind and kubectl are there; or all of that is set up here.
+# tools: installs and starts Docker, kind and kubectl unless they already work.
 tools() {
   if docker info >/dev/null 2>&1 && command -v kind >/dev/null && command -v kubectl >/dev/null; then return; fi
   on_debian "Docker does not answer, or kind or kubectl is missing: install and start them"
@@ -41,7 +42,7 @@ made() {
 # make_image: builds a node image from packages.
 make_image() {
   on_debian "kind's node image cannot be pulled: set TALLY_KIND_NODE_IMAGE to one you have"
-  say "no node image to be had: making one from packages"
+  say "no node image can be pulled: building one from packages"
   "$here/node-image/build-kubernetes.sh" >&2
   "$here/node-image/build-node-image.sh" >&2
 }
@@ -76,7 +77,7 @@ create() {
     { kind delete cluster --name "$name" >/dev/null 2>&1; return 1; }
 }
 
-# can_pull: whether kind's own node image is there or can be had. kind names it only in its own program.
+# can_pull: whether kind's own node image is present or can be pulled. Its name is known only to the kind binary.
 can_pull() {
   local image
   image=$(grep -aom1 'kindest/node:v[0-9][0-9.]*' "$(command -v kind)" | head -n1) || return 1
@@ -105,7 +106,7 @@ up() {
   printf 'context=kind-%s\ngateway=%s\n' "$name" "$(address)"
 }
 
-# ready: nodes answer, and pods can be measured.
+# ready: waits for the nodes and the metrics API.
 ready() {
   local control="$name-control-plane" i
   for i in $(seq 120); do
@@ -125,7 +126,7 @@ ready() {
 
 # refuse_unserved: a packet to a service without endpoints must not leave the node. Otherwise a connection that is
 # opened between two changes of kube-proxy's rules takes the default route. If a proxy there answers for every address,
-# the API server keeps that connection, and from then on takes the proxy's 404s for answers of the aggregated API.
+# the API server keeps that connection, and from then on takes the proxy's 404s for responses of the aggregated API.
 refuse_unserved() {
   local control="$name-control-plane" range node chain
   range=$(docker exec "$control" grep -oP -- '--service-cluster-ip-range=\K[^ ,]+' /etc/kubernetes/manifests/kube-apiserver.yaml) || return 0

@@ -1,4 +1,4 @@
-# One control-plane node and one worker. `cluster.sh` appends what only one of the two node images wants.
+# One control-plane node and one worker. `cluster.sh` appends the settings that depend on the node image.
 kind: Cluster
 apiVersion: kind.x-k8s.io/v1alpha4
 nodes:

@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""A pod for each 6 % of a processor that are used, and as many as were needed at any time of the last minute."""
+"""One pod per 0.06 cores in use, with a one-minute stabilization window."""
 
 import json
 import sys
 
-needed = []
+needed: list[tuple[float, float]] = []
 for line in sys.stdin:
-    look = json.loads(line)
-    needed = [(time, pods) for time, pods in needed if time > look["time"] - 60]
-    needed.append((look["time"], (look["cpu"] or 0) / 0.06))
+    state = json.loads(line)
+    needed = [(time, pods) for time, pods in needed if time > state["time"] - 60]
+    needed.append((state["time"], (state["cpu"] or 0) / 0.06))
     print(max(pods for _, pods in needed), flush=True)

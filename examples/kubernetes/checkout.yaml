@@ -1,4 +1,4 @@
-# A service that is not ours, in a namespace of its own, scaled by a HorizontalPodAutoscaler on its use of the processor.
+# The workload under test: nginx in its own namespace. hpa.yaml scales it on CPU.
 apiVersion: v1
 kind: Namespace
 metadata:

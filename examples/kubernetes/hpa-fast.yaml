@@ -1,4 +1,4 @@
-# The same autoscaler with less room left in each pod, and no wait before it scales down.
+# hpa.yaml with a lower CPU target and a shorter stabilization window.
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:

@@ -1,4 +1,4 @@
-# The autoscaler as found.
+# The baseline autoscaler.
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:

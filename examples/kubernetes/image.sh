@@ -1,17 +1,16 @@
 #!/usr/bin/env bash
-# An image of a service that is not ours:  examples/kubernetes/image.sh [TAG]     (default checkout:1)
+# Builds the image of the example workload:  examples/kubernetes/image.sh [TAG]     (default checkout:1)
 #
-# nginx from Debian's package, which compresses every response and so uses CPU per request. Needs Debian and Docker, no
-# registry.
+# It is Debian's nginx, configured by nginx.conf. Needs Debian and Docker, but no registry.
 set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 tag=${1:-checkout:1}
 
-command -v apt-get >/dev/null || { echo "error: nginx is taken from Debian's packages: run this on Debian" >&2; exit 5; }
+command -v apt-get >/dev/null || { echo "error: the image is built from Debian's nginx package: run this on Debian" >&2; exit 5; }
 context=$(mktemp -d)
 trap 'rm -rf "$context"' EXIT
-# apt reads its lists as another user, who may write here.
+# apt downloads as an unprivileged user, which needs write access.
 chmod 1777 "$context"
 (cd "$context" && apt-get -q download nginx >/dev/null 2>&1) ||
   { echo "error: Debian's nginx cannot be fetched: run apt-get update" >&2; exit 5; }
@@ -21,7 +20,7 @@ mkdir -p "$image"/{etc,usr/sbin,srv,tmp}
 chmod 1777 "$image/tmp"
 cp "$context/package/usr/sbin/nginx" "$image/usr/sbin/"
 cp "$here/nginx.conf" "$image/etc/"
-# The dynamic loader and what it would load, at the same paths.
+# Copy the dynamic loader and shared libraries to the same paths.
 ldd "$image/usr/sbin/nginx" | grep -o '/[^ ]*' | while read -r library; do
   mkdir -p "$image$(dirname "$library")"
   cp -L "$library" "$image$library"

@@ -1,4 +1,4 @@
-# The autoscaler of hpa.yaml, for KEDA.
+# hpa.yaml as a KEDA ScaledObject.
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject
 metadata:

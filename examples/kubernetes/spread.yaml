@@ -1,4 +1,4 @@
-# A patch: one pod on each machine, that of the control plane included, so that a machine can be spared.
+# A patch that spreads the pods over all nodes, including the control plane, so that one node can be killed.
 spec:
   template:
     spec:

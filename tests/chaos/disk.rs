@@ -75,7 +75,7 @@ fn a_volatile_write_cache_is_detected() {
     sandbox.is_deserted();
 }
 
-/// A clock that is far off, in either direction, costs no answer, and the ledger knows the true time.
+/// A clock that is far off, in either direction, costs no answer, and the fault log has the true time.
 #[test]
 fn a_wrong_clock_loses_nothing() {
     let _turn = turn();

@@ -88,7 +88,7 @@ that = "lost == 0 && wrong == 0 && conflicting == 0 && duplicated == 0"
 when = "always"
 "#;
 
-/// Plays the experiment `name` on processes and in virtual time: it passes, and each of its `count` faults has ended and proves its effect with
+/// Runs the experiment `name` on processes and in virtual time: it passes, and each of its `count` faults has ended and proves its effect with
 /// the words that `says` returns for its name.
 pub(crate) fn verified(sandbox: &Sandbox, name: &str, count: usize, says: fn(&str) -> &'static str) {
     let file = sandbox.path(&format!("{name}.toml")).display().to_string();

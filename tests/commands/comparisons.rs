@@ -47,7 +47,7 @@ fn an_arm_that_cannot_start_ends_the_comparison() {
     assert_ne!(done.code, 0);
     assert_eq!(done.err.matches("run 1 of 12").count(), 1, "{}", done.err);
     assert!(!done.err.contains("run 2 of 12"), "{}", done.err);
-    assert!(done.err.contains("cannot be played"), "{}", done.err);
+    assert!(done.err.contains("cannot be run"), "{}", done.err);
 }
 
 /// Every bad list of arms ends with 2, names the arm and the remedy, and leaves no run.
@@ -121,7 +121,7 @@ fn a_dry_run_lists_arms_and_seeds() {
     assert!(sandbox.files("runs").is_empty());
 }
 
-/// In a comparison with a live autoscaler, `[live]` changes every arm, and the user is told; with a model of one it does
+/// In a comparison with a live autoscaler, `[live]` changes every arm, with a notice; with a model of one it does
 /// not.
 #[test]
 fn a_live_arm_changes_the_experiment_for_all() {
@@ -269,7 +269,7 @@ fn a_comparison_names_the_arm_that_failed() {
     assert!(sandbox.path("else/where").join(way).is_file(), "{way}");
 }
 
-/// Every arm is a suite, with a case per expectation; if the arms cannot be played, an error replaces the earlier verdicts.
+/// Every arm is a suite, with a case per expectation; if the arms cannot be run, an error replaces the earlier verdicts.
 #[test]
 fn a_comparison_writes_a_suite_per_arm() {
     let sandbox = Sandbox::new();
@@ -344,7 +344,7 @@ fn virtual_time_is_an_arm() {
         .filter(|error| error["measured"].as_f64() > Some(0.0) && error["simulated"].as_f64() > Some(0.0))
         .filter_map(|error| error["name"].as_str())
         .collect();
-    // The times of a void trial are not compared.
+    // The timings of an invalid trial are not compared.
     let is_void = comparison["arms"]
         .as_array()
         .unwrap()

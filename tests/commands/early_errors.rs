@@ -107,7 +107,7 @@ fn json_is_a_document_for_any_command_line() {
     assert!(script["script"].as_str().unwrap().contains("complete -F"));
 }
 
-/// `run` plays the arms of a file, unless others are named; commands that do not compare name the one that does.
+/// `run` runs the arms of a file, unless others are named; commands that do not compare name the one that does.
 #[test]
 fn a_comparison_in_a_file_is_not_ignored() {
     let sandbox = Sandbox::new();

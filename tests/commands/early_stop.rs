@@ -131,7 +131,7 @@ fn stopping_is_repeatable_in_virtual_time() {
     sandbox.tally(&["replay", "long"]).expect(0);
 }
 
-/// Users that ask for as long as the measure phase lasts.
+/// Users that send for as long as the measure phase lasts.
 const USERS: &str = r#"
 version = 1
 name = "users"

@@ -35,7 +35,7 @@ fn the_catalog_needs_no_checkout() {
     assert!(own.err.contains("the file in this folder"), "{}", own.err);
 }
 
-/// `sim` plays an experiment of the catalog, and the commands that the demo recommends work.
+/// `sim` runs an experiment of the catalog, and the commands that the demo recommends work.
 #[test]
 fn a_catalog_experiment_runs() {
     let sandbox = Sandbox::new();

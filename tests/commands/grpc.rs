@@ -123,7 +123,7 @@ fn etcd_keeps_what_it_acknowledged() {
     assert!(done.out.contains(" 0 lost"), "{}", done.out);
 }
 
-/// A stored run can be played without the files that the description of its service imports.
+/// A stored run can be repeated without the files that the description of its service imports.
 #[test]
 fn a_run_keeps_what_its_service_imports() {
     let _turn = service_turn();

@@ -1,4 +1,4 @@
-//! Tests `tally load` against servers that redirect, compress, send long answers, or do not exist.
+//! Tests `tally load` against servers that redirect, compress, send large responses, or do not exist.
 
 use std::io::Write as _;
 
@@ -11,7 +11,7 @@ fn load(sandbox: &Sandbox, url: &str, more: &[&str]) -> Done {
     sandbox.tally(&[&words, more].concat())
 }
 
-/// A redirect counts as the answer, or is followed on request; a redirect to another server is not followed.
+/// A redirect counts as the response, or is followed on request; a redirect to another server is not followed.
 #[test]
 fn redirects_are_followed_when_enabled() {
     let _turn = service_turn();
@@ -201,7 +201,7 @@ fn a_run_is_printed_in_other_formats() {
     );
 }
 
-/// The stored experiment of a run is played again by its short name, with the files that it names, although that name then leads to the
+/// The stored experiment of a run is run again by its short name, with the files that it names, although that name then leads to the
 /// new run.
 #[test]
 fn a_stored_run_is_reproduced_with_its_files() {

@@ -47,7 +47,7 @@ fn policies_are_not_compared_without_data() {
     assert!(!done.out.contains("least"), "{}", done.out);
 }
 
-/// Every bad flag is reported with its remedy before anything is played.
+/// Every bad flag is reported with its remedy before anything is run.
 #[test]
 fn bad_policies_and_sweeps_are_refused() {
     let sandbox = Sandbox::new();

@@ -49,7 +49,7 @@ fn a_trial_is_replayed_and_compared_with_its_trace() {
     assert!(told.err.contains("virtual time"), "{}", told.err);
 }
 
-/// A seed always gives the same trace; without an expected one it is played twice.
+/// A seed always gives the same trace; without an expected one it is run twice.
 #[test]
 fn a_seed_is_replayed() {
     let sandbox = Sandbox::new();

@@ -1,4 +1,4 @@
-//! Tests real services, and the example of the manual: they are started, killed, and asked for what they acknowledged.
+//! Tests real services, and the example of the manual: they are started, killed, and their acknowledged writes are read back.
 
 use std::path::Path;
 
@@ -168,7 +168,7 @@ fn a_loss_is_seen_while_the_load_goes_on() {
     sandbox.is_deserted();
 }
 
-/// The arms of the manual are played in turns and compared by the metrics of services.
+/// The arms of the manual are interleaved and compared by the metrics of services.
 #[test]
 fn versions_of_a_service_are_compared() {
     if !are_there(&["python3"]) {
@@ -248,7 +248,7 @@ fn no_process_of_a_service_is_left() {
     assert!(sandbox.path("runs/orders/latest/data-0001/service").is_dir());
 }
 
-/// `tally load` gives a verdict: a pass, a failure, or a server that does not answer.
+/// `tally load` gives a verdict: a pass, a failure, or a server that does not respond.
 #[test]
 fn tally_load_starts_and_loads_a_service() {
     if !are_there(&["python3"]) {

@@ -109,7 +109,7 @@ fn data_is_kept_unless_the_trial_passes() {
         let text = std::fs::read_to_string(sandbox.path("runs/own/latest").join(document)).unwrap();
         assert!(text.replace("&#x2f;", "/").contains(directory), "{document}");
     }
-    // The data is no part of the record, so a look at it changes nothing.
+    // The data is no part of the record, so inspecting it changes nothing.
     sandbox.write("runs/own/latest/data-0001/service/lock", "");
     let done = sandbox.tally(&["report", "latest"]);
     assert!(!format!("{}{}", done.out, done.err).contains("were changed"));

@@ -83,7 +83,7 @@ fn each_trial_has_its_own_seed() {
     sandbox.tally(&["replay", "latest", "--trial", "6"]).expect(0);
 }
 
-/// `repro.sh` plays the stored experiment with the changed values, from any folder, also if the original file is gone.
+/// `repro.sh` runs the stored experiment with the changed values, from any folder, also if the original file is gone.
 /// `explain` and `run` show the same hash of the plan.
 #[test]
 fn a_run_is_repeated_from_anywhere() {

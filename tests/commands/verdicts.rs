@@ -208,7 +208,7 @@ fn a_lost_write_is_shown_with_both_requests_as_sent() {
     assert!(stored(&sandbox, "report.html").contains("404 no such item"));
 }
 
-/// A correct store of one key. `quirk` sees the values so far and the request, and may answer in its place.
+/// A correct store of one key. `quirk` sees the values so far and the request, and may respond in its place.
 fn key(
     quirk: impl Fn(&mut Vec<String>, &str, &str) -> Option<Vec<u8>> + Send + Sync + 'static,
 ) -> MockServer {

@@ -14,7 +14,7 @@ const FLEET_LOOKS_ON: &str = "tally-system/fleet in tally-workers: pods get,list
 const AUTOSCALER_READS: &str =
     "kube-system/horizontal-pod-autoscaler everywhere: tally_layer_depth,tally_layer_rate get,list";
 
-/// The rights an overlay is meant to give.
+/// The permissions an overlay is meant to give.
 fn wanted(overlay: &str) -> BTreeSet<String> {
     let rights: &[&str] = match overlay.rsplit('/').next() {
         Some("scaling-hpa-queue") => &[FLEET_LOOKS_ON, AUTOSCALER_READS],
@@ -24,7 +24,7 @@ fn wanted(overlay: &str) -> BTreeSet<String> {
     rights.iter().map(|right| (*right).to_owned()).collect()
 }
 
-/// Rights that differ from the table, and rights that are never allowed.
+/// Permissions that differ from the table, and those that are never allowed.
 pub(crate) fn violations(rendered: &Rendered) -> Vec<String> {
     let mut given = BTreeSet::new();
     for kind in ["RoleBinding", "ClusterRoleBinding"] {

@@ -51,7 +51,7 @@ pub(crate) fn turn() -> Turn {
     take(&PLATFORM_TURNS, 1)
 }
 
-/// Plays all cases, each with a platform of its own, as many at a time as there are slots.
+/// Runs all cases, each with a platform of its own, as many at a time as there are slots.
 pub(crate) fn in_turns<T: Send>(cases: impl IntoIterator<Item = T>, play: impl Fn(T) + Sync) {
     std::thread::scope(|scope| {
         for case in cases {
@@ -63,7 +63,7 @@ pub(crate) fn in_turns<T: Send>(cases: impl IntoIterator<Item = T>, play: impl F
     });
 }
 
-/// Waits until no other platform runs, for a test that needs the processors.
+/// Waits until no other platform runs, for a test that needs the CPUs.
 pub(crate) fn turn_alone() -> Turn {
     take(&PLATFORM_TURNS, PLATFORMS)
 }

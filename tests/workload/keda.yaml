@@ -1,4 +1,4 @@
-# Makes the API server take ScaledObjects. No operator comes with it: the script `settings` makes their autoscalers.
+# The ScaledObject CRD, without the operator: the test scripts create the HPAs in its place.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

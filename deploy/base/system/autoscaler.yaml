@@ -1,4 +1,4 @@
-# Asks the scaling policy.
+# Runs the scaling policy.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -38,7 +38,7 @@ spec:
         - {name: TALLY_GRPC, value: "0.0.0.0:7000"}
         - {name: TALLY_HEALTH, value: "0.0.0.0:9090"}
         envFrom:
-        - configMapRef: {name: tally-services}   # where queue and store answer
+        - configMapRef: {name: tally-services}   # addresses of the queue and the store
         ports:
         - {name: grpc, containerPort: 7000}
         - {name: health, containerPort: 9090}

@@ -42,7 +42,7 @@ spec:
         - name: TALLY_IMAGE
           valueFrom: {configMapKeyRef: {name: worker-pod, key: image}}
         envFrom:
-        - configMapRef: {name: tally-services}   # where queue and store answer
+        - configMapRef: {name: tally-services}   # addresses of the queue and the store
         ports:
         - {name: grpc, containerPort: 7000}
         - {name: health, containerPort: 9090}

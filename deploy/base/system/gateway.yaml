@@ -1,4 +1,4 @@
-# The public door. Two may run beside each other; one is enough here.
+# The public API. Two replicas can run side by side; one is enough here.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -38,7 +38,7 @@ spec:
         - {name: TALLY_HEALTH, value: "0.0.0.0:9090"}
         - {name: TALLY_HTTP, value: "0.0.0.0:8080"}
         envFrom:
-        - configMapRef: {name: tally-services}   # where queue and store answer
+        - configMapRef: {name: tally-services}   # addresses of the queue and the store
         ports:
         - {name: http, containerPort: 8080}
         - {name: grpc, containerPort: 7000}

@@ -1,4 +1,5 @@
-# Splits, dispatches, folds. One at a time: two would share the layers but not what is in flight.
+# Splits expressions, dispatches tasks and combines results. One replica only: two would share the queues but not the tasks in
+# flight.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -40,7 +41,7 @@ spec:
         - {name: TALLY_ADMIN_URL, value: "http://admin.tally-system.svc:7000"}
         - {name: TALLY_AUTOSCALER_URL, value: "http://autoscaler.tally-system.svc:7000"}
         envFrom:
-        - configMapRef: {name: tally-services}   # where queue and store answer
+        - configMapRef: {name: tally-services}   # addresses of the queue and the store
         ports:
         - {name: grpc, containerPort: 7000}
         - {name: health, containerPort: 9090}

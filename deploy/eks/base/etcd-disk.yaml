@@ -1,4 +1,4 @@
-# A disk of its own, so that a deleted pod comes back with what it knew.
+# A persistent volume, so that etcd's data survives a deleted pod.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

@@ -1,4 +1,4 @@
-# A load balancer that only the VPC reaches: the door authenticates nobody.
+# An internal load balancer, because the gateway has no authentication.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,5 +1,5 @@
-# Every role that uses the queues takes the same IAM role; its policy is ../sqs-policy.json. Applied after the components that bring
-# roles of their own, so that it holds for those too.
+# Every role that uses the queues assumes the same IAM role, whose policy is ../sqs-policy.json. Applied after the components that
+# add service accounts, so that it covers those too.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

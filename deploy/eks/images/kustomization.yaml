@@ -1,4 +1,4 @@
-# Where the images are: the one place that names your repository. Applied last, so that it holds for everything before it.
+# The only place that names your image repository. Applied last, so that it covers everything before it.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 images:
@@ -7,7 +7,7 @@ images:
 generatorOptions:
   disableNameSuffixHash: true
 configMapGenerator:
-- name: worker-pod          # what the fleet makes pods of
+- name: worker-pod          # the fleet's pod template
   namespace: tally-system
   behavior: merge
   literals: ["image=111122223333.dkr.ecr.eu-central-1.amazonaws.com/tally:0.1.0"]

@@ -1,4 +1,4 @@
-# On kind: our own queue server, state that goes with its pods, the gateway at a node port.
+# On kind: Tally's own queue server, ephemeral state, and the gateway on a NodePort.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [../../base, queue.yaml]

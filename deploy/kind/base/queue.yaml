@@ -1,5 +1,5 @@
-# The SQS-compatible server: our durable queue behind the SQS protocol. It checks no signature; who may reach it is said by
-# network policy. On EKS there is the real SQS in its place.
+# Tally's SQS-compatible queue server. It verifies no signatures, so only the network policy protects it. EKS uses Amazon SQS
+# instead.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

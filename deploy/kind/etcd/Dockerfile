@@ -1,4 +1,4 @@
-# etcd and the libraries it wants, from Debian's package; not root. Built by image.sh.
+# etcd and its shared libraries, from Debian's package; non-root. Built by image.sh.
 FROM scratch
 COPY . /
 USER 65532:65532

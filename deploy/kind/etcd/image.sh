@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# The image of the metadata store for kind:  deploy/kind/etcd/image.sh [TAG]     (default tally-etcd:3.4)
+# Builds the etcd image for kind:  deploy/kind/etcd/image.sh [TAG]     (default tally-etcd:3.4)
 #
-# $TALLY_ETCD_IMAGE names an image of etcd that you have (its program must be /usr/bin/etcd or linked there); without it the
-# image is made of Debian's package etcd-server, which needs Debian and no registry.
+# Uses the local image named by $TALLY_ETCD_IMAGE, which must provide /usr/bin/etcd. Otherwise it builds one from Debian's
+# etcd-server package, which needs Debian but no registry.
 set -euo pipefail
 umask 022
 
@@ -22,7 +22,7 @@ chmod 0755 "$context"
 dpkg-deb -x "$context"/etcd-server_*.deb "$context/package"
 mkdir -p "$context/image/usr/bin"
 cp "$context/package/usr/bin/etcd" "$context/image/usr/bin/"
-# The dynamic loader and what it would load, at the same paths.
+# Copy the dynamic loader and shared libraries to the same paths.
 ldd "$context/image/usr/bin/etcd" | grep -o '/[^ ]*' | while read -r library; do
   mkdir -p "$context/image$(dirname "$library")"
   cp -L "$library" "$context/image$library"

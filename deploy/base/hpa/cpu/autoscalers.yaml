@@ -1,4 +1,4 @@
-# CPU in percent of the request. Wants experiments whose work is `spin`: waiting burns nothing.
+# CPU utilization relative to the request. Needs experiments whose work is `spin`, because waiting uses no CPU.
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:

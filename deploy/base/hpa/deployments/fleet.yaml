@@ -1,4 +1,4 @@
-# The sets are the pods of the Deployments: the fleet takes them as they come and makes none.
+# The Deployments' pods are the sets: the fleet adopts them and creates none.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -1,4 +1,4 @@
-# In place of the right to create and delete pods: the fleet looks on.
+# Read-only access instead of the permission to create and delete pods.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

@@ -1,5 +1,5 @@
-# The baseline: one plain Deployment per operation, scaled by Kubernetes alone. No replicas, and nobody acts on what the admin
-# says: what dies is started again by the kubelet.
+# The baseline: one plain Deployment per operation, scaled by Kubernetes alone. There are no replicas and the admin's reports are
+# ignored; only the kubelet restarts dead workers.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -38,7 +38,7 @@ spec:
         - {name: health, containerPort: 9090}
         readinessProbe: {httpGet: {path: /readyz, port: health}, periodSeconds: 1}
         livenessProbe: {httpGet: {path: /livez, port: health}, periodSeconds: 5, failureThreshold: 6}
-        resources:   # the request is what the autoscaler's percentage is of
+        resources:   # the HPA's utilization is relative to this request
           requests: {cpu: 10m, memory: 16Mi}
           limits: {cpu: "1", memory: 64Mi}
         securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
@@ -87,7 +87,7 @@ spec:
         - {name: health, containerPort: 9090}
         readinessProbe: {httpGet: {path: /readyz, port: health}, periodSeconds: 1}
         livenessProbe: {httpGet: {path: /livez, port: health}, periodSeconds: 5, failureThreshold: 6}
-        resources:   # the request is what the autoscaler's percentage is of
+        resources:   # the HPA's utilization is relative to this request
           requests: {cpu: 10m, memory: 16Mi}
           limits: {cpu: "1", memory: 64Mi}
         securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
@@ -136,7 +136,7 @@ spec:
         - {name: health, containerPort: 9090}
         readinessProbe: {httpGet: {path: /readyz, port: health}, periodSeconds: 1}
         livenessProbe: {httpGet: {path: /livez, port: health}, periodSeconds: 5, failureThreshold: 6}
-        resources:   # the request is what the autoscaler's percentage is of
+        resources:   # the HPA's utilization is relative to this request
           requests: {cpu: 10m, memory: 16Mi}
           limits: {cpu: "1", memory: 64Mi}
         securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
@@ -185,7 +185,7 @@ spec:
         - {name: health, containerPort: 9090}
         readinessProbe: {httpGet: {path: /readyz, port: health}, periodSeconds: 1}
         livenessProbe: {httpGet: {path: /livez, port: health}, periodSeconds: 5, failureThreshold: 6}
-        resources:   # the request is what the autoscaler's percentage is of
+        resources:   # the HPA's utilization is relative to this request
           requests: {cpu: 10m, memory: 16Mi}
           limits: {cpu: "1", memory: 64Mi}
         securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}

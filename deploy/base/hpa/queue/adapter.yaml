@@ -38,7 +38,7 @@ spec:
         - {name: TALLY_METRICS, value: "0.0.0.0:6443"}
         - {name: TALLY_HEALTH, value: "0.0.0.0:9090"}
         envFrom:
-        - configMapRef: {name: tally-services}   # where queue and store answer
+        - configMapRef: {name: tally-services}   # addresses of the queue and the store
         ports:
         - {name: https, containerPort: 6443}
         - {name: health, containerPort: 9090}

@@ -1,4 +1,4 @@
-# Tasks that wait, per worker; the target is the threshold of the platform's own policy.
+# Queued tasks per worker. The target equals the threshold of the platform's own policy.
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:

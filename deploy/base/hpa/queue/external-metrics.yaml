@@ -1,4 +1,4 @@
-# Registers the adapter with the API server, and lets the autoscaler of Kubernetes, and nobody else, read from it.
+# Registers the adapter with the API server, and allows only the HPA controller to read from it.
 apiVersion: apiregistration.k8s.io/v1
 kind: APIService
 metadata:
@@ -8,7 +8,7 @@ spec:
   group: external.metrics.k8s.io
   version: v1beta1
   service: {name: metrics, namespace: tally-system}
-  insecureSkipTLSVerify: true   # the adapter makes its own certificate at every start; what it serves is no secret
+  insecureSkipTLSVerify: true   # the adapter self-signs a certificate at every start; its metrics are not secret
   groupPriorityMinimum: 100
   versionPriority: 100
 ---

@@ -1,4 +1,4 @@
-# The API server, which has no label to select it by, asks the adapter.
+# Allows the API server, which has no label to select it by, to reach the adapter.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
