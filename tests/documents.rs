@@ -316,7 +316,8 @@ fn the_two_commands_of_the_readme_are_what_ci_runs() {
         .iter()
         .find(|(page, _)| page == "README.md")
         .map_or("", |(_, text)| text);
-    let script = std::fs::read_to_string(root().join(".ci/run")).unwrap();
+    let script = std::fs::read_to_string(root().join(".ci/stages/test")).unwrap()
+        + &std::fs::read_to_string(root().join(".ci/stages/demo")).unwrap();
     for (name, begins) in [("run", "cargo run "), ("test", "cargo test ")] {
         let found = commands(readme, name);
         assert_eq!(

@@ -1,0 +1,111 @@
+# shellcheck shell=bash
+# Runs stages for .ci/run: selection, time limits, background stages and the summary.
+set -euo pipefail
+
+# cargo identifies a crate by its directory and its files' times, so in a new clone, which a CI service makes for each run, it would
+# rebuild the workspace. Such a run moves to a clone in the cache, where git writes only what changed.
+enter_cached_clone() {
+  local from clone="${CI_CACHE:-$HOME/.cache/tally-ci}/clone"
+  from="$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd -P)"
+  [ "${CI:-}" = true ] && [ "$from" != "$(readlink -f "$clone")" ] || return 0
+  command -v git >/dev/null && [ -z "$(git -C "$from" status --porcelain)" ] || return 0
+  mkdir -p "$(dirname "$clone")"
+  exec 9>"$clone.lock"
+  flock --nonblock 9 || return 0
+  [ -d "$clone/.git" ] || { rm -rf "$clone" && git init --quiet "$clone"; } || return 0
+  git -C "$clone" fetch --quiet --depth 1 "$from" HEAD && git -C "$clone" checkout --quiet --force --detach FETCH_HEAD &&
+    git -C "$clone" clean -ffdxq || return 0
+  echo "in $clone, at $(git -C "$clone" rev-parse --short HEAD)"
+  exec "$clone/.ci/run" "$@"
+}
+enter_cached_clone "$@"
+
+# shellcheck source=.ci/lib/stage.sh
+. "$(dirname "${BASH_SOURCE[0]}")/stage.sh"
+
+minutes=80 only=() lanes=() waiting=() running=""
+for argument in "$@"; do
+  if [ "$argument" = --full ]; then
+    export TALLY_CI_FULL=yes
+    minutes=280
+  elif [ -f ".ci/stages/$argument" ]; then
+    only+=("$argument")
+  else
+    echo "error: \`$argument\` is neither --full nor a stage: $(cd .ci/stages && echo *)" >&2
+    exit 2
+  fi
+done
+deadline=$((${TALLY_CI_MINUTES:-$minutes} * 60))
+touch "$work"/{passed,failed,skipped}
+
+selected() {
+  [ "${#only[@]}" = 0 ] || [[ " ${only[*]} " == *" $1 "* ]]
+}
+
+stop() {
+  # shellcheck disable=SC2086 # nothing may be running
+  kill $running "${lanes[@]}" 2>/dev/null || true
+}
+trap 'stop; echo "interrupted; the output of the runs is in $work" >&2; exit 130' INT TERM
+# However a whole run ends, its cluster is removed.
+[ "${#only[@]}" != 0 ] || trap 'stop; deploy/kind/cluster.sh down --name tally-ci >/dev/null 2>&1 || true' EXIT
+
+# stage NAME...: runs stages in turn. The line `# Time limit: N s` of a stage bounds it; --full lifts that.
+stage() {
+  local name limit left start code result
+  for name in "$@"; do
+    selected "$name" || continue
+    limit="$(sed -n 's/^# Time limit: \([0-9]*\) s$/\1/p' ".ci/stages/$name")" left=$((deadline - SECONDS)) start=$SECONDS code=0
+    [ "$limit" -le "$left" ] && [ -z "${TALLY_CI_FULL:-}" ] || limit=$((left > 0 ? left : 1))
+    printf '\n== %s\n' "$name"
+    # In the background, so that a signal to this script reaches the stage at once. Without the lock of the clone (9), which a
+    # daemon that the stage starts would keep.
+    timeout --kill-after=30 "$limit" ".ci/stages/$name" 9>&- &
+    running=$!
+    wait "$running" || code=$?
+    running=""
+    if [ "$code" = 0 ]; then
+      result=ok && echo "$name $((SECONDS - start)) s" >>"$work/passed"
+    elif [ "$code" = 77 ]; then
+      result=skipped
+    elif [ "$SECONDS" -ge "$deadline" ] && [[ " install format build clippy doc test " != *" $name "* ]]; then
+      result=skipped && echo "$name: no time left" >>"$work/skipped"
+    else
+      result="FAILED with exit code $code" && echo "$name (exit code $code)" >>"$work/failed"
+      [ $((SECONDS - start)) -lt "$limit" ] || result="FAILED, stopped at its time limit"
+    fi
+    echo "== $name: $result, $((SECONDS - start)) s"
+  done
+}
+
+# background NAME...: runs stages in turn, beside whatever follows, until `join`.
+background() {
+  (
+    lanes=()
+    trap 'stop; exit 143' TERM
+    stage "$@"
+  ) >"$work/$1.log" 2>&1 &
+  lanes+=("$!") waiting+=("$work/$1.log")
+}
+
+# Waits for the stages in the background, and prints their output.
+join() {
+  wait "${lanes[@]}" || true
+  cat "${waiting[@]}"
+  lanes=() waiting=()
+}
+
+summary() {
+  local list
+  [ "${#only[@]}" != 0 ] || echo "fuzz: needs a nightly toolchain and cargo-fuzz (just fuzz)" >>"$work/skipped"
+  for list in passed skipped failed; do
+    [ ! -s "$work/$list" ] || { printf '\n%s:\n' "$list" && sed 's/^/  /' "$work/$list"; }
+  done
+  local passed failed skipped
+  passed="$(wc -l <"$work/passed")" failed="$(wc -l <"$work/failed")" skipped="$(wc -l <"$work/skipped")"
+  echo
+  if [ "$failed" != 0 ] || [ -n "${TALLY_CI_KEEP:-}" ]; then echo "the output of the runs is in $work"; else rm -rf "$work"; fi
+  echo "$SECONDS s in all"
+  echo "$passed passed, $failed failed, $skipped skipped"
+  [ "$failed" = 0 ]
+}
