@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Measures the topics of docs/benchmarks.md and writes their tables into it:
 #
-#   docs/benchmarks.sh            every topic that was not yet measured at this commit; so it resumes after an interruption
-#   docs/benchmarks.sh TOPIC...   these, in any case
+#   docs/benchmarks.sh            every topic not yet measured at this commit, so it resumes after an interruption
+#   docs/benchmarks.sh TOPIC...   these topics, even if already measured
 #   docs/benchmarks.sh --list     the topics, roughly how long each takes, and its command
 #
 # Needs an idle machine, `tests/zoo/install --tools` for the other load generators, and Docker for the topic `kubernetes`.
@@ -15,6 +15,8 @@ page=docs/benchmarks.md
 topics=(
   'k6 5 tests/zoo/bench.py k6 "$TALLY"'
   'h2load 5 tests/zoo/bench.py h2load "$TALLY"'
+  'wrk 2 tests/zoo/bench.py wrk "$TALLY"'
+  'http2 2 tests/zoo/bench.py http2 "$TALLY"'
   'read-back 5 tests/zoo/read_back.py "$TALLY"'
   'workloads 7 cargo bench workloads'
   'reaction 2 cargo bench reaction'
@@ -82,4 +84,4 @@ if [ ${#failed[@]} -gt 0 ]; then
   echo "not written: ${failed[*]}" >&2
   exit 1
 fi
-echo "$page is written. This tells whether the README still agrees: cargo test -p tally --test documents figures"
+echo "$page is written. To check that the README still agrees: cargo test -p tally --test documents figures"

@@ -1,4 +1,4 @@
-# kubeadm asks etcd at paths that 3.6 has, and the kubelet would kill an older one again and again for not answering there.
+# kubeadm's probes use paths that only etcd 3.6 has, so the kubelet would keep restarting an older etcd.
 apiVersion: v1
 kind: Pod
 metadata: {name: etcd, namespace: kube-system}
