@@ -241,7 +241,7 @@ spec:
             ("autoscaling/v2", "autoscaling/v1", "autoscaling/v1"),
             ("{name: checkout}", "{name: other}", "`other`"),
             ("{name: checkout}", "{name: checkout, namespace: pay}", "`pay`"),
-            ("spec:", "spec: [", "no YAML"),
+            ("spec:", "spec: [", "not valid YAML"),
             (
                 "  maxReplicas: 9\n",
                 "  maxReplicas: 9\n---\nkind: Secret\n",
