@@ -13,10 +13,10 @@ mod program;
 use std::collections::BTreeMap;
 
 use program::{Sandbox, in_turns};
-use tally_history::{
-    CertificateLine, HistoryLine, Operation, RunReader, TrialReader, fold_frames, parse_line,
-};
+use tally_history::{RunReader, TrialReader, fold_frames, parse_line};
 use tally_model::CertifiedTask;
+use tally_platform_history::PlatformReader as _;
+use tally_platform_history::{CertificateLine, HistoryLine, Operation};
 
 /// Requests of one user that take both sets of an operation, one after the other or both at once.
 const PLAN: &str = r#"
@@ -109,10 +109,10 @@ fn played(protocol: &str, dispatch: &str, target: &str) -> Vec<Decided> {
         HistoryLine::Op(operation) if operation.outcome.is_some() => Some(operation),
         _ => None,
     };
-    let mut all: Vec<Decided> = trial
-        .history()
+    let mut all: Vec<Decided> = tally_platform_history::PlatformHistory::lines(&trial)
         .unwrap()
-        .map(Result::unwrap)
+        .0
+        .into_iter()
         .filter_map(answered)
         .map(decided)
         .collect();

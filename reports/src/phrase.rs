@@ -3,7 +3,8 @@
 mod expected;
 mod reaction;
 
-use tally_history::{CheckResult, Effect, FailureCount, FaultRecord, ScaleUp, Stage, Validity, is_decided};
+use tally_history::{CheckResult, Effect, FailureCount, FaultRecord, Validity, is_decided};
+use tally_platform_history::{ScaleUp, Stage};
 
 use crate::compare::{
     Calibration, CalibrationError, Difference, Number, Part, Reached, Reaction, Unit, Verdict,

@@ -4,7 +4,7 @@
 //! are taken over the seeds.
 
 use serde::Serialize;
-use tally_history::elasticity::{Scores, gap_closed, regret};
+use tally_platform_history::elasticity::{Scores, gap_closed, regret};
 
 use crate::compare::{Estimate, estimate, list};
 use crate::unit;
@@ -161,7 +161,7 @@ const BASELINES: [&str; 3] = ["hpa", "hpa-cpu80", "hpa-cpu50"];
 /// The policies that know the plan in advance, so they cannot be used in practice.
 const KNOWING: [&str; 2] = [BOUND, "static-optimum"];
 
-fn against(own: &Scores, bound: &Scores) -> tally_history::elasticity::Regret {
+fn against(own: &Scores, bound: &Scores) -> tally_platform_history::elasticity::Regret {
     regret((own.violations, own.cost), (bound.violations, bound.cost))
 }
 

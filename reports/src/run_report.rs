@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use tally_history::{
-    CheckResult, Draw, FaultRecord, InvalidReason, RunReader, Sample, Step, Summary, TrialValidity, Validity,
+    CheckResult, Draw, FaultRecord, InvalidReason, RunReader, Step, Summary, TrialValidity, Validity,
     WorkloadSummary, independent, is_default,
 };
 use tally_model::Observation;
+use tally_platform_history::PlatformReader as _;
 
 use crate::live_hpa::LiveAutoscaler;
 
@@ -78,8 +79,8 @@ pub struct TrialReport {
     /// Counts, latencies, seconds, windows, layers.
     pub summary: Summary,
     /// The platform's state over time. Not stored again: `series.jsonl` has it, see [`RunReport::attach`].
-    #[serde(default, skip_serializing)]
-    pub samples: Vec<Sample>,
+    #[serde(skip)]
+    pub samples: Vec<tally_platform_history::LayerSample>,
     /// The platform's observations. Not stored again: `events.jsonl` has them.
     #[serde(default, skip_serializing)]
     pub events: Vec<Observation>,
@@ -304,7 +305,12 @@ impl RunReport {
             else {
                 continue;
             };
-            trial.samples = reader.series()?.0;
+            trial.samples = reader
+                .series()?
+                .0
+                .iter()
+                .map(tally_platform_history::LayerSample::of)
+                .collect();
             trial.events = reader.events()?.0;
             trial.faults = reader.faults()?.0;
         }

@@ -270,7 +270,7 @@ fn requests(trial: &TrialReport, page: &mut Paint) {
     let Some(window) = trial.summary.window("") else {
         return;
     };
-    let counts = window.counts;
+    let counts = &window.counts;
     let mut parts = vec![
         format!("{} offered", unit::count(counts.offered)),
         format!("{} accepted", unit::count(counts.accepted)),

@@ -14,7 +14,8 @@ mod synthetic;
 use arms::{arm, three};
 use golden::golden;
 use serde_json::json;
-use tally_history::{FaultTimes, ScaleUp, Stage};
+use tally_history::FaultTimes;
+use tally_platform_history::{ScaleUp, Stage};
 use tally_reports::{Comparison, Contestant, MOST_BYTES, Verdict, comparison_html, comparison_text};
 
 fn compare(contestants: &[Contestant]) -> Comparison {
@@ -79,7 +80,12 @@ fn faults_are_compared_where_there_were_any() {
 fn backlogs_count_together() {
     let second = |seconds: u64| seconds * 1_000_000_000;
     let mut arms = three(1);
-    let trial = |arm: &mut Contestant| std::mem::take(&mut arm.runs[0].report.trials[0].summary.scale_ups);
+    let trial = |arm: &mut Contestant| {
+        let summary = &mut arm.runs[0].report.trials[0].summary;
+        let all = tally_platform_history::scale_ups_of(summary);
+        summary.extra.set("scale_ups", &[(); 0]);
+        all
+    };
     let all: Vec<Vec<ScaleUp>> = arms.iter_mut().map(trial).collect();
     let overload = |stages: [(Stage, u64); 3]| {
         let mut scale_up = all[0][0].clone();
@@ -95,9 +101,14 @@ fn backlogs_count_together() {
     let overlapping = overload([(onset, 22), (over, 23), (drained, 27)]);
     let open = overload([(onset, 50), (onset, 50), (over, 51)]);
     let quiet = overload([(onset, 30), (onset, 30), (drained, 31)]);
-    arms[0].runs[0].report.trials[0].summary.scale_ups =
-        vec![short, long.clone(), long, overlapping, open, quiet.clone()];
-    arms[1].runs[0].report.trials[0].summary.scale_ups = vec![quiet];
+    arms[0].runs[0].report.trials[0].summary.extra.set(
+        "scale_ups",
+        &vec![short, long.clone(), long, overlapping, open, quiet.clone()],
+    );
+    arms[1].runs[0].report.trials[0]
+        .summary
+        .extra
+        .set("scale_ups", &vec![quiet]);
     let end = arms[0].runs[0].report.trials[0].summary.window("").unwrap().spans[0].to;
     let numbers = compare(&arms).numbers;
     let number = numbers.iter().find(|number| number.key == "backlog").unwrap();
@@ -283,8 +294,8 @@ fn the_page_is_whole_and_small() {
             trial.events.clear();
             trial.summary.windows.clear();
             trial.summary.seconds.clear();
-            trial.summary.layers.clear();
-            trial.summary.scale_ups.clear();
+            trial.summary.extra.set("layers", &[(); 0]);
+            trial.summary.extra.set("scale_ups", &[(); 0]);
             trial.correctness = None;
         }
     }
@@ -348,7 +359,7 @@ fn services_are_compared_by_what_they_have() {
                 ],
             } });
             run.report.title = "Two versions".into();
-            run.report.trials[0].summary.scale_ups.clear();
+            run.report.trials[0].summary.extra.set("scale_ups", &[(); 0]);
             run.report.trials[0].correctness.as_mut().unwrap().unmet = Some(0);
         }
     }
@@ -432,7 +443,7 @@ fn the_picture_does_not_bury_a_loss() {
 #[test]
 fn the_stages_of_an_arm_are_of_the_same_scale_ups() {
     let mut arms = three(1);
-    let scale_ups = &mut arms[0].runs[0].report.trials[0].summary.scale_ups;
+    let scale_ups = &mut tally_platform_history::scale_ups_of(&arms[0].runs[0].report.trials[0].summary);
     let whole = scale_ups[0].clone();
     let mut early = whole.clone();
     early.stages[Stage::MetricVisible as usize] = None;
@@ -440,6 +451,10 @@ fn the_stages_of_an_arm_are_of_the_same_scale_ups() {
     let mut ignored = whole.clone();
     ignored.stages[Stage::MetricVisible as usize..].fill(None);
     *scale_ups = vec![whole, early.clone(), early, ignored];
+    arms[0].runs[0].report.trials[0]
+        .summary
+        .extra
+        .set("scale_ups", scale_ups);
     let comparison = compare(&arms);
     let at = |stage| comparison.arms[0].reaction.at(stage).unwrap().median;
     assert!(at(Stage::MetricVisible) <= at(Stage::Decision));

@@ -4,6 +4,7 @@
 mod synthetic;
 
 use tally_history::{Document, Environment, HistoryError, RunReader, RunStart, RunStatus, RunWriter};
+use tally_platform_history::PlatformWriter as _;
 use tally_reports::{RunReport, html, text};
 
 /// Stores `report` as the caller does: raw files while the run goes on, `results.json` after.
@@ -26,7 +27,7 @@ fn store(root: &std::path::Path, report: &RunReport) -> Result<(), HistoryError>
     for trial in &report.trials {
         let mut writer = run.trial(trial.number)?;
         for sample in &trial.samples {
-            writer.sample(sample)?;
+            writer.sample(&sample.clone().into())?;
         }
         for event in &trial.events {
             writer.event(event)?;

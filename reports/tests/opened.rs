@@ -14,8 +14,8 @@ mod synthetic;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use tally_history::elasticity::Scores;
 use tally_history::{WorkloadRise, WorkloadSummary};
+use tally_platform_history::elasticity::Scores;
 use tally_reports::{
     Comparison, Curves, PolicyArm, PolicyCase, PolicyComparison, PolicyRun, RunReport, comparison_html, html,
     policies_html,
@@ -97,9 +97,11 @@ fn of_platform() -> RunReport {
         "wrong = 0, conflicting = 0, duplicated = 0: a long line that says what was counted in every trial"
             .into();
     let trial = &mut report.trials[0];
-    let mut unanswered = trial.summary.scale_ups[0].clone();
+    let mut scale_ups = tally_platform_history::scale_ups_of(&trial.summary);
+    let mut unanswered = scale_ups[0].clone();
     (unanswered.from, unanswered.to) = (None, None);
-    trial.summary.scale_ups.push(unanswered);
+    scale_ups.push(unanswered);
+    trial.summary.extra.set("scale_ups", &scale_ups);
     report.trials.push(synthetic::trial(2, 120));
     report
 }
@@ -114,7 +116,7 @@ fn of_service() -> RunReport {
         ];
         trial.samples.clear();
         trial.events.clear();
-        trial.summary.scale_ups.clear();
+        trial.summary.extra.set("scale_ups", &[(); 0]);
     }
     report
 }

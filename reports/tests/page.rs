@@ -94,7 +94,7 @@ fn the_page_is_well_formed() {
         trial.faults.clear();
         trial.summary.windows.clear();
         trial.summary.seconds.clear();
-        trial.summary.layers.clear();
+        trial.summary.extra.set("layers", &[(); 0]);
     }
     for (name, report) in [
         ("one", synthetic::run(120)),
@@ -235,7 +235,7 @@ fn a_service_has_a_page_of_its_own() {
         trial.samples.clear();
         trial.events.clear();
         trial.memory.clear();
-        trial.summary.scale_ups.clear();
+        trial.summary.extra.set("scale_ups", &[(); 0]);
     }
     let (page, text, short) = (
         html(&report).unwrap(),

@@ -2,11 +2,9 @@
 
 use std::path::Path;
 
-use tally_history::{
-    CertificateLine, Fate, FrameDecoder, FrameReader, FrameWriter, HistoryLine, Read, Sight, parse_line,
-    split_lines,
-};
+use tally_history::{FrameDecoder, FrameReader, FrameWriter, parse_line, split_lines};
 use tally_model::Outcome;
+use tally_platform_history::{CertificateLine, Fate, HistoryLine, Read, Sight};
 
 use super::program::{Sandbox, turn};
 

@@ -1,7 +1,8 @@
 //! A set that lost more replicas than it tolerates answers nothing until the platform records its repair.
 
 use serde_json::Value;
-use tally_history::{FrameDecoder, FrameReader, HistoryLine, parse_line, split_lines};
+use tally_history::{FrameDecoder, FrameReader, parse_line, split_lines};
+use tally_platform_history::HistoryLine;
 
 use super::program::{Sandbox, turn_alone};
 use super::{MS, close, judged};

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Instant;
 
-use tally_checkers::{Options, check_trial};
+use tally_checkers::{Options, Registry};
 use tally_history::{
     Completion, Environment, Observed, Op, Outcome, RegisterOp, RequestRecord, RunReader, RunStart,
     RunWriter, Timing,
@@ -104,7 +104,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // Resets the peak (proc_pid_clear_refs(5)); without permission to do so, the peak is that of the whole process.
     let _ = std::fs::write("/proc/self/clear_refs", "5");
     let begun = Instant::now();
-    let report = check_trial(&trial, &Options::default())?;
+    let report = Registry::default().check(&trial, &Options::default())?;
     let took = begun.elapsed().as_secs_f64();
     let status = std::fs::read_to_string("/proc/self/status")?;
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));

@@ -1,150 +1,183 @@
-//! The whole check: certificates are sampled, the history is read once, pairs are compared, the sample is audited.
+//! The interface of a checker, and what it may use besides the lines of the history.
 
-use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::collections::{BTreeMap, BTreeSet};
 
-use tally_history::{Contract, FaultRecord, HistoryError, SCHEMA_VERSION, Tail, TrialKeys, TrialReader};
-use tally_model::Observation;
+use tally_history::{
+    CheckResult, Completion, Contract, Doubt, FaultRecord, Line, Observed, Op, Plugin, ReadBack, RegisterOp,
+    RequestRecord, Result, Step, Transcript, TrialReader, read_history,
+};
 
-use crate::finding::Finding;
-use crate::history;
-use crate::options::Options;
-use crate::platform::audit::{self, certifies, verifier};
-use crate::platform::relation::relate;
-use crate::platform::sample::{self, Sample};
-use crate::report::{Audit, CheckReport, Gaps, Safety};
-use crate::service;
+use crate::report::CheckReport;
 
-/// The inputs of a check.
-#[derive(Clone, Debug)]
-pub struct Input {
-    /// A `history.jsonl.zst`.
-    pub history: PathBuf,
-    /// A `certificates.jsonl.zst`, if there is one.
-    pub certificates: Option<PathBuf>,
-    /// The keys for verifying certificates.
-    pub keys: Option<TrialKeys>,
-    /// What the platform reported.
-    pub events: Vec<Observation>,
-    /// For a service: what is to be examined, and what may be assumed.
-    pub contract: Contract,
-    /// For a service: the faults that its writes have to survive.
-    pub faults: Vec<FaultRecord>,
-}
+/// Tests one promise of a service. Lines are in the order in which they were recorded; the result must not depend on that order.
+pub trait Checker {
+    /// Takes one line of the history.
+    fn observe(&mut self, line: Line<'_>);
 
-impl Input {
-    /// The files of a trial.
+    /// Adds the violations to `report` and returns the result; none if the experiment does not make this promise.
     ///
     /// # Errors
-    /// If one of its small files cannot be read.
-    pub fn of(trial: &TrialReader) -> Result<Self, HistoryError> {
-        let certificates = trial.certificates_path();
-        let contract = trial.contract()?;
+    /// If a file of the trial cannot be read.
+    fn finish(self: Box<Self>, trial: &Trial<'_>, report: &mut CheckReport) -> Result<Option<CheckResult>>;
+}
+
+/// The default size of an audit. If one item in a thousand is faulty, a sample of 5,000 misses all of them with a probability of
+/// 0.999^5000 = 0.7 %.
+pub const DEFAULT_AUDIT: u64 = 5_000;
+
+/// How many items a checker verifies where verifying all of them is expensive, as with signatures.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AuditLimit {
+    /// All of them.
+    All,
+    /// About this many, chosen by the seed.
+    Sample(u64),
+}
+
+/// How to check. The default suits a run of any size.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// How many threads a checker may use; the report does not depend on it.
+    pub threads: usize,
+    /// The seed for sampling.
+    pub seed: u64,
+    /// See [`AuditLimit`].
+    pub audit: AuditLimit,
+    /// How many requests the plan has, so that lines missing from the history are noticed; none if unknown.
+    pub planned: Option<u64>,
+    /// The results that the plan states, by request id.
+    pub expected: BTreeMap<u64, String>,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self {
+            threads: std::thread::available_parallelism().map_or(1, std::num::NonZero::get),
+            seed: 0,
+            audit: AuditLimit::Sample(DEFAULT_AUDIT),
+            planned: None,
+            expected: BTreeMap::new(),
+        }
+    }
+}
+
+/// The trial that is being checked.
+#[derive(Debug)]
+pub struct Trial<'a> {
+    /// Its files.
+    pub reader: &'a TrialReader,
+    /// How to check it.
+    pub options: &'a Options,
+    /// What is to be examined, and what may be assumed; the default if the trial has no contract.
+    pub contract: Contract,
+    /// The faults under which the contract has to hold.
+    pub faults: Vec<FaultRecord>,
+    plugins: &'a [&'a dyn Plugin],
+}
+
+/// All lines about one operation.
+#[derive(Debug, Default)]
+pub struct OpLines {
+    /// The operation and its completion.
+    pub record: Option<RequestRecord>,
+    /// Its read-backs, in the order of time.
+    pub read_backs: Vec<ReadBack>,
+}
+
+impl<'a> Trial<'a> {
+    pub(crate) fn open(
+        reader: &'a TrialReader,
+        plugins: &'a [&'a dyn Plugin],
+        options: &'a Options,
+    ) -> Result<Self> {
+        let (contract, faults) = match reader.contract()? {
+            Some(contract) => (contract, reader.faults()?.0),
+            None => Default::default(),
+        };
         Ok(Self {
-            history: trial.history_path(),
-            certificates: certificates.exists().then_some(certificates),
-            keys: trial.keys()?,
-            events: trial.events()?.0,
-            faults: if contract.is_some() {
-                trial.faults()?.0
-            } else {
-                Vec::new()
-            },
-            contract: contract.unwrap_or_default(),
+            reader,
+            options,
+            contract,
+            faults,
+            plugins,
+        })
+    }
+
+    /// Reads the history again for the few operations that serve as evidence, so that checkers need not keep any text.
+    ///
+    /// # Errors
+    /// If the history cannot be read.
+    pub fn fetch(&self, ids: &BTreeSet<u64>) -> Result<BTreeMap<u64, OpLines>> {
+        let mut all = BTreeMap::<u64, OpLines>::new();
+        if ids.is_empty() {
+            return Ok(all);
+        }
+        read_history(&self.reader.history_path(), self.plugins, |line| match line {
+            Line::Request(record) if ids.contains(&record.op.id) => {
+                all.entry(record.op.id).or_default().record = Some(record.clone());
+            }
+            Line::ReadBack(read) if ids.contains(&read.n) => {
+                all.entry(read.n).or_default().read_backs.push(read.clone())
+            }
+            _ => {}
+        })?;
+        for lines in all.values_mut() {
+            lines.read_backs.sort_by_key(|read| (read.at, read.check));
+        }
+        Ok(all)
+    }
+
+    /// The doubt that a fault tested nothing, if it was due to end before the first write was acknowledged.
+    pub fn untested_fault(&self, first_acknowledged: u64) -> Option<Doubt> {
+        let fault = self.faults.iter().find(|fault| {
+            let end = fault.planned.saturating_add(fault.duration);
+            let effective = fault.effective.as_ref();
+            effective.is_some_and(|effect| effect.at.max(end) <= first_acknowledged)
+        })?;
+        Some(Doubt {
+            cause: format!(
+                "no write was acknowledged before the fault `{}`, so the fault tested nothing",
+                fault.name
+            ),
+            remedy: "start the fault later, or find out why the first writes failed".to_owned(),
         })
     }
 }
 
-/// Checks a trial.
-///
-/// # Errors
-/// If a file is missing or damaged. A torn tail is no error; the report says so.
-pub fn check_trial(trial: &TrialReader, options: &Options) -> Result<CheckReport, HistoryError> {
-    check(&Input::of(trial)?, options)
+/// An operation as evidence.
+pub fn step(action: &str, op: &Op, done: &Completion) -> Step {
+    let (key, value) = match (&op.register, &done.observed) {
+        (Some(RegisterOp::Write { key, value }), _)
+        | (Some(RegisterOp::Read { key }), Some(Observed::Value(value))) => (Some(key), Some(value)),
+        (Some(RegisterOp::Read { key }), _) => (Some(key), None),
+        (None, _) => (None, None),
+    };
+    let mut transcript = done.transcript.clone().unwrap_or_else(|| Transcript {
+        request: op.function.clone(),
+        response: match (done.status, &done.reason) {
+            (0, Some(reason)) => reason.clone(),
+            (status, _) => status.to_string(),
+        },
+    });
+    if done.attempts > 1 {
+        transcript.response += &format!(" (sent {} times)", done.attempts);
+    }
+    Step {
+        action: action.to_owned(),
+        op: op.id,
+        sent: done.timing.sent,
+        done: done.timing.done,
+        key: key.cloned(),
+        value: value.cloned(),
+        transcript,
+    }
 }
 
-/// Checks a history with its certificates. Equal inputs give equal reports, whatever the number of threads.
-///
-/// # Errors
-/// If a file is missing or damaged. A torn tail is no error; the report says so.
-pub fn check(input: &Input, options: &Options) -> Result<CheckReport, HistoryError> {
-    let (mut sample, certificates_tail) = match &input.certificates {
-        Some(path) => sample::read(path, options)?,
-        None => (Sample::default(), Tail::Clean),
-    };
-    let mut checkers = service::checkers();
-    let is_sampled = |n| sample.lines.contains_key(&n);
-    let (mut lines, tail) = history::read(&input.history, options, is_sampled, &mut checkers)?;
-    if tail != Tail::Clean {
-        // The certificates are in another file, which may have lines whose history line was lost in a crash.
-        sample.lines.retain(|n, _| lines.chosen.contains_key(n));
+/// `text` in backticks, cut if it is long.
+pub fn quoted(text: &str) -> String {
+    const LONGEST: usize = 80;
+    match text.char_indices().nth(LONGEST) {
+        Some((at, _)) => format!("`{}...`", &text[..at]),
+        None => format!("`{text}`"),
     }
-    let mut relations = relate(&lines.entries, &lines.seen, &input.events);
-    std::mem::take(&mut lines.strays).relate(&mut relations.unexpected, &mut relations.conflicting);
-    let mut audited = audit::audit(&sample, &lines.chosen, input.keys.as_ref(), options);
-    if certifies(input.keys.as_ref()) && certificates_tail == Tail::Clean {
-        audit::without_line(&lines.entries, &sample.answers, &mut audited);
-    }
-    lines.duplicated.merge(relations.duplicated);
-    lines.unexpected.merge(relations.unexpected);
-    lines.malformed.merge(relations.malformed);
-    let usable = input.keys.as_ref().and_then(verifier).is_some();
-    let mut report = CheckReport {
-        schema_version: SCHEMA_VERSION,
-        safety: Safety::Clean,
-        checkers: Vec::new(),
-        requests: relations.requests,
-        accepted: lines.accepted,
-        answered: lines.answered,
-        refused: lines.refused,
-        unknown: lines.unknown,
-        reads: lines.seen.len() as u64,
-        lost: lines.lost.finish(),
-        overdue: lines.overdue.finish(),
-        duplicated: lines.duplicated.finish(),
-        wrong: lines.wrong.finish(),
-        conflicting: relations.conflicting.finish(),
-        unmet: Finding::default(),
-        too_slow: 0,
-        undecided: Finding::default(),
-        late: Finding::default(),
-        unexpected: lines.unexpected.finish(),
-        non_monotonic: relations.non_monotonic.finish(),
-        failed: lines.failed.finish(),
-        declined: Finding::default(),
-        recovered: lines.recovered.finish(),
-        by_fault: BTreeMap::new(),
-        audit: Audit {
-            answers: sample.answers.len() as u64,
-            answers_audited: audited.answers,
-            certificates_audited: audited.certificates,
-            uncertified: audited.uncertified,
-            flaws: audited
-                .flaws
-                .into_iter()
-                .map(|(name, found)| (name.to_owned(), found.finish()))
-                .collect(),
-        },
-        gaps: Gaps {
-            torn_history: tail != Tail::Clean,
-            torn_certificates: certificates_tail != Tail::Clean,
-            unread: 0,
-            missing_keys: !sample.answers.is_empty() && !usable,
-            unrecorded: 0,
-            malformed: lines.malformed.finish(),
-        },
-    };
-    let trial = service::Trial {
-        contract: &input.contract,
-        faults: &input.faults,
-        history: &input.history,
-        threads: options.threads,
-    };
-    for checker in checkers {
-        let result = checker.finish(&trial, &mut report)?;
-        report.checkers.extend(result);
-    }
-    report.gaps.unrecorded = options.planned.unwrap_or(0).saturating_sub(report.requests);
-    report.safety = report.judge();
-    Ok(report)
 }

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use tally_history::Step;
-use tally_model::RequestId;
 
 /// Most examples kept of one kind.
 pub const EXAMPLES: usize = 32;
@@ -14,12 +13,12 @@ pub const EXAMPLES: usize = 32;
 pub struct Example {
     /// Its number in the plan.
     pub n: u64,
-    /// Its id, if it ever got one.
+    /// The id that the service gave it, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub id: Option<RequestId>,
+    pub id: Option<String>,
     /// A human-readable description.
     pub detail: String,
-    /// For a service: the operations that take part.
+    /// The operations that take part.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub evidence: Vec<Step>,
 }
@@ -35,7 +34,7 @@ pub struct Finding {
 
 impl Finding {
     /// Adds the occurrences that another checker found.
-    pub(crate) fn absorb(&mut self, other: Self) {
+    pub fn absorb(&mut self, other: Self) {
         self.count += other.count;
         self.examples.extend(other.examples);
         self.examples.sort();
@@ -45,7 +44,7 @@ impl Finding {
 
 /// Collects a finding; adding in any order and merging in any order give the same [`Finding`].
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Collector {
+pub struct Collector {
     count: u64,
     kept: BTreeMap<Example, u32>,
     held: usize,
@@ -53,17 +52,17 @@ pub(crate) struct Collector {
 
 impl Collector {
     /// Records one occurrence; `detail` is called only if the example is kept.
-    pub(crate) fn note(&mut self, n: u64, id: Option<RequestId>, detail: impl FnOnce() -> String) {
+    pub fn note(&mut self, n: u64, detail: impl FnOnce() -> String) {
         self.note_example(n, || Example {
             n,
-            id,
+            id: None,
             detail: detail(),
             evidence: Vec::new(),
         });
     }
 
     /// Records one occurrence; `example` is called only if it is kept.
-    pub(crate) fn note_example(&mut self, n: u64, example: impl FnOnce() -> Example) {
+    pub fn note_example(&mut self, n: u64, example: impl FnOnce() -> Example) {
         self.count += 1;
         let beyond = self.kept.last_key_value().is_some_and(|(last, _)| n > last.n);
         if self.held < EXAMPLES || !beyond {
@@ -87,7 +86,7 @@ impl Collector {
     }
 
     /// Adds what another thread found.
-    pub(crate) fn merge(&mut self, other: Self) {
+    pub fn merge(&mut self, other: Self) {
         self.count += other.count;
         for (example, times) in other.kept {
             self.keep(example, times);
@@ -95,7 +94,7 @@ impl Collector {
     }
 
     /// Returns the collected finding.
-    pub(crate) fn finish(self) -> Finding {
+    pub fn finish(self) -> Finding {
         let repeat = |(example, times): (Example, u32)| std::iter::repeat_n(example, times as usize);
         Finding {
             count: self.count,

@@ -1,151 +1,201 @@
-//! What the checker found: serialisable, and the same bytes for the same run.
+//! What the checkers found: `check.json`.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use tally_history::{CheckResult, Doubt, Metric, Validity, is_default};
+use tally_history::{CheckResult, Doubt, Extra, Metric, Validity, is_default};
 
 use crate::finding::Finding;
 
 /// The severity of the findings.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Safety {
     /// Nothing found.
+    #[default]
     Clean,
     /// Cannot tell: the history has gaps, or a checker could not test its promise.
     Incomplete,
-    /// A guarantee other than the content of answers was broken: an answer was unexpected, vanished later, or was overdue.
+    /// A promise was broken, but no data is known to be lost or corrupt.
     Broken,
-    /// An answer was lost, wrong, doubled or in conflict, or its certificate does not hold.
+    /// A result was lost, wrong, duplicated or in conflict with another.
     Unsafe,
 }
 
-/// The audit of certificates.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Audit {
-    /// Answers that came with tasks.
-    pub answers: u64,
-    /// Of those, how many were audited, each with all its tasks.
-    pub answers_audited: u64,
-    /// Certificates verified in them, all signatures each.
-    pub certificates_audited: u64,
-    /// Tasks in them without a certificate; only a platform without replicas may have any.
-    pub uncertified: u64,
-    /// What was found, by name; see the crate's page.
-    pub flaws: BTreeMap<String, Finding>,
+/// A kind of violation that a checker defines itself.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Anomaly {
+    /// Its name in lists of counts: `reordered`. A plug-in's [`Source::Checked`](tally_history::Source) metric of this name counts it.
+    pub name: String,
+    /// The words that follow its count in a sentence: `out of order`.
+    pub phrase: String,
+    /// [`Safety::Broken`] or [`Safety::Unsafe`].
+    pub severity: Safety,
+    /// False if lines missing from an unfinished record could explain it.
+    pub is_proven: bool,
+    /// Its occurrences, by variant.
+    pub findings: BTreeMap<String, Finding>,
 }
 
-/// Gaps in the record itself: the harness's fault, not the platform's.
+impl Anomaly {
+    /// An anomaly without variants, which the recorded lines prove.
+    pub fn new(name: &str, severity: Safety, finding: Finding) -> Self {
+        Self {
+            name: name.to_owned(),
+            phrase: name.to_owned(),
+            severity,
+            is_proven: true,
+            findings: BTreeMap::from([(name.to_owned(), finding)]),
+        }
+    }
+
+    /// How often it occurred.
+    pub fn count(&self) -> u64 {
+        self.findings.values().map(|finding| finding.count).sum()
+    }
+}
+
+fn none_occurred(anomalies: &[Anomaly]) -> bool {
+    anomalies.iter().all(|anomaly| anomaly.count() == 0)
+}
+
+/// Gaps in the record itself: Tally's fault, not the service's.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gaps {
     /// True if the history ends in a torn frame.
     pub torn_history: bool,
-    /// True if the certificate file ends in a torn frame.
-    pub torn_certificates: bool,
-    /// True if there are certificates and no usable keys to check them with.
-    pub missing_keys: bool,
+    /// The fields of plug-ins.
+    #[serde(flatten)]
+    pub extra: Extra,
     /// Acknowledged writes without a conclusive read-back.
     #[serde(default)]
     pub unread: u64,
-    /// Plan entries without a line.
+    /// Planned requests without a line.
     pub unrecorded: u64,
-    /// Lines that repeat a plan entry and say the same, or contradict themselves (`ok` without an outcome).
+    /// Lines that repeat a request, or contradict themselves.
     pub malformed: Finding,
+    /// Gaps in the files of plug-ins, in words.
+    #[serde(skip)]
+    pub others: Vec<String>,
 }
 
 impl Gaps {
-    fn any(&self) -> bool {
-        self.torn_history
-            || self.torn_certificates
-            || self.missing_keys
-            || self.unread > 0
-            || self.unrecorded > 0
-            || self.malformed.count > 0
+    /// Each gap in words, except unread writes, which their checker explains.
+    pub fn describe(&self) -> Vec<String> {
+        let mut gaps = Vec::from_iter(
+            self.torn_history
+                .then(|| "the history ends in a torn frame".to_owned()),
+        );
+        gaps.extend_from_slice(&self.others);
+        gaps.extend(
+            (self.unrecorded > 0).then(|| format!("{} planned request(s) have no line", self.unrecorded)),
+        );
+        gaps.extend(
+            (self.malformed.count > 0).then(|| format!("{} line(s) contradict others", self.malformed.count)),
+        );
+        gaps
     }
 }
 
-/// What the checker found. The definitions are on the crate's page.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// What the checkers found in one trial. Its findings are the common vocabulary, to which any checker may add.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckReport {
     /// `tally_history::SCHEMA_VERSION`.
     pub schema_version: u32,
     /// The overall result.
     pub safety: Safety,
-    /// For a service: the result of each checker that the experiment calls for.
+    /// The result of each checker that the experiment calls for.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub checkers: Vec<CheckResult>,
-    /// Plan entries with a line.
+    /// Planned requests with a line.
     pub requests: u64,
     /// Known to be accepted.
     pub accepted: u64,
-    /// Requests with an outcome.
+    /// Requests with a result.
     pub answered: u64,
-    /// Certainly refused.
+    /// Definitely rejected.
     pub refused: u64,
-    /// Sent, and neither known to be accepted nor refused nor answered: nothing is owed.
+    /// Sent, with an unknown outcome.
     pub unknown: u64,
-    /// Later reads and deliveries of outcomes that were compared.
+    /// Later reads of results that were compared.
     pub reads: u64,
-    /// Accepted, and no outcome.
+    /// Acknowledged, and then gone or never completed.
     pub lost: Finding,
-    /// Accepted, and still in progress when the harness stopped waiting, while the platform was answering other requests.
+    /// Accepted, and still in progress when Tally stopped waiting.
     #[serde(default)]
     pub overdue: Finding,
-    /// One request, two ids; one id, two requests; or two outcome records.
+    /// Took effect more than once.
     pub duplicated: Finding,
-    /// Not what the arithmetic gives.
+    /// A result that cannot be right.
     pub wrong: Finding,
-    /// Two different outcomes.
+    /// Results that contradict each other.
     pub conflicting: Finding,
-    /// An answer of a service that did not pass its check, and was neither a refusal nor a failure.
+    /// A response that failed a check, and was neither a rejection nor an error.
     #[serde(default)]
     pub unmet: Finding,
     /// How many of these failed only because of their duration.
     #[serde(default, skip_serializing_if = "is_default")]
     pub too_slow: u64,
-    /// A response of a service that Tally could not decode or evaluate.
+    /// A response that Tally could not decode or evaluate.
     #[serde(default, skip_serializing_if = "is_default")]
     pub undecided: Finding,
-    /// An acknowledged write that a read-back missed, and a later one found. No violation by itself.
+    /// An acknowledged write that one read-back missed and a later one found. No violation by itself.
     #[serde(default, skip_serializing_if = "is_default")]
     pub late: Finding,
-    /// An outcome for a request that was refused or never sent.
+    /// A result for a request that was rejected or never sent.
     pub unexpected: Finding,
-    /// A later read that shows nothing or something else; for a service, a late write that breaks read-your-writes.
+    /// A later read that shows nothing or something else, or a late write that breaks read-your-writes.
     pub non_monotonic: Finding,
-    /// Ended in a failure of the platform (`dead_lettered`, `answer_too_large`, `internal`, or one that is defined but never
-    /// produced). This is an outcome, and does not count as wrong.
+    /// The service reported an error of its own. No violation.
     pub failed: Finding,
-    /// Refused by a service, and why.
+    /// Rejected requests, with the reasons.
     #[serde(default)]
     pub declined: Finding,
-    /// Answered after more than one attempt.
+    /// Succeeded after more than one attempt.
     pub recovered: Finding,
-    /// For a service: how many acknowledged requests were lost, wrong or duplicated, by the fault that they are attributed to.
+    /// How many acknowledged writes were lost, wrong or duplicated, by the fault that they are attributed to.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub by_fault: BTreeMap<String, u64>,
-    /// The certificates.
-    pub audit: Audit,
+    /// The violations that checkers define themselves.
+    #[serde(default, skip_serializing_if = "none_occurred")]
+    pub anomalies: Vec<Anomaly>,
+    /// The fields of plug-ins.
+    #[serde(flatten)]
+    pub extra: Extra,
     /// Gaps in the record.
     pub gaps: Gaps,
+    /// Remarks on the extent of the check, for the line of counts.
+    #[serde(skip)]
+    pub notes: Vec<String>,
+    /// Whether requests are accepted first and completed later, so that responses have no checks and results can be outstanding.
+    #[serde(skip)]
+    pub is_asynchronous: bool,
 }
 
 impl CheckReport {
     /// The overall result that follows from the findings.
     pub(crate) fn judge(&self) -> Safety {
         let any = |findings: &[&Finding]| findings.iter().any(|finding| finding.count > 0);
-        if any(&[&self.lost, &self.wrong, &self.duplicated, &self.conflicting])
-            || !self.audit.flaws.is_empty()
-        {
+        let has = |validity| self.checkers.iter().any(|result| result.validity == validity);
+        let has_gaps = self.gaps.unread > 0 || !self.gaps.describe().is_empty();
+        let common = if any(&[&self.lost, &self.wrong, &self.duplicated, &self.conflicting]) {
             Safety::Unsafe
-        } else if any(&[&self.overdue, &self.unexpected, &self.non_monotonic, &self.unmet]) {
+        } else if any(&[&self.overdue, &self.unexpected, &self.non_monotonic, &self.unmet])
+            || has(Validity::Violated)
+        {
             Safety::Broken
-        } else if self.gaps.any() || self.doubts().next().is_some() {
+        } else if has_gaps || has(Validity::CannotTell) || self.doubts().next().is_some() {
             Safety::Incomplete
         } else {
             Safety::Clean
-        }
+        };
+        self.occurred()
+            .map(|anomaly| anomaly.severity)
+            .fold(common, Safety::max)
+    }
+
+    fn occurred(&self) -> impl Iterator<Item = &Anomaly> {
+        self.anomalies.iter().filter(|anomaly| anomaly.count() > 0)
     }
 
     /// Why checkers could not test all that they had to.
@@ -162,26 +212,56 @@ impl CheckReport {
         counting.find_map(|result| result.doubt.as_ref())
     }
 
-    /// Whether a checker of a service found a violation other than a slow response. It rests only on lines that are in the
-    /// history, so it stands however the run ended and however late the generator was.
+    /// Whether a checker's result is "violated" for a reason other than slow responses. Such a result rests only on lines that are
+    /// in the history, so it stands however the run ended and however late the load generator was.
     pub fn has_proven_violation(&self) -> bool {
-        let mut violated = self
+        let violated = self
             .checkers
             .iter()
             .filter(|result| result.validity == Validity::Violated);
-        violated.any(|result| !result.metrics.is_empty() || self.unmet.count > self.too_slow)
+        let only_slow = self.unmet.count > 0 && self.unmet.count == self.too_slow;
+        violated.count() > usize::from(only_slow)
+    }
+
+    /// Whether nothing is wrong except that results are outstanding. In a run that was stopped early, these are not lost.
+    pub fn has_only_outstanding(&self) -> bool {
+        !self.is_unsafe_in_part() && self.occurred().next().is_none()
+    }
+
+    /// Whether there is a violation that missing lines cannot explain, in a record whose writer was killed.
+    pub fn is_unsafe_in_part(&self) -> bool {
+        self.has_proven_violation()
+            || self.wrong.count + self.duplicated.count + self.conflicting.count > 0
+            || self.occurred().any(|anomaly| anomaly.is_proven)
+    }
+
+    /// The common violations with their names, in the order in which they are shown.
+    pub const fn violations(&self) -> [(&'static str, &Finding); 8] {
+        [
+            ("lost", &self.lost),
+            ("overdue", &self.overdue),
+            ("duplicated", &self.duplicated),
+            ("wrong", &self.wrong),
+            ("conflicting", &self.conflicting),
+            ("unexpected", &self.unexpected),
+            ("non_monotonic", &self.non_monotonic),
+            ("unmet", &self.unmet),
+        ]
+    }
+
+    /// The count of every kind of violation, by name.
+    pub fn counts(&self) -> impl Iterator<Item = (&str, u64)> {
+        let common = self.violations().map(|(name, finding)| (name, finding.count));
+        let own = self
+            .anomalies
+            .iter()
+            .map(|anomaly| (anomaly.name.as_str(), anomaly.count()));
+        common.into_iter().chain(own)
     }
 
     /// The count of a correctness metric; none for any other metric.
     pub fn count(&self, metric: Metric) -> Option<u64> {
-        let finding = match metric {
-            Metric::Lost => &self.lost,
-            Metric::Duplicated => &self.duplicated,
-            Metric::Wrong => &self.wrong,
-            Metric::Conflicting => &self.conflicting,
-            Metric::Unexpected => &self.unexpected,
-            _ => return None,
-        };
-        Some(finding.count)
+        self.counts()
+            .find_map(|(name, count)| (name == metric.name()).then_some(count))
     }
 }

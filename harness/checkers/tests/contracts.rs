@@ -3,8 +3,10 @@
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 
 use serde_json::{Value, json};
-use tally_checkers::{CheckReport, Input, Options, Safety, check};
-use tally_history::{Contract, Effect, FaultRecord, FrameWriter, LoadContract, ReadBackContract};
+use tally_checkers::{CheckReport, Options, Registry, Safety};
+use tally_history::{
+    Contract, Effect, FaultRecord, LoadContract, ReadBackContract, TrialReader, TrialWriter,
+};
 
 const MILLISECOND: u64 = 1_000_000;
 
@@ -23,21 +25,18 @@ fn request(n: u64, millis: u64, more: Value) -> Value {
 
 fn checked(lines: &[Value], contract: Contract, faults: Vec<FaultRecord>) -> CheckReport {
     let folder = tempfile::tempdir().unwrap();
-    let history = folder.path().join("history.jsonl.zst");
-    let mut file = FrameWriter::create(&history).unwrap();
+    let mut trial = TrialWriter::create(folder.path()).unwrap();
+    trial.contract(&contract).unwrap();
     for line in lines {
-        file.line(line).unwrap();
+        trial.plugin_line(line).unwrap();
     }
-    file.flush().unwrap();
-    let input = Input {
-        history,
-        certificates: None,
-        keys: None,
-        events: Vec::new(),
-        contract,
-        faults,
-    };
-    check(&input, &Options::default()).unwrap()
+    for fault in faults {
+        trial.fault(&fault).unwrap();
+    }
+    trial.finish().unwrap();
+    Registry::default()
+        .check(&TrialReader::at(folder.path()), &Options::default())
+        .unwrap()
 }
 
 #[test]

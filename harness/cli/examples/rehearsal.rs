@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use tally_config::Plan;
-use tally_history::{Analysis, Environment, Function, Metric, RunReader, RunStart, RunWriter, Window};
+use tally_history::{Environment, Function, Metric, RunReader, RunStart, RunWriter, Window};
 
 type Failure = Box<dyn std::error::Error>;
 
@@ -68,9 +68,13 @@ fn play(count: u64, rate: u64, target: std::net::SocketAddr) -> Result<(), Failu
     println!("{played:?} in {:.1} s", begun.elapsed().as_secs_f64());
     say("trial");
     let trial = RunReader::open(root.path(), "latest")?.trials()?.remove(0);
-    let check = tally_checkers::check_trial(&trial, &tally_checkers::Options::default())?;
+    let (analysis, check) = tally_platform_history::registry().analyze(
+        &trial,
+        Vec::new(),
+        &tally_checkers::Options::default(),
+    )?;
     say("check");
-    let summary = Analysis::read(&trial, 2)?.summary(Window::ALWAYS);
+    let summary = analysis.summary(Window::ALWAYS);
     say("analysis");
     println!(
         "{} requests checked, p99 {:?} ns",

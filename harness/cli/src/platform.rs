@@ -18,7 +18,8 @@ pub(crate) const COMMANDS: PlatformCommands = PlatformCommands {
 };
 
 /// Adds the platform's part of each layer.
-pub(crate) fn plug_into(registry: Registry) -> Registry {
+pub(crate) fn plug_into(mut registry: Registry) -> Registry {
+    tally_platform_history::register(&mut registry.history);
     registry
 }
 

@@ -9,7 +9,7 @@ use tally_history::{Document, HistoryError, RunReader, RunStatus, told_changed};
 
 use crate::global::Global;
 use tally_output::{Exit, Output};
-use tally_runner::run::{check_options, is_only_owed, is_unsafe_in_part, plan_of};
+use tally_runner::run::{check_options, plan_of};
 
 /// The flags of `tally check`.
 #[derive(Debug, Args)]
@@ -74,7 +74,10 @@ fn one(run: &RunReader, args: &Check, output: &Output) -> Checked {
         if args.audit_all {
             options.audit = AuditLimit::All;
         }
-        let report = tally_checkers::check_trial(&trial, &options).map_err(unreadable)?;
+        let report = tally_runner::registry()
+            .history
+            .check(&trial, &options)
+            .map_err(unreadable)?;
         exit = exit.worse(judge(&report, status));
         let line = tally_runner::run::check_line(&report);
         output.line(&format!("{} trial {}: {line}", run.id(), trial.number()));
@@ -148,8 +151,8 @@ fn judge(report: &CheckReport, status: RunStatus) -> Exit {
     let is_cut = matches!(status, RunStatus::Running | RunStatus::Crashed);
     let is_owed = match status {
         RunStatus::Complete => false,
-        RunStatus::Interrupted => is_only_owed(report),
-        RunStatus::Running | RunStatus::Crashed => !is_unsafe_in_part(report),
+        RunStatus::Interrupted => report.has_only_outstanding(),
+        RunStatus::Running | RunStatus::Crashed => !report.is_unsafe_in_part(),
     };
     match report.safety {
         Safety::Clean => Exit::Pass,

@@ -103,7 +103,8 @@ fn measured(run: &RunReader, report: RunReport) -> Result<MeasuredRun, String> {
     for reader in run.trials().map_err(|error| error.to_string())? {
         let trial = report.trials.iter().find(|trial| trial.number == reader.number());
         if let Some(window) = trial.and_then(|trial| trial.summary.window("always")) {
-            let analysis = Analysis::read(&reader, threads).map_err(|error| error.to_string())?;
+            let analysis = Analysis::read(&reader, tally_runner::registry().history.plugins(), threads)
+                .map_err(|error| error.to_string())?;
             times.push((reader.number(), analysis.distributions(&window.spans)));
         }
     }

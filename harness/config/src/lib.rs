@@ -57,3 +57,8 @@ pub use units::duration as parse_duration;
 pub use vocabulary::{Meaning, meanings, vocabulary};
 pub use window::Window;
 pub use workload::{Workload, WorkloadKind, WorkloadName};
+
+/// All metrics, in the order of the manual.
+pub fn metrics() -> Vec<Metric> {
+    Metric::all(tally_platform_history::metric::ALL)
+}

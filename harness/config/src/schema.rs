@@ -3,7 +3,6 @@
 use serde_json::{Map, Value, json};
 use tally_model::Scaler;
 
-use crate::Metric;
 use crate::key::TOP;
 use crate::section::{Key, Kind, MAX_COUNT, OPERATIONS, RESERVED, Section, Word};
 
@@ -45,7 +44,9 @@ fn property(key: &Key) -> Value {
 
 /// The text that editors show: the meaning of the key and of each name that it takes.
 fn description(key: &Key) -> String {
-    let metrics = Metric::ALL.iter().map(|metric| (metric.name(), metric.help()));
+    let metrics = crate::metrics()
+        .into_iter()
+        .map(|metric| (metric.name(), metric.help()));
     let words: Vec<Word> = match key.kind {
         Kind::Condition => metrics.collect(),
         _ => key.kind.words().to_vec(),

@@ -3,11 +3,11 @@
 //! Keys and their values come from the tables that the reader uses, so that every valid name is explained.
 
 use tally_expression::code;
-use tally_history::OTHER_METRICS;
+use tally_history::other_names;
 
+use crate::CODES;
 use crate::key::TOP;
 use crate::section::{Key, Kind, Section, Word};
-use crate::{CODES, Metric};
 
 /// What one name means in one place; a name may mean several things.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -117,12 +117,13 @@ pub fn meanings(name: &str) -> Vec<Meaning> {
     } else {
         vocabulary()
     };
-    let other = OTHER_METRICS.iter().filter(|(other, _)| *other == name);
+    let metrics = crate::metrics();
+    let other = other_names(&metrics).filter(|(other, _)| *other == name);
     all.into_iter()
         .filter(|meaning| {
             meaning.name.eq_ignore_ascii_case(name) || (meaning.is_key() && meaning.place == name)
         })
-        .chain(other.map(|word| Meaning::of("No metric, but", "", *word)))
+        .chain(other.map(|word| Meaning::of("No metric, but", "", word)))
         .collect()
 }
 
@@ -160,7 +161,9 @@ fn everything() -> Vec<Meaning> {
         let known = TOPICS.iter().position(|(place, _)| *place == value.place);
         known.unwrap_or(TOPICS.len())
     });
-    let metrics = Metric::ALL.iter().map(|metric| (metric.name(), metric.help()));
+    let metrics = crate::metrics()
+        .into_iter()
+        .map(|metric| (metric.name(), metric.help()));
     let of = |topic, place, words: &[Word]| -> Vec<Meaning> {
         words
             .iter()

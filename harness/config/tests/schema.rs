@@ -86,7 +86,7 @@ fn the_schema_knows_which_names_are_taken() {
 fn the_schema_names_the_metrics() {
     let that = &schema()["properties"]["expect"]["items"]["properties"]["that"];
     let shown = that["description"].as_str().unwrap();
-    for metric in tally_config::Metric::ALL {
+    for metric in tally_config::metrics() {
         assert!(shown.contains(&format!("`{}`: {}", metric.name(), metric.help())));
     }
 }

@@ -1,151 +1,145 @@
-//! A trial's history in columns: five numbers per request, from which every window is computed.
+//! A trial in memory, from which every metric of every window is computed.
 //!
-//! A million requests take 80 MiB, whatever their expressions; the text of the history is never held in memory.
+//! A million requests take 40 MiB; the text of the history is never held in memory.
 
 mod distribution;
+mod gaps;
+mod interval;
 
 pub use distribution::Distribution;
-
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use hdrhistogram::Histogram;
 
 use crate::error::Result;
 use crate::failures::Failures;
 use crate::frame::Tail;
-use crate::gaps;
-use crate::history::{fold_frames, parse_line};
+use crate::history::{Line, read_history};
+use crate::metric::{Form, Function, Metric, Source, of_faults, of_one};
 use crate::op::Cause;
-use crate::platform::{LayerTimes, ScaleUp, Waits, read_tasks, scale_ups, turns, view_changes};
-use crate::reader::TrialReader;
-use crate::record::{FaultRecord, SCHEMA_VERSION, Sample};
-use crate::row::{End, Line, Row};
-use crate::scaling::Scaling;
-use crate::summary::{Counts, FaultTimes, Quantiles, Second, Summary, WindowSummary, histogram};
+use crate::plugin::{Measurements, Plugin};
+use crate::record::{Effect, FaultRecord, SCHEMA_VERSION, Sample};
+use crate::row::{End, Row, due_in, with_requests_in_flight};
+use crate::summary::{FaultTimes, Quantiles, Second, Summary, WindowSummary, histogram, histogram_of};
+use crate::trial::TrialReader;
 use crate::window::{self, Window};
 use crate::workload::WorkloadSummary;
 
 const SECOND: u64 = 1_000_000_000;
+/// Histograms hold whole numbers, so ratios are recorded in millionths.
+const RATIO: f64 = 1e6;
 
 /// A trial loaded into memory for queries.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Analysis {
+    /// Sorted by due time.
     rows: Vec<Row>,
     failures: Failures,
     /// Due times of the requests that were resent.
     resent: Vec<u64>,
-    waits: Vec<Waits>,
     torn: bool,
-    of_service: bool,
+    /// Whether clients wait for responses on their connections, so that a fault can abort the requests in flight.
+    is_synchronous: bool,
     faults: Vec<FaultRecord>,
-    layers: Vec<LayerTimes>,
-    scale_ups: Vec<ScaleUp>,
-    /// Arrival times of answers, ascending. Failures and refusals are not included.
-    answers: Vec<u64>,
-    view_changes: Vec<u64>,
+    /// When successful responses arrived; ascending if there are faults.
+    arrivals: Vec<u64>,
     samples: Vec<Sample>,
-    /// See [`Scaling`].
-    turns: Option<Vec<u64>>,
     workload: Option<WorkloadSummary>,
-    members: Option<u32>,
-}
-
-/// What one thread has read of a history.
-#[derive(Default)]
-struct Part {
-    rows: Vec<Row>,
-    failures: Failures,
-    resent: Vec<u64>,
+    plugins: Vec<Box<dyn Measurements>>,
 }
 
 impl Analysis {
-    /// Reads a trial on `threads` threads.
+    /// Reads a finished trial. Plug-ins may use `threads` threads for their own files.
     ///
     /// # Errors
     /// If a file is missing or damaged; a torn tail is not an error.
-    pub fn read(trial: &TrialReader, threads: usize) -> Result<Self> {
-        Self::with_faults(trial, threads, trial.faults()?.0)
+    pub fn read(trial: &TrialReader, plugins: &[&dyn Plugin], threads: usize) -> Result<Self> {
+        Self::observe(trial, plugins, threads, trial.faults()?.0, &mut |_| {})
     }
 
-    /// Reads the part that exists of a trial that is still running. The faults are given, because their records are written
-    /// at the end.
+    /// Like [`Analysis::read`], and passes every line of the history to `each`, so that checkers need no pass of their own. The
+    /// faults are an argument because a running trial has not logged them yet.
     ///
     /// # Errors
     /// As for [`Analysis::read`].
-    pub fn with_faults(trial: &TrialReader, threads: usize, faults: Vec<FaultRecord>) -> Result<Self> {
-        let path = trial.history_path();
-        let of_service = AtomicBool::new(false);
-        let (parts, tail) = fold_frames(&path, threads, Part::default, |part, line, frame| {
-            match parse_line(line, frame, &path)? {
-                Line::Op(op) => part.rows.push(Row::of(&op)),
-                Line::Asked(asked) => {
-                    of_service.store(true, Ordering::Relaxed);
-                    let intended = asked.intended;
-                    part.rows.push(Row::of_service(&asked));
-                    part.resent.extend((asked.resent > 0).then_some(intended));
-                    if let Some((cause, detail)) = asked.failure() {
-                        part.failures.add(cause, detail, intended);
-                    }
-                }
-                Line::Read(_) | Line::Stray(_) | Line::Kept(_) => {}
-            }
-            Ok(())
-        })?;
-        let mut parts = parts.into_iter();
-        let Part {
-            mut rows,
-            mut failures,
-            mut resent,
-        } = parts.next().unwrap_or_default();
-        for part in parts {
-            rows.extend(part.rows);
-            failures.merge(part.failures);
-            resent.extend(part.resent);
-        }
-        let (layers, waits) = read_tasks(&trial.certificates_path(), threads)?;
-        let arrived = rows
-            .iter()
-            .filter(|row| row.end == End::Answered && row.latency != u64::MAX);
-        let mut answers: Vec<u64> = arrived
-            .map(|row| row.intended.saturating_add(row.latency))
-            .collect();
-        answers.sort_unstable();
-        let events = trial.events()?.0;
-        let keys = trial.keys()?;
-        let workload = trial.workload()?.0;
+    pub fn observe(
+        trial: &TrialReader,
+        plugins: &[&dyn Plugin],
+        threads: usize,
+        faults: Vec<FaultRecord>,
+        each: &mut dyn FnMut(Line<'_>),
+    ) -> Result<Self> {
         let mut analysis = Self {
-            answers,
-            of_service: of_service.into_inner(),
-            view_changes: view_changes(&events),
-            rows,
-            failures,
-            resent,
-            waits,
-            torn: tail != Tail::Clean,
             faults,
-            layers,
-            scale_ups: scale_ups(&events),
-            samples: trial.series()?.0,
-            turns: turns(&events),
-            workload: None,
-            members: keys.map(|keys| 1 + u32::from(keys.config.replicas_per_set())),
+            ..Self::default()
         };
+        let tail = read_history(&trial.history_path(), plugins, |line| {
+            analysis.add(line);
+            each(line);
+        })?;
+        analysis.torn = tail != Tail::Clean;
+        analysis.rows.sort_unstable_by_key(|row| row.intended);
+        let arrivals = analysis
+            .rows
+            .iter()
+            .filter_map(|row| Some(row.intended.saturating_add(row.latency()?)));
+        if analysis.faults.is_empty() {
+            analysis.arrivals.extend(arrivals.max());
+        } else {
+            analysis.arrivals.extend(arrivals);
+            analysis.arrivals.sort_unstable();
+        }
+        analysis.samples = trial.series()?.0;
+        for plugin in plugins {
+            analysis.plugins.push(plugin.measure(trial, threads)?);
+        }
+        let workload = trial.workload()?.0;
         if !workload.is_empty() {
             let injected = analysis.faults.iter().filter(|fault| fault.effective.is_some());
-            let faults: Vec<Window> = injected.map(|fault| analysis.felt(fault)).collect();
+            let faults: Vec<Window> = injected.map(|fault| analysis.impact(fault)).collect();
             analysis.workload = WorkloadSummary::of(&workload, &analysis.seconds(), &faults);
         }
         Ok(analysis)
     }
 
-    /// For a trial that was ended early: drops the requests that had not come due, and those that the end cut off. Neither says
+    fn add(&mut self, line: Line<'_>) {
+        let row = match line {
+            Line::Request(record) => {
+                self.is_synchronous = true;
+                self.resent
+                    .extend((record.done.resent > 0).then_some(record.op.intended));
+                self.failures.observe(record);
+                Some(Row::of(record))
+            }
+            Line::Plugin(line) => line.row(),
+            Line::ReadBack(_) => None,
+        };
+        let Some(row) = row else { return };
+        // Requests complete almost in the order in which they were due. If this keeps the rows sorted, the final sort is one pass.
+        let later = self
+            .rows
+            .iter()
+            .rev()
+            .take(32)
+            .take_while(|other| other.intended > row.intended);
+        self.rows.insert(self.rows.len() - later.count(), row);
+    }
+
+    /// For a trial that was stopped early: drops the requests that had not come due, and those that the stop cut off. Neither says
     /// anything about the system under test.
     pub fn cut_at_stop(&mut self) {
-        let sent = self.rows.iter().filter(|row| row.end != End::Dropped);
-        let last_sent = sent.map(|row| row.intended).max();
+        let last_sent = self
+            .rows
+            .iter()
+            .rfind(|row| row.end != End::Dropped)
+            .map(|row| row.intended);
         self.rows
             .retain(|row| row.end != End::Stopped && Some(row.intended) <= last_sent);
         self.failures.forget(Cause::Stopped);
+    }
+
+    /// Whether the history ends in a torn frame.
+    pub const fn is_torn(&self) -> bool {
+        self.torn
     }
 
     /// The summary of the Kubernetes workload under test; none if the trial tested something else.
@@ -153,223 +147,230 @@ impl Analysis {
         self.workload.as_ref()
     }
 
-    /// The trial's scaling data.
-    pub(crate) fn scaling(&self) -> Scaling<'_> {
-        let last = self.rows.iter().map(|row| row.intended).max();
-        let last = last.max(self.answers.last().copied());
-        Scaling {
-            samples: &self.samples,
-            scale_ups: &self.scale_ups,
-            turns: self.turns.clone(),
-            workload: self.workload.as_ref(),
-            members: self.members,
-            end: last.map_or(0, |last| (last / SECOND + 1) * SECOND),
-        }
+    /// The warnings of plug-ins, each with its remedy.
+    pub fn warnings(&self) -> impl Iterator<Item = (String, String)> {
+        self.plugins.iter().flat_map(|plugin| plugin.warnings())
     }
 
-    /// The summary of the whole trial; expectations are judged over `measure`, which leaves out the warm-up and the drain.
+    /// The summary of the whole trial; expectations are evaluated over `measure`, which leaves out the warm-up and the drain.
     pub fn summary(&self, measure: Window) -> Summary {
-        let named = window::named(measure, &self.faults, |fault| self.felt(fault));
-        Summary {
+        let mut windows: Vec<WindowSummary> = Vec::new();
+        for (name, spans) in window::named(measure, &self.faults, |fault| self.impact(fault)) {
+            // Without faults, `always`, `steady` and `before` are the same.
+            windows.push(match windows.iter().find(|known| known.spans == spans) {
+                Some(same) => WindowSummary { name, ..same.clone() },
+                None => self.window(name, spans),
+            });
+        }
+        let mut summary = Summary {
             schema_version: SCHEMA_VERSION,
             torn: self.torn,
-            windows: named
-                .into_iter()
-                .map(|(name, spans)| self.window(name, spans))
-                .collect(),
+            windows,
             seconds: self.seconds(),
-            layers: self.layers.clone(),
             faults: self.fault_times(),
-            scale_ups: self.scale_ups.clone(),
-        }
-    }
-
-    /// The requests that were due in `spans`, which do not overlap.
-    pub fn window(&self, name: String, spans: Vec<Window>) -> WindowSummary {
-        let mut counts = Counts::default();
-        let mut parts: [Histogram<u64>; 4] = std::array::from_fn(|_| histogram());
-        let mut latest = 0;
-        for row in &self.rows {
-            latest = latest.max(row.intended);
-            if !spans.iter().any(|span| span.contains(row.intended)) {
-                continue;
-            }
-            row.count(&mut counts);
-            let answered = row.end == End::Answered && row.latency != u64::MAX;
-            let sent = row.lag != u64::MAX;
-            let [latency, service, lag, first_byte] = &mut parts;
-            record(latency, row.latency, answered);
-            record(service, row.latency.saturating_sub(row.lag), answered && sent);
-            record(lag, row.lag, sent);
-            record(first_byte, row.first_byte, row.first_byte != u64::MAX);
-        }
-        let [latency, service, lag, first_byte] = parts.each_ref().map(Quantiles::of);
-        let mut waited: [Histogram<u64>; 3] = std::array::from_fn(|_| histogram());
-        for waits in self.waits_in(&spans) {
-            let times = [waits.queue_wait, waits.dag_wait, waits.critical_path];
-            for (histogram, nanos) in waited.iter_mut().zip(times) {
-                histogram.saturating_record(nanos);
-            }
-        }
-        let [queue_wait, dag_wait, critical_path] = waited.each_ref().map(Quantiles::of);
-        // The load lasts until the next request would have been due.
-        let spacing = latest / (self.rows.len() as u64).saturating_sub(1).max(1);
-        let within = Window {
-            from: 0,
-            to: latest.saturating_add(spacing.max(1)),
+            ..Summary::default()
         };
-        let is_inside = |at: &&u64| spans.iter().any(|span| span.contains(**at));
-        let view_changes = self.view_changes.iter().filter(is_inside).count() as u64;
-        counts.resent = self.resent.iter().filter(is_inside).count() as u64;
-        let length = spans.iter().map(|span| span.intersect(within).length()).sum();
-        WindowSummary {
+        for plugin in &self.plugins {
+            plugin.extend_summary(&mut summary);
+        }
+        summary
+    }
+
+    /// Summarizes the requests that were due in `spans`.
+    pub fn window(&self, name: String, spans: Vec<Window>) -> WindowSummary {
+        let mut window = WindowSummary {
             name,
-            failures: self.failures.within(&spans),
-            spans,
-            length,
-            view_changes,
-            counts,
-            too_few: latency.too_few(),
-            latency,
-            service,
-            lag,
-            first_byte,
-            queue_wait,
-            dag_wait,
-            critical_path,
+            ..WindowSummary::default()
+        };
+        let rows = self.rows_in(&spans);
+        let mut times: [Histogram<u64>; 4] = std::array::from_fn(|_| histogram());
+        for row in rows.iter().copied().flatten() {
+            window.counts.add(row);
+            let service = row
+                .latency()
+                .zip(row.lag())
+                .map(|(latency, lag)| latency.saturating_sub(lag));
+            for (histogram, nanos) in
+                times
+                    .iter_mut()
+                    .zip([row.latency(), service, row.lag(), row.first_byte()])
+            {
+                record(histogram, nanos);
+            }
+        }
+        [window.latency, window.service, window.lag, window.first_byte] = times.each_ref().map(Quantiles::of);
+        window.too_few = window.latency.too_few();
+        // The load lasts until the next request would have been due.
+        let spacing = self.last_due() / (self.rows.len() as u64).saturating_sub(1).max(1);
+        let load = Window {
+            from: 0,
+            to: self.last_due().saturating_add(spacing.max(1)),
+        };
+        window.length = spans.iter().map(|span| span.intersect(load).length()).sum();
+        let resent = self.resent.iter().filter(|at| Window::any_contains(&spans, **at));
+        window.counts.resent = resent.count() as u64;
+        window.failures = self.failures.within(&spans);
+        window.spans = spans;
+        for plugin in &self.plugins {
+            plugin.extend_window(&mut window, &rows);
+        }
+        window
+    }
+
+    /// A function of a metric over a window of the trial. Durations are in nanoseconds; percentiles of requests are exact to three
+    /// digits. `fault` selects the faults whose times count: one by name, all if it is empty, or none.
+    ///
+    /// None if nothing was measured, if the function does not fit, and for what only checkers count.
+    pub fn number(
+        &self,
+        function: Function,
+        metric: Metric,
+        window: &WindowSummary,
+        fault: Option<&str>,
+    ) -> Option<f64> {
+        let spans = &window.spans;
+        match metric.source() {
+            Source::Requests(of, stored) => function.of_quantiles(stored(window)).or_else(|| {
+                let rows = self.rows_in(spans).into_iter().flatten();
+                function.of_histogram(&histogram_of(rows.filter_map(of)))
+            }),
+            Source::PluginTimes => function.of_histogram(&histogram_of(self.request_times(metric, spans)?)),
+            Source::Faults(of) => of_faults(&self.fault_times(), of, function, fault?),
+            Source::Bytes(of) => {
+                let inside = self
+                    .samples
+                    .iter()
+                    .filter(|sample| Window::any_contains(spans, sample.at));
+                function.of_values(inside.filter_map(of).collect())
+            }
+            Source::Reactions(_) | Source::Plugin(Form::Times(_) | Form::Bytes | Form::Levels) => {
+                self.of_scaling(function, metric, spans)
+            }
+            Source::Scaling(_) | Source::Plugin(_) => {
+                of_one(self.of_scaling(Function::Value, metric, spans)?, function, window)
+            }
+            _ => of_one(window.value(metric)?, function, window),
         }
     }
 
-    /// The requests that were due in `spans`.
-    pub(crate) fn rows_in<'a>(&'a self, spans: &'a [Window]) -> impl Iterator<Item = &'a Row> {
-        let inside = |row: &&Row| spans.iter().any(|span| span.contains(row.intended));
-        self.rows.iter().filter(inside)
+    /// A metric that the workload or a plug-in provides.
+    fn of_scaling(&self, function: Function, metric: Metric, spans: &[Window]) -> Option<f64> {
+        let last = self
+            .rows
+            .last()
+            .map(|row| row.intended)
+            .max(self.arrivals.last().copied());
+        let end = last.map_or(0, |last| (last / SECOND + 1).saturating_mul(SECOND));
+        match &self.workload {
+            Some(workload) if !matches!(metric, Metric::Plugin(_)) => {
+                workload.scaling_until(end).number(function, metric, spans)
+            }
+            _ => self
+                .plugins
+                .iter()
+                .find_map(|plugin| plugin.number(function, metric, spans, end)),
+        }
     }
 
-    /// The wait times of the requests due in `spans`, for those whose tasks were all recorded.
-    pub(crate) fn waits_in<'a>(&'a self, spans: &'a [Window]) -> impl Iterator<Item = &'a Waits> {
-        let inside = |waits: &&Waits| spans.iter().any(|span| span.contains(waits.intended));
-        self.waits.iter().filter(inside)
+    /// A function of one duration divided by another, request by request, over the requests that were due in `spans`. None unless
+    /// both metrics are [divisible](Metric::is_divisible) and some request has both.
+    pub fn ratio(&self, function: Function, over: Metric, under: Metric, spans: &[Window]) -> Option<f64> {
+        let both = self.plugins.iter().find_map(|plugin| {
+            plugin
+                .request_times(over, spans)
+                .zip(plugin.request_times(under, spans))
+        })?;
+        let pairs = std::iter::zip(both.0, both.1).filter(|(_, under)| *under > 0);
+        let ratios = histogram_of(pairs.map(|(over, under)| (over as f64 / under as f64 * RATIO) as u64));
+        let scale = if function == Function::Count { 1.0 } else { RATIO };
+        Some(function.of_histogram(&ratios)? / scale)
     }
 
-    /// The lag (from due to sent) of every request of the trial that was sent.
+    fn request_times(&self, metric: Metric, spans: &[Window]) -> Option<Vec<u64>> {
+        self.plugins
+            .iter()
+            .find_map(|plugin| plugin.request_times(metric, spans))
+    }
+
+    /// The lag (from due to sent) of every request that was sent.
     pub fn lags(&self) -> Histogram<u64> {
-        let mut lags = histogram();
-        for row in &self.rows {
-            record(&mut lags, row.lag, row.lag != u64::MAX);
-        }
-        lags
+        histogram_of(self.rows.iter().filter_map(Row::lag))
     }
 
-    /// Every second from 0 to the last request or answer.
+    /// The requests that were due in `spans`, each once.
+    fn rows_in(&self, spans: &[Window]) -> Vec<&[Row]> {
+        let disjoint = window::merged(spans.iter().copied()).into_iter();
+        disjoint.map(|span| due_in(&self.rows, span)).collect()
+    }
+
+    fn last_due(&self) -> u64 {
+        self.rows.last().map_or(0, |row| row.intended)
+    }
+
+    /// Each second in which a request was due, with its requests.
+    fn by_second(&self) -> impl Iterator<Item = (u64, &[Row])> {
+        let mut rest = &self.rows[..];
+        std::iter::from_fn(move || {
+            let second = rest.first()?.intended / SECOND;
+            let rows;
+            (rows, rest) = rest.split_at(rest.partition_point(|row| row.intended / SECOND == second));
+            Some((second, rows))
+        })
+    }
+
+    /// Every second from 0 to the last request or response.
     fn seconds(&self) -> Vec<Second> {
-        let mut seconds = Vec::new();
-        for row in &self.rows {
-            let due = at(&mut seconds, row.intended);
-            due.offered += 1;
-            due.answered += u64::from(row.end == End::Answered);
-            due.refused += u64::from(row.end == End::Refused);
-            due.failed += u64::from(matches!(
-                row.end,
-                End::Failed | End::DeadLettered | End::Unanswered | End::Stopped
-            ));
-            if row.latency != u64::MAX {
-                at(&mut seconds, row.intended.saturating_add(row.latency)).completed += 1;
+        let (mut seconds, mut latency) = (Vec::new(), histogram());
+        for (second, rows) in self.by_second() {
+            latency.reset();
+            for row in rows {
+                let due = at(&mut seconds, row.intended);
+                due.offered += 1;
+                due.answered += u64::from(row.end == End::Answered);
+                due.refused += u64::from(row.end == End::Refused);
+                due.failed += u64::from(matches!(row.end, End::Failed | End::Unanswered | End::Stopped));
+                if let Some(duration) = row.duration() {
+                    at(&mut seconds, row.intended.saturating_add(duration)).completed += 1;
+                }
+                record(&mut latency, row.latency());
+            }
+            if let Some(known) = seconds.get_mut(second as usize).filter(|_| !latency.is_empty()) {
+                (known.p50, known.p99) = (latency.value_at_quantile(0.5), latency.value_at_quantile(0.99));
+                known.max = latency.max();
             }
         }
-        self.each_second(|second, _, latency, _| {
-            let quantiles = Quantiles::of(latency);
-            if let Some(known) = seconds.get_mut(second as usize) {
-                known.p50 = quantiles.p50;
-                known.p99 = quantiles.p99;
-                known.max = quantiles.max;
-            }
-            Ok(())
-        })
-        .unwrap_or_default();
         seconds
     }
 
-    /// Calls `each` for every second in which a request was due, in order, with the second, its length in seconds and the
-    /// histograms of latency and lag.
-    pub(crate) fn each_second(
-        &self,
-        mut each: impl FnMut(u64, u64, &Histogram<u64>, &Histogram<u64>) -> Result<()>,
-    ) -> Result<()> {
-        let mut order: Vec<&Row> = self.rows.iter().collect();
-        order.sort_unstable_by_key(|row| row.intended);
-        let (mut latency, mut lag) = (histogram(), histogram());
-        for rows in order.chunk_by(|a, b| a.intended / SECOND == b.intended / SECOND) {
-            latency.reset();
-            lag.reset();
-            for row in rows {
-                record(
-                    &mut latency,
-                    row.latency,
-                    row.end == End::Answered && row.latency != u64::MAX,
-                );
-                record(&mut lag, row.lag, row.lag != u64::MAX);
-            }
-            each(rows[0].intended / SECOND, 1, &latency, &lag)?;
-        }
-        Ok(())
-    }
-
-    /// Calls `each` for every fault with its name, its window and the histograms of latency and lag in it.
-    pub(crate) fn each_fault(
-        &self,
-        mut each: impl FnMut(&str, Window, &Histogram<u64>, &Histogram<u64>) -> Result<()>,
-    ) -> Result<()> {
-        for fault in &self.faults {
-            let window = self.felt(fault);
-            let (mut latency, mut lag) = (histogram(), histogram());
-            for row in self.rows.iter().filter(|row| window.contains(row.intended)) {
-                record(
-                    &mut latency,
-                    row.latency,
-                    row.end == End::Answered && row.latency != u64::MAX,
-                );
-                record(&mut lag, row.lag, row.lag != u64::MAX);
-            }
-            each(&fault.name, window, &latency, &lag)?;
-        }
-        Ok(())
-    }
-
-    /// The window of due times of the requests that a fault can have harmed. For a service this includes requests already in
-    /// flight, because a service drops them; the platform keeps them.
-    fn felt(&self, fault: &FaultRecord) -> Window {
+    /// A fault's impact window: the due times of the requests that it can have harmed.
+    fn impact(&self, fault: &FaultRecord) -> Window {
         let window = window::of_fault(fault);
-        if self.of_service {
-            window::with_requests_under_way(window, &self.rows)
+        if self.is_synchronous {
+            with_requests_in_flight(window, &self.rows)
         } else {
             window
         }
     }
 
-    /// The times of every fault, in the order of their ledgers.
-    pub(crate) fn fault_times(&self) -> Vec<FaultTimes> {
-        let last_due = self.rows.iter().map(|row| row.intended).max().unwrap_or(0);
+    /// The times of every fault, in the order of the fault log.
+    fn fault_times(&self) -> Vec<FaultTimes> {
         let times = |fault: &FaultRecord| {
-            let since = |effect: &Option<crate::Effect>| {
-                let effective = fault.effective.as_ref()?;
-                effect
-                    .as_ref()
-                    .map(|effect| effect.at.saturating_sub(effective.at))
+            let since = |later: &Option<Effect>| {
+                Some(later.as_ref()?.at.saturating_sub(fault.effective.as_ref()?.at))
             };
             FaultTimes {
                 name: fault.name.clone(),
                 time_to_detect: since(&fault.detected),
                 time_to_recover: since(&fault.recovered),
-                answer_gap: gaps::longest(&self.answers, window::of_fault(fault), last_due),
+                answer_gap: gaps::longest(&self.arrivals, window::of_fault(fault), self.last_due()),
             }
         };
         self.faults.iter().map(times).collect()
     }
 }
 
-fn record(histogram: &mut Histogram<u64>, nanos: u64, really: bool) {
-    if really {
+fn record(histogram: &mut Histogram<u64>, nanos: Option<u64>) {
+    if let Some(nanos) = nanos {
         histogram.saturating_record(nanos);
     }
 }

@@ -11,17 +11,12 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::durable::{point_latest, refuse_link, write_bytes, write_json};
+use crate::durable::{point_latest, read_json, refuse_link, write_bytes, write_json};
 use crate::error::{HistoryError, Result};
-use crate::name::check_name;
-use crate::reader::{read_json, resolve};
+use crate::name::{COMPARISON_RECORD as RECORD, COMPARISONS, check_name};
+use crate::reader::resolve;
 use crate::record::SCHEMA_VERSION;
 use crate::run::{RunStatus, fresh_directory, process_start, unix_nanos};
-
-/// The folder of all comparisons below the root of runs; no run may have this name.
-pub const COMPARISONS: &str = "comparisons";
-/// The file that marks a directory as a comparison.
-pub(crate) const RECORD: &str = "comparison.json";
 
 /// One arm: the experiment with some values changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -32,7 +32,7 @@ impl DataAccess {
         let run = data.parent().into_iter();
         // COMPARISON/ARM/NAME/STAMP/data-NNNN
         let comparison = data.ancestors().nth(4);
-        let comparison = comparison.filter(|folder| folder.join(crate::comparison::RECORD).is_file());
+        let comparison = comparison.filter(|folder| folder.join(crate::name::COMPARISON_RECORD).is_file());
         let mut access = Self(Vec::new());
         for folder in run.chain(comparison) {
             set_mode(folder, PASSABLE).map_err(HistoryError::io("change the mode of", folder))?;

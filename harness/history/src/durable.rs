@@ -6,6 +6,7 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use tally_secrets::{mask_bytes, mask_json, mask_markup};
 
 use crate::error::{HistoryError, Result};
@@ -121,6 +122,14 @@ pub(crate) fn open(path: &Path) -> Result<File> {
         }),
         Err(error) => Err(failed(error)),
     }
+}
+
+/// Reads a JSON document.
+///
+/// # Errors
+/// If it cannot be read, or is not a `T`.
+pub fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T> {
+    serde_json::from_reader(std::io::BufReader::new(open(path)?)).map_err(HistoryError::json(path))
 }
 
 /// Makes the names in `dir` durable.

@@ -54,6 +54,14 @@ pub enum HistoryError {
         /// What is wrong.
         what: String,
     },
+    /// A history line of a kind that neither the harness nor a plug-in of this build knows.
+    #[error("{} has lines of the kind {kind:?}, which this build of tally cannot read; use the build that wrote it", path.display())]
+    UnknownLine {
+        /// The file.
+        path: PathBuf,
+        /// The key of the line.
+        kind: String,
+    },
     /// A document that cannot be turned into or made from JSON.
     #[error("{} is not the JSON it should be: {source}", path.display())]
     Json {

@@ -31,7 +31,7 @@ pub struct Doubt {
 /// The result of one checker.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckResult {
-    /// `responses`, `durability` or `register`.
+    /// Its name, such as `durability`.
     pub checker: String,
     /// See [`Validity`].
     pub validity: Validity,
@@ -43,6 +43,35 @@ pub struct CheckResult {
     /// The metrics that it counts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub metrics: Vec<Metric>,
+}
+
+impl CheckResult {
+    /// The result of `checker`, which counts `metrics`. A checker that examined nothing cannot tell, whatever `doubt` is.
+    pub fn new(
+        checker: &str,
+        metrics: &[Metric],
+        examined: u64,
+        violated: bool,
+        doubt: Option<Doubt>,
+    ) -> Self {
+        let doubt = doubt.or_else(|| {
+            (examined == 0 && !violated).then(|| Doubt {
+                cause: format!("the `{checker}` checker had no operation to examine"),
+                remedy: "look at the causes of the failures".to_owned(),
+            })
+        });
+        Self {
+            checker: checker.to_owned(),
+            validity: match (violated, &doubt) {
+                (true, _) => Validity::Violated,
+                (false, Some(_)) => Validity::CannotTell,
+                (false, None) => Validity::Valid,
+            },
+            examined,
+            doubt,
+            metrics: metrics.to_vec(),
+        }
+    }
 }
 
 /// One operation that takes part in a violation. Times are nanoseconds since the start of the trial.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::op::Cause;
+use crate::op::{Cause, RequestRecord};
 use crate::window::Window;
 
 /// How many requests failed for one cause.
@@ -35,14 +35,15 @@ impl FailureCount {
 pub(crate) struct Failures(BTreeMap<(Cause, String), Vec<u64>>);
 
 impl Failures {
-    pub(crate) fn add(&mut self, cause: Cause, detail: String, intended: u64) {
-        self.0.entry((cause, detail)).or_default().push(intended);
-    }
-
-    pub(crate) fn merge(&mut self, other: Self) {
-        for (key, times) in other.0 {
-            self.0.entry(key).or_default().extend(times);
-        }
+    /// Notes the request if it failed.
+    pub(crate) fn observe(&mut self, RequestRecord { op, done }: &RequestRecord) {
+        let Some(cause) = done.cause else { return };
+        let detail = match cause {
+            Cause::Status => done.code.clone().unwrap_or_else(|| done.status.to_string()),
+            Cause::Check => done.failed_check.clone().unwrap_or_default(),
+            _ => String::new(),
+        };
+        self.0.entry((cause, detail)).or_default().push(op.intended);
     }
 
     pub(crate) fn forget(&mut self, cause: Cause) {
@@ -51,7 +52,7 @@ impl Failures {
 
     /// The failures that were due in `spans`, the most frequent first.
     pub(crate) fn within(&self, spans: &[Window]) -> Vec<FailureCount> {
-        let is_inside = |at: &&u64| spans.iter().any(|span| span.contains(**at));
+        let is_inside = |at: &&u64| Window::any_contains(spans, **at);
         let counts = self.0.iter().map(|((cause, detail), times)| FailureCount {
             cause: *cause,
             detail: detail.clone(),

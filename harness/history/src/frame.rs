@@ -8,9 +8,10 @@ use std::borrow::Cow;
 use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use zstd::bulk::{Compressor, Decompressor};
 use zstd::zstd_safe::{self, CParameter};
 
@@ -24,12 +25,15 @@ pub const FRAME_BYTES: usize = 1 << 20;
 pub const FRAME_AGE: Duration = Duration::from_secs(1);
 /// The largest frame, before and after compression. One line of 8,192 tasks with 2,048-bit signatures fits.
 pub const FRAME_LIMIT: usize = 64 << 20;
+/// The zstd level. Lines are compressed while load is sent, so CPU time matters more than size.
+const LEVEL: i32 = 1;
 
 /// Writes lines; a crash loses at most the open frame.
 pub struct FrameWriter {
     path: PathBuf,
     file: Appender,
-    written: u64,
+    /// The number of lines in the open frame.
+    count: u32,
     lines: Vec<u8>,
     packed: Vec<u8>,
     opened: Option<Instant>,
@@ -51,15 +55,15 @@ impl FrameWriter {
     /// If it exists or cannot be created.
     pub fn create(path: &Path) -> Result<Self> {
         let failed = |error| HistoryError::io("compress for", path)(error);
-        let mut compressor = Compressor::new(zstd::DEFAULT_COMPRESSION_LEVEL).map_err(failed)?;
+        let mut compressor = Compressor::new(LEVEL).map_err(failed)?;
         compressor
             .set_parameter(CParameter::ChecksumFlag(true))
             .map_err(failed)?;
         Ok(Self {
             path: path.to_owned(),
             file: Appender::create(path)?,
-            written: 0,
-            lines: Vec::with_capacity(FRAME_BYTES + FRAME_BYTES / 8),
+            count: 0,
+            lines: Vec::new(),
             packed: Vec::new(),
             opened: None,
             compressor,
@@ -72,7 +76,22 @@ impl FrameWriter {
     /// If it cannot be turned into JSON, is longer than a frame may be, or the file cannot be written.
     pub fn line<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
         let before = self.lines.len();
-        serde_json::to_writer(&mut self.lines, value).map_err(HistoryError::json(&self.path))?;
+        if let Err(error) = serde_json::to_writer(&mut self.lines, value) {
+            self.lines.truncate(before);
+            return Err(HistoryError::json(&self.path)(error));
+        }
+        self.end_line(before)
+    }
+
+    /// Appends the line of JSON that `write` produces.
+    pub(crate) fn raw_line(&mut self, write: impl FnOnce(&mut Vec<u8>)) -> Result<()> {
+        let before = self.lines.len();
+        write(&mut self.lines);
+        self.end_line(before)
+    }
+
+    /// Masks and terminates the line that begins at `before`.
+    fn end_line(&mut self, before: usize) -> Result<()> {
         if let Cow::Owned(masked) = tally_secrets::mask_json(&self.lines[before..]) {
             self.lines.truncate(before);
             self.lines.extend_from_slice(&masked);
@@ -89,7 +108,10 @@ impl FrameWriter {
             return Err(HistoryError::io("write to", &self.path)(error));
         }
         let opened = *self.opened.get_or_insert_with(Instant::now);
-        if self.lines.len() >= FRAME_BYTES || opened.elapsed() >= FRAME_AGE {
+        self.count += 1;
+        // At high rates, reading the clock for every line would be a tenth of the line's cost.
+        let is_due = self.count < 256 || self.count.is_multiple_of(256);
+        if self.lines.len() >= FRAME_BYTES || (is_due && opened.elapsed() >= FRAME_AGE) {
             self.flush()?;
         }
         Ok(())
@@ -115,7 +137,7 @@ impl FrameWriter {
     /// # Errors
     /// If the file cannot be written; what it holds stays readable.
     pub fn flush(&mut self) -> Result<()> {
-        self.opened = None;
+        (self.opened, self.count) = (None, 0);
         if self.lines.is_empty() {
             return Ok(());
         }
@@ -124,22 +146,20 @@ impl FrameWriter {
         self.compressor
             .compress_to_buffer(&self.lines, &mut self.packed)
             .map_err(HistoryError::io("compress for", &self.path))?;
-        self.written += self.packed.len() as u64;
         self.lines.clear();
         let written = self.file.append(&self.packed);
         written.map_err(HistoryError::io("write to", &self.path))
     }
 
-    /// Closes the last frame and makes the file durable; returns its size in bytes.
+    /// Closes the last frame and makes the file durable.
     ///
     /// # Errors
     /// If the file cannot be written or synced.
-    pub fn finish(mut self) -> Result<u64> {
+    pub fn finish(mut self) -> Result<()> {
         self.flush()?;
         self.file
             .finish()
-            .map_err(HistoryError::io("write to", &self.path))?;
-        Ok(self.written)
+            .map_err(HistoryError::io("write to", &self.path))
     }
 }
 
@@ -163,6 +183,17 @@ pub struct Frame {
     /// Where it begins, in bytes.
     pub offset: u64,
     bytes: Vec<u8>,
+}
+
+impl Frame {
+    /// The error for a line in this frame that cannot be parsed.
+    pub(crate) fn damaged(&self, path: &Path, error: impl std::fmt::Display) -> HistoryError {
+        HistoryError::Damaged {
+            path: path.to_owned(),
+            offset: self.offset,
+            what: format!("in the frame that begins here: {error}"),
+        }
+    }
 }
 
 /// Hands out compressed frames in file order; decoding is left to [`FrameDecoder`], which other threads may own.
@@ -199,11 +230,6 @@ impl FrameReader {
     /// How the file ended; known once [`FrameReader::next_frame`] returned none.
     pub fn tail(&self) -> Tail {
         self.tail
-    }
-
-    /// The file that is read.
-    pub fn path(&self) -> &Path {
-        &self.path
     }
 
     /// The next frame, or none at the end of the readable prefix.
@@ -314,5 +340,80 @@ impl FrameDecoder {
             .decompress_to_buffer(&frame.bytes, &mut self.text)
             .map_err(|error| damaged(error.to_string()))?;
         Ok(&self.text)
+    }
+}
+
+/// The lines of a frame's text, without their newlines.
+pub fn split_lines(text: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let ends = memchr::memchr_iter(b'\n', text).chain(std::iter::once(text.len()));
+    let mut start = 0;
+    ends.map(move |end| {
+        let line = text.get(start..end).unwrap_or_default();
+        start = end + 1;
+        line
+    })
+    .filter(|line| !line.is_empty())
+}
+
+/// Parses one line of a frame; `T` may borrow from it.
+///
+/// # Errors
+/// If it is not a `T`; the frame's place is named.
+pub fn parse_line<'line, T: Deserialize<'line>>(line: &'line [u8], frame: &Frame, path: &Path) -> Result<T> {
+    serde_json::from_slice(line).map_err(|error| frame.damaged(path, error))
+}
+
+/// Reads a file of frames on `threads` threads. Each thread folds the lines of the frames it gets into a `State` of its own, so
+/// whatever `fold` does must not depend on the order of frames. Returns the states, in no particular order, and the tail.
+///
+/// # Errors
+/// The first error that any thread met, in file order.
+pub fn fold_frames<State: Send>(
+    path: &Path,
+    threads: usize,
+    start: impl Fn() -> State + Sync,
+    fold: impl Fn(&mut State, &[u8], &Frame) -> Result<()> + Sync,
+) -> Result<(Vec<State>, Tail)> {
+    let reader = Mutex::new(FrameReader::open(path)?);
+    let next = || {
+        reader
+            .lock()
+            .unwrap_or_else(std::sync::PoisonError::into_inner)
+            .next_frame()
+    };
+    let work = || -> std::result::Result<State, (u64, HistoryError)> {
+        let mut decoder = FrameDecoder::new().map_err(|error| (0, error))?;
+        let mut state = start();
+        while let Some(frame) = next().map_err(|error| (u64::MAX, error))? {
+            let text = decoder.text(&frame, path).map_err(|error| (frame.index, error))?;
+            for line in split_lines(text) {
+                fold(&mut state, line, &frame).map_err(|error| (frame.index, error))?;
+            }
+        }
+        Ok(state)
+    };
+    let results: Vec<_> = std::thread::scope(|scope| {
+        let handles: Vec<_> = (0..threads.max(1)).map(|_| scope.spawn(work)).collect();
+        handles.into_iter().map(|handle| handle.join()).collect()
+    });
+    let mut states = Vec::new();
+    let mut first: Option<(u64, HistoryError)> = None;
+    for result in results {
+        match result {
+            Ok(Ok(state)) => states.push(state),
+            Ok(Err(error)) if first.as_ref().is_none_or(|known| error.0 < known.0) => first = Some(error),
+            Ok(Err(_)) => {}
+            Err(panic) => std::panic::resume_unwind(panic),
+        }
+    }
+    match first {
+        Some((_, error)) => Err(error),
+        None => Ok((
+            states,
+            reader
+                .into_inner()
+                .unwrap_or_else(std::sync::PoisonError::into_inner)
+                .tail(),
+        )),
     }
 }

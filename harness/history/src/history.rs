@@ -1,154 +1,81 @@
-//! Typed reading of `history.jsonl.zst` and `certificates.jsonl.zst`, line by line or by frame on several threads.
+//! The parser of `history.jsonl.zst`.
+//!
+//! Each line is an object with one key, its kind: `asked` for a request, `kept` for a read-back, or a kind of a plug-in.
 
+use std::any::Any;
 use std::path::Path;
-use std::sync::Mutex;
 
 use serde::Deserialize;
 
 use crate::error::{HistoryError, Result};
-use crate::frame::{Frame, FrameDecoder, FrameReader, Tail};
-use crate::record::HistoryLine;
+use crate::frame::{FrameDecoder, FrameReader, Tail, parse_line, split_lines};
+use crate::op::{PlainReader, RequestRecord};
+use crate::plugin::{Plugin, PluginLine};
+use crate::read_back::ReadBack;
 
-/// Reads a history in file order, one line at a time; holds one frame.
-#[derive(Debug)]
-pub struct HistoryReader {
-    frames: FrameReader,
-    decoder: FrameDecoder,
-    lines: std::vec::IntoIter<HistoryLine>,
-    failed: bool,
+/// One line of the history.
+#[derive(Clone, Copy, Debug)]
+pub enum Line<'a> {
+    /// A request and its completion.
+    Request(&'a RequestRecord),
+    /// The read-back of an acknowledged write.
+    ReadBack(&'a ReadBack),
+    /// A line that a plug-in has parsed; see [`Line::downcast`].
+    Plugin(&'a dyn PluginLine),
 }
 
-impl HistoryReader {
-    /// Opens a history, finished or not.
-    ///
-    /// # Errors
-    /// If it cannot be opened.
-    pub fn open(path: &Path) -> Result<Self> {
-        Ok(Self {
-            frames: FrameReader::open(path)?,
-            decoder: FrameDecoder::new()?,
-            lines: Vec::new().into_iter(),
-            failed: false,
-        })
-    }
-
-    /// How the file ended; known once the iterator is exhausted.
-    pub fn tail(&self) -> Tail {
-        self.frames.tail()
-    }
-
-    fn next_frame(&mut self) -> Result<bool> {
-        let Some(frame) = self.frames.next_frame()? else {
-            return Ok(false);
-        };
-        let text = self.decoder.text(&frame, self.frames.path())?;
-        let mut lines = Vec::new();
-        for line in split_lines(text) {
-            lines.push(parse_line(line, &frame, self.frames.path())?);
+impl<'a> Line<'a> {
+    /// The line as a plug-in's type, if it is one.
+    pub fn downcast<T: PluginLine>(self) -> Option<&'a T> {
+        match self {
+            Self::Plugin(line) => (line as &dyn Any).downcast_ref(),
+            Self::Request(_) | Self::ReadBack(_) => None,
         }
-        self.lines = lines.into_iter();
-        Ok(true)
     }
 }
 
-impl Iterator for HistoryReader {
-    type Item = Result<HistoryLine>;
+#[derive(Deserialize)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "a box would cost an allocation per line"
+)]
+enum Tagged {
+    #[serde(rename = "asked")]
+    Request(RequestRecord),
+    #[serde(rename = "kept")]
+    ReadBack(ReadBack),
+}
 
-    fn next(&mut self) -> Option<Self::Item> {
-        loop {
-            if self.failed {
-                return None;
+/// Passes every line of a history to `each`, in file order, and returns how the file ended. The trial may still be running.
+///
+/// # Errors
+/// If the file cannot be read, is damaged, or has a kind of line that none of `plugins` knows.
+pub fn read_history(path: &Path, plugins: &[&dyn Plugin], mut each: impl FnMut(Line<'_>)) -> Result<Tail> {
+    let (mut frames, mut decoder) = (FrameReader::open(path)?, FrameDecoder::new()?);
+    let mut plain = PlainReader::default();
+    while let Some(frame) = frames.next_frame()? {
+        for text in split_lines(decoder.text(&frame, path)?) {
+            if let Some(record) = plain.read(text) {
+                each(Line::Request(record));
+                continue;
             }
-            if let Some(line) = self.lines.next() {
-                return Some(Ok(line));
-            }
-            match self.next_frame() {
-                Ok(true) => {}
-                Ok(false) => return None,
-                Err(error) => {
-                    self.failed = true;
-                    return Some(Err(error));
+            let kind = text.split(|byte| *byte == b'"').nth(1).unwrap_or_default();
+            let kind = std::str::from_utf8(kind).unwrap_or_default();
+            if matches!(kind, "asked" | "kept" | "") {
+                match parse_line(text, &frame, path)? {
+                    Tagged::Request(record) => each(Line::Request(&record)),
+                    Tagged::ReadBack(read) => each(Line::ReadBack(&read)),
                 }
+                continue;
             }
+            let owner = plugins.iter().find(|plugin| plugin.line_kinds().contains(&kind));
+            let owner = owner.ok_or_else(|| HistoryError::UnknownLine {
+                path: path.to_owned(),
+                kind: kind.chars().take(40).collect(),
+            })?;
+            let line = owner.parse(text).map_err(|error| frame.damaged(path, error))?;
+            each(Line::Plugin(&*line));
         }
     }
-}
-
-/// The lines of a frame's text, without their newlines.
-pub fn split_lines(text: &[u8]) -> impl Iterator<Item = &[u8]> {
-    let ends = memchr::memchr_iter(b'\n', text).chain(std::iter::once(text.len()));
-    let mut start = 0;
-    ends.map(move |end| {
-        let line = text.get(start..end).unwrap_or_default();
-        start = end + 1;
-        line
-    })
-    .filter(|line| !line.is_empty())
-}
-
-/// Parses one line of a frame; `T` may borrow from it.
-///
-/// # Errors
-/// If it is not a `T`; the frame's place is named.
-pub fn parse_line<'line, T: Deserialize<'line>>(line: &'line [u8], frame: &Frame, path: &Path) -> Result<T> {
-    serde_json::from_slice(line).map_err(|error| HistoryError::Damaged {
-        path: path.to_owned(),
-        offset: frame.offset,
-        what: format!("in the frame that begins here: {error}"),
-    })
-}
-
-/// Reads a file of frames on `threads` threads. Each thread folds the lines of the frames it gets into a `State` of its own, so
-/// whatever `fold` does must not depend on the order of frames. Returns the states, in no particular order, and the tail.
-///
-/// # Errors
-/// The first error that any thread met, in file order.
-pub fn fold_frames<State: Send>(
-    path: &Path,
-    threads: usize,
-    start: impl Fn() -> State + Sync,
-    fold: impl Fn(&mut State, &[u8], &Frame) -> Result<()> + Sync,
-) -> Result<(Vec<State>, Tail)> {
-    let reader = Mutex::new(FrameReader::open(path)?);
-    let next = || {
-        reader
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner)
-            .next_frame()
-    };
-    let work = || -> std::result::Result<State, (u64, HistoryError)> {
-        let mut decoder = FrameDecoder::new().map_err(|error| (0, error))?;
-        let mut state = start();
-        while let Some(frame) = next().map_err(|error| (u64::MAX, error))? {
-            let text = decoder.text(&frame, path).map_err(|error| (frame.index, error))?;
-            for line in split_lines(text) {
-                fold(&mut state, line, &frame).map_err(|error| (frame.index, error))?;
-            }
-        }
-        Ok(state)
-    };
-    let results: Vec<_> = std::thread::scope(|scope| {
-        let handles: Vec<_> = (0..threads.max(1)).map(|_| scope.spawn(work)).collect();
-        handles.into_iter().map(|handle| handle.join()).collect()
-    });
-    let mut states = Vec::new();
-    let mut first: Option<(u64, HistoryError)> = None;
-    for result in results {
-        match result {
-            Ok(Ok(state)) => states.push(state),
-            Ok(Err(error)) if first.as_ref().is_none_or(|known| error.0 < known.0) => first = Some(error),
-            Ok(Err(_)) => {}
-            Err(panic) => std::panic::resume_unwind(panic),
-        }
-    }
-    match first {
-        Some((_, error)) => Err(error),
-        None => Ok((
-            states,
-            reader
-                .into_inner()
-                .unwrap_or_else(std::sync::PoisonError::into_inner)
-                .tail(),
-        )),
-    }
+    Ok(frames.tail())
 }

@@ -1,4 +1,4 @@
-//! Records a run's observations as histograms and a history in its run directory, and defines the run schema.
+//! The run directory, the history of operations in it, and the metrics computed from that.
 //!
 //! ```text
 //! runs/
@@ -6,11 +6,8 @@
 //!   burst/20260101T101500Z-4f2a/
 //!     run.json experiment.toml resolved.json plan.json env.json repro.sh    phase 0, before the first request
 //!     trials/0001/                                                          phase 1, as it happens
-//!       history.jsonl.zst        HistoryLine: every operation, later read and stray answer, without tasks
-//!       certificates.jsonl.zst   CertificateLine: the tasks of every answer, with certificates
-//!       faults.jsonl events.jsonl series.jsonl keys.json   and simulation.json of a simulated trial,
-//!                                                          hpa.jsonl of a trial with live autoscalers,
-//!                                                          workload.jsonl of a trial of a workload on Kubernetes
+//!       history.jsonl.zst        every operation and read-back; see `read_history`
+//!       faults.jsonl series.jsonl   the fault log and samples; workload.jsonl for a Kubernetes workload; files of plug-ins
 //!       contract.json            of a service: what its checkers have to examine, and may assume
 //!       latency.hdr lag.hdr      HdrHistogram interval logs, made from the history
 //!       plan.json                what this trial was to send, from trial 2 on: each is drawn from its own seed
@@ -18,7 +15,7 @@
 //!     check.json results.json summary.txt report.html BLAKE3SUMS            phase 2, after analysis
 //! ```
 //!
-//! Documents are written to a temporary file, synced and renamed; the two large files are independent zstd frames of at most a
+//! Documents are written to a temporary file, synced and renamed; the history consists of independent zstd frames of at most a
 //! second, so that a crash leaves a readable prefix. Every writer masks registered secrets, and creates files that only their
 //! owner can read.
 
@@ -31,16 +28,15 @@ mod durable;
 mod environment;
 mod error;
 mod evidence;
+mod extra;
 mod failures;
 mod frame;
-mod gaps;
 mod history;
-mod interval;
 mod lines;
 mod metric;
 mod name;
 mod op;
-mod platform;
+mod plugin;
 mod read_back;
 mod reader;
 mod record;
@@ -48,42 +44,46 @@ mod row;
 mod run;
 mod scaling;
 mod seal;
-mod standing;
 mod summary;
 mod trial;
+mod validity;
 mod window;
 mod workload;
 
 pub use analysis::{Analysis, Distribution};
 pub use comparison::{
-    ArmRecord, COMPARISONS, ComparisonReader, ComparisonRecord, ComparisonStart, ComparisonWriter,
-    PlayedTrial, comparison_directory, write_documents,
+    ArmRecord, ComparisonReader, ComparisonRecord, ComparisonStart, ComparisonWriter, PlayedTrial,
+    comparison_directory, write_documents,
 };
 pub use contract::{Contract, InitialState, LoadContract, ReadBackContract};
 pub use data::{DataAccess, keep_data, remove_data};
+pub use durable::read_json;
 pub use environment::{Build, Environment, load_average};
 pub use error::{HistoryError, Result};
 pub use evidence::{CheckResult, Doubt, Step, Validity};
+pub use extra::Extra;
 pub use failures::FailureCount;
-pub use frame::{FRAME_AGE, FRAME_BYTES, FRAME_LIMIT, Frame, FrameDecoder, FrameReader, FrameWriter, Tail};
-pub use history::{HistoryReader, fold_frames, parse_line, split_lines};
-pub use lines::{LineWriter, read_lines};
-pub use metric::{DurationOf, Form, Function, Metric, OTHER_METRICS, Subject};
-pub use op::{Cause, Completion, Observed, Op, Outcome, RegisterOp, RequestRecord, Timing, Transcript};
-pub use platform::{
-    CertificateLine, HPA_SETTLES, HpaFact, HpaLine, LayerTimes, Operation, Read, ScaleUp, Sight, Stage,
-    Stray, TrialKeys, elasticity, scale_ups,
+pub use frame::{
+    FRAME_AGE, FRAME_BYTES, FRAME_LIMIT, Frame, FrameDecoder, FrameReader, FrameWriter, Tail, fold_frames,
+    parse_line, split_lines,
 };
+pub use history::{Line, read_history};
+pub use lines::{LineWriter, read_lines};
+pub use metric::{DurationOf, Form, Function, Known, Metric, MetricDef, Source, Subject, other_names};
+pub use name::COMPARISONS;
+pub use op::{Cause, Completion, Observed, Op, Outcome, RegisterOp, RequestRecord, Timing, Transcript};
+pub use plugin::{Measurements, Plugin, PluginLine};
 pub use read_back::{Found, ReadBack};
-pub use reader::{RunReader, TrialReader};
-pub use record::{Effect, Fate, FaultRecord, HistoryLine, SCHEMA_VERSION, Sample};
+pub use reader::RunReader;
+pub use record::{Effect, FaultRecord, SCHEMA_VERSION, Sample};
+pub use row::{End, Row};
 pub use run::{Document, RunRecord, RunStart, RunStatus, RunWriter};
-pub use scaling::Scaling;
+pub use scaling::{Reaction, Scaling, reversals};
 pub use seal::{seal, told_changed, verify_seal};
-pub use standing::{Draw, InvalidReason, TrialValidity, independent, is_decided};
-pub use summary::{Counts, FaultTimes, Quantiles, Second, Summary, WindowSummary};
+pub use summary::{Counts, FaultTimes, Quantiles, Second, Summary, WindowSummary, histogram, histogram_of};
 pub use tally_secrets::mask;
-pub use trial::{TrialSize, TrialWriter};
+pub use trial::{TrialReader, TrialWriter};
+pub use validity::{Draw, InvalidReason, TrialValidity, independent, is_decided};
 pub use window::Window;
 pub use workload::{
     HpaCondition, PROGRAM, PodState, WorkloadFact, WorkloadLine, WorkloadRise, WorkloadStage,

@@ -1,7 +1,6 @@
 //! Plain JSON lines for the small files: faults, events, samples.
 
 use std::io::{BufRead as _, BufReader};
-use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
@@ -17,14 +16,13 @@ const LINE_LIMIT: u64 = 16 << 20;
 
 /// Appends lines, each handed to the kernel at once, so that a crash of the harness loses none.
 #[derive(Debug)]
-pub struct LineWriter<T> {
+pub struct LineWriter {
     path: PathBuf,
     file: Appender,
     line: Vec<u8>,
-    lines: PhantomData<fn(T)>,
 }
 
-impl<T: Serialize> LineWriter<T> {
+impl LineWriter {
     /// Creates `path`.
     ///
     /// # Errors
@@ -35,7 +33,6 @@ impl<T: Serialize> LineWriter<T> {
             path: path.to_owned(),
             file,
             line: Vec::new(),
-            lines: PhantomData,
         })
     }
 
@@ -43,7 +40,7 @@ impl<T: Serialize> LineWriter<T> {
     ///
     /// # Errors
     /// If it cannot be turned into JSON or written.
-    pub fn line(&mut self, value: &T) -> Result<()> {
+    pub fn line(&mut self, value: &impl Serialize) -> Result<()> {
         self.line.clear();
         serde_json::to_writer(&mut self.line, value).map_err(HistoryError::json(&self.path))?;
         self.line.push(b'\n');

@@ -1,21 +1,21 @@
 //! All metrics: the name and meaning of each, which systems under test provide it, and how it is computed from a stored trial.
 //!
 //! Expectations, `tally explain`, the manual, summaries and comparisons take names and numbers from here, so a metric is added in
-//! this file alone. Only a new kind of `Source` also needs `metric/number.rs`. Percentiles are not metrics, see [`Function`]. A
-//! metric that is computed from stored files is available for old runs too.
+//! this file alone. Percentiles are not metrics, see [`Function`]. A metric is computed from stored files, so old runs have it too.
 
 mod function;
 mod number;
 
 pub use function::Function;
-pub(crate) use function::of_histogram;
+pub(crate) use number::{of_faults, of_one};
 
-use serde::{Deserialize, Serialize};
+use std::sync::{Mutex, PoisonError};
 
-use crate::platform::Waits;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
 use crate::record::Sample;
-use crate::row::{End, Row};
-use crate::scaling::Scaling;
+use crate::row::Row;
+use crate::scaling::{Reaction, Scaling};
 use crate::summary::{Counts, FaultTimes, Quantiles, WindowSummary};
 use crate::window::Window;
 
@@ -61,12 +61,11 @@ pub enum Subject {
 }
 
 const ALL: &[Subject] = &[Subject::Platform, Subject::Service, Subject::Workload];
-const PLATFORM: &[Subject] = &[Subject::Platform];
 const SCALED: &[Subject] = &[Subject::Platform, Subject::Workload];
 
 /// When a metric is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Known {
+pub enum Known {
     /// While the trial runs, from completed events.
     DuringTrial,
     /// Only when it has ended.
@@ -76,23 +75,17 @@ use Known::{AtTheEnd, DuringTrial};
 
 /// How a metric is computed. Times are in nanoseconds.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Source {
-    /// A duration of each request, if it has one; its percentiles are in summaries.
+pub enum Source {
+    /// A duration of each request that has one, and where summaries store its percentiles.
     Requests(fn(&Row) -> Option<u64>, fn(&WindowSummary) -> &Quantiles),
-    /// A duration of each request, computed from its tasks.
-    Tasks(fn(&Waits) -> u64, fn(&WindowSummary) -> &Quantiles),
     /// A duration of each fault; none if its end was not seen.
     Faults(fn(&FaultTimes) -> Option<u64>),
-    /// A duration of each scale-up in some windows; none if its end was not seen.
-    ScaleUps(fn(&Scaling<'_>, &[Window]) -> Vec<Option<u64>>),
+    /// The time from each rise in load to an event of the reaction to it.
+    Reactions(fn(&Reaction) -> Option<u64>),
+    /// A count, computed from the scaling data of some windows.
+    Scaling(fn(&Scaling, &[Window]) -> Option<f64>),
     /// Bytes in each sample; none if they could not be measured.
     Bytes(fn(&Sample) -> Option<u64>),
-    /// A count in each sample.
-    Levels(fn(&Sample) -> u64),
-    /// A duration, read off the samples and decisions of scaling in some windows.
-    ScalingTime(fn(&Scaling<'_>, &[Window]) -> Option<f64>),
-    /// A count, computed from the samples and scaling decisions in some windows.
-    ScalingCount(fn(&Scaling<'_>, &[Window]) -> Option<f64>),
     /// A count of requests.
     Requested(fn(&Counts) -> u64),
     /// A count of something other than requests.
@@ -101,208 +94,203 @@ pub(crate) enum Source {
     Share(fn(&Counts) -> Option<f64>),
     /// A rate per second.
     Pace(fn(&WindowSummary) -> Option<f64>),
-    /// The checker counts it over the whole trial (`tally_checkers::CheckReport`).
+    /// The checkers count it over the whole trial.
     Checked,
+    /// A duration of each request, from [`Measurements::request_times`](crate::Measurements::request_times). Summaries store its
+    /// percentiles in a field with the metric's name.
+    PluginTimes,
+    /// Whatever [`Measurements::number`](crate::Measurements::number) computes.
+    Plugin(Form),
+}
+
+/// Everything about a metric.
+#[derive(Clone, Copy, Debug)]
+pub struct MetricDef {
+    /// The name used in files.
+    pub name: &'static str,
+    /// The kinds of system under test that provide it.
+    pub subjects: &'static [Subject],
+    /// When it is known.
+    pub known: Known,
+    /// How it is computed.
+    pub source: Source,
+    /// What it measures.
+    pub help: &'static str,
+    /// For a plug-in's metric: the name of the one that it follows in lists.
+    pub after: &'static str,
+    /// Names that users may try for it, each with a hint; see [`other_names`].
+    pub other_names: &'static [(&'static str, &'static str)],
 }
 
 macro_rules! metrics {
     ($($variant:ident = $name:literal, $subjects:expr, $known:expr, $source:expr, $help:literal;)+) => {
-        /// Something that is measured.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-        pub enum Metric { $(#[doc = $help] #[serde(rename = $name)] $variant),+ }
+        /// Something that is measured. Metrics are compared and stored by name.
+        #[derive(Clone, Copy, Debug)]
+        pub enum Metric {
+            $(#[doc = $help] $variant,)+
+            /// A metric of a plug-in.
+            Plugin(&'static MetricDef),
+        }
+
         impl Metric {
-            /// Every metric, in the order of the manual.
-            pub const ALL: &'static [Self] = &[$(Self::$variant),+];
-            /// The name used in files.
-            pub const fn name(self) -> &'static str { match self { $(Self::$variant => $name),+ } }
-            /// What it measures.
-            pub const fn help(self) -> &'static str { match self { $(Self::$variant => $help),+ } }
-            /// The kinds of system under test that provide it.
-            const fn subjects(self) -> &'static [Subject] { match self { $(Self::$variant => $subjects),+ } }
-            const fn known(self) -> Known { match self { $(Self::$variant => $known),+ } }
-            pub(crate) fn source(self) -> Source { match self { $(Self::$variant => $source),+ } }
+            const BUILT_IN: &'static [Self] = &[$(Self::$variant),+];
+
+            const fn def(self) -> &'static MetricDef {
+                match self {
+                    $(Self::$variant => &MetricDef {
+                        name: $name, subjects: $subjects, known: $known, source: $source, help: $help, after: "", other_names: &[],
+                    },)+
+                    Self::Plugin(def) => def,
+                }
+            }
         }
     };
 }
 
 metrics! {
-    Latency = "latency", ALL, DuringTrial, Source::Requests(Row::answered_after, |window| &window.latency),
-        "From the instant a request was due to the last byte of its answer, over requests that were answered. Counted from the due time, so that waiting to be sent counts too.";
-    FirstByte = "first_byte", ALL, DuringTrial, Source::Requests(|row| known(row.first_byte), |window| &window.first_byte),
-        "From sending a request to the first byte of the response to it.";
-    QueueWait = "queue_wait", PLATFORM, DuringTrial, Source::Tasks(|waits| waits.queue_wait, |window| &window.queue_wait),
-        "The time tasks lay ready on their layers before a worker took them, summed along the chain of tasks that the answer of a request came from.";
-    DagWait = "dag_wait", PLATFORM, DuringTrial, Source::Tasks(|waits| waits.dag_wait, |window| &window.dag_wait),
-        "The time from the first ready task of a request to its last certified answer: what its tasks waited for each other, for queues and for workers.";
-    CriticalPath = "critical_path", PLATFORM, DuringTrial, Source::Tasks(|waits| waits.critical_path, |window| &window.critical_path),
-        "The longest chain of service times (handed to a worker to certified answer) through the tasks of a request: no scheduler could be faster.";
-    SendLag = "send_lag", ALL, DuringTrial, Source::Requests(|row| known(row.lag), |window| &window.lag),
-        "How much later than due a request was sent: the error of the generator itself.";
-    TimeToDetect = "time_to_detect", PLATFORM, DuringTrial, Source::Faults(|fault| fault.time_to_detect),
-        "From a fault's effect until the platform reports it. Without a function, the slowest of the faults in the window.";
+    Latency = "latency", ALL, DuringTrial, Source::Requests(Row::latency, |window| &window.latency),
+        "The time from when a request was due to the last byte of its response, over successful requests. It includes any time that the request waited to be sent.";
+    FirstByte = "first_byte", ALL, DuringTrial, Source::Requests(Row::first_byte, |window| &window.first_byte),
+        "The time from sending a request to the first byte of its response.";
+    SendLag = "send_lag", ALL, DuringTrial, Source::Requests(Row::lag, |window| &window.lag),
+        "How long after it was due a request was sent: the load generator's own error.";
     TimeToRecover = "time_to_recover", ALL, DuringTrial, Source::Faults(|fault| fault.time_to_recover),
-        "From a fault's effect until the end of the last outage that it caused, in the load that took longest; on Tally's own platform, until the victim or its replacement answers again. Without a function, the slowest of the faults in the window.";
+        "The time from a fault taking effect to the end of the last outage that it caused, in the load that took longest. On the built-in platform, until the victim or its replacement responds again. Without a function, the slowest fault in the window.";
     AnswerGap = "answer_gap", ALL, DuringTrial, Source::Faults(|fault| fault.answer_gap),
-        "The longest time without any answer while a fault was felt. Without a function, that of the worst fault in the window.";
-    ScaleUpDelay = "scale_up_delay", SCALED, AtTheEnd, Source::ScaleUps(|scaling, spans| scaling.until_served(spans)),
-        "From the rise of the load until scaling helped: the first answer of a new worker set, or a new pod of a workload that is ready. Without a function, the slowest rise in the window. No data if nothing was added.";
-    ScaleDecisionDelay = "scale_decision_delay", SCALED, AtTheEnd, Source::ScaleUps(|scaling, spans| scaling.until_decided(spans)),
-        "From the rise of the load until the policy or autoscaler asked for more. Without a function, the slowest rise in the window.";
-    BacklogTime = "backlog_time", PLATFORM, AtTheEnd, Source::ScalingTime(|scaling, spans| scaling.backlog(spans)),
-        "How long layers had more waiting tasks than the threshold of scaling, until they were empty again; summed over layers.";
-    QueueDepth = "queue_depth", PLATFORM, DuringTrial, Source::Levels(Sample::waiting),
-        "Tasks that wait for a worker, in all layers together, sampled five times a second in the window.";
-    SetSeconds = "set_seconds", PLATFORM, AtTheEnd, Source::ScalingCount(|scaling, spans| scaling.set_seconds(spans)),
-        "Worker sets that served or started, times the seconds that they did: what scaling cost.";
-    PodSeconds = "pod_seconds", SCALED, AtTheEnd, Source::ScalingCount(|scaling, spans| scaling.pod_seconds(spans)),
-        "Pods that were there, times the seconds that they were. On Tally's platform each member of a worker set is a pod, on one machine a process.";
-    ScaleFlaps = "scale_flaps", SCALED, AtTheEnd, Source::ScalingCount(|scaling, spans| scaling.flaps(spans)),
-        "How often scaling changed its direction: it asked for fewer worker sets or pods after it had asked for more, or the other way round. Summed over all layers.";
+        "The longest time without a successful response during a fault's impact window. Without a function, the worst fault in the window.";
+    ScaleUpDelay = "scale_up_delay", SCALED, AtTheEnd, Source::Reactions(|reaction| reaction.served),
+        "The time from a rise in load until new capacity serves requests: a new pod is ready, or a new worker set gives its first answer. Without a function, the slowest rise in the window. No data if nothing was added.";
+    ScaleDecisionDelay = "scale_decision_delay", SCALED, AtTheEnd, Source::Reactions(|reaction| reaction.decided),
+        "The time from a rise in load until the autoscaler decides to scale up. Without a function, the slowest rise in the window.";
+    PodSeconds = "pod_seconds", SCALED, AtTheEnd, Source::Scaling(Scaling::pod_seconds),
+        "The number of pods, integrated over time. On the built-in platform each member of a worker set counts as a pod, also where it is a local process.";
+    ScaleFlaps = "scale_flaps", SCALED, AtTheEnd, Source::Scaling(Scaling::flaps),
+        "How often the autoscaler changed direction, from scaling up to scaling down or back. On the built-in platform, summed over all layers.";
     SuccessRate = "success_rate", ALL, DuringTrial, Source::Share(Counts::success_rate),
-        "Answered requests over requests sent, 0 to 1.";
+        "Successful requests divided by sent requests, 0 to 1.";
     Goodput = "goodput", ALL, DuringTrial, Source::Pace(WindowSummary::goodput),
-        "Answered requests per second.";
+        "Successful requests per second.";
     Rss = "rss", ALL, DuringTrial, Source::Bytes(Sample::largest),
-        "Resident memory of the largest process of the platform, or of the programs that Tally started, looked at five times a second; the looks in the window count. No data where processes cannot be looked at, as in virtual time and on a cluster.";
+        "Resident memory of the largest process under test that Tally started, sampled every 200 ms. No data where processes cannot be inspected, as in a simulation or on a cluster.";
     Offered = "offered", ALL, DuringTrial, Source::Requested(|counts| counts.offered),
         "Requests that were due.";
     Late = "late", ALL, DuringTrial, Source::Requested(|counts| counts.late),
         "Requests sent more than 5 ms after they were due.";
     Dropped = "dropped", ALL, DuringTrial, Source::Requested(|counts| counts.dropped),
-        "Requests the generator could not send at all.";
+        "Requests that the load generator could not send at all.";
     Refused = "refused", ALL, DuringTrial, Source::Requested(|counts| counts.refused),
-        "Requests that were certainly refused, by a status such as 429.";
+        "Requests that were definitely rejected, for example with status 429.";
     Accepted = "accepted", ALL, DuringTrial, Source::Requested(|counts| counts.accepted),
-        "Requests that Tally's own platform accepted with 202, or that a service of your own acknowledged.";
+        "Requests that the service acknowledged. On the built-in platform, those accepted with status 202.";
     Answered = "answered", ALL, DuringTrial, Source::Requested(|counts| counts.answered),
-        "Requests whose answer passed its checks. On Tally's own platform, those with a value or a named error of the arithmetic.";
+        "Successful requests: the response passed its checks. On the built-in platform, those that ended in a value or an arithmetic error.";
     Failed = "failed", ALL, DuringTrial, Source::Requested(|counts| counts.failed),
-        "Requests that were answered with a failure of the service itself, such as status 500 or `internal`.";
+        "Requests whose response reports a failure of the service, such as status 500 or `internal`.";
     Timeout = "timeout", ALL, AtTheEnd, Source::Requested(|counts| counts.timeout),
-        "Requests without an answer when the client stopped waiting.";
+        "Requests without a response when the client stopped waiting.";
     Lost = "lost", ALL, AtTheEnd, Source::Checked,
-        "Requests that were accepted or acknowledged, and whose outcome is gone or never came. Must be 0.";
+        "Acknowledged requests whose result is gone or never arrived. Must be 0.";
     Duplicated = "duplicated", ALL, DuringTrial, Source::Checked,
-        "Requests that were answered more than once. Must be 0.";
+        "Requests that took effect more than once. Must be 0.";
     Conflicting = "conflicting", ALL, DuringTrial, Source::Checked,
-        "Requests with two different outcomes. Must be 0.";
+        "Requests with two different results, and stale reads. Must be 0.";
     Wrong = "wrong", ALL, DuringTrial, Source::Checked,
-        "Answers that differ from what Tally computes itself, or from what a service of your own had acknowledged. Must be 0.";
-    Unexpected = "unexpected", PLATFORM, AtTheEnd, Source::Checked,
-        "Answers to requests that were refused or never sent. Must be 0.";
+        "Results that differ from what the service had acknowledged, or from what Tally computes itself. Must be 0.";
     Recovered = "recovered", ALL, DuringTrial, Source::Requested(|counts| counts.recovered),
-        "Requests that were answered after more than one attempt.";
-    ViewChanges = "view_changes", PLATFORM, AtTheEnd, Source::Counted(|window| window.view_changes),
-        "How often replica sets changed their view because a primary was dead, silent or slow; the first view of an epoch does not count.";
-    DeadLettered = "dead_lettered", PLATFORM, DuringTrial, Source::Requested(|counts| counts.dead_lettered),
-        "Requests given up because they crashed too many schedulers in a row.";
+        "Requests that succeeded after more than one attempt.";
 }
 
-/// Names that users may try but that are not metrics, with what to use instead.
-pub const OTHER_METRICS: &[(&str, &str)] = &[
-    (
-        "error_rate",
-        "`success_rate` is the share of requests that were answered: `success_rate >= 99%`",
-    ),
+const USE_SUCCESS_RATE: &str =
+    "`success_rate` is the share of requests that succeeded: `success_rate >= 99%`";
+const USE_LATENCY: &str = "`latency` is the response time: `p95(latency) < 300ms`";
+const USE_GOODPUT: &str = "`goodput` is the number of successful requests per second";
+const USE_RSS: &str = "of the processes under test, only the memory is measured: `rss`";
+
+const OTHER_NAMES: &[(&str, &str)] = &[
+    ("error_rate", USE_SUCCESS_RATE),
     (
         "errors",
-        "`failed` counts answers such as status 500, `refused` those such as 404, `timeout` requests without an answer",
+        "`failed` counts responses such as status 500, `refused` those such as 404, `timeout` requests without a response",
     ),
-    (
-        "response_time",
-        "`latency` is the time of a request: `p95(latency) < 300ms`",
-    ),
-    (
-        "duration",
-        "`latency` is the time of a request: `p95(latency) < 300ms`",
-    ),
-    (
-        "http_req_duration",
-        "`latency` is the time of a request: `p95(latency) < 300ms`",
-    ),
-    (
-        "http_req_failed",
-        "`success_rate` is the share of requests that were answered: `success_rate >= 99%`",
-    ),
-    ("rps", "`goodput` is how many requests are answered a second"),
-    (
-        "compute",
-        "`critical_path` is the time of computing and voting together",
-    ),
-    (
-        "vote",
-        "`critical_path` is the time of computing and voting together",
-    ),
-    (
-        "throughput",
-        "`goodput` is how many requests are answered a second",
-    ),
+    ("response_time", USE_LATENCY),
+    ("duration", USE_LATENCY),
+    ("http_req_duration", USE_LATENCY),
+    ("http_req_failed", USE_SUCCESS_RATE),
+    ("rps", USE_GOODPUT),
+    ("throughput", USE_GOODPUT),
     (
         "inflight",
-        "requests under way are their rate times their latency: bound `avg(latency)`",
+        "the number of requests in flight is their rate times their latency: limit `avg(latency)`",
     ),
     (
         "pods",
-        "`pod_seconds` over the length of the window is their mean number; the report draws it",
+        "`pod_seconds` divided by the length of the window is their mean number; the report plots it",
     ),
     (
         "retries",
-        "`recovered` counts requests that were answered although their acceptance was not seen",
+        "`recovered` counts requests that succeeded after more than one attempt",
     ),
-    (
-        "cpu",
-        "of the platform's processes only the memory is measured: `rss`",
-    ),
-    (
-        "fds",
-        "of the platform's processes only the memory is measured: `rss`",
-    ),
+    ("cpu", USE_RSS),
+    ("fds", USE_RSS),
     (
         "goodput_lost",
-        "`answer_gap` is the longest time without an answer, `success_rate` the share of requests answered",
-    ),
-    (
-        "speedup_vs_serial",
-        "`p95(dag_wait / critical_path)` compares a request with its longest chain of tasks",
+        "`answer_gap` is the longest time without a response, `success_rate` the share of requests that succeeded",
     ),
 ];
 
-/// `u64::MAX` stands for a time that was not seen.
-fn known(nanos: u64) -> Option<u64> {
-    (nanos != u64::MAX).then_some(nanos)
+/// Names that users may try but that are not among `metrics`, each with what to use instead.
+pub fn other_names(metrics: &[Metric]) -> impl Iterator<Item = (&'static str, &'static str)> {
+    let of_plugins = metrics.iter().flat_map(|metric| metric.def().other_names);
+    OTHER_NAMES.iter().chain(of_plugins).copied()
 }
 
-impl Row {
-    /// From due to answered; none if there was no answer or a failure.
-    fn answered_after(&self) -> Option<u64> {
-        known(self.latency).filter(|_| self.end == End::Answered)
-    }
-}
+/// The metrics of plug-ins that [`Metric::all`] has been given. Only deserialization, which takes no arguments, looks here.
+static OF_PLUGINS: Mutex<Vec<Metric>> = Mutex::new(Vec::new());
 
 impl Metric {
-    /// The reverse of [`Metric::name`].
-    pub fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.iter().copied().find(|metric| metric.name() == name)
+    /// The harness's metrics and those of plug-ins, in the order of the manual. From now on all of them can be deserialized.
+    pub fn all(of_plugins: &[Self]) -> Vec<Self> {
+        let mut known = OF_PLUGINS.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = Self::BUILT_IN.to_vec();
+        for metric in of_plugins {
+            let before = all.iter().position(|other| other.name() == metric.def().after);
+            all.insert(before.map_or(all.len(), |before| before + 1), *metric);
+            if !known.contains(metric) {
+                known.push(*metric);
+            }
+        }
+        all
+    }
+
+    /// The name used in files.
+    pub const fn name(self) -> &'static str {
+        self.def().name
+    }
+
+    /// What it measures.
+    pub const fn help(self) -> &'static str {
+        self.def().help
+    }
+
+    pub(crate) const fn source(self) -> Source {
+        self.def().source
     }
 
     /// What kind of value it has.
     pub fn form(self) -> Form {
         match self.source() {
-            Source::Requests(..) | Source::Tasks(..) => Form::Times(DurationOf::Request),
+            Source::Requests(..) | Source::PluginTimes => Form::Times(DurationOf::Request),
             Source::Faults(_) => Form::Times(DurationOf::Fault),
-            Source::ScaleUps(_) => Form::Times(DurationOf::ScaleUp),
+            Source::Reactions(_) => Form::Times(DurationOf::ScaleUp),
             Source::Bytes(_) => Form::Bytes,
-            Source::Levels(_) => Form::Levels,
-            Source::ScalingTime(_) => Form::Time,
             Source::Share(_) => Form::Share,
             Source::Pace(_) => Form::Number,
-            Source::ScalingCount(_) | Source::Requested(_) | Source::Counted(_) | Source::Checked => {
-                Form::Counter
-            }
+            Source::Scaling(_) | Source::Requested(_) | Source::Counted(_) | Source::Checked => Form::Counter,
+            Source::Plugin(form) => form,
         }
     }
 
-    /// True for the counters of the checker, which are taken over the whole trial, whatever the window.
+    /// True for the counters of the checkers, which cover the whole trial, whatever the window.
     pub fn is_safety(self) -> bool {
         matches!(self.source(), Source::Checked)
     }
@@ -312,51 +300,73 @@ impl Metric {
         matches!(self.source(), Source::Requested(_))
     }
 
-    /// True for durations computed from a request's tasks; two of these can be divided request by request.
-    pub fn is_of_tasks(self) -> bool {
-        matches!(self.source(), Source::Tasks(..))
+    /// True for durations that can be divided by each other, request by request.
+    pub fn is_divisible(self) -> bool {
+        matches!(self.source(), Source::PluginTimes)
     }
 
     /// True for scaling metrics that need the record of a whole trial.
     pub fn is_of_scaling(self) -> bool {
-        matches!(
-            self.source(),
-            Source::ScaleUps(_) | Source::ScalingTime(_) | Source::ScalingCount(_)
-        )
+        self.needs_finished_trial()
+            && matches!(
+                self.source(),
+                Source::Reactions(_) | Source::Scaling(_) | Source::Plugin(_)
+            )
     }
 
-    /// True if it is known only at the end of a trial: requests may still get an answer, sets still serve, and the platform's
-    /// observations are collected last.
+    /// True if it is known only at the end of a trial, for example because responses may still arrive.
     pub fn needs_finished_trial(self) -> bool {
-        self.known() == AtTheEnd
+        self.def().known == AtTheEnd
     }
 
     /// Whether a trial of `subject` can have data for it.
     pub fn is_available_for(self, subject: Subject) -> bool {
-        self.subjects().contains(&subject)
+        self.def().subjects.contains(&subject)
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+impl PartialEq for Metric {
+    fn eq(&self, other: &Self) -> bool {
+        self.name() == other.name()
+    }
+}
 
-    /// Metric names are unique, and none is also in the list of names that are not metrics.
-    #[test]
-    fn every_metric_has_a_name_of_its_own() {
-        for metric in Metric::ALL {
-            assert_eq!(Metric::from_name(metric.name()), Some(*metric));
-            assert!(OTHER_METRICS.iter().all(|(other, _)| *other != metric.name()));
-            let stored = serde_json::to_string(metric).unwrap();
-            assert_eq!(
-                stored,
-                format!("\"{}\"", metric.name()),
-                "expectations are stored by name"
-            );
-            assert!(
-                !metric.subjects().is_empty() && metric.help().ends_with('.'),
-                "{metric:?}"
-            );
-        }
+impl Eq for Metric {}
+
+impl PartialOrd for Metric {
+    fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for Metric {
+    fn cmp(&self, other: &Self) -> std::cmp::Ordering {
+        self.name().cmp(other.name())
+    }
+}
+
+impl std::hash::Hash for Metric {
+    fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
+        self.name().hash(state);
+    }
+}
+
+impl Serialize for Metric {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.name())
+    }
+}
+
+impl<'de> Deserialize<'de> for Metric {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let name = String::deserialize(deserializer)?;
+        let of_plugins = OF_PLUGINS.lock().unwrap_or_else(PoisonError::into_inner);
+        let found = Self::BUILT_IN
+            .iter()
+            .chain(&*of_plugins)
+            .find(|metric| metric.name() == name);
+        found
+            .copied()
+            .ok_or_else(|| serde::de::Error::custom(format!("this build of tally has no metric `{name}`")))
     }
 }

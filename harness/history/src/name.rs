@@ -4,6 +4,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::error::{HistoryError, Result};
 
+/// The directory of all comparisons below the root of runs; no run may have this name.
+pub const COMPARISONS: &str = "comparisons";
+/// The file that marks a directory as a comparison.
+pub(crate) const COMPARISON_RECORD: &str = "comparison.json";
 /// Longest run name, in characters.
 const NAME_LIMIT: usize = 40;
 
@@ -16,7 +20,7 @@ pub(crate) fn check_name(name: &str) -> Result<()> {
             .all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
         && !name.starts_with('-')
         && name != "latest"
-        && name != crate::comparison::COMPARISONS;
+        && name != COMPARISONS;
     if ok {
         Ok(())
     } else {

@@ -1,6 +1,9 @@
 //! An operation on a service and its completion: the unit of the history that checkers and metrics read.
 
+mod plain;
 mod stored;
+
+pub(crate) use plain::PlainReader;
 
 use serde::{Deserialize, Serialize};
 

@@ -5,21 +5,15 @@ use std::path::{Component, Path, PathBuf};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tally_model::Observation;
 
-use crate::contract::Contract;
-use crate::durable::{open, refuse_link, write_bytes, write_json};
+use crate::durable::{open, read_json, refuse_link, write_bytes, write_json};
 use crate::environment::Environment;
 use crate::error::{HistoryError, Result};
-use crate::frame::Tail;
-use crate::history::HistoryReader;
-use crate::lines::read_lines;
 use crate::name::{check_name, is_stamp};
-use crate::platform::{HpaLine, TrialKeys};
-use crate::record::{FaultRecord, SCHEMA_VERSION, Sample};
+use crate::record::SCHEMA_VERSION;
 use crate::run::{Document, RunRecord, RunStatus, process_start};
 use crate::seal::{changed, renew};
-use crate::workload::{FILE as WORKLOAD, WorkloadLine};
+use crate::trial::TrialReader;
 
 /// Reads one run directory.
 #[derive(Clone, Debug)]
@@ -166,144 +160,9 @@ impl RunReader {
                 });
             }
         }
-        trials.sort_by_key(|trial: &TrialReader| trial.number);
+        trials.sort_by_key(TrialReader::number);
         Ok(trials)
     }
-}
-
-/// Reads one trial.
-#[derive(Clone, Debug)]
-pub struct TrialReader {
-    directory: PathBuf,
-    number: u32,
-}
-
-impl TrialReader {
-    /// A trial outside a run directory, for tests and tools.
-    pub fn at(directory: &Path) -> Self {
-        Self {
-            directory: directory.to_owned(),
-            number: 1,
-        }
-    }
-
-    /// Its number, from 1.
-    pub fn number(&self) -> u32 {
-        self.number
-    }
-
-    /// The trial's directory.
-    pub fn directory(&self) -> &Path {
-        &self.directory
-    }
-
-    /// Where the history is.
-    pub fn history_path(&self) -> PathBuf {
-        self.directory.join("history.jsonl.zst")
-    }
-
-    /// Where the certificates are.
-    pub fn certificates_path(&self) -> PathBuf {
-        self.directory.join("certificates.jsonl.zst")
-    }
-
-    /// The history, line by line.
-    ///
-    /// # Errors
-    /// If it cannot be opened.
-    pub fn history(&self) -> Result<HistoryReader> {
-        HistoryReader::open(&self.history_path())
-    }
-
-    /// The platform's observations.
-    ///
-    /// # Errors
-    /// If they cannot be read.
-    pub fn events(&self) -> Result<(Vec<Observation>, Tail)> {
-        read_lines(&self.directory.join("events.jsonl"))
-    }
-
-    /// The platform's state over time; nothing if the trial has no such file.
-    ///
-    /// # Errors
-    /// If it is there and cannot be read.
-    pub fn series(&self) -> Result<(Vec<Sample>, Tail)> {
-        self.lines_if_there("series.jsonl")
-    }
-
-    /// The ledgers of the faults.
-    ///
-    /// # Errors
-    /// If they cannot be read.
-    pub fn faults(&self) -> Result<(Vec<FaultRecord>, Tail)> {
-        read_lines(&self.directory.join("faults.jsonl"))
-    }
-
-    /// Inputs and decisions of live autoscalers; empty if the trial had none.
-    ///
-    /// # Errors
-    /// If the record is there and cannot be read.
-    pub fn autoscalers(&self) -> Result<(Vec<HpaLine>, Tail)> {
-        self.lines_if_there("hpa.jsonl")
-    }
-
-    /// Events and samples of a workload on Kubernetes; empty if the trial had none.
-    ///
-    /// # Errors
-    /// If the record is there and cannot be read.
-    pub fn workload(&self) -> Result<(Vec<WorkloadLine>, Tail)> {
-        self.lines_if_there(WORKLOAD)
-    }
-
-    fn lines_if_there<T: DeserializeOwned>(&self, name: &str) -> Result<(Vec<T>, Tail)> {
-        let path = self.directory.join(name);
-        if path.exists() {
-            read_lines(&path)
-        } else {
-            Ok((Vec::new(), Tail::Clean))
-        }
-    }
-
-    /// `plan.json` of this trial; none if it used the plan of the run, as the first trial always does.
-    ///
-    /// # Errors
-    /// If it is there and not a `T`.
-    pub fn plan<T: DeserializeOwned>(&self) -> Result<Option<T>> {
-        self.json_if_there("plan.json")
-    }
-
-    /// `simulation.json` of a trial in virtual time.
-    ///
-    /// # Errors
-    /// If it is not there or not a `T`.
-    pub fn simulation<T: DeserializeOwned>(&self) -> Result<T> {
-        read_json(&self.directory.join("simulation.json"))
-    }
-
-    /// `keys.json`; none if the trial has none.
-    ///
-    /// # Errors
-    /// If it is there and cannot be read.
-    pub fn keys(&self) -> Result<Option<TrialKeys>> {
-        self.json_if_there("keys.json")
-    }
-
-    /// `contract.json`; none if the trial has none.
-    ///
-    /// # Errors
-    /// If it is there and cannot be read.
-    pub fn contract(&self) -> Result<Option<Contract>> {
-        self.json_if_there("contract.json")
-    }
-
-    fn json_if_there<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>> {
-        let path = self.directory.join(name);
-        path.exists().then(|| read_json(&path)).transpose()
-    }
-}
-
-pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T> {
-    serde_json::from_reader(std::io::BufReader::new(open(path)?)).map_err(HistoryError::json(path))
 }
 
 /// The directory that `wanted` names, if it can be one.

@@ -1,43 +1,13 @@
-//! The lines of the run directory's files: `history.jsonl.zst`, `faults.jsonl`, `events.jsonl`, `series.jsonl`.
+//! The lines of `faults.jsonl` and `series.jsonl`.
 //!
-//! All times are nanoseconds since the start of the trial, by the harness's monotonic clock. `events.jsonl` has the
-//! platform's own observations (`tally_model::Observation`), shifted to the same start.
+//! All times are nanoseconds since the start of the trial, by the harness's monotonic clock.
 
 use serde::{Deserialize, Serialize};
 
-use crate::op::{Outcome, RequestRecord};
-use crate::platform::{Operation, Read, Stray};
-use crate::read_back::ReadBack;
+use crate::extra::Extra;
 
 /// Version of all files in a run directory. Within a version, fields are only added.
 pub const SCHEMA_VERSION: u32 = 1;
-
-/// [`Outcome`] in the platform's records, where an "outcome" is the value of an expression. A named error counts as `Ok` there.
-pub type Fate = Outcome;
-
-/// One line of `history.jsonl.zst`: `{"op":{...}}`, `{"read":{...}}`, `{"stray":{...}}`; of a service `{"asked":{...}}`, `{"kept":{...}}`.
-///
-/// The kind is the outer key, so that a reader knows it before it parses the rest.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-#[allow(
-    clippy::large_enum_variant,
-    reason = "almost every line is an operation, so a box would cost an allocation each"
-)]
-pub enum HistoryLine {
-    /// A planned request.
-    Op(Operation),
-    /// A later read or delivery of an outcome.
-    Read(Read),
-    /// An answer under an id that no request is known to have.
-    Stray(Stray),
-    /// A request to a service of the user's own.
-    #[serde(rename = "asked")]
-    Request(RequestRecord),
-    /// The read-back of an acknowledged request to such a service.
-    #[serde(rename = "kept")]
-    ReadBack(ReadBack),
-}
 
 /// An observed effect, with its time and evidence.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -100,21 +70,21 @@ impl FaultRecord {
     }
 }
 
-/// One line of `series.jsonl`: the platform's status at one moment.
+/// One line of `series.jsonl`: the state of the system under test at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Sample {
     /// When the sample was taken.
     pub at: u64,
-    /// Visible messages per layer, in the order of `tally_model::Operation::ALL`.
-    pub visible: [u64; 4],
-    /// Messages in flight per layer.
-    pub in_flight: [u64; 4],
-    /// Sets that take tasks, per layer.
-    pub ready: [u32; 4],
-    /// Sets that are starting, per layer.
-    pub starting: [u32; 4],
-    /// Accepted requests without an outcome.
-    pub pending: u64,
-    /// Resident memory in bytes: control plane, largest worker or replica, harness.
+    /// The fields of plug-ins.
+    #[serde(flatten)]
+    pub extra: Extra,
+    /// Resident memory in bytes, or 0: the largest process of each of two groups under test, and Tally itself.
     pub rss: [u64; 3],
+}
+
+impl Sample {
+    /// Resident bytes of the largest process under test; none if memory could not be measured.
+    pub(crate) fn largest(&self) -> Option<u64> {
+        Some(self.rss[0].max(self.rss[1])).filter(|bytes| *bytes > 0)
+    }
 }

@@ -1,22 +1,20 @@
-//! The data that an analysis keeps of a request: five numbers and how it ended. Read without allocating memory.
+//! What an analysis keeps of a request: four times and how it ended.
 
-use serde::de::IgnoredAny;
-
-use crate::op::{Cause, Outcome};
-use crate::platform::Times;
-use crate::summary::Counts;
-
-/// A request sent later than this after it was due counts as late, in nanoseconds.
-const LATE: u64 = 5_000_000;
+use crate::op::{Cause, Outcome, RequestRecord, Timing};
+use crate::window::Window;
 
 /// How a request ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum End {
+pub enum End {
+    /// It was never sent.
     Dropped,
+    /// It certainly had no effect.
     Refused,
+    /// It succeeded.
     Answered,
+    /// The response reports a failure of the service, or failed a check.
     Failed,
-    DeadLettered,
+    /// There was no response.
     Unanswered,
     /// Tally could not decode or evaluate the response.
     Undecided,
@@ -24,110 +22,134 @@ pub(crate) enum End {
     Stopped,
 }
 
-/// One request.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Row {
+/// Stands for a time that was not observed; an `Option` would make rows half as large again.
+const UNKNOWN: u64 = u64::MAX;
+
+/// One request. Times are in nanoseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Row {
     pub(crate) intended: u64,
-    /// `u64::MAX` stands for none in the next three.
-    pub(crate) lag: u64,
-    pub(crate) first_byte: u64,
-    pub(crate) latency: u64,
+    lag: u64,
+    first_byte: u64,
+    duration: u64,
     pub(crate) end: End,
-    pub(crate) accepted: bool,
-    pub(crate) retried: bool,
-}
-
-/// A line of the history, everything else in it skipped.
-#[derive(serde::Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Line {
-    Op(Times),
-    Read(IgnoredAny),
-    Stray(IgnoredAny),
-    Asked(Exchanged),
-    Kept(IgnoredAny),
-}
-
-/// The fields of a `RequestRecord` that metrics need.
-#[derive(serde::Deserialize)]
-pub(crate) struct Exchanged {
-    pub(crate) intended: u64,
-    #[serde(default)]
-    sent: Option<u64>,
-    #[serde(default)]
-    first_byte: Option<u64>,
-    #[serde(default)]
-    done: Option<u64>,
-    fate: Outcome,
-    #[serde(default)]
-    cause: Option<Cause>,
-    status: u16,
-    #[serde(default)]
-    code: Option<String>,
-    attempts: u32,
-    #[serde(default)]
-    pub(crate) resent: u32,
-    #[serde(default)]
-    unmet: Option<String>,
-}
-
-impl Exchanged {
-    /// Why it failed, with the status, gRPC code or check that tells failures of one cause apart.
-    pub(crate) fn failure(self) -> Option<(Cause, String)> {
-        let cause = self.cause?;
-        let detail = match cause {
-            Cause::Status => self.code.unwrap_or_else(|| self.status.to_string()),
-            Cause::Check => self.unmet.unwrap_or_default(),
-            _ => String::new(),
-        };
-        Some((cause, detail))
-    }
-}
-
-/// The time from `earlier` to `later`; `u64::MAX` if either is missing.
-pub(crate) fn since(later: Option<u64>, earlier: Option<u64>) -> u64 {
-    match (later, earlier) {
-        (Some(later), Some(earlier)) => later.saturating_sub(earlier),
-        _ => u64::MAX,
-    }
+    /// The service has taken responsibility for it.
+    pub accepted: bool,
+    /// It needed more than one attempt.
+    pub retried: bool,
+    /// Free for the plug-in that made the row; 0 in the harness's own.
+    pub tag: u8,
 }
 
 impl Row {
-    pub(crate) fn of_service(asked: &Exchanged) -> Self {
-        let end = match asked.fate {
-            _ if asked.sent.is_none() => End::Dropped,
-            _ if asked.cause == Some(Cause::Undecided) => End::Undecided,
-            _ if asked.cause == Some(Cause::Stopped) => End::Stopped,
-            Outcome::Ok => End::Answered,
-            Outcome::Fail => End::Refused,
-            Outcome::Unknown if asked.status == 0 => End::Unanswered,
-            Outcome::Unknown => End::Failed,
+    /// A request that was due at `intended`, and neither accepted nor retried.
+    pub fn new(intended: u64, timing: Timing, end: End) -> Self {
+        let since = |later: Option<u64>, earlier: Option<u64>| {
+            let both = later.zip(earlier);
+            both.map_or(UNKNOWN, |(later, earlier)| later.saturating_sub(earlier))
         };
         Self {
-            intended: asked.intended,
-            lag: since(asked.sent, Some(asked.intended)),
-            first_byte: since(asked.first_byte, asked.sent),
-            latency: since(asked.done, Some(asked.intended)),
+            intended,
+            lag: since(timing.sent, Some(intended)),
+            first_byte: since(timing.first_byte, timing.sent),
+            duration: since(timing.done, Some(intended)),
             end,
-            accepted: asked.fate == Outcome::Ok,
-            retried: asked.attempts > asked.resent + 1,
+            accepted: false,
+            retried: false,
+            tag: 0,
         }
     }
 
-    pub(crate) fn count(&self, counts: &mut Counts) {
-        let sent = self.lag != u64::MAX;
-        let answered = self.end == End::Answered;
-        counts.offered += 1;
-        counts.sent += u64::from(sent);
-        counts.late += u64::from(sent && self.lag > LATE);
-        counts.dropped += u64::from(!sent);
-        counts.refused += u64::from(self.end == End::Refused);
-        counts.accepted += u64::from(self.accepted);
-        counts.answered += u64::from(answered);
-        counts.failed += u64::from(matches!(self.end, End::Failed | End::DeadLettered));
-        counts.dead_lettered += u64::from(self.end == End::DeadLettered);
-        counts.timeout += u64::from(matches!(self.end, End::Unanswered | End::Stopped));
-        counts.undecided += u64::from(self.end == End::Undecided);
-        counts.recovered += u64::from(answered && self.retried);
+    pub(crate) fn of(RequestRecord { op, done }: &RequestRecord) -> Self {
+        let end = match done.outcome {
+            _ if done.timing.sent.is_none() => End::Dropped,
+            _ if done.cause == Some(Cause::Undecided) => End::Undecided,
+            _ if done.cause == Some(Cause::Stopped) => End::Stopped,
+            Outcome::Ok => End::Answered,
+            Outcome::Fail => End::Refused,
+            Outcome::Unknown if done.status == 0 => End::Unanswered,
+            Outcome::Unknown => End::Failed,
+        };
+        Self {
+            accepted: done.outcome == Outcome::Ok,
+            retried: done.attempts > done.resent.saturating_add(1),
+            ..Self::new(op.intended, done.timing, end)
+        }
+    }
+
+    /// From due to sent.
+    pub(crate) fn lag(&self) -> Option<u64> {
+        known(self.lag)
+    }
+
+    /// From sent to the first byte of the response.
+    pub(crate) fn first_byte(&self) -> Option<u64> {
+        known(self.first_byte)
+    }
+
+    /// From due to the end of the response, whatever that says.
+    pub(crate) fn duration(&self) -> Option<u64> {
+        known(self.duration)
+    }
+
+    /// From due to the end of a successful response.
+    pub(crate) fn latency(&self) -> Option<u64> {
+        self.duration().filter(|_| self.end == End::Answered)
+    }
+}
+
+fn known(nanos: u64) -> Option<u64> {
+    (nanos != UNKNOWN).then_some(nanos)
+}
+
+/// The rows that were due in `span`; `rows` are sorted by due time.
+pub(crate) fn due_in(rows: &[Row], span: Window) -> &[Row] {
+    let rest = &rows[rows.partition_point(|row| row.intended < span.from)..];
+    &rest[..rest.partition_point(|row| row.intended < span.to)]
+}
+
+/// Extends a fault's window back to the oldest request that was in flight when the fault struck, by at most a second. A request
+/// without a response has no recorded end, so it is assumed to last twice as long as the slowest request that ended just before.
+pub(crate) fn with_requests_in_flight(impact: Window, rows: &[Row]) -> Window {
+    let before = Window {
+        from: impact.from.saturating_sub(1_000_000_000),
+        to: impact.from,
+    };
+    let recent = || due_in(rows, before).iter().filter(|row| row.lag().is_some());
+    let ended = recent().filter(|row| row.duration < impact.from - row.intended);
+    let slowest = ended.map(|row| row.duration).max().unwrap_or(0);
+    let lasted = |row: &Row| row.duration().unwrap_or(row.lag.saturating_add(2 * slowest));
+    let oldest = recent().find(|row| lasted(row) >= impact.from - row.intended);
+    Window {
+        from: oldest.map_or(impact.from, |row| row.intended),
+        ..impact
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A request that a fault aborted or delayed is in the fault's window; one that failed long before is not.
+    #[test]
+    fn a_fault_has_the_requests_that_were_in_flight() {
+        let row = |(intended, duration): (u64, Option<u64>)| {
+            let timing = Timing {
+                sent: Some(intended),
+                done: duration.map(|duration| intended + duration),
+                ..Timing::default()
+            };
+            Row::new(intended, timing, End::Answered)
+        };
+        for (request, from) in [
+            ((98, None), 98),
+            ((70, Some(500)), 70),
+            ((70, None), 100),
+            ((90, Some(5)), 100),
+        ] {
+            let impact =
+                with_requests_in_flight(Window { from: 100, to: 200 }, &[(50, Some(5)), request].map(row));
+            assert_eq!(impact, Window { from, to: 200 }, "{request:?}");
+        }
     }
 }

@@ -13,6 +13,7 @@ use crate::durable::{point_latest, private, refuse_link, sync_directory, write_b
 use crate::environment::{Environment, load_average};
 use crate::error::{HistoryError, Result};
 use crate::name::{check_name, fresh_stamp};
+use crate::plugin::Plugin;
 use crate::record::SCHEMA_VERSION;
 use crate::seal::seal;
 use crate::trial::TrialWriter;
@@ -112,6 +113,7 @@ pub struct RunWriter {
     directory: PathBuf,
     record: RunRecord,
     environment: Environment,
+    plugins: Vec<&'static dyn Plugin>,
 }
 
 impl RunWriter {
@@ -152,6 +154,7 @@ impl RunWriter {
             directory,
             record,
             environment,
+            plugins: Vec::new(),
         };
         let dir = &writer.directory;
         write_json(dir, "run.json", &writer.record)?;
@@ -162,6 +165,12 @@ impl RunWriter {
         point_latest(&parent, Path::new(&writer.record.stamp))?;
         point_latest(root, &Path::new(name).join(&writer.record.stamp))?;
         Ok(writer)
+    }
+
+    /// Lets `plugins` prepare every trial of the run.
+    pub fn with_plugins(mut self, plugins: &[&'static dyn Plugin]) -> Self {
+        self.plugins = plugins.to_vec();
+        self
     }
 
     /// The run directory.
@@ -197,7 +206,12 @@ impl RunWriter {
             .map_err(HistoryError::io("create", &parent))?;
         std::fs::create_dir(&directory).map_err(HistoryError::io("create", &directory))?;
         sync_directory(&parent)?;
-        TrialWriter::create(&directory)
+        let mut trial = TrialWriter::create(&directory)?;
+        for plugin in &self.plugins {
+            plugin.prepare(&mut trial)?;
+        }
+        sync_directory(&directory)?;
+        Ok(trial)
     }
 
     /// Copies files into `folder` of the run, so that what the experiment names is there when it is played again.

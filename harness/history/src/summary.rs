@@ -1,22 +1,34 @@
-//! The summary of a trial: counts, latencies, seconds, windows, layers. Equal histories give equal bytes.
+//! The summary of a trial: counts, latencies, seconds and windows. Equal histories give equal bytes.
 
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
+use crate::extra::Extra;
 use crate::failures::FailureCount;
-use crate::platform::{LayerTimes, ScaleUp};
-use crate::standing::is_decided;
+use crate::row::{End, Row};
+use crate::validity::is_decided;
 use crate::window::Window;
 
+/// A request sent more than this many nanoseconds after it was due counts as late.
+const LATE: u64 = 5_000_000;
 /// The longest duration that a histogram can record, in nanoseconds: an hour.
 const LONGEST: u64 = 3_600_000_000_000;
 
 /// An empty histogram of nanoseconds, exact to three digits.
-pub(crate) fn histogram() -> Histogram<u64> {
+pub fn histogram() -> Histogram<u64> {
     let mut histogram = Histogram::new_with_bounds(1, LONGEST, 3)
         .unwrap_or_else(|_| unreachable!("1 < an hour, and 3 digits are valid"));
     histogram.auto(false);
     histogram
+}
+
+/// A histogram of `values`.
+pub fn histogram_of(values: impl IntoIterator<Item = u64>) -> Histogram<u64> {
+    let mut recorded = histogram();
+    values
+        .into_iter()
+        .for_each(|value| recorded.saturating_record(value));
+    recorded
 }
 
 /// Percentiles of durations in nanoseconds, exact to three digits. All zero if `count` is.
@@ -65,7 +77,7 @@ impl Quantiles {
     }
 
     /// Reads them off a histogram.
-    pub(crate) fn of(histogram: &Histogram<u64>) -> Self {
+    pub fn of(histogram: &Histogram<u64>) -> Self {
         if histogram.is_empty() {
             return Self::default();
         }
@@ -87,7 +99,7 @@ impl Quantiles {
 }
 
 /// Counts of the requests that were due in a window, by how they ended.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counts {
     /// All requests that were due.
     pub offered: u64,
@@ -101,12 +113,10 @@ pub struct Counts {
     pub refused: u64,
     /// Known to be accepted.
     pub accepted: u64,
-    /// Ended in a value or in an error that the arithmetic decides: what latency is measured over.
+    /// Succeeded. Latency is measured over these.
     pub answered: u64,
-    /// Ended in a failure of the platform: deadline, dead-lettered, no quorum, busy, internal.
+    /// Got a response that reports a failure of the service, or that failed a check.
     pub failed: u64,
-    /// Of those failed, the dead-lettered.
-    pub dead_lettered: u64,
     /// Sent, not refused, and without an outcome.
     pub timeout: u64,
     /// Answered although the first attempt was not.
@@ -117,9 +127,27 @@ pub struct Counts {
     /// Sent again because the first attempt raced with the close of an idle connection.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub resent: u64,
+    /// The counts of plug-ins.
+    #[serde(flatten)]
+    pub extra: Extra,
 }
 
 impl Counts {
+    pub(crate) fn add(&mut self, row: &Row) {
+        let answered = row.end == End::Answered;
+        self.offered += 1;
+        self.sent += u64::from(row.lag().is_some());
+        self.late += u64::from(row.lag() > Some(LATE));
+        self.dropped += u64::from(row.lag().is_none());
+        self.refused += u64::from(row.end == End::Refused);
+        self.accepted += u64::from(row.accepted);
+        self.answered += u64::from(answered);
+        self.failed += u64::from(row.end == End::Failed);
+        self.timeout += u64::from(matches!(row.end, End::Unanswered | End::Stopped));
+        self.undecided += u64::from(row.end == End::Undecided);
+        self.recovered += u64::from(answered && row.retried);
+    }
+
     /// Answered requests divided by sent requests; none if nothing was sent.
     pub fn success_rate(&self) -> Option<f64> {
         (self.sent > 0).then(|| self.answered as f64 / self.sent as f64)
@@ -150,7 +178,7 @@ pub struct Second {
 }
 
 /// The requests of one window.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct WindowSummary {
     /// `always`, `steady`, `before`, `during`, `after`, `before:NAME`, `during:NAME`, `after:NAME`.
     pub name: String,
@@ -158,9 +186,6 @@ pub struct WindowSummary {
     pub spans: Vec<Window>,
     /// Its length in nanoseconds, excluding any time after the last request.
     pub length: u64,
-    /// How often a set of replicas changed its view; the openings of epochs do not count.
-    #[serde(default)]
-    pub view_changes: u64,
     /// What became of its requests.
     pub counts: Counts,
     /// For a service: the requests that did not succeed, by cause, the most frequent first.
@@ -177,16 +202,9 @@ pub struct WindowSummary {
     pub lag: Quantiles,
     /// From sent to the first byte of the response, over sent requests that got one.
     pub first_byte: Quantiles,
-    /// How long tasks waited for a worker, summed along the chain of tasks that the answer came from. This and the next two
-    /// are over requests that have all of their tasks.
-    #[serde(default)]
-    pub queue_wait: Quantiles,
-    /// From the first ready task of a request to its last certified answer.
-    #[serde(default)]
-    pub dag_wait: Quantiles,
-    /// The longest chain of service times (handed to a worker to certified answer) through the tasks of a request.
-    #[serde(default)]
-    pub critical_path: Quantiles,
+    /// The fields of plug-ins.
+    #[serde(flatten)]
+    pub extra: Extra,
 }
 
 impl WindowSummary {
@@ -201,9 +219,9 @@ impl WindowSummary {
 pub struct FaultTimes {
     /// The fault.
     pub name: String,
-    /// Until the platform noticed.
+    /// Until the system under test reported it.
     pub time_to_detect: Option<u64>,
-    /// Until the platform had recovered.
+    /// Until the service had recovered.
     pub time_to_recover: Option<u64>,
     /// The longest time between two successive answers, of whatever request, that overlaps the time of the fault.
     #[serde(default)]
@@ -211,7 +229,7 @@ pub struct FaultTimes {
 }
 
 /// The summary of a trial.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Summary {
     /// See `SCHEMA_VERSION`.
     pub schema_version: u32,
@@ -221,11 +239,9 @@ pub struct Summary {
     pub windows: Vec<WindowSummary>,
     /// The whole trial, warm-up included, second by second.
     pub seconds: Vec<Second>,
-    /// The layers, in the order of `tally_model::Operation::ALL`.
-    pub layers: Vec<LayerTimes>,
     /// The faults.
     pub faults: Vec<FaultTimes>,
-    /// The scale-ups, and the overloads to which the policy did not react; absent in older files.
-    #[serde(default)]
-    pub scale_ups: Vec<ScaleUp>,
+    /// The fields of plug-ins.
+    #[serde(flatten)]
+    pub extra: Extra,
 }

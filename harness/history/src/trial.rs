@@ -1,56 +1,61 @@
-//! One trial while it is written. Everything goes to disk as it happens; memory holds one open frame per file.
+//! The files of one trial. Everything goes to disk as it happens; memory holds one open frame per file.
 
+use std::borrow::Borrow;
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::path::{Path, PathBuf};
 
-use tally_model::Observation;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use crate::contract::Contract;
-use crate::durable::{sync_directory, write_json};
+use crate::durable::{read_json, sync_directory, write_json};
 use crate::error::Result;
-use crate::frame::FrameWriter;
-use crate::lines::LineWriter;
+use crate::extra::Extra;
+use crate::frame::{FrameWriter, Tail};
+use crate::lines::{LineWriter, read_lines};
 use crate::op::RequestRecord;
-use crate::platform::{CertificateLine, HpaLine, Operation, Read, Stray, TrialKeys};
 use crate::read_back::ReadBack;
-use crate::record::{FaultRecord, HistoryLine, Sample};
+use crate::record::{FaultRecord, Sample};
+use crate::workload::{FILE as WORKLOAD, WorkloadLine};
 
-/// Writes the files of one trial.
+const HISTORY: &str = "history.jsonl.zst";
+const SERIES: &str = "series.jsonl";
+const FAULTS: &str = "faults.jsonl";
+const CONTRACT: &str = "contract.json";
+const PLAN: &str = "plan.json";
+
+/// The harness's kinds of history lines, as they are stored.
+#[derive(Serialize)]
+enum Tagged<'a> {
+    #[serde(rename = "asked")]
+    Request(&'a RequestRecord),
+    #[serde(rename = "kept")]
+    ReadBack(&'a ReadBack),
+}
+
+/// Writes the files of one trial. Every method fails if its file cannot be written.
 #[derive(Debug)]
 pub struct TrialWriter {
     directory: PathBuf,
     history: FrameWriter,
-    certificates: FrameWriter,
-    events: LineWriter<Observation>,
-    series: LineWriter<Sample>,
-    faults: LineWriter<FaultRecord>,
-    operations: u64,
+    frames: BTreeMap<&'static str, FrameWriter>,
+    lines: BTreeMap<&'static str, LineWriter>,
+    sample_defaults: Extra,
 }
 
-/// The size of a finished trial.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TrialSize {
-    /// Operations written.
-    pub operations: u64,
-    /// Bytes of `history.jsonl.zst`.
-    pub history: u64,
-    /// Bytes of `certificates.jsonl.zst`.
-    pub certificates: u64,
-}
-
+#[expect(clippy::missing_errors_doc, reason = "stated once, on the type")]
 impl TrialWriter {
-    /// Makes the files in `directory`, which exists and is empty.
-    pub(crate) fn create(directory: &Path) -> Result<Self> {
-        let at = |name: &str| directory.join(name);
-        let writer = Self {
+    /// Creates the files in `directory`, which exists and is empty.
+    pub fn create(directory: &Path) -> Result<Self> {
+        let mut writer = Self {
             directory: directory.to_owned(),
-            history: FrameWriter::create(&at("history.jsonl.zst"))?,
-            certificates: FrameWriter::create(&at("certificates.jsonl.zst"))?,
-            events: LineWriter::create(&at("events.jsonl"))?,
-            series: LineWriter::create(&at("series.jsonl"))?,
-            faults: LineWriter::create(&at("faults.jsonl"))?,
-            operations: 0,
+            history: FrameWriter::create(&directory.join(HISTORY))?,
+            frames: BTreeMap::new(),
+            lines: BTreeMap::new(),
+            sample_defaults: Extra::default(),
         };
-        sync_directory(directory)?;
+        writer.lines(SERIES)?;
+        writer.lines(FAULTS)?;
         Ok(writer)
     }
 
@@ -59,161 +64,165 @@ impl TrialWriter {
         &self.directory
     }
 
-    /// Writes an operation that has ended; its tasks go to the certificates.
-    ///
-    /// # Errors
-    /// If writing to disk fails.
-    pub fn operation(&mut self, mut operation: Operation) -> Result<()> {
-        let tasks = std::mem::take(&mut operation.tasks);
-        if !tasks.is_empty() {
-            let line = CertificateLine {
-                n: operation.n,
-                intended: Some(operation.intended),
-                expression: operation.expression,
-                tasks,
-            };
-            self.certificates.line(&line)?;
-            operation.expression = line.expression;
+    /// Records a completed request.
+    pub fn request(&mut self, record: impl Borrow<RequestRecord>) -> Result<()> {
+        let record = record.borrow();
+        if record.is_plain() {
+            self.history.raw_line(|line| record.write_plain(line))
+        } else {
+            self.history.line(&Tagged::Request(record))
         }
-        self.operations += 1;
-        self.history.line(&HistoryLine::Op(operation))
     }
 
-    /// Writes a later read or delivery of an outcome.
-    ///
-    /// # Errors
-    /// If writing to disk fails.
-    pub fn read(&mut self, read: Read) -> Result<()> {
-        self.history.line(&HistoryLine::Read(read))
-    }
-
-    /// Writes an answer under an id that no request is known to have.
-    ///
-    /// # Errors
-    /// If writing to disk fails.
-    pub fn stray(&mut self, stray: Stray) -> Result<()> {
-        self.history.line(&HistoryLine::Stray(stray))
-    }
-
-    /// Writes a request to a service that has ended.
-    ///
-    /// # Errors
-    /// If writing to disk fails.
-    pub fn request(&mut self, record: RequestRecord) -> Result<()> {
-        self.operations += 1;
-        self.history.line(&HistoryLine::Request(record))
-    }
-
-    /// Writes the result of reading back an acknowledged request.
-    ///
-    /// # Errors
-    /// If writing to disk fails.
+    /// Records the read-back of an acknowledged write.
     pub fn read_back(&mut self, read: ReadBack) -> Result<()> {
-        self.history.line(&HistoryLine::ReadBack(read))
+        self.history.line(&Tagged::ReadBack(&read))
     }
 
-    /// Writes an observation of the platform.
-    ///
-    /// # Errors
-    /// If writing to disk fails.
-    pub fn event(&mut self, event: &Observation) -> Result<()> {
-        self.events.line(event)
+    /// Records a plug-in's history line: an object whose only key is one of [`Plugin::line_kinds`](crate::Plugin::line_kinds).
+    pub fn plugin_line(&mut self, line: &impl Serialize) -> Result<()> {
+        self.history.line(line)
     }
 
-    /// Writes a sample of the platform's state.
-    ///
-    /// # Errors
-    /// If writing to disk fails.
+    /// Records a sample.
     pub fn sample(&mut self, sample: &Sample) -> Result<()> {
-        self.series.line(sample)
+        let mut sample = sample.clone();
+        sample.extra.fill(&self.sample_defaults);
+        self.lines(SERIES)?.line(&sample)
     }
 
-    /// Writes the ledger of a fault that is over.
-    ///
-    /// # Errors
-    /// If writing to disk fails.
+    /// Adds fields that every sample is stored with, unless it has its own.
+    pub fn add_sample_defaults(&mut self, defaults: &Extra) {
+        self.sample_defaults.fill(defaults);
+    }
+
+    /// Records a fault that has ended.
     pub fn fault(&mut self, fault: &FaultRecord) -> Result<()> {
-        self.faults.line(fault)
+        self.lines(FAULTS)?.line(fault)
+    }
+
+    /// The JSON Lines file `name`, which the first call creates.
+    pub fn lines(&mut self, name: &'static str) -> Result<&mut LineWriter> {
+        Ok(match self.lines.entry(name) {
+            Entry::Occupied(file) => file.into_mut(),
+            Entry::Vacant(slot) => slot.insert(LineWriter::create(&self.directory.join(name))?),
+        })
+    }
+
+    /// The compressed JSON Lines file `name`, which the first call creates.
+    pub fn frames(&mut self, name: &'static str) -> Result<&mut FrameWriter> {
+        Ok(match self.frames.entry(name) {
+            Entry::Occupied(file) => file.into_mut(),
+            Entry::Vacant(slot) => slot.insert(FrameWriter::create(&self.directory.join(name))?),
+        })
+    }
+
+    /// Writes or replaces the JSON document `name`, atomically and durably.
+    pub fn document(&self, name: &str, value: &impl Serialize) -> Result<()> {
+        write_json(&self.directory, name, value)
+    }
+
+    /// Writes `contract.json`; call it before the first request.
+    pub fn contract(&self, contract: &Contract) -> Result<()> {
+        self.document(CONTRACT, contract)
+    }
+
+    /// Writes `plan.json`, for a trial whose plan is not that of the run.
+    pub fn plan(&self, plan: &impl Serialize) -> Result<()> {
+        self.document(PLAN, plan)
     }
 
     /// Closes frames that are a second old; call it about once a second.
-    ///
-    /// # Errors
-    /// If writing to disk fails.
     pub fn tick(&mut self) -> Result<()> {
         self.history.tick()?;
-        self.certificates.tick()
+        self.frames.values_mut().try_for_each(FrameWriter::tick)
     }
 
-    /// Closes the open frames, so that whoever reads the trial now sees everything written so far.
-    ///
-    /// # Errors
-    /// If writing to disk fails.
+    /// Closes the open frames, so that a reader sees everything written so far.
     pub fn flush(&mut self) -> Result<()> {
         self.history.flush()?;
-        self.certificates.flush()
-    }
-
-    /// Writes `keys.json`, durably, in place of an older one; call it at the start and whenever a set record is new, so that
-    /// even after a crash the certificates can be checked.
-    ///
-    /// # Errors
-    /// If writing to disk fails.
-    pub fn keys(&self, keys: &TrialKeys) -> Result<()> {
-        write_json(&self.directory, "keys.json", keys)
-    }
-
-    /// Writes `contract.json`, durably, before the first request to a service.
-    ///
-    /// # Errors
-    /// If writing to disk fails.
-    pub fn contract(&self, contract: &Contract) -> Result<()> {
-        write_json(&self.directory, "contract.json", contract)
-    }
-
-    /// Writes `plan.json`, durably: what this trial is to send, if that is not the plan of the run.
-    ///
-    /// # Errors
-    /// If it cannot be turned into JSON or written.
-    pub fn plan(&self, plan: &impl serde::Serialize) -> Result<()> {
-        write_json(&self.directory, "plan.json", plan)
-    }
-
-    /// Writes `simulation.json`: what a simulated world says about itself.
-    ///
-    /// # Errors
-    /// If it cannot be turned into JSON or written.
-    pub fn simulation(&self, facts: &impl serde::Serialize) -> Result<()> {
-        write_json(&self.directory, "simulation.json", facts)
-    }
-
-    /// Writes `hpa.jsonl`, durably: what live autoscalers were shown and decided.
-    ///
-    /// # Errors
-    /// If it is there already or writing to disk fails.
-    pub fn autoscalers(&self, lines: &[HpaLine]) -> Result<()> {
-        let mut file = LineWriter::create(&self.directory.join("hpa.jsonl"))?;
-        for line in lines {
-            file.line(line)?;
-        }
-        file.finish()
+        self.frames.values_mut().try_for_each(FrameWriter::flush)
     }
 
     /// Makes the trial durable.
-    ///
-    /// # Errors
-    /// If writing to disk fails.
-    pub fn finish(self) -> Result<TrialSize> {
-        let history = self.history.finish()?;
-        let certificates = self.certificates.finish()?;
-        self.events.finish()?;
-        self.series.finish()?;
-        self.faults.finish()?;
-        sync_directory(&self.directory)?;
-        Ok(TrialSize {
-            operations: self.operations,
-            history,
-            certificates,
-        })
+    pub fn finish(self) -> Result<()> {
+        self.history.finish()?;
+        self.frames.into_values().try_for_each(FrameWriter::finish)?;
+        self.lines.into_values().try_for_each(LineWriter::finish)?;
+        sync_directory(&self.directory)
+    }
+}
+
+/// Reads the files of one trial. Every method fails if its file is damaged or cannot be read; a torn tail is not an error.
+#[derive(Clone, Debug)]
+pub struct TrialReader {
+    pub(crate) directory: PathBuf,
+    pub(crate) number: u32,
+}
+
+#[expect(clippy::missing_errors_doc, reason = "stated once, on the type")]
+impl TrialReader {
+    /// The trial in `directory`, which need not be part of a run.
+    pub fn at(directory: &Path) -> Self {
+        Self {
+            directory: directory.to_owned(),
+            number: 1,
+        }
+    }
+
+    /// Its number, from 1.
+    pub fn number(&self) -> u32 {
+        self.number
+    }
+
+    /// The trial's directory.
+    pub fn directory(&self) -> &Path {
+        &self.directory
+    }
+
+    /// The path of the history; see [`read_history`](crate::read_history).
+    pub fn history_path(&self) -> PathBuf {
+        self.directory.join(HISTORY)
+    }
+
+    /// The samples.
+    pub fn series(&self) -> Result<(Vec<Sample>, Tail)> {
+        self.lines(SERIES)
+    }
+
+    /// The fault log, which every trial has.
+    pub fn faults(&self) -> Result<(Vec<FaultRecord>, Tail)> {
+        read_lines(&self.directory.join(FAULTS))
+    }
+
+    /// The events of a Kubernetes workload; empty if the trial tested something else.
+    pub fn workload(&self) -> Result<(Vec<WorkloadLine>, Tail)> {
+        self.lines(WORKLOAD)
+    }
+
+    /// The trial's own plan; none if it used that of the run, as the first trial always does.
+    pub fn plan<T: DeserializeOwned>(&self) -> Result<Option<T>> {
+        self.document(PLAN)
+    }
+
+    /// `contract.json`, if the trial has one.
+    pub fn contract(&self) -> Result<Option<Contract>> {
+        self.document(CONTRACT)
+    }
+
+    /// The JSON Lines file `name`; empty if it does not exist.
+    pub fn lines<T: DeserializeOwned>(&self, name: &str) -> Result<(Vec<T>, Tail)> {
+        let path = self.directory.join(name);
+        if path.exists() {
+            read_lines(&path)
+        } else {
+            Ok((Vec::new(), Tail::Clean))
+        }
+    }
+
+    /// The JSON document `name`, if it exists.
+    pub fn document<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>> {
+        let path = self.directory.join(name);
+        path.exists().then(|| read_json(&path)).transpose()
     }
 }

@@ -6,10 +6,6 @@
 use serde::{Deserialize, Serialize};
 
 use crate::record::FaultRecord;
-use crate::row::Row;
-
-/// How far the window of a fault reaches back at most, in nanoseconds.
-const REACH: u64 = 1_000_000_000;
 
 /// From `from` (included) to `to` (excluded), in nanoseconds since the start of the trial.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -32,6 +28,11 @@ impl Window {
         self.from <= at && at < self.to
     }
 
+    /// True if `at` is inside one of `spans`.
+    pub fn any_contains(spans: &[Self], at: u64) -> bool {
+        spans.iter().any(|span| span.contains(at))
+    }
+
     /// The intersection of two windows, which may be empty.
     pub fn intersect(self, other: Self) -> Self {
         let from = self.from.max(other.from);
@@ -47,7 +48,7 @@ impl Window {
     }
 }
 
-/// When a fault had an effect: from its confirmed effect (or its injection) until it had ended and the platform had
+/// When a fault had an effect: from its confirmed effect (or its injection) until it had ended and the service had
 /// recovered (or until its planned end).
 pub(crate) fn of_fault(fault: &FaultRecord) -> Window {
     let seen = |effect: &Option<crate::Effect>| effect.as_ref().map(|effect| effect.at);
@@ -61,32 +62,6 @@ pub(crate) fn of_fault(fault: &FaultRecord) -> Window {
     Window { from, to }
 }
 
-/// Extends a fault's window back to the oldest request that was in flight when the fault struck. A request without a response has
-/// no recorded end, so it is assumed to last twice as long as the slowest request that ended just before the fault.
-pub(crate) fn with_requests_under_way(felt: Window, rows: &[Row]) -> Window {
-    let before = Window {
-        from: felt.from.saturating_sub(REACH),
-        to: felt.from,
-    };
-    let recent: Vec<&Row> = rows
-        .iter()
-        .filter(|row| before.contains(row.intended) && row.lag != u64::MAX)
-        .collect();
-    let ended = recent.iter().filter(|row| row.latency < felt.from - row.intended);
-    let slowest = ended.map(|row| row.latency).max().unwrap_or(0);
-    let lasted = |row: &Row| match row.latency {
-        u64::MAX => row.lag.saturating_add(2 * slowest),
-        latency => latency,
-    };
-    let under_way = recent
-        .iter()
-        .filter(|row| lasted(row) >= felt.from - row.intended);
-    Window {
-        from: under_way.map(|row| row.intended).min().unwrap_or(felt.from),
-        ..felt
-    }
-}
-
 /// The named windows of a trial, each a union of spans: `always`, `steady` (no fault has an effect), `before` the first
 /// fault, `during` any, `after` the last; for every fault `before:NAME` (since the previous one ended), `during:NAME` and
 /// `after:NAME` (until the next one begins). All are cut to `measure`.
@@ -95,8 +70,8 @@ pub(crate) fn named(
     faults: &[FaultRecord],
     span: impl Fn(&FaultRecord) -> Window,
 ) -> Vec<(String, Vec<Window>)> {
-    let mut felt: Vec<(&str, Window)> = faults.iter().map(|f| (f.name.as_str(), span(f))).collect();
-    felt.sort_by_key(|(name, window)| (*window, *name));
+    let mut impacts: Vec<(&str, Window)> = faults.iter().map(|f| (f.name.as_str(), span(f))).collect();
+    impacts.sort_by_key(|(name, window)| (*window, *name));
     let cut = |from: u64, to: u64| {
         Window {
             from,
@@ -104,29 +79,30 @@ pub(crate) fn named(
         }
         .intersect(measure)
     };
-    let first = felt.iter().map(|(_, w)| w.from).min().unwrap_or(u64::MAX);
-    let last = felt.iter().map(|(_, w)| w.to).max();
+    let first = impacts.iter().map(|(_, w)| w.from).min().unwrap_or(u64::MAX);
+    let last = impacts.iter().map(|(_, w)| w.to).max();
+    let during = merged(impacts.iter().map(|(_, window)| *window));
     let mut windows = vec![
         ("always".to_owned(), vec![measure]),
-        ("steady".to_owned(), gaps(measure, &felt)),
+        ("steady".to_owned(), gaps(measure, &during)),
         ("before".to_owned(), vec![cut(0, first)]),
         (
             "during".to_owned(),
-            merged(&felt).into_iter().map(|w| w.intersect(measure)).collect(),
+            during.iter().map(|w| w.intersect(measure)).collect(),
         ),
         (
             "after".to_owned(),
             last.map(|last| cut(last, u64::MAX)).into_iter().collect(),
         ),
     ];
-    for (name, window) in &felt {
-        let previous = felt
+    for (name, window) in &impacts {
+        let previous = impacts
             .iter()
             .map(|(_, w)| w.to)
             .filter(|to| *to <= window.from)
             .max()
             .unwrap_or(0);
-        let next = felt
+        let next = impacts
             .iter()
             .map(|(_, w)| w.from)
             .filter(|from| *from >= window.to)
@@ -153,23 +129,25 @@ pub(crate) fn called(name: &str) -> &str {
     name.split('#').next().unwrap_or(name)
 }
 
-/// The union of the windows with an effect, as disjoint spans in order, so that nothing counts twice.
-fn merged(felt: &[(&str, Window)]) -> Vec<Window> {
+/// The union of `windows` as disjoint spans in order, so that nothing counts twice.
+pub(crate) fn merged(windows: impl IntoIterator<Item = Window>) -> Vec<Window> {
+    let mut windows: Vec<Window> = windows.into_iter().collect();
+    windows.sort_unstable();
     let mut spans: Vec<Window> = Vec::new();
-    for (_, window) in felt {
+    for window in windows {
         match spans.last_mut() {
             Some(last) if window.from <= last.to => last.to = last.to.max(window.to),
-            _ => spans.push(*window),
+            _ => spans.push(window),
         }
     }
     spans
 }
 
 /// The parts of `measure` that no fault covers.
-fn gaps(measure: Window, felt: &[(&str, Window)]) -> Vec<Window> {
+fn gaps(measure: Window, during: &[Window]) -> Vec<Window> {
     let mut from = measure.from;
     let mut spans = Vec::new();
-    for span in merged(felt) {
+    for span in during {
         spans.push(
             Window {
                 from,
@@ -196,29 +174,6 @@ mod tests {
 
     fn named(measure: Window, faults: &[FaultRecord]) -> Vec<(String, Vec<Window>)> {
         super::named(measure, faults, of_fault)
-    }
-
-    /// A request that a fault aborted or delayed is in the fault's window; one that failed long before is not.
-    #[test]
-    fn a_fault_has_the_requests_that_were_under_way() {
-        let row = |(intended, latency)| Row {
-            intended,
-            lag: 0,
-            first_byte: 0,
-            latency,
-            end: crate::row::End::Answered,
-            accepted: true,
-            retried: false,
-        };
-        for (request, from) in [
-            ((98, u64::MAX), 98),
-            ((70, 500), 70),
-            ((70, u64::MAX), 100),
-            ((90, 5), 100),
-        ] {
-            let felt = with_requests_under_way(Window { from: 100, to: 200 }, &[(50, 5), request].map(row));
-            assert_eq!(felt, Window { from, to: 200 }, "{request:?}");
-        }
     }
 
     fn fault(name: &str, from: u64, to: u64) -> FaultRecord {

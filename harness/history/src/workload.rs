@@ -3,7 +3,6 @@
 //! Each line has the time at which the API server's watch delivered it, because timestamps in objects are whole seconds and use
 //! their writer's clock. Only trials of a workload have this file.
 
-mod pods;
 mod reaction;
 mod status;
 
@@ -24,7 +23,7 @@ pub(crate) const FILE: &str = "workload.jsonl";
 ///
 /// # Errors
 /// If it is there already or writing to disk fails.
-pub fn write_workload(trial: &Path) -> Result<LineWriter<WorkloadLine>> {
+pub fn write_workload(trial: &Path) -> Result<LineWriter> {
     LineWriter::create(&trial.join(FILE))
 }
 
@@ -137,14 +136,14 @@ pub struct PodState {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub leaving: bool,
     /// How often its containers were restarted.
-    #[serde(default, skip_serializing_if = "is_zero")]
+    #[serde(default, skip_serializing_if = "crate::is_default")]
     pub restarts: u32,
     /// Why the pod is stuck: `Unschedulable: 0/2 nodes are available`; empty if it is not.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub stuck: String,
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde hands over a reference")]
-const fn is_zero(number: &u32) -> bool {
-    *number == 0
+/// Converts to a time within the trial; earlier times become 0.
+fn since(at: i64) -> u64 {
+    at.max(0).unsigned_abs()
 }

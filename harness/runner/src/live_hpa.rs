@@ -7,8 +7,9 @@ mod recording;
 #[cfg(test)]
 mod tests;
 
-use tally_history::{HpaCondition, HpaLine};
+use tally_history::HpaCondition;
 use tally_model::Instant;
+use tally_platform_history::HpaLine;
 use tally_reports::{LiveAutoscaler, LiveLook};
 use tally_scaling::hpa::replay::{Decided, Live, Reconcile, replay};
 use tally_scaling::hpa::{Compat, ConditionType, ExternalObject, Metric, Scale, Selector, milli};

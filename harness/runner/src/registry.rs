@@ -4,7 +4,10 @@ use std::sync::OnceLock;
 
 /// What plug-ins add to the harness.
 #[derive(Debug, Default)]
-pub struct Registry {}
+pub struct Registry {
+    /// The checkers, and the plug-ins of the history.
+    pub history: tally_checkers::Registry,
+}
 
 static REGISTRY: OnceLock<Registry> = OnceLock::new();
 

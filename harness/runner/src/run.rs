@@ -20,11 +20,10 @@ mod trial;
 mod verdicts;
 mod watch;
 
-pub use checking::{check_options, is_unsafe_in_part, plan_of};
+pub use checking::{check_options, plan_of};
 pub use conclusion::Finished;
 pub use experiment::execute;
 pub use interrupt::Interrupt;
-pub use judge::is_only_owed;
 pub use launcher::{Launch, Launcher, Services};
 pub use outcome::{check_line, violations};
 pub use repeat::{seed, with_seed};

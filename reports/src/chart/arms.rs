@@ -243,10 +243,7 @@ fn work_per_request(entry: &Entry<'_>) -> Option<f64> {
         .map(|second| second.answered)
         .sum();
     let work = &entry.run.settings["platform"]["work"];
-    let seconds: f64 = entry
-        .trial
-        .summary
-        .layers
+    let seconds: f64 = tally_platform_history::layers(&entry.trial.summary)
         .iter()
         .filter_map(|layer| {
             let mean = crate::compare::duration(&work[layer.operation.index()]["mean"])?;

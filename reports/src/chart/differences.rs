@@ -1,6 +1,6 @@
 //! Charts of a comparison with one row per arm: differences with their intervals, and the stages of the reaction.
 
-use tally_history::Stage;
+use tally_platform_history::Stage;
 
 use super::rows::{Row, Rows};
 use super::{Axis, Chart, Error, Ink, Key, Table};

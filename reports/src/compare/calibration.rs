@@ -11,10 +11,10 @@ const HELD: [(Function, Metric, Option<f64>); 7] = [
     (P50, Metric::Latency, Some(0.10)),
     (Function::Percentile(9_000), Metric::Latency, None),
     (Function::P99, Metric::Latency, Some(0.20)),
-    (P50, Metric::CriticalPath, None),
-    (Function::P99, Metric::CriticalPath, None),
-    (P50, Metric::QueueWait, None),
-    (Function::P99, Metric::QueueWait, None),
+    (P50, tally_platform_history::metric::CRITICAL_PATH, None),
+    (Function::P99, tally_platform_history::metric::CRITICAL_PATH, None),
+    (P50, tally_platform_history::metric::QUEUE_WAIT, None),
+    (Function::P99, tally_platform_history::metric::QUEUE_WAIT, None),
 ];
 const P50: Function = Function::Percentile(5_000);
 

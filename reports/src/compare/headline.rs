@@ -4,7 +4,8 @@
 
 use serde::{Deserialize, Serialize};
 use tally_history::Function::{self, Max, Median, Value};
-use tally_history::{Metric as Measured, Sample, ScaleUp, Scaling, Stage, Window};
+use tally_history::{Metric as Measured, Window};
+use tally_platform_history::{ScaleUp, Stage};
 
 use crate::run_report::TrialReport;
 
@@ -73,7 +74,13 @@ pub(crate) const PLATFORM_METRICS: [Metric; 5] = [
         name: "worker-set seconds",
         unit: Unit::SetSeconds,
         lower_is_better: true,
-        of: |trial| scaling(trial).number(Value, Measured::SetSeconds, &[measured(trial)?]),
+        of: |trial| {
+            scaling(trial).number(
+                Value,
+                tally_platform_history::metric::SET_SECONDS,
+                &[measured(trial)?],
+            )
+        },
     },
     Metric {
         key: "reaction",
@@ -94,7 +101,13 @@ pub(crate) const PLATFORM_METRICS: [Metric; 5] = [
         name: "most tasks waiting",
         unit: Unit::Count,
         lower_is_better: true,
-        of: |trial| scaling(trial).number(Max, Measured::QueueDepth, &[Window::ALWAYS]),
+        of: |trial| {
+            scaling(trial).number(
+                Max,
+                tally_platform_history::metric::QUEUE_DEPTH,
+                &[Window::ALWAYS],
+            )
+        },
     },
     Metric {
         key: "turns",
@@ -112,7 +125,11 @@ pub(crate) const FAULT_METRICS: [Metric; 3] = [
         name: "time to detect",
         unit: Unit::Nanoseconds,
         lower_is_better: true,
-        of: |trial| trial.summary.number(Max, Measured::TimeToDetect, ""),
+        of: |trial| {
+            trial
+                .summary
+                .number(Max, tally_platform_history::metric::TIME_TO_DETECT, "")
+        },
     },
     Metric {
         key: "time_to_recover",
@@ -135,14 +152,24 @@ fn measured(trial: &TrialReport) -> Option<Window> {
 }
 
 /// The scaling data of a trial.
-pub(super) fn scaling(trial: &TrialReport) -> Scaling<'_> {
-    let workload = trial.workload.as_ref();
-    Scaling::of(&trial.summary, &trial.samples, &trial.events, workload)
+pub(super) fn scaling(trial: &TrialReport) -> tally_platform_history::PlatformScaling {
+    let end = trial.summary.seconds.len() as u64 * 1_000_000_000;
+    tally_platform_history::PlatformScaling::new(
+        trial.samples.clone(),
+        tally_platform_history::scale_ups_of(&trial.summary),
+        &trial.events,
+        None,
+        end,
+    )
 }
 
 /// The median over the scale-ups of a window whose end was seen; none if there were none.
 pub(super) fn middle(trial: &TrialReport, metric: Measured, window: Window) -> Option<f64> {
-    let times = scaling(trial).durations(metric, &[window]).into_iter().flatten();
+    let times = match &trial.workload {
+        Some(workload) => workload.scaling(&trial.summary).durations(metric, &[window]),
+        None => scaling(trial).durations(metric, &[window]),
+    };
+    let times = times.into_iter().flatten();
     super::statistics::median(&times.map(|nanos| nanos as f64).collect::<Vec<f64>>())
 }
 
@@ -156,7 +183,10 @@ fn time_with_backlog(trial: &TrialReport) -> Option<f64> {
             one.at(Stage::BacklogDrained).unwrap_or(window.to),
         ))
     };
-    let mut overloads: Vec<(u64, u64)> = trial.summary.scale_ups.iter().filter_map(overload).collect();
+    let mut overloads: Vec<(u64, u64)> = tally_platform_history::scale_ups_of(&trial.summary)
+        .iter()
+        .filter_map(overload)
+        .collect();
     overloads.sort_unstable();
     let (mut total, mut counted_until) = (0, window.from);
     for (from, to) in overloads {
@@ -168,13 +198,13 @@ fn time_with_backlog(trial: &TrialReport) -> Option<f64> {
 }
 
 /// Sets of all layers that take tasks or start.
-pub(crate) fn sets(sample: &Sample) -> f64 {
+pub(crate) fn sets(sample: &tally_platform_history::LayerSample) -> f64 {
     sample.sets()
 }
 
 /// The scale-ups that began in the measure phase.
-pub(crate) fn scale_ups(trial: &TrialReport) -> impl Iterator<Item = &ScaleUp> {
+pub(crate) fn scale_ups(trial: &TrialReport) -> impl Iterator<Item = ScaleUp> {
     let window = measured(trial).unwrap_or(Window::ALWAYS);
-    let all = trial.summary.scale_ups.iter();
+    let all = tally_platform_history::scale_ups_of(&trial.summary).into_iter();
     all.filter(move |scale_up| window.contains(scale_up.begin()))
 }

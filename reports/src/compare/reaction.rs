@@ -1,7 +1,7 @@
 //! Nine stages of scaling reaction over the scale-ups of an arm.
 
 use serde::{Deserialize, Serialize};
-use tally_history::{ScaleUp, Stage};
+use tally_platform_history::{ScaleUp, Stage};
 
 use super::headline::scale_ups;
 use super::statistics::median;
@@ -18,7 +18,7 @@ pub struct Reaction {
     /// the policy never asked for more sets.
     #[serde(default)]
     pub timed: usize,
-    /// Per stage of `tally_history::Stage::ALL`, over the timed episodes; none if it was never seen.
+    /// Per stage of `tally_platform_history::Stage::ALL`, over the timed episodes; none if it was never seen.
     pub stages: Vec<Option<Reached>>,
     /// Per part of [`Part::ALL`], over the scale-ups in which both of its ends were seen; none if there were none.
     #[serde(default)]
@@ -116,6 +116,7 @@ impl Reaction {
 
     pub(crate) fn of<'a>(trials: impl Iterator<Item = &'a TrialReport>) -> Self {
         let episodes: Vec<_> = trials.flat_map(scale_ups).collect();
+        let episodes: Vec<_> = episodes.iter().collect();
         let answered = episodes.iter().filter(|episode| episode.is_answered()).count();
         let timed = timed(&episodes);
         let told = || timed.iter();

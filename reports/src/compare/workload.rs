@@ -3,7 +3,7 @@
 use tally_history::{Function, Metric as Measured, Window};
 
 use super::Entry;
-use super::headline::{Metric, Unit, middle, scaling};
+use super::headline::{Metric, Unit, middle};
 
 const WHOLE: &[Window] = &[Window::ALWAYS];
 
@@ -14,7 +14,13 @@ pub(crate) const WORKLOAD_METRICS: [Metric; 4] = [
         name: "pod-seconds",
         unit: Unit::SetSeconds,
         lower_is_better: true,
-        of: |trial| scaling(trial).number(Function::Value, Measured::PodSeconds, WHOLE),
+        of: |trial| {
+            trial.workload.as_ref()?.scaling(&trial.summary).number(
+                Function::Value,
+                Measured::PodSeconds,
+                WHOLE,
+            )
+        },
     },
     Metric {
         key: "rise_to_decision",
@@ -35,7 +41,13 @@ pub(crate) const WORKLOAD_METRICS: [Metric; 4] = [
         name: "changes of direction",
         unit: Unit::Count,
         lower_is_better: true,
-        of: |trial| scaling(trial).number(Function::Value, Measured::ScaleFlaps, WHOLE),
+        of: |trial| {
+            trial.workload.as_ref()?.scaling(&trial.summary).number(
+                Function::Value,
+                Measured::ScaleFlaps,
+                WHOLE,
+            )
+        },
     },
 ];
 

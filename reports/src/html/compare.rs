@@ -1,7 +1,7 @@
 //! The page of a comparison.
 
 use serde::Serialize;
-use tally_history::Stage;
+use tally_platform_history::Stage;
 
 use super::expected::{self, Expectation, Trial};
 use super::fitting;

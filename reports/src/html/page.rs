@@ -209,7 +209,10 @@ fn headlines(report: &RunReport) -> Vec<Headline> {
         // A service does not report detecting a fault.
         let of_service = report.trials.iter().any(TrialReport::is_of_service);
         for (name, of_faults) in [
-            ("slowest to notice a fault", Metric::TimeToDetect),
+            (
+                "slowest to notice a fault",
+                tally_platform_history::metric::TIME_TO_DETECT,
+            ),
             ("slowest recovery", Metric::TimeToRecover),
             ("longest without an answer in a fault", Metric::AnswerGap),
         ]
@@ -252,7 +255,7 @@ fn overview(trials: &[TrialReport]) -> Vec<Vec<String>> {
     }
     let row = |trial: &TrialReport| {
         let window = trial.summary.window("");
-        let counts = window.map(|window| window.counts).unwrap_or_default();
+        let counts = window.map(|window| window.counts.clone()).unwrap_or_default();
         let latency = window.map(|window| window.latency).unwrap_or_default();
         vec![
             trial.number.to_string(),

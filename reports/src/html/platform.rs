@@ -1,7 +1,7 @@
 //! Tables of Tally's own platform: where the time of its tasks went.
 
 use serde::Serialize;
-use tally_history::LayerTimes;
+use tally_platform_history::LayerTimes;
 
 use crate::unit;
 

@@ -93,14 +93,15 @@ pub(super) fn trial(trial: &TrialReport) -> Result<TrialPage, Error> {
         depth: chart::depth(&time, &trial.samples)?,
         sets: chart::sets(&time, &trial.samples, &trial.events)?,
         stages: phrase::stages(),
-        unanswered: phrase::unanswered(&summary.scale_ups),
-        scale_ups: summary
-            .scale_ups
+        unanswered: phrase::unanswered(&tally_platform_history::scale_ups_of(summary)),
+        scale_ups: tally_platform_history::scale_ups_of(summary)
             .iter()
             .take(FAULTS)
             .map(phrase::scale_up)
             .collect(),
-        more_scale_ups: summary.scale_ups.len().saturating_sub(FAULTS),
+        more_scale_ups: tally_platform_history::scale_ups_of(summary)
+            .len()
+            .saturating_sub(FAULTS),
         autoscalers: trial
             .autoscalers
             .iter()
@@ -139,7 +140,7 @@ pub(super) fn trial(trial: &TrialReport) -> Result<TrialPage, Error> {
         proofs: trial.correctness.as_ref().map(tables::proofs).unwrap_or_default(),
         failures: tables::failures(summary),
         resent: summary.window("").map_or(0, |window| window.counts.resent),
-        phases: phases(&summary.layers),
+        phases: phases(&tally_platform_history::layers(summary)),
         memory: trial
             .memory
             .iter()

@@ -1,7 +1,7 @@
 //! Overloads that a policy did nothing about, in one sentence.
 
-use tally_history::{ScaleUp, Stage};
 use tally_model::Operation;
+use tally_platform_history::{ScaleUp, Stage};
 
 use crate::unit;
 

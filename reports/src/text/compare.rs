@@ -1,6 +1,6 @@
 //! A comparison for a terminal.
 
-use tally_history::Stage;
+use tally_platform_history::Stage;
 
 use super::expected::expectations;
 use super::grid::grid;

@@ -24,9 +24,12 @@ pub(super) fn ledger(trial: &TrialReport, page: &mut Paint) {
         one(trial, fault, times.and_then(|times| times.answer_gap), page);
     }
     if let Some(window) = trial.summary.window("")
-        && window.view_changes > 0
+        && tally_platform_history::view_changes(window) > 0
     {
-        page.line(&format!("view changes: {}", unit::count(window.view_changes)));
+        page.line(&format!(
+            "view changes: {}",
+            unit::count(tally_platform_history::view_changes(window))
+        ));
     }
     if trial.faults.len() > FAULTS {
         page.line(&format!(

@@ -11,7 +11,7 @@ const LINES: usize = 12;
 
 /// One row per scale-up, each stage counted from the onset.
 pub(super) fn reaction(trial: &TrialReport, page: &mut Paint) {
-    let all = &trial.summary.scale_ups;
+    let all = &tally_platform_history::scale_ups_of(&trial.summary);
     if all.is_empty() {
         return;
     }

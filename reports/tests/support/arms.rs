@@ -60,12 +60,14 @@ pub(crate) fn run(scaler: &str, seed: u64, factor: f64) -> ComparedRun {
                 scale(nanos);
             }
         }
-        for scale_up in &mut trial.summary.scale_ups {
+        let mut scale_ups = tally_platform_history::scale_ups_of(&trial.summary);
+        for scale_up in &mut scale_ups {
             let onset = scale_up.stages[0].unwrap_or(0);
             for at in scale_up.stages.iter_mut().skip(2).flatten() {
                 *at = onset + ((*at - onset) as f64 * factor) as u64;
             }
         }
+        trial.summary.extra.set("scale_ups", &scale_ups);
     }
     ComparedRun {
         id: format!("{scaler}/burst/run-{seed}"),

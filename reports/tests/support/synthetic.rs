@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 
 use tally_history::{
-    Counts, Effect, FaultRecord, FaultTimes, LayerTimes, Quantiles, Sample, Second, Summary, TrialValidity,
-    Window, WindowSummary, scale_ups,
+    Counts, Effect, Extra, FaultRecord, FaultTimes, Quantiles, Second, Summary, TrialValidity, Window,
+    WindowSummary,
 };
 use tally_model::{Instant, Observation, Operation, SetId, Step};
+use tally_platform_history::LayerSample as Sample;
+use tally_platform_history::{LayerTimes, scale_ups};
 use tally_reports::{Correctness, ExpectationLine, GeneratorFacts, Memory, RunReport, TrialReport, Warning};
 
 const SECOND: u64 = 1_000_000_000;
@@ -161,10 +163,15 @@ fn window(name: &str, seconds: &[Second], from: u64, to: u64, p50: u64) -> Windo
         accepted: sum(|s| s.offered) - sum(|s| s.refused),
         answered: sum(|s| s.answered),
         failed: sum(|s| s.failed),
-        dead_lettered: 0,
+        extra: Extra::default(),
         timeout: 0,
         recovered: 4,
     };
+    let mut extra = Extra::default();
+    extra.set("view_changes", &u64::from(name == "always" || name == "during"));
+    extra.set("queue_wait", &quantiles(counts.answered, 3 * MS));
+    extra.set("dag_wait", &quantiles(counts.answered, p50));
+    extra.set("critical_path", &quantiles(counts.answered, 5 * MS));
     WindowSummary {
         failures: Vec::new(),
         name: name.into(),
@@ -173,16 +180,13 @@ fn window(name: &str, seconds: &[Second], from: u64, to: u64, p50: u64) -> Windo
             to: to * SECOND,
         }],
         length: (to - from) * SECOND,
-        view_changes: u64::from(name == "always" || name == "during"),
-        counts,
         latency: quantiles(counts.answered, p50),
         too_few: quantiles(counts.answered, p50).too_few(),
         service: quantiles(counts.answered, p50 - MS),
         lag: quantiles(counts.sent, 90_000),
         first_byte: quantiles(counts.sent, 2 * MS),
-        queue_wait: quantiles(counts.answered, 3 * MS),
-        dag_wait: quantiles(counts.answered, p50),
-        critical_path: quantiles(counts.answered, 5 * MS),
+        counts,
+        extra,
     }
 }
 
@@ -195,6 +199,16 @@ fn summary(seconds: u64) -> Summary {
         compute: quantiles(9_000 - n as u64 * 2_000, 24 * MS),
         operations: None,
     };
+    let mut extra = Extra::default();
+    extra.set(
+        "layers",
+        &Operation::ALL
+            .into_iter()
+            .enumerate()
+            .map(layer)
+            .collect::<Vec<_>>(),
+    );
+    extra.set("scale_ups", &scale_ups(&events(seconds)));
     Summary {
         schema_version: 1,
         torn: false,
@@ -207,7 +221,6 @@ fn summary(seconds: u64) -> Summary {
             window("during:kill-leader", &all, part(0.6), part(0.64), 640 * MS),
         ],
         seconds: all,
-        layers: Operation::ALL.into_iter().enumerate().map(layer).collect(),
         faults: vec![
             FaultTimes {
                 name: "kill-leader".into(),
@@ -222,7 +235,7 @@ fn summary(seconds: u64) -> Summary {
                 answer_gap: Some(97 * MS),
             },
         ],
-        scale_ups: scale_ups(&events(seconds)),
+        extra,
     }
 }
 

@@ -21,7 +21,7 @@ pub(crate) fn bench(criterion: &mut Criterion) {
         });
     });
     criterion.bench_function("checker-evaluate", |bencher| {
-        bencher.iter(|| tally_checkers::reference::evaluate(black_box("((3+5)*(4/2))")));
+        bencher.iter(|| tally_platform_history::reference::evaluate(black_box("((3+5)*(4/2))")));
     });
     let mut threshold = policy(
         Scaler::Threshold,

@@ -141,7 +141,7 @@ mod tests {
         let data = lookup(&[
             (Metric::Lost, 0.0),
             (Metric::Wrong, 2.0),
-            (Metric::CriticalPath, f64::NAN),
+            (tally_platform_history::metric::CRITICAL_PATH, f64::NAN),
         ]);
         let cases = [
             ("lost == 0", Some(true)),

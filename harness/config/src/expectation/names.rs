@@ -1,7 +1,7 @@
 //! Reads the names of metrics and functions, and checks that they fit together.
 
 use tally_base::{Diagnostic, Span};
-use tally_history::{DurationOf, Form, Function, Metric, OTHER_METRICS};
+use tally_history::{DurationOf, Form, Function, Metric, other_names};
 
 use crate::diagnose::{did_you_mean, one_of};
 use crate::{MetricRef, Sample, Term};
@@ -34,14 +34,15 @@ pub(crate) fn bare(name: &str, span: Span) -> Parsed<Term> {
 }
 
 pub(crate) fn metric(name: &str, span: Span) -> Parsed<Metric> {
-    if let Some(metric) = Metric::from_name(name) {
-        return Ok(metric);
+    let metrics = crate::metrics();
+    if let Some(metric) = metrics.iter().find(|metric| metric.name() == name) {
+        return Ok(*metric);
     }
-    if let Some((_, instead)) = OTHER_METRICS.iter().find(|(other, _)| *other == name) {
+    if let Some((_, instead)) = other_names(&metrics).find(|(other, _)| *other == name) {
         return Err(Diagnostic::new("F0506", format!("`{name}` is not a metric"))
             .at(span)
             .label("not measured")
-            .help(*instead));
+            .help(instead));
     }
     if let Ok(function) = function(name, span) {
         let of = match function {
@@ -53,7 +54,7 @@ pub(crate) fn metric(name: &str, span: Span) -> Parsed<Metric> {
             .label("of what?")
             .help(format!("write `{name}({of})`")));
     }
-    let names = Metric::ALL.iter().map(|metric| metric.name());
+    let names = metrics.iter().map(|metric| metric.name());
     let help = match did_you_mean(name, names.clone()) {
         Some(near) => format!("did you mean `{near}`? `tally explain {near}` shows what it measures"),
         None => one_of(name, names),
@@ -140,7 +141,7 @@ pub(crate) fn fits(metric: MetricRef, span: Span) -> Parsed<()> {
         (_, Sample::One(_)) => Ok(()),
         (_, Sample::Ratio(left, right)) => {
             let per_request = |metric: Metric| metric.form() == Form::Times(DurationOf::Request);
-            if left.is_of_tasks() && right.is_of_tasks() {
+            if left.is_divisible() && right.is_divisible() {
                 return Ok(());
             }
             if per_request(left) && per_request(right) {

@@ -46,7 +46,7 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
                 format!("`{name}` is told by Tally's own platform and by workloads on Kubernetes"),
                 "of a service nobody knows how it is scaled: name its `workload` in [target], or leave this out",
             ),
-            Subject::Workload if foreign == Metric::SetSeconds => (
+            Subject::Workload if name == "set_seconds" => (
                 format!("`{name}` is told by Tally's own platform alone"),
                 "a workload has pods: write `pod_seconds`",
             ),

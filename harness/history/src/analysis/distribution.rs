@@ -1,7 +1,7 @@
 //! Times of a trial counted in buckets, for systems that add up the buckets of many runs.
 
 use super::Analysis;
-use crate::row::End;
+use crate::row::Row;
 use crate::window::Window;
 
 /// Upper bounds of the buckets in nanoseconds, in steps of 1, 2 and 5 from 100 us to 50 s; the last has none.
@@ -50,19 +50,8 @@ impl Distribution {
 impl Analysis {
     /// Latency of the answered and lag of the sent requests that were due in `spans`.
     pub fn distributions(&self, spans: &[Window]) -> [Distribution; 2] {
-        let inside = || {
-            let rows = self.rows.iter();
-            rows.filter(|row| spans.iter().any(|span| span.contains(row.intended)))
-        };
-        let latencies = inside()
-            .filter(|row| row.end == End::Answered)
-            .map(|row| row.latency);
-        let lags = inside().map(|row| row.lag);
-        let known = |time: &u64| *time != u64::MAX;
-        [
-            Distribution::of(latencies.filter(known)),
-            Distribution::of(lags.filter(known)),
-        ]
+        let rows = self.rows_in(spans);
+        [Row::latency, Row::lag].map(|time| Distribution::of(rows.iter().copied().flatten().filter_map(time)))
     }
 }
 

@@ -63,62 +63,64 @@ impl std::fmt::Display for Function {
     }
 }
 
-/// A function of the values in a histogram. For an empty one only `count` has a value.
-pub(crate) fn of_histogram(values: &Histogram<u64>, function: Function) -> Option<f64> {
-    if function == Function::Count {
-        return Some(values.len() as f64);
-    }
-    if values.is_empty() {
-        return None;
-    }
-    Some(match function {
-        Function::Avg => values.mean(),
-        Function::Min => values.min() as f64,
-        Function::Max => values.max() as f64,
-        _ => values.value_at_quantile(function.share()?) as f64,
-    })
-}
-
-/// A function of values that are few enough to be sorted: exact, with percentiles by nearest rank.
-pub(super) fn of_values(mut values: Vec<u64>, function: Function) -> Option<f64> {
-    values.sort_unstable();
-    let count = values.len();
-    if function == Function::Count {
-        return Some(count as f64);
-    }
-    let (first, last) = (*values.first()?, *values.last()?);
-    Some(match function {
-        Function::Avg => values.iter().map(|value| *value as f64).sum::<f64>() / count as f64,
-        Function::Min => first as f64,
-        Function::Max => last as f64,
-        _ => {
-            let rank = (function.share()? * count as f64).ceil() as usize;
-            *values.get(rank.saturating_sub(1))? as f64
+impl Function {
+    /// This function of the values in a histogram. For an empty one only `count` has a value.
+    pub(crate) fn of_histogram(self, values: &Histogram<u64>) -> Option<f64> {
+        if self == Self::Count {
+            return Some(values.len() as f64);
         }
-    })
-}
+        if values.is_empty() {
+            return None;
+        }
+        Some(match self {
+            Self::Avg => values.mean(),
+            Self::Min => values.min() as f64,
+            Self::Max => values.max() as f64,
+            _ => values.value_at_quantile(self.share()?) as f64,
+        })
+    }
 
-/// A function of stored percentiles; none for a percentile that is not stored.
-pub(super) fn of_quantiles(quantiles: &Quantiles, function: Function) -> Option<f64> {
-    if function == Function::Count {
-        return Some(quantiles.count as f64);
+    /// This function of values that are few enough to be sorted: exact, with percentiles by nearest rank.
+    pub fn of_values(self, mut values: Vec<u64>) -> Option<f64> {
+        values.sort_unstable();
+        let count = values.len();
+        if self == Self::Count {
+            return Some(count as f64);
+        }
+        let (first, last) = (*values.first()?, *values.last()?);
+        Some(match self {
+            Self::Avg => values.iter().map(|value| *value as f64).sum::<f64>() / count as f64,
+            Self::Min => first as f64,
+            Self::Max => last as f64,
+            _ => {
+                let rank = (self.share()? * count as f64).ceil() as usize;
+                *values.get(rank.saturating_sub(1))? as f64
+            }
+        })
     }
-    if quantiles.count == 0 {
-        return None;
+
+    /// This function of stored percentiles; none for a percentile that is not stored.
+    pub(crate) fn of_quantiles(self, quantiles: &Quantiles) -> Option<f64> {
+        if self == Self::Count {
+            return Some(quantiles.count as f64);
+        }
+        if quantiles.count == 0 {
+            return None;
+        }
+        Some(match self {
+            Self::Avg => quantiles.mean,
+            Self::Min => quantiles.min as f64,
+            Self::Max => quantiles.max as f64,
+            Self::Median | Self::Percentile(5_000) => quantiles.p50 as f64,
+            Self::Percentile(7_500) => quantiles.p75 as f64,
+            Self::Percentile(9_000) => quantiles.p90 as f64,
+            Self::Percentile(9_500) => quantiles.p95 as f64,
+            Self::Percentile(9_900) => quantiles.p99 as f64,
+            Self::Percentile(9_990) => quantiles.p999 as f64,
+            Self::Percentile(9_999) => quantiles.p9999 as f64,
+            _ => return None,
+        })
     }
-    Some(match function {
-        Function::Avg => quantiles.mean,
-        Function::Min => quantiles.min as f64,
-        Function::Max => quantiles.max as f64,
-        Function::Median | Function::Percentile(5_000) => quantiles.p50 as f64,
-        Function::Percentile(7_500) => quantiles.p75 as f64,
-        Function::Percentile(9_000) => quantiles.p90 as f64,
-        Function::Percentile(9_500) => quantiles.p95 as f64,
-        Function::Percentile(9_900) => quantiles.p99 as f64,
-        Function::Percentile(9_990) => quantiles.p999 as f64,
-        Function::Percentile(9_999) => quantiles.p9999 as f64,
-        _ => return None,
-    })
 }
 
 #[cfg(test)]
@@ -146,12 +148,12 @@ mod tests {
             (Function::Count, "count", 1000.0),
         ] {
             assert_eq!(function.to_string(), name);
-            assert_eq!(of_histogram(&histogram, function), Some(expected), "{function}");
-            assert_eq!(of_values(values.clone(), function), Some(expected), "{function}");
+            assert_eq!(function.of_histogram(&histogram), Some(expected), "{function}");
+            assert_eq!(function.of_values(values.clone()), Some(expected), "{function}");
         }
         for wrong in [Function::Value, Function::Rate, Function::Percentile(10_001)] {
-            assert_eq!(of_histogram(&histogram, wrong), None, "{wrong:?}");
-            assert_eq!(of_values(values.clone(), wrong), None, "{wrong:?}");
+            assert_eq!(wrong.of_histogram(&histogram), None, "{wrong:?}");
+            assert_eq!(wrong.of_values(values.clone()), None, "{wrong:?}");
         }
     }
 
@@ -166,10 +168,10 @@ mod tests {
             Function::Min,
             Function::Max,
         ] {
-            assert_eq!(of_histogram(&empty, function), None, "{function}");
-            assert_eq!(of_values(Vec::new(), function), None, "{function}");
-            assert_eq!(of_quantiles(&Quantiles::default(), function), None, "{function}");
+            assert_eq!(function.of_histogram(&empty), None, "{function}");
+            assert_eq!(function.of_values(Vec::new()), None, "{function}");
+            assert_eq!(function.of_quantiles(&Quantiles::default()), None, "{function}");
         }
-        assert_eq!(of_values(Vec::new(), Function::Count), Some(0.0));
+        assert_eq!(Function::Count.of_values(Vec::new()), Some(0.0));
     }
 }

@@ -1,15 +1,17 @@
 //! How an autoscaler reacted, from the rise in load until latency recovered, computed from the stored lines and per-second data
 //! alone.
 
+mod pods;
+
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::pods::Pods;
+use self::pods::Pods;
 use super::status::{demand, messages};
-use super::{HpaCondition, PROGRAM, WorkloadFact, WorkloadLine};
-use crate::scaling::{area, turned};
-use crate::summary::Second;
+use super::{HpaCondition, PROGRAM, WorkloadFact, WorkloadLine, since};
+use crate::scaling::{Reaction, Scaling, reversals};
+use crate::summary::{Second, Summary};
 use crate::window::Window;
 
 const SECOND: u64 = 1_000_000_000;
@@ -116,7 +118,7 @@ impl WorkloadRise {
         self.stages.iter().flatten().min().copied().unwrap_or(0)
     }
 
-    pub(super) const fn reach(&mut self, stage: WorkloadStage, at: Option<u64>) {
+    const fn reach(&mut self, stage: WorkloadStage, at: Option<u64>) {
         match stage {
             WorkloadStage::ImageThere => self.image_there = at,
             _ => self.stages[stage as usize] = at,
@@ -163,6 +165,33 @@ pub struct WorkloadSummary {
 }
 
 impl WorkloadSummary {
+    /// The data for the scaling metrics of the trial that `summary` describes.
+    pub fn scaling(&self, summary: &Summary) -> Scaling {
+        self.scaling_until(summary.seconds.len() as u64 * SECOND)
+    }
+
+    pub(crate) fn scaling_until(&self, end: u64) -> Scaling {
+        let reaction = |rise: &WorkloadRise| Reaction {
+            begin: rise.begin(),
+            rise: rise.at(WorkloadStage::LoadRises),
+            decided: rise.at(WorkloadStage::Decision),
+            served: rise.at(WorkloadStage::Ready),
+            // A scale-up without a rise in load has no delay.
+            is_open: rise.at(WorkloadStage::LoadRises).is_some(),
+        };
+        let curve = |which: usize| {
+            self.sizes
+                .iter()
+                .map(move |(at, size)| (*at, f64::from(size[which])))
+        };
+        Scaling {
+            reactions: self.rises.iter().map(reaction).collect(),
+            pods: curve(1).collect(),
+            reversals: Some(reversals(curve(0))),
+            end: end.max(SECOND),
+        }
+    }
+
     /// Summarises a trial's workload lines and per-second request data; none if there are no lines. `faults` are the impact
     /// windows of its faults: what they cause is not the autoscaler's reaction.
     pub fn of(lines: &[WorkloadLine], seconds: &[Second], faults: &[Window]) -> Option<Self> {
@@ -189,12 +218,9 @@ impl WorkloadSummary {
             summary.changed = rules.any(|rule| rule != first);
         }
         summary.sizes = sizes(lines, end);
-        let there = summary.sizes.iter();
-        let there = there.map(|(at, [_, there, _])| (*at, f64::from(*there)));
-        summary.pod_seconds = area(there, &[Window::ALWAYS], end);
-        let wanted = summary.sizes.iter();
-        let wanted = wanted.map(|(at, [wanted, ..])| (*at, f64::from(*wanted)));
-        summary.flaps = turned(wanted).len() as u32;
+        let scaling = summary.scaling_until(end);
+        summary.pod_seconds = scaling.pod_seconds(&[Window::ALWAYS]).unwrap_or(0.0);
+        summary.flaps = scaling.flaps(&[Window::ALWAYS]).unwrap_or(0.0) as u32;
         summary.restarts = pods.restarts;
         summary.stuck = pods.stuck.clone();
         summary.undecided = messages(lines, |one| one.kind == PROGRAM);
@@ -218,11 +244,6 @@ impl WorkloadSummary {
         }
         Some(summary)
     }
-}
-
-/// Converts to a time within the trial; earlier times become 0.
-pub(super) fn since(at: i64) -> u64 {
-    at.max(0).unsigned_abs()
 }
 
 /// The size changes within the trial; the size from before the trial is dated 0.
@@ -397,5 +418,4 @@ fn latency(rise: &mut WorkloadRise, seconds: &[Second], faults: &[Window], next:
 }
 
 #[cfg(test)]
-#[path = "reaction/tests.rs"]
 mod tests;

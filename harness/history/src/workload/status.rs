@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::reaction::since;
-use super::{HpaCondition, WorkloadFact, WorkloadLine};
+use super::{HpaCondition, WorkloadFact, WorkloadLine, since};
 
 /// The distinct messages of the conditions that `is_wanted` selects.
 pub(super) fn messages(

@@ -1,8 +1,9 @@
 //! Groups the lines of `hpa.jsonl` by autoscaler and finds its reconciles.
 
 use serde_json::Value;
-use tally_history::{HPA_SETTLES, HpaCondition, HpaFact, HpaLine};
+use tally_history::HpaCondition;
 use tally_model::Operation;
+use tally_platform_history::{HPA_SETTLES, HpaFact, HpaLine};
 
 /// A status belongs to the answer before it if it came within this many nanoseconds; a later one belongs to a reconcile
 /// whose answer was not recorded.

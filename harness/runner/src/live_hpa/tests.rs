@@ -1,8 +1,8 @@
 //! Tests with written records: one that agrees with the model, and others that differ or cannot be recomputed.
 
 use serde_json::{Value, json};
-use tally_history::HpaFact;
 use tally_model::Operation;
+use tally_platform_history::HpaFact;
 
 use super::*;
 

@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use tally_config::{Experiment, Plan};
-use tally_history::{Analysis, Draw, InvalidReason, Result, Summary, TrialReader, TrialValidity};
+use tally_history::{Draw, InvalidReason, Result, Summary, TrialReader, TrialValidity};
+use tally_platform_history::PlatformReader as _;
 use tally_reports::TrialReport;
 use tally_trial::{Crash, TrialResult};
 
@@ -11,7 +12,7 @@ use super::checking::check_options;
 use super::conclusion::Judgement;
 use super::facts::{Facts, measure};
 use super::judge::{Evidence, Generator, Judged, ran_dry, verdict, warn_of_late_answers};
-use super::outcome::{generator_facts, memory_lines, report_correctness, turned_away};
+use super::outcome::{generator_facts, memory_lines, report_correctness};
 use super::watch::Stop;
 use tally_output::Exit;
 
@@ -19,7 +20,7 @@ use tally_output::Exit;
 fn measured(summary: &Summary, judged: &[Judged], warnings: &mut Vec<(String, String)>) -> Exit {
     let counts = summary
         .window("always")
-        .map(|window| window.counts)
+        .map(|window| window.counts.clone())
         .unwrap_or_default();
     if counts.answered > 0 || judged.iter().any(|one| one.held.is_some()) {
         return Exit::Pass;
@@ -91,6 +92,7 @@ fn standing(
 /// # Errors
 /// If its files cannot be read, or the logs not written.
 pub(super) fn assess(
+    checkers: &tally_checkers::Registry,
     experiment: &Experiment,
     plan: &Plan,
     number: u32,
@@ -105,9 +107,8 @@ pub(super) fn assess(
         // A load that was stopped did not send every planned request.
         options.planned = None;
     }
-    let check = tally_checkers::check_trial(&reader, &options)?;
+    let (mut analysis, check) = checkers.analyze(&reader, reader.faults()?.0, &options)?;
     let ended_early = interrupted || stop.is_some();
-    let mut analysis = Analysis::read(&reader, threads())?;
     if ended_early {
         analysis.cut_at_stop();
     }
@@ -167,18 +168,11 @@ pub(super) fn assess(
     } else {
         exit.worse(measured(&summary, judged, &mut warnings))
     };
-    let mut correctness = report_correctness(&check);
-    if experiment.service.is_some() {
-        correctness.unmet = Some(check.unmet.count);
-        correctness.examples.extend(turned_away(&check));
-    }
     let exit = with_crashes(played.crashes, exit, &mut warnings);
     warnings.extend(played.warnings);
     warn_of_late_answers(&played.lanes, &mut warnings);
     let events = reader.events()?.0;
-    if experiment.platform.scaling.program.is_some() {
-        warnings.extend(tally_platform_target::own_policy::silences(&events));
-    }
+    warnings.extend(analysis.warnings());
     let report = TrialReport {
         number,
         draw: Some(Draw {
@@ -187,10 +181,15 @@ pub(super) fn assess(
         }),
         void: standing,
         summary,
-        samples: reader.series()?.0,
+        samples: reader
+            .series()?
+            .0
+            .iter()
+            .map(tally_platform_history::LayerSample::of)
+            .collect(),
         events,
         faults: played.faults,
-        correctness: Some(correctness),
+        correctness: Some(report_correctness(&check)),
         autoscalers: crate::live_hpa::against_model(&reader.autoscalers()?.0),
         workload,
         generator: generator_facts(&generator),
@@ -203,8 +202,4 @@ pub(super) fn assess(
         check,
         warnings,
     })
-}
-
-fn threads() -> usize {
-    std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
 }

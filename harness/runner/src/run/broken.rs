@@ -2,13 +2,12 @@
 
 use std::path::Path;
 
-use tally_checkers::check_trial;
 use tally_clients::LoadError;
 use tally_config::Plan;
 use tally_history::TrialReader;
 use tally_trial::TrialError;
 
-use super::checking::{check_options, is_unsafe_in_part};
+use super::checking::check_options;
 use super::outcome::check_line;
 use tally_output::Exit;
 
@@ -33,8 +32,11 @@ pub(super) const fn exit_of(problem: &TrialError) -> Exit {
 /// The exit code, together with what was recorded in `trial` until then: a wrong answer still counts.
 pub(super) fn with_record(problem: &TrialError, trial: &Path, plan: &Plan) -> Failure {
     let (exit, text) = (exit_of(problem), problem.to_string());
-    match check_trial(&TrialReader::at(trial), &check_options(plan)) {
-        Ok(check) if is_unsafe_in_part(&check) => {
+    match crate::registry()
+        .history
+        .check(&TrialReader::at(trial), &check_options(plan))
+    {
+        Ok(check) if check.is_unsafe_in_part() => {
             let found = check_line(&check);
             (
                 exit.worse(Exit::Unsafe),
@@ -62,43 +64,42 @@ pub(super) fn with_cleanup((exit, problem): Failure, stopped: Result<(), String>
 
 #[cfg(test)]
 mod tests {
-    use tally_history::{Environment, Fate, HistoryError, Operation, RunStart, RunWriter};
-    use tally_model::Outcome;
+    use tally_history::{
+        Completion, HistoryError, Observed, Op, Outcome, RegisterOp, RequestRecord, Timing, TrialWriter,
+    };
 
     use super::*;
 
-    fn plan() -> (Plan, tally_config::Experiment) {
-        let text = "version = 1\nname = \"one\"\nseed = 1\n\
+    /// The failure of a trial that recorded one read of a key that nobody wrote, and was `broken` before the second request.
+    fn after(observed: Observed, broken: &TrialError) -> Failure {
+        let text = "version = 1\nname = \"one\"\ntarget = { url = \"http://localhost:1\" }\n\
                     phases = { warmup = \"0s\", measure = \"1s\", drain = \"1s\" }\n\
-                    [[load]]\nname = \"l\"\npattern = \"constant\"\nrate = \"2/s\"\nexpr = [\"1+1\"]\n\
-                    [[expect]]\nthat = \"lost == 0\"\n";
-        let experiment = tally_config::parse(text).unwrap();
-        (Plan::expand(&experiment), experiment)
-    }
-
-    /// The problem of a trial that recorded one answer and was `broken` before the second.
-    fn after(outcome: Outcome, broken: &TrialError) -> Failure {
-        let (plan, experiment) = plan();
+                    [[load]]\nname = \"l\"\npattern = \"constant\"\nrate = \"2/s\"\nrequest = \"GET /\"\n";
+        let plan = Plan::expand(&tally_config::parse(text).unwrap());
         let root = tempfile::tempdir().unwrap();
-        let start = RunStart {
-            seed: 1,
-            plan: &plan.fingerprint,
-            target: "local",
-            command: &[],
-            experiment: b"",
+        let mut trial = TrialWriter::create(root.path()).unwrap();
+        let timing = Timing {
+            sent: Some(1),
+            done: Some(2),
+            ..Timing::default()
         };
-        let environment = Environment::observe("test");
-        let run = RunWriter::create(root.path(), "one", start, &experiment, &plan, environment).unwrap();
-        let mut trial = run.trial(1).unwrap();
-        let directory = trial.directory().to_owned();
-        let mut operation = Operation::planned(0, 0, "1+1", 0);
-        (operation.fate, operation.accepted) = (Fate::Ok, true);
-        operation.id = Some(tally_model::RequestId(7));
-        (operation.sent, operation.done) = (Some(1), Some(2));
-        operation.outcome = Some(outcome);
-        trial.operation(operation).unwrap();
+        let register = Some(RegisterOp::Read { key: "k".into() });
+        let record = RequestRecord {
+            op: Op {
+                id: 0,
+                load: 0,
+                function: "GET /".into(),
+                intended: 0,
+                register,
+            },
+            done: Completion {
+                observed: Some(observed),
+                ..Completion::new(Outcome::Ok, 200, timing)
+            },
+        };
+        trial.request(record).unwrap();
         trial.finish().unwrap();
-        with_record(broken, &directory, &plan)
+        with_record(broken, root.path(), &plan)
     }
 
     fn full() -> TrialError {
@@ -121,14 +122,14 @@ mod tests {
             (TrialError::Panicked("the chaos thread"), Exit::Bug),
         ] {
             assert_eq!(exit_of(&broken), exit, "{broken}");
-            assert_eq!(after(Outcome::Value("2".into()), &broken).0, exit, "{broken}");
+            assert_eq!(after(Observed::Absent, &broken).0, exit, "{broken}");
         }
     }
 
     /// A wrong answer is reported although the trial did not finish; the answer that is missing does not count.
     #[test]
     fn a_wrong_answer_in_what_was_recorded_is_unsafe() {
-        let (exit, text) = after(Outcome::Value("3".into()), &full());
+        let (exit, text) = after(Observed::Value("3".into()), &full());
         assert_eq!(exit, Exit::Unsafe);
         assert!(
             text.contains("is the disk full?") && text.contains("wrong 1"),

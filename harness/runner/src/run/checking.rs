@@ -1,6 +1,8 @@
 //! Checks the history of a run against its plan, at the end of the run and in `tally check`.
 
-use tally_checkers::{CheckReport, Options};
+use std::collections::BTreeMap;
+
+use tally_checkers::Options;
 use tally_config::Plan;
 use tally_history::{Result, RunReader, TrialReader};
 
@@ -9,10 +11,16 @@ use tally_history::{Result, RunReader, TrialReader};
 pub fn check_options(plan: &Plan) -> Options {
     Options {
         planned: plan.closed.is_empty().then_some(plan.shots.len() as u64),
-        expected: plan.expected(),
+        expected: expected(plan),
         seed: plan.seed,
         ..Options::default()
     }
+}
+
+/// The results that the plan states, by request id.
+pub(super) fn expected(plan: &Plan) -> BTreeMap<u64, String> {
+    let stated = plan.expected().into_iter();
+    stated.map(|(n, result)| (n, result.to_string())).collect()
 }
 
 /// The plan of a trial: its own, or that of the run.
@@ -21,16 +29,6 @@ pub fn check_options(plan: &Plan) -> Options {
 /// If it cannot be read.
 pub fn plan_of(run: &RunReader, trial: &TrialReader) -> Result<Plan> {
     trial.plan()?.map_or_else(|| run.plan(), Ok)
-}
-
-/// True if the check found something that missing lines cannot explain, in a record whose writer was killed: wrong answers,
-/// or a service's violations. Missing answers or certificates of the platform prove nothing, because each file ends at its last complete frame.
-pub fn is_unsafe_in_part(check: &CheckReport) -> bool {
-    let found = [&check.wrong, &check.duplicated, &check.conflicting];
-    let flaws = check.audit.flaws.keys();
-    check.has_proven_violation()
-        || found.iter().any(|finding| finding.count > 0)
-        || flaws.into_iter().any(|name| name != "missing")
 }
 
 #[cfg(test)]

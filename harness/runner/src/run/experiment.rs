@@ -125,6 +125,7 @@ fn create(
         environment,
     );
     let written = run.and_then(|run| {
+        let run = run.with_plugins(crate::registry().history.plugins());
         let script = repro::script(&run.id(), &plan.fingerprint, experiment, settings);
         run.write_text(Document::Repro, &script)?;
         if let Some(service) = &experiment.service {

@@ -161,7 +161,7 @@ impl Facts<'_> {
             // A count of zero proves nothing if no requests were due, or its checker could not test them.
             let vacuous = count == 0 && (self.due(window) == 0 || self.check?.doubt_about(what).is_some());
             // An incomplete record lacks some requests, so their answers would look unexpected.
-            let missed = what == Metric::Unexpected
+            let missed = what.name() == "unexpected"
                 && self.standing.flaws().contains(&InvalidReason::RecordIncomplete);
             let vacuous = vacuous || missed;
             return share_or_count(function, count, window.counts.offered).filter(|_| !vacuous);

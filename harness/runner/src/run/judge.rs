@@ -24,15 +24,6 @@ pub(super) struct Judged {
     pub(super) shown: String,
 }
 
-/// True if nothing is wrong but answers that the platform still owes. In a run that ended early, these are not lost.
-pub fn is_only_owed(check: &CheckReport) -> bool {
-    [&check.wrong, &check.duplicated, &check.conflicting]
-        .iter()
-        .all(|finding| finding.count == 0)
-        && !check.has_proven_violation()
-        && check.audit.flaws.is_empty()
-}
-
 /// What the verdict depends on besides the expectations.
 pub(super) struct Evidence<'a> {
     pub(super) check: &'a CheckReport,
@@ -122,7 +113,7 @@ fn safety(evidence: &Evidence<'_>, warnings: &mut Vec<(String, String)>) -> Exit
                 Exit::Inconclusive
             }
         }
-        Safety::Unsafe if evidence.ended && is_only_owed(check) => {
+        Safety::Unsafe if evidence.ended && check.has_only_outstanding() => {
             warnings.push((
                 format!("{} accepted request(s) were not waited for", check.lost.count),
                 "let the run come to its end".into(),
@@ -321,15 +312,10 @@ mod tests {
     }
 
     fn found(safety: Safety, of: impl FnOnce(&mut CheckReport)) -> CheckReport {
-        let none = tally_checkers::Finding::default();
-        let mut check: CheckReport = serde_json::from_value(serde_json::json!({
-            "schema_version": 1, "safety": "clean", "requests": 9, "accepted": 9, "answered": 9, "refused": 0, "unknown": 0,
-            "reads": 0, "lost": none, "duplicated": none, "wrong": none, "conflicting": none, "unexpected": none,
-            "non_monotonic": none, "failed": none, "recovered": none,
-            "audit": tally_checkers::Audit::default(), "gaps": tally_checkers::Gaps::default(),
-        }))
-        .unwrap();
-        check.safety = safety;
+        let mut check = CheckReport {
+            safety,
+            ..CheckReport::default()
+        };
         of(&mut check);
         check
     }

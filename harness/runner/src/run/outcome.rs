@@ -1,6 +1,6 @@
 //! Converts results into the data of reports.
 
-use tally_checkers::{CheckReport, Finding};
+use tally_checkers::CheckReport;
 use tally_config::Expectation;
 use tally_history::Environment;
 use tally_reports::{Correctness, ExpectationLine, GeneratorFacts, Memory, Violation};
@@ -8,161 +8,99 @@ use tally_trial::Memory as Sizes;
 
 use super::judge::{Generator, Judged};
 
-/// The number of lost, wrong and other answers; zeros are shown too, so that nothing is left open.
+/// The count of every kind of violation; zeros are shown too, so that nothing is left open.
 pub fn check_line(report: &CheckReport) -> String {
-    let flaws = report.audit.flaws.values();
-    let counts = [
-        ("lost", report.lost.count),
-        ("overdue", report.overdue.count),
-        ("duplicated", report.duplicated.count),
-        ("wrong", report.wrong.count),
-        ("conflicting", report.conflicting.count),
-        ("unexpected", report.unexpected.count),
-        ("non_monotonic", report.non_monotonic.count),
-        ("unmet", report.unmet.count),
-        ("uncertified", flaws.map(|finding| finding.count).sum()),
-    ]
-    .map(|(name, count)| format!("{name} {count}"));
-    let (answered, accepted, audit) = (report.answered, report.accepted, &report.audit);
-    let late = if report.late.count > 0 {
-        format!(", late {}", report.late.count)
-    } else {
-        String::new()
-    };
-    let line = format!(
-        "{answered} of {accepted} accepted answered; {}{late}",
-        counts.join(", ")
-    );
-    if audit.answers == 0 {
-        return line;
-    }
-    format!(
-        "{line}; {} certificate(s) audited in {} of {} answers",
-        audit.certificates_audited, audit.answers_audited, audit.answers
-    )
+    let late = Some(("late", report.late.count)).filter(|(_, count)| *count > 0);
+    let counts: Vec<String> = report
+        .counts()
+        .chain(late)
+        .map(|(name, count)| format!("{name} {count}"))
+        .collect();
+    let totals = format!("{} of {} accepted answered", report.answered, report.accepted);
+    [&[totals, counts.join(", ")], &report.notes[..]]
+        .concat()
+        .join("; ")
 }
 
-/// Some of the requests that the checker found, each with what is wrong with it.
+/// Some of the violations that the checkers found, each with what is wrong; those with evidence come first.
 pub fn violations(check: &CheckReport) -> Vec<Violation> {
-    let named = [
-        ("lost", &check.lost),
-        ("overdue", &check.overdue),
-        ("duplicated", &check.duplicated),
-        ("wrong", &check.wrong),
-        ("conflicting", &check.conflicting),
-        ("unexpected", &check.unexpected),
-        (
-            if check.checkers.is_empty() {
-                "non-monotonic"
-            } else {
-                "not read-your-writes"
-            },
-            &check.non_monotonic,
-        ),
-        ("failed a check", &check.unmet),
-    ];
-    let flaws = check
-        .audit
-        .flaws
-        .iter()
-        .map(|(name, finding)| (name.as_str(), finding));
-    let kinds: Vec<_> = named.into_iter().chain(flaws).collect();
+    const SHOWN: usize = 20;
+    let label = |name| match name {
+        "non_monotonic" if check.is_asynchronous => "non-monotonic",
+        "non_monotonic" => "not read-your-writes",
+        "unmet" => "failed a check",
+        name => name,
+    };
+    let common = check.violations().map(|(name, finding)| (label(name), finding));
+    let own = check.anomalies.iter().flat_map(|anomaly| &anomaly.findings);
+    let kinds: Vec<_> = common
+        .into_iter()
+        .chain(own.map(|(name, finding)| (name.as_str(), finding)))
+        .collect();
     // Round-robin over the kinds, so that the first few examples show every kind.
-    (0..20)
-        .flat_map(|turn| {
-            kinds
-                .iter()
-                .filter_map(move |(name, finding)| Some((name, finding.examples.get(turn)?)))
-        })
-        .take(20)
+    let turns = (0..SHOWN).flat_map(|turn| {
+        kinds
+            .iter()
+            .filter_map(move |(name, finding)| Some((name, finding.examples.get(turn)?)))
+    });
+    let mut violations: Vec<_> = turns
+        .take(SHOWN)
         .map(|(name, example)| Violation {
             kind: (*name).to_owned(),
-            // An answer to an unknown request has no request number.
+            // A response to an unknown request has no request number.
             request: Some(example.n).filter(|n| *n != u64::MAX),
             detail: example.detail.clone(),
             evidence: example.evidence.clone(),
         })
-        .collect()
+        .collect();
+    violations.sort_by_key(|violation| violation.evidence.is_empty());
+    violations
 }
 
-/// The checker's findings as a report shows them.
+/// The checkers' findings as a report shows them.
 pub(super) fn report_correctness(check: &CheckReport) -> Correctness {
-    let mut gaps = Vec::new();
-    let mut gap = |on: bool, words: &str| {
-        if on {
-            gaps.push(words.to_owned());
-        }
-    };
-    gap(check.gaps.torn_history, "the history ends in a torn frame");
-    gap(
-        check.gaps.torn_certificates,
-        "the certificates end in a torn frame",
-    );
-    gap(
-        check.gaps.missing_keys,
-        "there are no keys to check certificates with",
-    );
-    gap(
-        check.gaps.unrecorded > 0,
-        &format!("{} planned request(s) have no line", check.gaps.unrecorded),
-    );
-    gap(
-        check.gaps.malformed.count > 0,
-        &format!("{} line(s) contradict others", check.gaps.malformed.count),
-    );
-    let count = |finding: &Finding| finding.count;
     let mut violations = violations(check);
-    let examples = violations.iter().map(ToString::to_string).collect();
+    let mut examples: Vec<String> = violations.iter().map(ToString::to_string).collect();
     violations.retain(|violation| !violation.evidence.is_empty());
+    if !check.is_asynchronous {
+        // None of these is a violation, but the user should see one reason for each.
+        let kinds = [
+            ("refused", &check.declined),
+            ("failed", &check.failed),
+            ("late", &check.late),
+        ];
+        examples.extend(kinds.into_iter().filter_map(|(name, finding)| {
+            let first = finding.examples.first()?;
+            Some(format!("{name}: request {}: {}", first.n, first.detail))
+        }));
+    }
+    let audit = tally_platform_history::Audit::of(&check.extra);
     Correctness {
         accepted: check.accepted,
         answered: check.answered,
-        lost: count(&check.lost),
-        overdue: count(&check.overdue),
-        duplicated: count(&check.duplicated),
-        wrong: count(&check.wrong),
-        conflicting: count(&check.conflicting),
-        unexpected: count(&check.unexpected),
-        non_monotonic: count(&check.non_monotonic),
-        unmet: None,
+        lost: check.lost.count,
+        overdue: check.overdue.count,
+        duplicated: check.duplicated.count,
+        wrong: check.wrong.count,
+        conflicting: check.conflicting.count,
+        unexpected: check.unexpected.count,
+        non_monotonic: check.non_monotonic.count,
+        unmet: (!check.is_asynchronous).then_some(check.unmet.count),
         reads: check.reads,
         by_fault: check.by_fault.clone(),
-        certificates_audited: check.audit.certificates_audited,
-        certificates_total: certificates_in_all(check),
-        flaws: check
-            .audit
+        certificates_audited: audit.certificates_audited,
+        certificates_total: audit.certificates(),
+        flaws: audit
             .flaws
-            .iter()
-            .map(|(name, finding)| (name.clone(), finding.count))
+            .into_iter()
+            .map(|(name, finding)| (name, finding.count))
             .collect(),
-        gaps,
+        gaps: check.gaps.describe(),
         examples,
-        late: count(&check.late),
+        late: check.late.count,
         checkers: check.checkers.clone(),
         violations,
     }
-}
-
-/// One example each of refused and failed requests and of late writes. None is a violation, but the user should see the reason.
-pub(super) fn turned_away(check: &CheckReport) -> impl Iterator<Item = String> {
-    let kinds = [
-        ("refused", &check.declined),
-        ("failed", &check.failed),
-        ("late", &check.late),
-    ];
-    kinds.into_iter().filter_map(|(name, finding)| {
-        let first = finding.examples.first()?;
-        Some(format!("{name}: request {}: {}", first.n, first.detail))
-    })
-}
-
-/// The number of certificates: counted if all were verified, otherwise estimated from the sample.
-fn certificates_in_all(check: &CheckReport) -> u64 {
-    let audit = &check.audit;
-    if audit.answers_audited == 0 {
-        return 0;
-    }
-    audit.certificates_audited * audit.answers / audit.answers_audited
 }
 
 pub(super) fn generator_facts(generator: &Generator) -> GeneratorFacts {

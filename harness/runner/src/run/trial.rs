@@ -96,6 +96,7 @@ impl TrialRun<'_> {
         let interrupted = self.interrupt.is_set();
         let stop = watch.stop().cloned();
         assess(
+            &crate::registry().history,
             self.experiment,
             self.plan,
             self.number,

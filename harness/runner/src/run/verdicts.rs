@@ -245,7 +245,17 @@ fn run(design: &Design, behaviour: &Behaviour) -> (Judgement, Truth) {
         faults,
         ..TrialResult::default()
     };
-    let judgement = assess(&experiment, &plan, 1, &directory, played, None, false).unwrap();
+    let judgement = assess(
+        &tally_checkers::Registry::default(),
+        &experiment,
+        &plan,
+        1,
+        &directory,
+        played,
+        None,
+        false,
+    )
+    .unwrap();
     (judgement, store.truth())
 }
 

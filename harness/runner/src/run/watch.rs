@@ -9,11 +9,12 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
-use tally_checkers::AuditLimit;
+use tally_checkers::{AuditLimit, Options, Registry};
 use tally_clients::is_valid;
 use tally_config::{Expectation, Experiment, Plan, PlannedFault, When};
 use tally_history::{Analysis, FaultRecord, InvalidReason, Result, TrialReader, TrialValidity};
 
+use super::checking::expected;
 use super::facts::{Facts, measure};
 use super::judge::Judged;
 
@@ -97,6 +98,7 @@ impl Failing {
 pub struct Watch<'a> {
     experiment: &'a Experiment,
     plan: &'a Plan,
+    checkers: &'a Registry,
     directory: PathBuf,
     failing: Mutex<Vec<Failing>>,
     /// The records of faults that have ended.
@@ -110,6 +112,7 @@ impl<'a> Watch<'a> {
         Self {
             experiment,
             plan,
+            checkers: &crate::registry().history,
             directory: directory.to_owned(),
             failing: Mutex::new(vec![Failing::default(); experiment.expectations.len()]),
             ledgers: Mutex::default(),
@@ -191,18 +194,22 @@ impl<'a> Watch<'a> {
         let expectations = self.experiment.expectations.iter().enumerate();
         let chosen: Vec<_> = expectations.filter(|(_, one)| chosen(one)).collect();
         let reader = TrialReader::at(&self.directory);
-        let analysis = Analysis::with_faults(&reader, 1, self.ledgers_at(now))?;
         let mut metrics = chosen.iter().flat_map(|(_, one)| one.metrics());
-        let check = if metrics.any(|metric| metric.is_safety()) {
-            let options = tally_checkers::Options {
+        let (checkers, faults) = (self.checkers, self.ledgers_at(now));
+        let (analysis, check) = if metrics.any(|metric| metric.is_safety()) {
+            let options = Options {
                 threads: 1,
                 audit: AuditLimit::Sample(0),
-                expected: self.plan.expected(),
-                ..tally_checkers::Options::default()
+                expected: expected(self.plan),
+                ..Options::default()
             };
-            Some(tally_checkers::check_trial(&reader, &options)?)
+            let (analysis, check) = checkers.analyze(&reader, faults, &options)?;
+            (analysis, Some(check))
         } else {
-            None
+            (
+                Analysis::observe(&reader, checkers.plugins(), 1, faults, &mut |_| {})?,
+                None,
+            )
         };
         let summary = analysis.summary(measure(self.plan));
         // While the generator is late, latencies do not stop the trial.

@@ -44,7 +44,7 @@ pub(crate) struct WorkloadState {
 #[derive(Debug)]
 struct Record {
     start: Instant,
-    writer: LineWriter<WorkloadLine>,
+    writer: LineWriter,
     error: Option<HistoryError>,
 }
 

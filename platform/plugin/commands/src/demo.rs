@@ -3,7 +3,9 @@
 use std::time::Instant;
 
 use serde_json::json;
-use tally_history::{CertificateLine, FrameDecoder, FrameReader, RunReader, parse_line, split_lines};
+use tally_history::{FrameDecoder, FrameReader, RunReader, parse_line, split_lines};
+use tally_platform_history::CertificateLine;
+use tally_platform_history::PlatformReader as _;
 use tally_workloads::catalog_entry;
 
 use crate::args::Demo;

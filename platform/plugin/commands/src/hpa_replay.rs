@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 use tally_history::{RunReader, TrialReader};
 use tally_output::Output;
+use tally_platform_history::PlatformReader as _;
 use tally_reports::{Agreement, LiveAutoscaler};
 use tally_runner::live_hpa::against_model;
 

@@ -227,7 +227,7 @@ fn arm(policy: Scaler, seeds: &[Experiment], runs: &[Played]) -> PolicyArm {
         refused: played.refused,
         failed: played.failed,
     };
-    let seconds = |curve: &tally_history::elasticity::StepCurve| {
+    let seconds = |curve: &tally_platform_history::elasticity::StepCurve| {
         let steps = curve.steps();
         steps.map(|(at, sets)| (at as f64 / 1e9, sets)).collect()
     };

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde_json::json;
 use tally_config::{Experiment, Plan};
 use tally_history::{Environment, HistoryError, RunReader, RunStart, RunWriter};
+use tally_platform_history::PlatformReader as _;
 use tally_simulated::Costs;
 use tally_simulated::swarm::{self, Draw};
 
@@ -130,7 +131,8 @@ fn again(
         &*plan,
         environment,
     )
-    .map_err(|error| told(&error))?;
+    .map_err(|error| told(&error))?
+    .with_plugins(tally_runner::registry().history.plugins());
     let trial = writer.trial(number).map_err(|error| told(&error))?;
     let watch = Watch::new(experiment, &plan, trial.directory());
     let setup = Setup {
@@ -154,13 +156,13 @@ fn again(
 fn of_seed(seed: u64, args: &Replay, output: &Output) -> Result<Played, Problem> {
     let protocols = protocols(&args.protocols).map_err(|problem| (Exit::BadInput, problem, Some(KNOWN)))?;
     let draw = Draw::new(seed, &protocols);
-    let report = swarm::run(&draw, tally_checkers::reference::evaluate, true);
+    let report = swarm::run(&draw, tally_platform_history::reference::evaluate, true);
     for line in &report.lines {
         output.line(line);
     }
     let expected = match &args.expect {
         Some(expected) => expected.clone(),
-        None => swarm::run(&draw, tally_checkers::reference::evaluate, false).trace,
+        None => swarm::run(&draw, tally_platform_history::reference::evaluate, false).trace,
     };
     Ok(Played {
         what: format!("seed {seed}"),

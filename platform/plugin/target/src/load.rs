@@ -9,6 +9,7 @@ use tally_clients::LoadError;
 use tally_config::Share;
 use tally_core::Context as _;
 use tally_history::FaultRecord;
+use tally_platform_history::PlatformWriter as _;
 use tally_trial::{LaneReport, Load, Trial, TrialError, TrialStart};
 
 use crate::drain_deadline::{DrainDeadline, Over};

@@ -1,9 +1,8 @@
 //! The user's own scaling program, found from the folder that Tally was called in.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 
-use tally_model::{Observation, PlatformConfig, Step};
+use tally_model::PlatformConfig;
 use tally_supervisor::Script;
 
 /// The program that drives the number of sets; none if a policy of Tally's does.
@@ -22,20 +21,4 @@ pub fn program(platform: &PlatformConfig) -> Result<Option<Script>, String> {
 pub fn placed(mut platform: PlatformConfig) -> Result<PlatformConfig, String> {
     platform.scaling.program = program(&platform)?.map(|program| program.line());
     Ok(platform)
-}
-
-/// A warning for each reason why the program did not decide, once for all layers.
-pub fn silences(events: &[Observation]) -> BTreeSet<(String, String)> {
-    let held = events.iter().filter(|event| event.step == Step::DecisionHeld);
-    let reasons = held.filter_map(|event| event.note.as_deref()?.split(": holding").next());
-    reasons
-        .map(|reason| {
-            let remedy =
-                "the last decision held; docs/guides/custom-autoscaler.md says what an answer looks like";
-            (
-                format!("your autoscaler did not decide: {reason}"),
-                remedy.to_owned(),
-            )
-        })
-        .collect()
 }

@@ -4,8 +4,9 @@ use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 
 use tally_clients::{SendError, Sent};
-use tally_history::{Fate, Operation, Read, Sight, Stray};
 use tally_model::{AnswerMessage, Outcome, RequestId};
+use tally_platform_history::PlatformWriter as _;
+use tally_platform_history::{Fate, Operation, Read, Sight, Stray};
 use tally_trial::SharedWriter;
 
 use super::fault::Answered;

@@ -4,8 +4,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::Value;
-use tally_history::{SCHEMA_VERSION, Sample, TrialKeys};
+use tally_history::SCHEMA_VERSION;
+use tally_history::Sample;
 use tally_model::{Epoch, SetId, SetRecord};
+use tally_platform_history::LayerSample;
+use tally_platform_history::PlatformWriter as _;
+use tally_platform_history::TrialKeys;
 use tally_trial::{Memory, Trial};
 
 use crate::gateway::Client;
@@ -37,7 +41,8 @@ impl<'a> Sampler<'a> {
     }
 
     /// See [`tally_trial::Deployment::sample`]; none if the gateway does not respond.
-    pub(crate) fn sample(&mut self, mut sample: Sample, peaks: &mut Memory) -> Option<Sample> {
+    pub(crate) fn sample(&mut self, sample: Sample, peaks: &mut Memory) -> Option<Sample> {
+        let mut sample = LayerSample::of(&sample);
         self.record_sets();
         if let Some(sizes) = (self.sizes)() {
             (sample.rss[0], sample.rss[1]) = (sizes.control_plane, sizes.member);
@@ -60,7 +65,7 @@ impl<'a> Sampler<'a> {
             sample.ready[index] = number("ready") as u32;
             sample.starting[index] = number("starting") as u32;
         }
-        Some(sample)
+        Some(sample.into())
     }
 
     /// Certificates name their epoch, so every version of every record is needed to check them.

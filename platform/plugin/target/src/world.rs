@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use tally_agents::AgentHosts;
 use tally_core::Capabilities;
-use tally_history::HpaLine;
 use tally_model::{Observation, PlatformConfig};
+use tally_platform_history::HpaLine;
 
 pub(crate) use cluster::Cluster;
 pub use local::Local;

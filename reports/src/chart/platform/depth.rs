@@ -1,7 +1,7 @@
 //! Queue depth per layer over time.
 
-use tally_history::Sample;
 use tally_model::Operation;
+use tally_platform_history::LayerSample as Sample;
 
 use crate::chart::line::per_row;
 use crate::chart::{Axis, Chart, Error, Ink, Key, Line, ROWS, Table, Timeline};

@@ -1,7 +1,7 @@
 //! Workers per layer over time: sets that take tasks, sets that start, decisions, and sets becoming ready.
 
-use tally_history::Sample;
 use tally_model::{Observation, Operation, Step};
+use tally_platform_history::LayerSample as Sample;
 
 use crate::chart::line::per_row;
 use crate::chart::{Axis, Chart, Error, Ink, Key, Line, Mark, Panel, ROWS, Table, Timeline};

@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 use std::time::Duration;
 
-use tally_history::elasticity::{Course, ServedTask};
 use tally_model::{Instant, Operation, Scaler};
+use tally_platform_history::elasticity::{Course, ServedTask};
 use tally_scaling::{Interval, Reading, Signal, policy};
 
 use super::traces::{Task, Trace};

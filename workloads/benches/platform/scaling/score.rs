@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use tally_history::elasticity::{Criteria, Scores, gap_closed};
 use tally_model::Scaler;
+use tally_platform_history::elasticity::{Criteria, Scores, gap_closed};
 
 use super::layer::Run;
 use super::traces::Trace;

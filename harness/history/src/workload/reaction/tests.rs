@@ -264,3 +264,26 @@ fn latency_of_a_later_rise_is_not_that_of_an_earlier_one() {
     let rise = rise_with_fault(&lines, &[41..44, 44..50], 0..0);
     assert_eq!((rise.felt, rise.at(WorkloadStage::LatencyBack)), (false, None));
 }
+
+/// A Kubernetes workload has the same metrics, computed from its pods.
+#[test]
+fn a_workload_counts_its_pods() {
+    use crate::metric::{Function, Metric};
+
+    let mut stages = [None; 8];
+    (stages[0], stages[2], stages[6]) = (Some(5 * SECOND), Some(10 * SECOND), Some(14 * SECOND));
+    let workload = WorkloadSummary {
+        sizes: vec![(0, [1, 1, 1]), (10 * SECOND, [3, 2, 1]), (20 * SECOND, [1, 1, 1])],
+        rises: vec![WorkloadRise {
+            stages,
+            ..WorkloadRise::default()
+        }],
+        ..WorkloadSummary::default()
+    };
+    let scaling = workload.scaling_until(40 * SECOND);
+    let number = |function, metric| scaling.number(function, metric, &[Window::ALWAYS]);
+    assert_eq!(number(Function::Value, Metric::PodSeconds), Some(50.0));
+    assert_eq!(number(Function::Value, Metric::ScaleFlaps), Some(1.0));
+    assert_eq!(number(Function::Max, Metric::ScaleUpDelay), Some(9e9));
+    assert_eq!(number(Function::Max, Metric::ScaleDecisionDelay), Some(5e9));
+}

@@ -1,10 +1,11 @@
 //! Tests that every metric of expectations has the value that its name promises, or no data.
 
 use tally_history::{
-    Effect, Environment, Fate, FaultRecord, Operation, PodState, RunStart, RunWriter, Sample, TrialReader,
-    WorkloadFact, WorkloadLine,
+    Effect, Environment, FaultRecord, PodState, RunStart, RunWriter, TrialReader, WorkloadFact, WorkloadLine,
 };
 use tally_model::{Outcome, RequestId};
+use tally_platform_history::PlatformWriter as _;
+use tally_platform_history::{Fate, Operation};
 
 use super::*;
 
@@ -109,14 +110,14 @@ fn trial(root: &std::path::Path, looks: bool) -> TrialReader {
         trial.operation(operation).unwrap();
     }
     for (at, bytes) in [(2_000, 10), (11_200, 20), (11_400, 30), (15_000, 10)] {
-        let sample = Sample {
+        let sample = tally_platform_history::LayerSample {
             at: at * MILLI,
             rss: if looks { [bytes, 1, 99] } else { [0, 0, 99] },
             visible: [0, bytes, 0, 0],
             ready: [1, 0, 0, 0],
-            ..Sample::default()
+            ..Default::default()
         };
-        trial.sample(&sample).unwrap();
+        trial.sample(&sample.into()).unwrap();
     }
     for fault in [kill("first", 3_000, 500), kill("second", 11_000, 200)] {
         trial.fault(&fault).unwrap();
@@ -139,9 +140,11 @@ fn judged_with(
 ) -> Judged {
     let experiment = experiment(that, when);
     let plan = Plan::expand(&experiment);
-    let analysis = Analysis::read(reader, 1).unwrap();
+    let analysis = Analysis::read(reader, &[&tally_platform_history::PlatformHistory], 1).unwrap();
     let summary = analysis.summary(measure(&plan));
-    let check = tally_checkers::check_trial(reader, &tally_checkers::Options::default()).unwrap();
+    let check = tally_platform_history::registry()
+        .check(reader, &tally_checkers::Options::default())
+        .unwrap();
     let facts = Facts {
         analysis: &analysis,
         summary: &summary,
@@ -156,7 +159,7 @@ fn judged_with(
 fn latency_that_tally_may_have_caused_fails_no_service() {
     let root = tempfile::tempdir().unwrap();
     let reader = trial(root.path(), true);
-    let analysis = Analysis::read(&reader, 1).unwrap();
+    let analysis = Analysis::read(&reader, &[&tally_platform_history::PlatformHistory], 1).unwrap();
     for (that, held) in [
         ("p90(latency) < 1ms", None),
         ("p90(latency) < 10s", Some(true)),

@@ -1,7 +1,9 @@
 //! Tests when a trial is stopped, with times as arguments.
 
-use tally_history::{Environment, Fate, Operation, RunStart, RunWriter, TrialWriter};
+use tally_history::{Environment, RunStart, RunWriter, TrialWriter};
 use tally_model::{Outcome, RequestId};
+use tally_platform_history::PlatformWriter as _;
+use tally_platform_history::{Fate, Operation};
 
 use super::*;
 
@@ -113,7 +115,11 @@ fn a_fault_that_goes_on_is_not_the_steady_state() {
     let steady = "\n[[expect]]\nthat = \"max(latency) < 100ms\"\nwhen = \"steady\"\nabort = true\n";
     let experiment = tally_config::parse(&format!("{FILE}{steady}")).unwrap();
     let plan = Plan::expand(&experiment);
-    let watch = Watch::new(&experiment, &plan, trial.directory());
+    let checkers = tally_platform_history::registry();
+    let watch = Watch {
+        checkers: &checkers,
+        ..Watch::new(&experiment, &plan, trial.directory())
+    };
     write(&mut trial, 0..50, 2 * SECOND);
     watch.look(5 * SECOND).unwrap();
     assert_eq!(
@@ -155,7 +161,11 @@ fn a_late_generator_stops_nothing_but_wrong_answers() {
         let expectation = format!("\n[[expect]]\nthat = \"{that}\"\nabort = true\n");
         let experiment = tally_config::parse(&format!("{FILE}{expectation}")).unwrap();
         let plan = Plan::expand(&experiment);
-        let watch = Watch::new(&experiment, &plan, trial.directory());
+        let checkers = tally_platform_history::registry();
+        let watch = Watch {
+            checkers: &checkers,
+            ..Watch::new(&experiment, &plan, trial.directory())
+        };
         write_late(&mut trial, 0..50, 0, lag);
         watch.look(5 * SECOND).unwrap();
         assert_eq!(watch.stop().is_some(), stops, "{that}, sent {lag} ns late");
@@ -184,7 +194,11 @@ fn a_platform_that_is_not_well_is_not_broken() {
         let text = format!("{file}\n[[expect]]\nthat = \"{that}\"\nwhen = \"before\"\n");
         let experiment = tally_config::parse(&text).unwrap();
         let plan = Plan::expand(&experiment);
-        let watch = Watch::new(&experiment, &plan, trial.directory());
+        let checkers = tally_platform_history::registry();
+        let watch = Watch {
+            checkers: &checkers,
+            ..Watch::new(&experiment, &plan, trial.directory())
+        };
         assert_eq!(watch.first_fault(), Some(SECOND));
         write(&mut trial, 0..10, u64::MAX);
         watch.before_faults(SECOND).unwrap();

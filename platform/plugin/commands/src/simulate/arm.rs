@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tally_base::nanos;
-use tally_checkers::reference::evaluate;
 use tally_config::Plan;
-use tally_history::elasticity::{Course, Criteria, Scores, ServedTask, StepCurve};
 use tally_history::{InvalidReason, TrialValidity};
 use tally_model::{
     CertifiedTask, Instant as Moment, Observation, Operation, Outcome, PlatformConfig, SetId, Step, Suite,
 };
+use tally_platform_history::elasticity::{Course, Criteria, Scores, ServedTask, StepCurve};
+use tally_platform_history::reference::evaluate;
 use tally_roles::worker::service_time;
 use tally_simulated::{Costs, Request, World};
 

@@ -1,7 +1,7 @@
 //! Converts the results of simulated clients into lines of the run directory.
 
-use tally_history::{Fate, Operation, Read, Sight as How};
 use tally_model::{Instant, Outcome};
+use tally_platform_history::{Fate, Operation, Read, Sight as How};
 use tally_simulated::{Missing, Request, Sight};
 
 /// The simulated instant at which the trial began.

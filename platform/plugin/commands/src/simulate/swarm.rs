@@ -104,7 +104,7 @@ pub(crate) fn swarm(swarm: &Swarm, output: &Output) -> (Exit, Value) {
         |index| {
             let draw = Draw::new(swarm.first.wrapping_add(index), &swarm.protocols);
             let before = thread_cpu();
-            let report = run(&draw, tally_checkers::reference::evaluate, swarm.trace);
+            let report = run(&draw, tally_platform_history::reference::evaluate, swarm.trace);
             (report, thread_cpu().saturating_sub(before))
         },
         |_, (report, cpu)| {
@@ -207,7 +207,7 @@ fn tell(swarm: &Swarm, report: &Report, output: &Output) {
     output.line(&again(&which, &report.trace));
     let mut draw = Draw::new(report.seed, &swarm.protocols);
     if swarm.shrink {
-        draw = shrink(&draw, tally_checkers::reference::evaluate, |_| {});
+        draw = shrink(&draw, tally_platform_history::reference::evaluate, |_| {});
     }
     output.line(&format!(
         "  {}, n = {}, {} request(s), {} fault(s):",
@@ -246,7 +246,7 @@ pub(crate) fn all_twins(rounds: u32, jobs: usize, output: &Output) -> (Exit, Val
     on_threads(
         jobs,
         all,
-        |number| twins::play(number, rounds, tally_checkers::reference::evaluate),
+        |number| twins::play(number, rounds, tally_platform_history::reference::evaluate),
         |number, result| {
             played += 1;
             match result {

@@ -7,8 +7,11 @@ use std::time::{Duration, Instant};
 use rustix::time::{ClockId, clock_gettime};
 use tally_config::Plan;
 use tally_consensus::hexadecimal;
-use tally_history::{Operation, SCHEMA_VERSION, Sample, TrialKeys, TrialWriter};
+use tally_history::{SCHEMA_VERSION, TrialWriter};
 use tally_model::{Observation, PlatformConfig, RequestId, Scaler};
+use tally_platform_history::LayerSample;
+use tally_platform_history::PlatformWriter as _;
+use tally_platform_history::{Operation, TrialKeys};
 use tally_platform_target::Answered;
 use tally_simulated::{Costs, Options, World};
 use tally_trial::TrialError;
@@ -168,7 +171,7 @@ impl SimulatedRunner<'_> {
         self.world.give_up();
         self.collect()?;
         for stray in self.world.take_strays() {
-            self.writer.stray(tally_history::Stray {
+            self.writer.stray(tally_platform_history::Stray {
                 id: stray.id,
                 at: self.zero.at(stray.at),
                 outcome: stray.outcome,
@@ -208,7 +211,7 @@ impl SimulatedRunner<'_> {
 
     fn sample(&mut self) -> tally_history::Result<()> {
         let layers = self.world.layers();
-        let sample = Sample {
+        let sample = LayerSample {
             at: self.now(),
             visible: layers.map(|layer| layer.visible),
             in_flight: layers.map(|layer| layer.in_flight),
@@ -217,7 +220,7 @@ impl SimulatedRunner<'_> {
             pending: self.world.pending(),
             rss: [0; 3],
         };
-        self.writer.sample(&sample)?;
+        self.writer.sample(&sample.into())?;
         let history = self.world.set_history();
         if history.len() > self.keys {
             self.keys = history.len();

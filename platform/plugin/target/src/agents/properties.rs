@@ -5,8 +5,9 @@ use std::sync::Arc;
 use proptest::prelude::*;
 use tally_clients::{SendError, Sent, Source as _};
 use tally_config::{Plan, Share, parse};
-use tally_history::{Environment, HistoryLine, Operation, RunStart, RunWriter, TrialReader};
+use tally_history::{Environment, RunStart, RunWriter, TrialReader};
 use tally_model::{AnswerMessage, Instant, Outcome, RequestId};
+use tally_platform_history::{HistoryLine, Operation};
 use tally_trial::SharedWriter;
 
 use crate::driver::{Event, LoadDriver};
@@ -141,9 +142,12 @@ fn recorded(plan: &Arc<Plan>, events: &[Event]) -> Vec<Operation> {
     }
     recorder.finish();
     writer.finish().unwrap();
-    let lines = TrialReader::at(&run.trial_directory(1)).history().unwrap();
+    let lines = tally_platform_history::PlatformHistory::lines(&TrialReader::at(&run.trial_directory(1)))
+        .unwrap()
+        .0
+        .into_iter();
     let mut operations: Vec<Operation> = lines
-        .filter_map(|line| match line.unwrap() {
+        .filter_map(|line| match line {
             HistoryLine::Op(operation) => Some(operation),
             _ => None,
         })

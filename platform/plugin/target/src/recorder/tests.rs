@@ -1,7 +1,8 @@
 //! Tests answers that come early, twice, or without a known request.
 
-use tally_history::{Environment, HistoryLine, RunReader, RunStart, RunWriter};
+use tally_history::{Environment, RunReader, RunStart, RunWriter};
 use tally_model::Instant as Moment;
+use tally_platform_history::HistoryLine;
 
 use super::*;
 
@@ -82,8 +83,10 @@ impl Desk {
             .trials()
             .unwrap()
             .remove(0);
-        let check = tally_checkers::check_trial(&trial, &tally_checkers::Options::default()).unwrap();
-        let lines = trial.history().unwrap().map(|line| line.unwrap()).collect();
+        let check = tally_platform_history::registry()
+            .check(&trial, &tally_checkers::Options::default())
+            .unwrap();
+        let lines = tally_platform_history::PlatformHistory::lines(&trial).unwrap().0;
         (lines, check)
     }
 }

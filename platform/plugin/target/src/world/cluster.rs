@@ -7,8 +7,8 @@ use std::time::Duration;
 use tally_agents::{AgentHosts, attach, wall};
 use tally_cluster::{Agents, LOAD, LiveFact, Operator, Platform, SYSTEM};
 use tally_core::Capabilities;
-use tally_history::HpaLine;
 use tally_model::{Observation, PlatformConfig, Step};
+use tally_platform_history::HpaLine;
 
 use super::{Sizes, StartedPlatform, World, hpa};
 use crate::fault::{PlatformFaults, Site};

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 use tally_cluster::{AutoscalerFact, LiveFact};
-use tally_history::{HPA_SETTLES, HpaCondition, HpaFact, HpaLine};
+use tally_history::HpaCondition;
 use tally_model::{Instant, Observation, Operation, Step};
+use tally_platform_history::{HPA_SETTLES, HpaFact, HpaLine};
 
 /// Every line in the order of time, without answers so recent that their effect may not be known. `zero` is the start of
 /// the trial and `now` the current time, in nanoseconds by the wall clock.

@@ -1,0 +1,379 @@
+//! Checks that every acknowledged write was found when it was read back.
+//!
+//! A miss proves a loss only if the check's `within` had passed, and only if the write was not found afterwards. A write that was
+//! missed and then found is *late*.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tally_history::{CheckResult, Doubt, Found, Line, Metric, ReadBack, RequestRecord, Result, Step};
+
+use crate::checker::{Checker, OpLines, Trial, step};
+use crate::finding::{EXAMPLES, Example, Finding};
+use crate::report::CheckReport;
+
+#[derive(Debug, Default)]
+pub(crate) struct Durability {
+    writes: Vec<Write>,
+    reads: Vec<Read>,
+    /// The names of the faults that reads refer to.
+    faults: Vec<String>,
+    /// By load: successes whose status is no acknowledgement.
+    unconfirmed: Vec<u64>,
+}
+
+/// An acknowledged write.
+#[derive(Clone, Copy, Debug)]
+struct Write {
+    id: u32,
+    load: u16,
+    acknowledged: u64,
+}
+
+/// A read-back without its text.
+#[derive(Clone, Copy, Debug)]
+struct Read {
+    id: u32,
+    check: u16,
+    at: u64,
+    found: Found,
+    provisional: bool,
+    early: bool,
+    fault: Option<u16>,
+}
+
+/// What one check's reads show of a write, from the best to the worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum State {
+    Kept,
+    Late,
+    /// Late, although the check demands read-your-writes.
+    Stale,
+    Unread,
+    Missed(Found),
+}
+
+/// A write's state, and the read that shows it.
+#[derive(Clone, Copy, Debug)]
+struct Verdict {
+    id: u32,
+    state: State,
+    read: Option<Read>,
+}
+
+/// Judges the reads of one write by one check, which are in the order of time.
+fn judge(reads: &[Read], read_your_writes: bool) -> (State, Option<Read>) {
+    let found = reads.iter().rposition(|read| read.found == Found::Kept);
+    let since = &reads[found.map_or(0, |found| found + 1)..];
+    if let Some(proof) = since
+        .iter()
+        .rfind(|read| read.found.is_miss() && !read.provisional)
+    {
+        return (State::Missed(proof.found), Some(*proof));
+    }
+    let miss = reads.iter().find(|read| read.found.is_miss()).copied();
+    let is_final = since.is_empty() && found.is_some_and(|found| !reads[found].early);
+    match miss {
+        Some(_) if read_your_writes && found.is_some() => (State::Stale, miss),
+        _ if !is_final => (State::Unread, since.last().copied()),
+        Some(_) => (State::Late, miss),
+        None => (State::Kept, None),
+    }
+}
+
+/// The writes in one state: how many, and the first of them.
+#[derive(Debug, Default)]
+struct Group {
+    count: u64,
+    first: Vec<Verdict>,
+}
+
+impl Checker for Durability {
+    fn observe(&mut self, line: Line<'_>) {
+        let RequestRecord { op, done } = match line {
+            Line::Request(record) => record,
+            Line::ReadBack(read) => return self.observe_read_back(read),
+            Line::Plugin(_) => return,
+        };
+        let load = usize::from(op.load);
+        self.unconfirmed.resize(self.unconfirmed.len().max(load + 1), 0);
+        self.unconfirmed[load] += u64::from(done.unconfirmed);
+        if done.owed {
+            self.writes.push(Write {
+                id: op.id as u32,
+                load: op.load,
+                acknowledged: done.timing.done.unwrap_or(op.intended),
+            });
+        }
+    }
+
+    fn finish(
+        mut self: Box<Self>,
+        trial: &Trial<'_>,
+        report: &mut CheckReport,
+    ) -> Result<Option<CheckResult>> {
+        let is_promised = trial
+            .contract
+            .loads
+            .iter()
+            .any(|load| !load.read_backs.is_empty());
+        if !is_promised && self.writes.is_empty() {
+            return Ok(None);
+        }
+        self.writes.sort_unstable_by_key(|write| write.id);
+        self.reads
+            .sort_unstable_by_key(|read| (read.id, read.check, read.at, read.found));
+        report.reads += self
+            .reads
+            .chunk_by(|a, b| (a.id, a.check) == (b.id, b.check))
+            .count() as u64;
+        let mut groups = BTreeMap::<State, Group>::new();
+        for verdict in self
+            .verdicts(trial)
+            .filter(|verdict| verdict.state != State::Kept)
+        {
+            let group = groups.entry(verdict.state).or_default();
+            group.count += 1;
+            if group.first.len() < EXAMPLES {
+                group.first.push(verdict);
+            }
+            if let (State::Missed(_), Some(fault)) = (verdict.state, verdict.read.and_then(|read| read.fault))
+            {
+                let name = &self.faults[usize::from(fault)];
+                *report.by_fault.entry(name.clone()).or_default() += 1;
+            }
+        }
+        let cited = groups.values().flat_map(|group| &group.first);
+        let lines = trial.fetch(
+            &cited
+                .map(|verdict| u64::from(verdict.id))
+                .collect::<BTreeSet<_>>(),
+        )?;
+        let (mut violated, mut unread) = (false, Finding::default());
+        for (state, group) in groups {
+            let explain = |verdict: &Verdict| Some(example(verdict, lines.get(&u64::from(verdict.id))?));
+            let finding = Finding {
+                count: group.count,
+                examples: group.first.iter().filter_map(explain).collect(),
+            };
+            violated |= matches!(state, State::Missed(_) | State::Stale);
+            match state {
+                State::Kept | State::Late => &mut report.late,
+                State::Stale => &mut report.non_monotonic,
+                State::Unread => &mut unread,
+                State::Missed(Found::Changed) => &mut report.wrong,
+                State::Missed(Found::Doubled) => &mut report.duplicated,
+                State::Missed(_) => &mut report.lost,
+            }
+            .absorb(finding);
+        }
+        report.gaps.unread += unread.count;
+        let examined = self.writes.len() as u64 - unread.count;
+        let metrics = [Metric::Lost, Metric::Wrong, Metric::Duplicated];
+        let doubt = self.doubt(trial, &unread);
+        Ok(Some(CheckResult::new(
+            "durability",
+            &metrics,
+            examined,
+            violated,
+            doubt,
+        )))
+    }
+}
+
+impl Durability {
+    fn observe_read_back(&mut self, read: &ReadBack) {
+        let fault = read.fault.as_ref().map(|name| {
+            let known = self.faults.iter().position(|known| known == name);
+            known.unwrap_or_else(|| {
+                self.faults.push(name.clone());
+                self.faults.len() - 1
+            }) as u16
+        });
+        self.reads.push(Read {
+            id: read.n as u32,
+            check: read.check,
+            at: read.at,
+            found: read.found,
+            provisional: read.provisional,
+            early: read.early,
+            fault,
+        });
+    }
+
+    /// The verdict on each write: the worst of its checks. Writes and reads must be sorted.
+    fn verdicts<'a>(&'a self, trial: &'a Trial<'_>) -> impl Iterator<Item = Verdict> + 'a {
+        let mut reads = self.reads.chunk_by(|a, b| a.id == b.id).peekable();
+        self.writes.iter().map(move |write| {
+            while reads.next_if(|reads| reads[0].id < write.id).is_some() {}
+            let own = reads.next_if(|reads| reads[0].id == write.id).unwrap_or_default();
+            let load = trial.contract.loads.get(usize::from(write.load));
+            let checks = load.map_or(&[][..], |load| &load.read_backs);
+            let states = (0..checks.len().max(1)).map(|check| {
+                let from = own.partition_point(|read| usize::from(read.check) < check);
+                let to = own.partition_point(|read| usize::from(read.check) <= check);
+                let is_strict = checks.get(check).is_some_and(|check| check.read_your_writes);
+                judge(&own[from..to], is_strict)
+            });
+            // Among equals the first check counts: later ones are not tried after it has failed.
+            let worst = states.rev().max_by_key(|(state, _)| *state);
+            let (state, read) = worst.unwrap_or((State::Unread, None));
+            Verdict {
+                id: write.id,
+                state,
+                read,
+            }
+        })
+    }
+
+    /// Why the writes that were found do not show that the service keeps what it acknowledges.
+    fn doubt(&self, trial: &Trial<'_>, unread: &Finding) -> Option<Doubt> {
+        let loads = trial.contract.loads.iter().enumerate();
+        let mut untested = loads.filter(|(index, load)| {
+            !load.read_backs.is_empty() && self.writes.iter().all(|write| usize::from(write.load) != *index)
+        });
+        if let Some((index, load)) = untested.next() {
+            let remedy = match self.unconfirmed.get(index) {
+                Some(1..) => {
+                    "a redirect or an error status is no acknowledgement; if a redirect is how the service confirms a write, name it in a check: `status == 302`"
+                }
+                _ => "look at the causes of the failures",
+            };
+            return Some(Doubt {
+                cause: format!(
+                    "the load `{}` had no write acknowledged, so nothing of it could be read back",
+                    load.name
+                ),
+                remedy: remedy.to_owned(),
+            });
+        }
+        if unread.count > 0 {
+            let first = unread.examples.first();
+            let first = first.map(|first| format!(", such as request {}: {}", first.n, first.detail));
+            return Some(Doubt {
+                cause: format!(
+                    "{} of {} acknowledged writes could not be read back{}",
+                    unread.count,
+                    self.writes.len(),
+                    first.unwrap_or_default()
+                ),
+                remedy: "look at the read-back request, and let the run come to its end".to_owned(),
+            });
+        }
+        trial.untested_fault(self.writes.iter().map(|write| write.acknowledged).min()?)
+    }
+}
+
+/// The write, the read that shows its state, and for a late write the read that found it.
+fn example(verdict: &Verdict, lines: &OpLines) -> Example {
+    let shown = verdict.read.and_then(|read| {
+        let is_it = |line: &&ReadBack| (line.check, line.at, line.found) == (read.check, read.at, read.found);
+        lines.read_backs.iter().find(is_it)
+    });
+    let found = shown.filter(|_| matches!(verdict.state, State::Late | State::Stale));
+    let found = found.and_then(|miss| {
+        let is_later = |line: &&ReadBack| line.check == miss.check && line.at >= miss.at;
+        let mut later = lines.read_backs.iter().filter(is_later);
+        later.find(|line| line.found == Found::Kept)
+    });
+    let mut detail = match shown {
+        None => "the run ended before it was read back".to_owned(),
+        Some(read) if verdict.state == State::Unread && read.found.is_miss() => {
+            format!("the run ended while it could still appear: {}", read.detail)
+        }
+        Some(read) => read.detail.clone(),
+    };
+    if let Some(found) = found {
+        detail += &format!("; found after {:.3} s", found.at as f64 / 1e9);
+    }
+    let write = lines.record.as_ref().map(|record| {
+        let mut write = step("write", &record.op, &record.done);
+        if let Some(sent) = shown.and_then(|read| read.write.as_ref()) {
+            write.transcript.request.clone_from(sent);
+        }
+        write
+    });
+    let reads = shown.into_iter().chain(found).filter_map(|read| {
+        Some(Step {
+            action: "read-back".to_owned(),
+            op: read.n,
+            sent: read.sent,
+            done: Some(read.at),
+            transcript: read.transcript.clone()?,
+            ..Step::default()
+        })
+    });
+    Example {
+        n: u64::from(verdict.id),
+        id: None,
+        detail,
+        evidence: write.into_iter().chain(reads).collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Reads by their letters: `k`ept, `g`one, `d`oubled, `u`nknown; `?` marks the one before as provisional, `!` as early.
+    fn state(letters: &str, read_your_writes: bool) -> State {
+        let mut reads: Vec<Read> = Vec::new();
+        for letter in letters.chars() {
+            let found = match letter {
+                '?' => {
+                    reads.last_mut().unwrap().provisional = true;
+                    continue;
+                }
+                '!' => {
+                    reads.last_mut().unwrap().early = true;
+                    continue;
+                }
+                'k' => Found::Kept,
+                'g' => Found::Gone,
+                'd' => Found::Doubled,
+                _ => Found::Unknown,
+            };
+            reads.push(Read {
+                id: 0,
+                check: 0,
+                at: reads.len() as u64,
+                found,
+                provisional: false,
+                early: false,
+                fault: None,
+            });
+        }
+        judge(&reads, read_your_writes).0
+    }
+
+    #[test]
+    fn only_a_miss_after_the_deadline_that_stays_is_a_loss() {
+        let lost = State::Missed(Found::Gone);
+        for (reads, expected) in [
+            ("k", State::Kept),
+            ("g", lost),
+            ("g?g", lost),
+            ("d", State::Missed(Found::Doubled)),
+            ("g?k", State::Late),
+            ("g!k", State::Late),
+            ("g?", State::Unread),
+            ("g?u", State::Unread),
+            ("", State::Unread),
+            ("u", State::Unread),
+            // The run was killed, or the service stayed down, after the loss was proven.
+            ("g!", lost),
+            ("g!u", lost),
+            // Found after one fault, and never read after the next.
+            ("g?!k!", State::Unread),
+            ("g?!k!g", lost),
+        ] {
+            assert_eq!(state(reads, false), expected, "{reads}");
+        }
+    }
+
+    #[test]
+    fn a_late_write_breaks_read_your_writes() {
+        assert_eq!(state("g?k", true), State::Stale);
+        assert_eq!(state("k", true), State::Kept);
+        assert_eq!(state("g?g", true), State::Missed(Found::Gone));
+    }
+}

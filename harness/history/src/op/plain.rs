@@ -1,0 +1,252 @@
+//! The fast path for the most common line: a successful request with nothing else to record.
+//!
+//! It writes the same bytes and reads the same values as `stored.rs`, without serde and without allocating. Any other request,
+//! and any line that is spelled differently, takes the general path.
+
+use super::{Completion, Op, Outcome, RequestRecord, Timing};
+
+/// Whether JSON stores this byte of a string as it is.
+fn is_literal(byte: u8) -> bool {
+    byte >= 0x20 && byte != b'"' && byte != b'\\'
+}
+
+impl RequestRecord {
+    /// Whether [`RequestRecord::write_plain`] can write this request.
+    pub(crate) fn is_plain(&self) -> bool {
+        // Without `..`, so that a new field cannot be forgotten here.
+        let Completion {
+            outcome: Outcome::Ok,
+            cause: None,
+            reason: None,
+            timing:
+                Timing {
+                    sent: Some(_),
+                    first_byte: Some(_),
+                    done: Some(_),
+                    gave_up: None,
+                },
+            status: _,
+            code: None,
+            attempts: _,
+            resent: 0,
+            may_repeat: false,
+            unconfirmed: false,
+            owed: _,
+            failed_check: None,
+            too_slow: false,
+            observed: None,
+            transcript: None,
+        } = self.done
+        else {
+            return false;
+        };
+        let Op {
+            id: _,
+            load: _,
+            function,
+            intended: _,
+            register: None,
+        } = &self.op
+        else {
+            return false;
+        };
+        function.bytes().all(is_literal)
+    }
+
+    /// Appends the history line of a plain request, without its newline.
+    pub(crate) fn write_plain(&self, line: &mut Vec<u8>) {
+        fn field<const N: usize>(line: &mut Vec<u8>, before: &[u8; N], number: u64) {
+            line.extend_from_slice(before);
+            line.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
+        }
+        let Self { op, done } = self;
+        field(line, br#"{"asked":{"n":"#, op.id);
+        field(line, br#","load":"#, op.load.into());
+        line.extend_from_slice(br#","request":""#);
+        line.extend_from_slice(op.function.as_bytes());
+        field(line, br#"","intended":"#, op.intended);
+        field(line, br#","sent":"#, done.timing.sent.unwrap_or_default());
+        field(
+            line,
+            br#","first_byte":"#,
+            done.timing.first_byte.unwrap_or_default(),
+        );
+        field(line, br#","done":"#, done.timing.done.unwrap_or_default());
+        field(line, br#","fate":"ok","status":"#, done.status.into());
+        field(line, br#","attempts":"#, done.attempts.into());
+        if done.owed {
+            line.extend_from_slice(br#","owed":true"#);
+        }
+        line.extend_from_slice(b"}}");
+    }
+}
+
+/// Reads plain lines into one record, which it reuses.
+#[derive(Debug)]
+pub(crate) struct PlainReader(RequestRecord);
+
+impl Default for PlainReader {
+    fn default() -> Self {
+        Self(RequestRecord {
+            op: Op {
+                id: 0,
+                load: 0,
+                function: String::new(),
+                intended: 0,
+                register: None,
+            },
+            done: Completion::new(Outcome::Ok, 0, Timing::default()),
+        })
+    }
+}
+
+impl PlainReader {
+    /// The request on `line`; none if that is not exactly what [`RequestRecord::write_plain`] writes.
+    pub(crate) fn read(&mut self, mut line: &[u8]) -> Option<&RequestRecord> {
+        let (RequestRecord { op, done }, rest) = (&mut self.0, &mut line);
+        op.id = field(rest, br#"{"asked":{"n":"#)?;
+        op.load = field(rest, br#","load":"#)?.try_into().ok()?;
+        *rest = rest.strip_prefix(br#","request":""#)?;
+        // Most lines repeat the function of the one before, which needs no second validation.
+        let same = rest.strip_prefix(op.function.as_bytes());
+        if same.is_none_or(|after| !after.starts_with(b"\"")) {
+            let length = rest.iter().position(|byte| !is_literal(*byte))?;
+            std::str::from_utf8(&rest[..length])
+                .ok()?
+                .clone_into(&mut op.function);
+        }
+        *rest = &rest[op.function.len()..];
+        op.intended = field(rest, br#"","intended":"#)?;
+        done.timing.sent = Some(field(rest, br#","sent":"#)?);
+        done.timing.first_byte = Some(field(rest, br#","first_byte":"#)?);
+        done.timing.done = Some(field(rest, br#","done":"#)?);
+        done.status = field(rest, br#","fate":"ok","status":"#)?.try_into().ok()?;
+        done.attempts = field(rest, br#","attempts":"#)?.try_into().ok()?;
+        done.owed = *rest == br#","owed":true}}"#;
+        // The general path marks a success with an error status as unconfirmed.
+        ((done.owed || *rest == b"}}") && done.status < 400).then_some(&self.0)
+    }
+}
+
+/// Consumes `before` and the number that follows it.
+fn field<const N: usize>(rest: &mut &[u8], before: &[u8; N]) -> Option<u64> {
+    let (found, digits) = rest.split_first_chunk::<N>()?;
+    if found != before {
+        return None;
+    }
+    let (mut number, mut length) = (0_u64, 0);
+    while let Some(digit) = digits.get(length).filter(|byte| byte.is_ascii_digit()) {
+        number = number.wrapping_mul(10).wrapping_add(u64::from(digit - b'0'));
+        length += 1;
+    }
+    *rest = &digits[length..];
+    // Up to 19 digits cannot overflow, and JSON has no leading zeros.
+    (length == 1 || ((2..=19).contains(&length) && digits[0] != b'0')).then_some(number)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use proptest::option::weighted;
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::op::{Cause, Observed, RegisterOp, Transcript};
+
+    fn general_line(record: &RequestRecord) -> Vec<u8> {
+        serde_json::to_vec(&BTreeMap::from([("asked", record)])).unwrap()
+    }
+
+    fn general_record(line: &[u8]) -> Option<RequestRecord> {
+        let mut lines: BTreeMap<String, RequestRecord> = serde_json::from_slice(line).ok()?;
+        lines.remove("asked")
+    }
+
+    /// Plain requests, and those that differ from one in a single field.
+    fn records() -> impl Strategy<Value = RequestRecord> {
+        let number = || (any::<u64>(), 0..64_u32).prop_map(|(bits, shift)| bits >> shift);
+        let time = || weighted(0.95, number());
+        let function = prop_oneof!["GET /a?b?", "[ -~é\n\x7f]{0,6}"];
+        let op = (number(), any::<u16>(), function, number());
+        let done = (time(), time(), time(), 0..500_u16, any::<u32>(), any::<bool>());
+        (op, done, 0..30).prop_map(|((id, load, function, intended), done, change)| {
+            let (sent, first_byte, end, status, attempts, owed) = done;
+            let timing = Timing {
+                sent,
+                first_byte,
+                done: end,
+                gave_up: None,
+            };
+            let mut op = Op {
+                id,
+                load,
+                function,
+                intended,
+                register: None,
+            };
+            let mut done = Completion {
+                attempts,
+                owed,
+                ..Completion::new(Outcome::Ok, status, timing)
+            };
+            let text = || "x".to_owned();
+            match change {
+                0 => done.outcome = Outcome::Unknown,
+                1 => done.cause = Some(Cause::Check),
+                2 => done.reason = Some(text()),
+                3 => done.timing.gave_up = Some(1),
+                4 => done.code = Some(text()),
+                5 => done.resent = 1,
+                6 => done.may_repeat = true,
+                7 => done.unconfirmed = true,
+                8 => done.failed_check = Some(text()),
+                9 => done.too_slow = true,
+                10 => done.transcript = Some(Transcript::default()),
+                11 => {
+                    op.register = Some(RegisterOp::Write {
+                        key: text(),
+                        value: text(),
+                    })
+                }
+                12 => {
+                    (op.register, done.observed) =
+                        (Some(RegisterOp::Read { key: text() }), Some(Observed::Absent))
+                }
+                _ => {}
+            }
+            RequestRecord { op, done }
+        })
+    }
+
+    proptest! {
+        /// One reader sees all lines, intact and with one byte changed, as it does in a file.
+        #[test]
+        fn the_fast_path_equals_the_general_one(
+            cases in prop::collection::vec((records(), any::<prop::sample::Index>(), prop_oneof![any::<u8>(), b'0'..=b'9']), 40),
+        ) {
+            let mut reader = PlainReader::default();
+            for (record, place, byte) in cases {
+                let line = general_line(&record);
+                if record.is_plain() {
+                    let mut fast = Vec::new();
+                    record.write_plain(&mut fast);
+                    prop_assert_eq!(&fast, &line);
+                }
+                let mut changed = line.clone();
+                changed[place.index(line.len())] = byte;
+                for line in [line, changed] {
+                    if let Some(fast) = reader.read(&line) {
+                        prop_assert_eq!(Some(fast.clone()), general_record(&line));
+                    }
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn an_ordinary_success_takes_the_fast_path() {
+        let line = br#"{"asked":{"n":7,"load":0,"request":"GET /","intended":5,"sent":6,"first_byte":7,"done":8,"fate":"ok","status":200,"attempts":1}}"#;
+        assert!(PlainReader::default().read(line).unwrap().is_plain());
+    }
+}

@@ -1,0 +1,97 @@
+//! Which stages of startup a workload's pods reached, and when.
+
+use std::collections::BTreeMap;
+
+use super::{WorkloadRise, WorkloadStage};
+use crate::window::Window;
+use crate::workload::{PodState, WorkloadFact, WorkloadLine, since};
+
+/// Watches of different objects may report simultaneous events out of order by up to this many nanoseconds.
+const SKEW: u64 = 500_000_000;
+/// A controller creates the first pods of a scale-up within this many nanoseconds of the decision.
+const PROMPT: u64 = 2_000_000_000;
+
+/// When each pod was first seen at each stage.
+#[derive(Debug, Default)]
+pub(super) struct Pods {
+    steps: BTreeMap<String, [Option<u64>; 4]>,
+    /// When each pod got the last image that it needed to start.
+    images: BTreeMap<String, u64>,
+    /// Restarts of containers.
+    pub(super) restarts: u32,
+    /// The distinct reasons why pods were stuck.
+    pub(super) stuck: Vec<String>,
+}
+
+impl Pods {
+    pub(super) fn of(lines: &[WorkloadLine]) -> Self {
+        let mut pods = Self::default();
+        let mut restarts: BTreeMap<&str, u32> = BTreeMap::new();
+        for line in lines {
+            if let WorkloadFact::Pulled { uid } = &line.fact {
+                pods.pulled(uid, since(line.at));
+            }
+            let WorkloadFact::Pod(pod) = &line.fact else {
+                continue;
+            };
+            pods.step(pod, line.at);
+            let known = restarts.entry(&pod.uid).or_insert(pod.restarts);
+            pods.restarts += pod.restarts.saturating_sub(*known);
+            *known = pod.restarts;
+            if !pod.stuck.is_empty() && line.at >= 0 && !pods.stuck.contains(&pod.stuck) {
+                pods.stuck.push(pod.stuck.clone());
+            }
+        }
+        pods
+    }
+
+    fn pulled(&mut self, uid: &str, at: u64) {
+        let started = self.steps.get(uid).and_then(|steps| steps[2]).unwrap_or(at);
+        // A later pull event belongs to a restart, or arrived too late to be a usable time.
+        if at <= started + SKEW {
+            self.images.insert(uid.to_owned(), at.min(started));
+        }
+    }
+
+    fn step(&mut self, pod: &PodState, at: i64) {
+        let reached = [true, pod.node.is_some(), pod.started, pod.ready];
+        let steps = self.steps.entry(pod.uid.clone()).or_default();
+        for (step, _) in steps.iter_mut().zip(reached).filter(|(_, reached)| *reached) {
+            step.get_or_insert(since(at));
+        }
+    }
+
+    /// Fills in the stages of the first pod to become ready among those created after the decision, or else of the one that got
+    /// furthest. A pod created later during one of the `faults` is a replacement, and no part of the scale-up.
+    pub(super) fn follow(&self, rise: &mut WorkloadRise, faults: &[Window]) {
+        let Some(decision) = rise.at(WorkloadStage::Decision) else {
+            return;
+        };
+        let is_replacement =
+            |made: u64| made > decision + PROMPT && faults.iter().any(|fault| fault.contains(made));
+        let is_new = |steps: &&[Option<u64>; 4]| {
+            steps[0].is_some_and(|made| made + SKEW >= decision && !is_replacement(made))
+        };
+        let rank = |steps: &&[Option<u64>; 4]| {
+            let [made, placed, started, ready] = steps.map(|at| at.unwrap_or(u64::MAX));
+            [ready, started, placed, made]
+        };
+        let new = self.steps.iter().filter(|(_, steps)| is_new(steps));
+        let Some((uid, steps)) = new.min_by_key(|(_, steps)| rank(steps)) else {
+            return;
+        };
+        rise.reach(
+            WorkloadStage::ImageThere,
+            self.images.get(uid).map(|at| decision.max(*at)),
+        );
+        let stages = [
+            WorkloadStage::Created,
+            WorkloadStage::Scheduled,
+            WorkloadStage::Started,
+            WorkloadStage::Ready,
+        ];
+        for (stage, at) in stages.into_iter().zip(steps) {
+            rise.reach(stage, at.map(|at| at.max(decision)));
+        }
+    }
+}

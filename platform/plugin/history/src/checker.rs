@@ -1,0 +1,361 @@
+//! The platform's checker: lost, overdue, duplicated, wrong, conflicting, unexpected and non-monotonic answers, and certificates.
+//!
+//! The checker reads what a run left behind and trusts none of the platform's code for arithmetic: it has an evaluator of its own
+//! (`reference`). Equal inputs give equal reports, byte for byte.
+//!
+//! # Definitions
+//!
+//! A *request* is an entry of the plan; its *operation* is its line in the history. *Accepted* means that the client saw a 202
+//! (or 200): the platform then owes exactly one outcome. A request whose 202 was lost is *unknown* (Jepsen's info) and nothing
+//! is owed for it, unless asking again under its idempotency key showed that it was accepted.
+//!
+//! | finding | definition | safety |
+//! |---|---|---|
+//! | lost | accepted, and no outcome by the end of the drain, however often it was asked for | unsafe |
+//! | overdue | accepted, and no outcome because the harness stopped waiting: at the last poll the platform was working on it and still answered others | broken |
+//! | wrong | an outcome that the arithmetic decides (a value, `syntax`, `too_large`, `too_deep`, `unsupported_number`, `div_by_zero`, `overflow`) differs, in one byte, from the reference evaluator's, or from the answer that the plan states | unsafe |
+//! | duplicated | one request got two ids; or one id was given to two requests; or the same outcome of one request was seen with two creation times (`folded`), which are two outcome records | unsafe |
+//! | conflicting | two different outcomes of one request were seen, in whatever way; or the platform reported so itself | unsafe |
+//! | unexpected | an outcome for a request that was certainly refused or never sent, or that is not in the history; or under an id that nobody was given, unless it is the result of a request of unknown fate | broken |
+//! | non-monotonic | a read after the answer shows nothing, or another outcome (which is a conflict too) | broken |
+//! | failed | ended in a failure of the platform (`tally_model::Failure`: `dead_lettered`, `answer_too_large`, `internal`, and those that the platform defines but never produces): not wrong, counted | clean |
+//! | recovered | answered after more than one attempt | clean |
+//!
+//! The same outcome delivered again from the same outcome record is no finding: delivery is at least once, outcomes are one.
+//!
+//! # Audit of certificates
+//!
+//! Answers are audited whole. Up to 5,000 certificates (`DEFAULT_AUDIT`) that is every answer; beyond, whole answers drawn by the seed. Flaws:
+//! those of `tally_consensus::Flaw` by name (`signature`, `too_few_votes`, `duplicate_vote`, `not_a_member`, `other_job`,
+//! `other_outcome`, `other_set`, `other_epoch`, `other_leader`, `unknown_set`, `path`, `malformed`); `missing` (a task or a value
+//! without a certificate on a platform that certifies); `other_task` (not an operation of this request's expression, with these
+//! operands, at this place), `repeated_task`, `other_result` (the arithmetic gives something else), `incomplete` (a task that
+//! the answer needs is not there), `answer` (the tasks come to something else), `other_request`. Every flaw is unsafe: the promise
+//! is that an answer convinces somebody who trusts nobody.
+
+mod audit;
+mod entry;
+mod relation;
+mod sample;
+mod stray;
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use tally_checkers::{Anomaly, CheckReport, Checker, Collector, Example, Finding, Safety, Trial, quoted};
+use tally_history::{CheckResult, Extra, Line, Result};
+use tally_model::{Outcome, RequestId};
+
+use self::audit::{certifies, verifier};
+use self::entry::{Entry, LaterRead};
+use self::sample::Sample;
+use self::stray::Strays;
+use crate::files::PlatformReader as _;
+use crate::record::{Fate, HistoryLine, Operation, TrialKeys};
+use crate::reference::evaluate;
+
+/// The audit of certificates.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Audit {
+    /// Answers that came with tasks.
+    pub answers: u64,
+    /// Of those, how many were audited, each with all its tasks.
+    pub answers_audited: u64,
+    /// Certificates verified in them, all signatures each.
+    pub certificates_audited: u64,
+    /// Tasks in them without a certificate; only a platform without replicas may have any.
+    pub uncertified: u64,
+    /// What was found, by name.
+    pub flaws: BTreeMap<String, Finding>,
+}
+
+impl Audit {
+    /// The audit among the plug-ins' fields of a [`CheckReport`].
+    pub fn of(check: &Extra) -> Self {
+        check.get("audit")
+    }
+
+    /// The number of certificates: counted if all were verified, otherwise estimated from the sample.
+    pub fn certificates(&self) -> u64 {
+        (self.certificates_audited * self.answers)
+            .checked_div(self.answers_audited)
+            .unwrap_or(0)
+    }
+
+    fn add_to(self, report: &mut CheckReport) {
+        report.extra.set("audit", &self);
+        if self.answers > 0 {
+            let Self {
+                certificates_audited,
+                answers_audited,
+                answers,
+                ..
+            } = self;
+            report.notes.push(format!(
+                "{certificates_audited} certificate(s) audited in {answers_audited} of {answers} answers"
+            ));
+        }
+        report.anomalies.push(Anomaly {
+            name: "uncertified".to_owned(),
+            phrase: "with a flawed certificate".to_owned(),
+            severity: Safety::Unsafe,
+            // After a crash, each file ends at its own last complete frame.
+            is_proven: self.flaws.keys().any(|name| name != "missing"),
+            findings: self.flaws,
+        });
+    }
+}
+
+/// [`Collector::note`] for a request that the platform may have given an id.
+trait NoteWithId {
+    fn note_id(&mut self, n: u64, id: Option<RequestId>, detail: impl FnOnce() -> String);
+}
+
+impl NoteWithId for Collector {
+    fn note_id(&mut self, n: u64, id: Option<RequestId>, detail: impl FnOnce() -> String) {
+        self.note_example(n, || Example {
+            n,
+            id: id.map(|id| id.to_string()),
+            detail: detail(),
+            evidence: Vec::new(),
+        });
+    }
+}
+
+/// An answer whose certificates are to be audited.
+#[derive(Clone, Debug)]
+struct Chosen {
+    expression: String,
+    id: Option<RequestId>,
+    outcome: Option<Outcome>,
+}
+
+/// Checks each line as it comes, and keeps what is needed to compare lines at the end.
+#[derive(Debug, Default)]
+pub(crate) struct PlatformChecker {
+    sample: Sample,
+    expected: BTreeMap<u64, String>,
+    entries: Vec<Entry>,
+    seen: Vec<LaterRead>,
+    chosen: BTreeMap<u64, Chosen>,
+    accepted: u64,
+    answered: u64,
+    refused: u64,
+    unknown: u64,
+    lost: Collector,
+    overdue: Collector,
+    duplicated: Collector,
+    wrong: Collector,
+    unexpected: Collector,
+    failed: Collector,
+    recovered: Collector,
+    malformed: Collector,
+    conflicting: Collector,
+    non_monotonic: Collector,
+    strays: Strays,
+}
+
+impl Checker for PlatformChecker {
+    fn observe(&mut self, line: Line<'_>) {
+        match line.downcast() {
+            Some(HistoryLine::Op(op)) => self.operation(op),
+            Some(HistoryLine::Read(read)) => self.seen.push(LaterRead::of(read)),
+            Some(HistoryLine::Stray(stray)) => self.strays.answer(stray),
+            None => {}
+        }
+    }
+
+    fn finish(
+        mut self: Box<Self>,
+        trial: &Trial<'_>,
+        report: &mut CheckReport,
+    ) -> Result<Option<CheckResult>> {
+        report.is_asynchronous |=
+            !self.entries.is_empty() || (report.requests == 0 && trial.reader.contract()?.is_none());
+        self.entries.sort_unstable();
+        self.seen.sort_unstable();
+        self.audit(trial, trial.reader.keys()?.as_ref(), report);
+        let (entries, seen) = (std::mem::take(&mut self.entries), std::mem::take(&mut self.seen));
+        report.requests += self.relate(&entries, &seen, &trial.reader.events()?.0);
+        self.strays.relate(&mut self.unexpected, &mut self.conflicting);
+        report.accepted += self.accepted;
+        report.answered += self.answered;
+        report.refused += self.refused;
+        report.unknown += self.unknown;
+        report.reads += seen.len() as u64;
+        for (finding, found) in [
+            (&mut report.lost, self.lost),
+            (&mut report.overdue, self.overdue),
+            (&mut report.duplicated, self.duplicated),
+            (&mut report.wrong, self.wrong),
+            (&mut report.conflicting, self.conflicting),
+            (&mut report.unexpected, self.unexpected),
+            (&mut report.non_monotonic, self.non_monotonic),
+            (&mut report.failed, self.failed),
+            (&mut report.recovered, self.recovered),
+            (&mut report.gaps.malformed, self.malformed),
+        ] {
+            finding.absorb(found.finish());
+        }
+        // A checker's own result would count as proven, but an answer that is lost here may merely be outstanding.
+        Ok(None)
+    }
+}
+
+impl PlatformChecker {
+    /// Samples the certificates first, to know which expressions the audit needs.
+    pub(crate) fn open(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
+        let path = trial.reader.certificates_path();
+        let sample = path
+            .exists()
+            .then(|| sample::read(&path, trial.options))
+            .transpose()?;
+        Ok(Box::new(Self {
+            sample: sample.unwrap_or_default(),
+            expected: trial.options.expected.clone(),
+            ..Self::default()
+        }))
+    }
+
+    /// Audits the sampled answers; the entries must be sorted.
+    fn audit(&mut self, trial: &Trial<'_>, keys: Option<&TrialKeys>, report: &mut CheckReport) {
+        let sample = &mut self.sample;
+        if report.gaps.torn_history {
+            // The certificates are in another file, which may have lines whose history line was lost in a crash.
+            sample.lines.retain(|n, _| self.chosen.contains_key(n));
+        }
+        let mut audited = audit::audit(sample, &self.chosen, keys, trial.options);
+        if certifies(keys) && !sample.is_torn {
+            audit::without_line(&self.entries, &sample.answers, &mut audited);
+        }
+        let lacks_keys = !sample.answers.is_empty() && keys.and_then(verifier).is_none();
+        for (key, is_so, words) in [
+            (
+                "torn_certificates",
+                sample.is_torn,
+                "the certificates end in a torn frame",
+            ),
+            (
+                "missing_keys",
+                lacks_keys,
+                "there are no keys to check certificates with",
+            ),
+        ] {
+            report.gaps.extra.set(key, &is_so);
+            report.gaps.others.extend(is_so.then(|| words.to_owned()));
+        }
+        let flaws = audited.flaws.into_iter();
+        let audit = Audit {
+            answers: sample.answers.len() as u64,
+            answers_audited: audited.answers,
+            certificates_audited: audited.certificates,
+            uncertified: audited.uncertified,
+            flaws: flaws
+                .map(|(name, found)| (name.to_owned(), found.finish()))
+                .collect(),
+        };
+        audit.add_to(report);
+    }
+
+    fn operation(&mut self, op: &Operation) {
+        self.entries.push(Entry::of(op));
+        self.accepted += u64::from(op.accepted);
+        match &op.outcome {
+            Some(outcome) => self.answer(op, outcome),
+            None => self.silence(op),
+        }
+        for other in op.other_ids.iter().filter(|other| Some(**other) != op.id) {
+            self.duplicated
+                .note_id(op.n, op.id, || format!("a later post of it got the id {other}"));
+        }
+        if self.sample.lines.contains_key(&op.n) {
+            self.chosen.insert(
+                op.n,
+                Chosen {
+                    id: op.id,
+                    outcome: op.outcome.clone(),
+                    expression: op.expression.clone(),
+                },
+            );
+        }
+    }
+
+    fn answer(&mut self, op: &Operation, outcome: &Outcome) {
+        self.answered += 1;
+        if op.fate == Fate::Fail {
+            self.unexpected.note_id(op.n, op.id, || {
+                format!("{outcome} for a request that was refused with {}", op.status)
+            });
+        } else if op.sent.is_none() && op.attempts == 0 {
+            self.unexpected.note_id(op.n, op.id, || {
+                format!("{outcome} for a request that was never sent")
+            });
+        }
+        if op.attempts > 1 {
+            self.recovered
+                .note_id(op.n, op.id, || format!("answered after {} attempts", op.attempts));
+        }
+        if let Outcome::Error(failure) = outcome
+            && !failure.is_deterministic()
+        {
+            self.failed.note_id(op.n, op.id, || failure.to_string());
+            return;
+        }
+        let right = evaluate(&op.expression);
+        if *outcome != right {
+            let detail = || {
+                format!(
+                    "{} is {}, not {}",
+                    quoted(&op.expression),
+                    shown_outcome(&right),
+                    shown_outcome(outcome)
+                )
+            };
+            self.wrong.note_id(op.n, op.id, detail);
+        } else if let Some(expected) = self
+            .expected
+            .get(&op.n)
+            .filter(|expected| **expected != outcome.to_string())
+        {
+            self.wrong.note_id(op.n, op.id, || {
+                format!(
+                    "the plan expects {}, not {}",
+                    quoted(expected),
+                    shown_outcome(outcome)
+                )
+            });
+        }
+    }
+
+    fn silence(&mut self, op: &Operation) {
+        if op.accepted && op.overdue {
+            self.overdue.note_id(op.n, op.id, || {
+                format!(
+                    "accepted with {}, and still worked on at the last look",
+                    op.status
+                )
+            });
+        } else if op.accepted {
+            let why = op.reason.as_deref().unwrap_or("no reason recorded");
+            self.lost.note_id(op.n, op.id, || {
+                format!(
+                    "accepted with {} on attempt {}, no outcome: {why}",
+                    op.status, op.attempts
+                )
+            });
+        } else if op.fate == Fate::Ok {
+            self.malformed
+                .note_id(op.n, op.id, || "recorded as answered, without an outcome".into());
+        } else if op.fate == Fate::Fail {
+            self.refused += u64::from(op.sent.is_some());
+        } else {
+            self.unknown += 1;
+            self.strays.unknown(&op.expression);
+        }
+    }
+}
+
+/// The beginning of a long outcome.
+fn shown_outcome(outcome: &Outcome) -> String {
+    quoted(&outcome.to_string())
+}

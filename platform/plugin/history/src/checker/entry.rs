@@ -1,0 +1,121 @@
+//! The data that the checker keeps of a line, of fixed size whatever the expression.
+
+use tally_model::{Outcome, RequestId};
+
+use crate::record::{Fate, Operation, Read, Sight};
+
+/// A request's id as bytes, which need no alignment and sort as the number does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Id([u8; 16]);
+
+impl Id {
+    pub(crate) const fn name(self) -> RequestId {
+        RequestId(u128::from_be_bytes(self.0))
+    }
+
+    /// The half of it that is compared first when ids are sorted.
+    pub(crate) fn low(self) -> u64 {
+        self.name().0 as u64
+    }
+}
+
+/// A digest of an outcome; different outcomes practically never have the same.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Mark([u8; 16]);
+
+impl Mark {
+    /// Short texts are stored as they are, longer ones as their BLAKE3 hash.
+    pub(crate) fn of(outcome: &Outcome) -> Self {
+        let mut mark = [0; 16];
+        match outcome {
+            Outcome::Value(text) if text.len() < 16 => {
+                mark[..text.len()].copy_from_slice(text.as_bytes());
+                // The last byte distinguishes short values from other outcomes, for which it is 255 or 254.
+            }
+            Outcome::Value(text) => {
+                mark.copy_from_slice(&blake3::hash(text.as_bytes()).as_bytes()[..16]);
+                mark[15] = 255;
+            }
+            Outcome::Error(failure) => {
+                mark[0] = *failure as u8;
+                mark[15] = 254;
+            }
+        }
+        Self(mark)
+    }
+}
+
+/// One operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Entry {
+    pub(crate) n: u64,
+    pub(crate) key: Option<Id>,
+    pub(crate) outcome: Option<Mark>,
+    pub(crate) folded: Option<u64>,
+    pub(crate) fate: Fate,
+    /// Whether the request was sent at all.
+    pub(crate) sent: bool,
+    /// The answer is a value, so that all of its tasks must be there.
+    pub(crate) value: bool,
+    /// The expression has operations, so that there must be tasks.
+    pub(crate) tasks: bool,
+}
+
+impl Entry {
+    pub(crate) fn of(op: &Operation) -> Self {
+        Self {
+            n: op.n,
+            key: op.id.map(|id| Id(id.0.to_be_bytes())),
+            outcome: op.outcome.as_ref().map(Mark::of),
+            folded: op.folded,
+            fate: op.fate,
+            sent: op.sent.is_some() || op.attempts > 0,
+            value: matches!(op.outcome, Some(Outcome::Value(_))),
+            tasks: op.expression.contains(['+', '-', '*', '/']),
+        }
+    }
+
+    /// Its id.
+    pub(crate) fn id(&self) -> Option<RequestId> {
+        self.key.map(Id::name)
+    }
+}
+
+/// A later read or delivery of an outcome.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct LaterRead {
+    pub(crate) n: u64,
+    pub(crate) at: u64,
+    pub(crate) sight: Sight,
+    pub(crate) outcome: Option<Mark>,
+    pub(crate) folded: Option<u64>,
+}
+
+impl LaterRead {
+    pub(crate) fn of(read: &Read) -> Self {
+        Self {
+            n: read.n,
+            at: read.at,
+            sight: read.sight,
+            outcome: read.outcome.as_ref().map(Mark::of),
+            folded: read.folded,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tally_model::Failure;
+
+    /// Different outcomes have different marks, across the border between short and long texts too.
+    #[test]
+    fn marks_tell_outcomes_apart() {
+        let mut outcomes: Vec<Outcome> = Failure::ALL.into_iter().map(Outcome::Error).collect();
+        outcomes.extend((1..40).map(|length| Outcome::Value("1".repeat(length))));
+        let mut marks: Vec<Mark> = outcomes.iter().map(Mark::of).collect();
+        marks.sort();
+        marks.dedup();
+        assert_eq!(marks.len(), outcomes.len());
+    }
+}

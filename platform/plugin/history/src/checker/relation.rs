@@ -1,0 +1,144 @@
+//! Problems that show only when lines are compared: repeated ids, second outcomes, later reads that disagree.
+
+use std::collections::BTreeMap;
+
+use tally_model::{Observation, RequestId, Step};
+
+use super::entry::{Entry, Id, LaterRead};
+use super::{NoteWithId as _, PlatformChecker};
+use crate::record::{Fate, Sight};
+
+impl PlatformChecker {
+    /// Compares lines with each other; both slices are sorted. Returns how many planned requests have a line.
+    pub(super) fn relate(&mut self, entries: &[Entry], seen: &[LaterRead], events: &[Observation]) -> u64 {
+        let mut requests = 0;
+        for lines in entries.chunk_by(|a, b| a.n == b.n) {
+            requests += 1;
+            self.same_entry(lines);
+        }
+        self.same_id(entries);
+        for sights in seen.chunk_by(|a, b| a.n == b.n) {
+            let n = sights[0].n;
+            let first = entries.partition_point(|entry| entry.n < n);
+            match entries.get(first).filter(|entry| entry.n == n) {
+                Some(entry) => self.sights(entry, sights),
+                None => self.unexpected.note_id(n, None, || {
+                    "an outcome for a request that is not in the history".into()
+                }),
+            }
+        }
+        self.reported(entries, events);
+        requests
+    }
+
+    /// Checks a plan entry that has several lines: each must be explained.
+    fn same_entry(&mut self, lines: &[Entry]) {
+        for pair in lines.windows(2) {
+            let (a, b) = (pair[0], pair[1]);
+            if a.key != b.key {
+                self.duplicated.note_id(a.n, a.id(), || {
+                    format!("also recorded with the id {}", name(b.id()))
+                });
+            } else if matches!((a.outcome, b.outcome), (Some(x), Some(y)) if x != y) {
+                self.conflicting
+                    .note_id(a.n, a.id(), || "two lines with different outcomes".into());
+            } else if matches!((a.folded, b.folded), (Some(x), Some(y)) if x != y) {
+                self.duplicated
+                    .note_id(a.n, a.id(), || "two lines with different outcome records".into());
+            } else {
+                self.malformed.note_id(a.n, a.id(), || "recorded twice".into());
+            }
+        }
+    }
+
+    /// Finds ids that were given to several plan entries.
+    fn same_id(&mut self, entries: &[Entry]) {
+        let mut ids: Vec<(u64, u32)> = entries
+            .iter()
+            .zip(0_u32..)
+            .filter_map(|(entry, place)| Some((entry.key?.low(), place)))
+            .collect();
+        let whole = |place: u32| {
+            let entry = &entries[place as usize];
+            (entry.key, entry.n)
+        };
+        // Sorting half of each id with its position takes a third of the memory of whole ids and numbers.
+        ids.sort_unstable_by(|a, b| a.0.cmp(&b.0).then_with(|| whole(a.1).cmp(&whole(b.1))));
+        for pair in ids.windows(2).filter(|pair| pair[0].0 == pair[1].0) {
+            let ((id, first), (other, second)) = (whole(pair[0].1), whole(pair[1].1));
+            if id == other && first != second {
+                let detail = || format!("has the id of request {first}");
+                self.duplicated.note_id(second, id.map(Id::name), detail);
+            }
+        }
+    }
+
+    /// Checks later reads and deliveries of the outcome of `entry`, in order of time.
+    fn sights(&mut self, entry: &Entry, sights: &[LaterRead]) {
+        let (mut known, mut record) = (entry.outcome, entry.folded);
+        for seen in sights {
+            let at = || format!("at {} ms", seen.at / 1_000_000);
+            let Some(outcome) = seen.outcome else {
+                if known.is_some() && seen.sight == Sight::Read {
+                    self.non_monotonic
+                        .note_id(entry.n, entry.id(), || format!("{}: the answer is gone", at()));
+                }
+                continue;
+            };
+            if entry.fate == Fate::Fail || !entry.sent {
+                let detail = || {
+                    format!(
+                        "{}: an outcome for a request that was refused or never sent",
+                        at()
+                    )
+                };
+                self.unexpected.note_id(entry.n, entry.id(), detail);
+            }
+            if known.is_some_and(|known| known != outcome) {
+                self.conflicting.note_id(entry.n, entry.id(), || {
+                    format!("{}: another outcome than before", at())
+                });
+                if seen.sight == Sight::Read {
+                    self.non_monotonic.note_id(entry.n, entry.id(), || {
+                        format!("{}: the answer has changed", at())
+                    });
+                }
+            } else if matches!((record, seen.folded), (Some(x), Some(y)) if x != y) {
+                let detail = || format!("{}: the same outcome in a second outcome record", at());
+                self.duplicated.note_id(entry.n, entry.id(), detail);
+            }
+            known = known.or(Some(outcome));
+            record = record.or(seen.folded);
+        }
+    }
+
+    /// Adds the findings that the platform itself reported.
+    fn reported(&mut self, entries: &[Entry], events: &[Observation]) {
+        let reported: Vec<&Observation> = events
+            .iter()
+            .filter(|event| event.step == Step::ConflictingOutcome)
+            .collect();
+        if reported.is_empty() {
+            return;
+        }
+        let by_id: BTreeMap<RequestId, u64> = entries
+            .iter()
+            .filter_map(|entry| Some((entry.id()?, entry.n)))
+            .collect();
+        for event in reported {
+            let n = event
+                .request
+                .and_then(|id| by_id.get(&id))
+                .copied()
+                .unwrap_or(u64::MAX);
+            let note = event.note.clone().unwrap_or_default();
+            self.conflicting.note_id(n, event.request, || {
+                format!("the platform reported a conflicting outcome {note}")
+            });
+        }
+    }
+}
+
+fn name(id: Option<RequestId>) -> String {
+    id.map_or_else(|| "none".into(), |id| id.to_string())
+}

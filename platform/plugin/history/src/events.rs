@@ -1,0 +1,78 @@
+//! What the platform's observations say about view changes and scaling decisions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tally_history::reversals;
+use tally_model::{Observation, Operation as Layer, SetId, Step};
+
+/// When sets changed their view: the first replica of a set that enters a view counts, and the view an epoch opens with does not.
+pub(crate) fn view_changes(events: &[Observation]) -> Vec<u64> {
+    let mut entered: BTreeMap<(SetId, &str), BTreeMap<u64, u64>> = BTreeMap::new();
+    for event in events.iter().filter(|event| event.step == Step::ViewEntered) {
+        if let (Some(set), Some(view), Some(epoch)) = (event.set, event.value, event.note.as_deref()) {
+            let at = event.at.as_nanos();
+            let first = entered
+                .entry((set, epoch))
+                .or_default()
+                .entry(view as u64)
+                .or_insert(at);
+            *first = at.min(*first);
+        }
+    }
+    let mut changes: Vec<u64> = entered
+        .values()
+        .flat_map(|views| views.values().skip(1).copied())
+        .collect();
+    changes.sort_unstable();
+    changes
+}
+
+/// The times at which any layer's policy changed direction; none if the platform reported no events at all.
+pub(crate) fn policy_reversals(events: &[Observation]) -> Option<Vec<u64>> {
+    let decided = |layer: Layer| {
+        let own = events
+            .iter()
+            .filter(move |event| event.step == Step::Decision && event.operation == Some(layer));
+        own.filter_map(|event| Some((event.at.as_nanos(), event.value?)))
+    };
+    let all = Layer::ALL.into_iter().flat_map(|layer| reversals(decided(layer)));
+    (!events.is_empty()).then(|| all.collect())
+}
+
+/// The distinct reasons why the scaling policy made no decision, over all layers.
+pub(crate) fn reasons_for_holding(events: &[Observation]) -> BTreeSet<&str> {
+    let held = events.iter().filter(|event| event.step == Step::DecisionHeld);
+    held.filter_map(|event| event.note.as_deref()?.split(": holding").next())
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use tally_model::{Instant, NodeId, Operation};
+
+    use super::*;
+
+    /// A view counts once however many replicas enter it, and the first of an epoch not at all.
+    #[test]
+    fn the_first_to_enter_a_view_counts() {
+        let set = SetId {
+            operation: Operation::Add,
+            number: 1,
+        };
+        let entered = |at, index, epoch: u32, view: u32| {
+            Observation::new(Instant::from_nanos(at), Step::ViewEntered)
+                .with_node(NodeId::Replica(set, index))
+                .with_value(f64::from(view))
+                .with_note(epoch.to_string())
+        };
+        let events = [
+            entered(1, 0, 6, 0),
+            entered(2, 1, 6, 0),
+            entered(9, 2, 6, 1),
+            entered(8, 1, 6, 1),
+            entered(20, 1, 7, 1),
+            entered(30, 2, 7, 3),
+        ];
+        assert_eq!(view_changes(&events), [8, 30]);
+    }
+}

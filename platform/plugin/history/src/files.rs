@@ -1,0 +1,114 @@
+//! Writes and reads the platform's part of a trial.
+
+use std::path::PathBuf;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tally_history::{Result, Tail, TrialReader, TrialWriter, read_json};
+use tally_model::Observation;
+
+use crate::hpa::HpaLine;
+use crate::record::{CertificateLine, HistoryLine, Operation, Read, Stray, TrialKeys};
+
+pub(crate) const CERTIFICATES: &str = "certificates.jsonl.zst";
+pub(crate) const EVENTS: &str = "events.jsonl";
+const SIMULATION: &str = "simulation.json";
+const KEYS: &str = "keys.json";
+const HPA: &str = "hpa.jsonl";
+
+/// The platform's methods of a [`TrialWriter`]. Each fails if its file cannot be written.
+#[expect(clippy::missing_errors_doc, reason = "stated once, on the trait")]
+pub trait PlatformWriter {
+    /// Records a request that has ended; its tasks go to the certificates.
+    fn operation(&mut self, operation: Operation) -> Result<()>;
+    /// Records a later read or delivery of an outcome.
+    fn read(&mut self, read: Read) -> Result<()>;
+    /// Records an answer under an id that no request is known to have.
+    fn stray(&mut self, stray: Stray) -> Result<()>;
+    /// Records an observation of the platform.
+    fn event(&mut self, event: &Observation) -> Result<()>;
+    /// Replaces `keys.json`. Call it whenever a set record is new, so that the certificates can be verified even after a crash.
+    fn keys(&self, keys: &TrialKeys) -> Result<()>;
+    /// Records the inputs and decisions of live autoscalers.
+    fn autoscalers(&mut self, lines: &[HpaLine]) -> Result<()>;
+    /// Writes what a simulated world says about itself.
+    fn simulation(&self, facts: &impl Serialize) -> Result<()>;
+}
+
+impl PlatformWriter for TrialWriter {
+    fn operation(&mut self, mut operation: Operation) -> Result<()> {
+        let tasks = std::mem::take(&mut operation.tasks);
+        if !tasks.is_empty() {
+            let line = CertificateLine {
+                n: operation.n,
+                intended: Some(operation.intended),
+                expression: operation.expression,
+                tasks,
+            };
+            self.frames(CERTIFICATES)?.line(&line)?;
+            operation.expression = line.expression;
+        }
+        self.plugin_line(&HistoryLine::Op(operation))
+    }
+
+    fn read(&mut self, read: Read) -> Result<()> {
+        self.plugin_line(&HistoryLine::Read(read))
+    }
+
+    fn stray(&mut self, stray: Stray) -> Result<()> {
+        self.plugin_line(&HistoryLine::Stray(stray))
+    }
+
+    fn event(&mut self, event: &Observation) -> Result<()> {
+        self.lines(EVENTS)?.line(event)
+    }
+
+    fn keys(&self, keys: &TrialKeys) -> Result<()> {
+        self.document(KEYS, keys)
+    }
+
+    fn autoscalers(&mut self, lines: &[HpaLine]) -> Result<()> {
+        lines.iter().try_for_each(|line| self.lines(HPA)?.line(line))
+    }
+
+    fn simulation(&self, facts: &impl Serialize) -> Result<()> {
+        self.document(SIMULATION, facts)
+    }
+}
+
+/// The platform's methods of a [`TrialReader`]. Each fails if its file is damaged; a missing file counts as empty.
+#[expect(clippy::missing_errors_doc, reason = "stated once, on the trait")]
+pub trait PlatformReader {
+    /// The path of the certificates.
+    fn certificates_path(&self) -> PathBuf;
+    /// The platform's observations.
+    fn events(&self) -> Result<(Vec<Observation>, Tail)>;
+    /// `keys.json`.
+    fn keys(&self) -> Result<Option<TrialKeys>>;
+    /// The inputs and decisions of live autoscalers.
+    fn autoscalers(&self) -> Result<(Vec<HpaLine>, Tail)>;
+    /// `simulation.json`, which must exist.
+    fn simulation<T: DeserializeOwned>(&self) -> Result<T>;
+}
+
+impl PlatformReader for TrialReader {
+    fn certificates_path(&self) -> PathBuf {
+        self.directory().join(CERTIFICATES)
+    }
+
+    fn events(&self) -> Result<(Vec<Observation>, Tail)> {
+        self.lines(EVENTS)
+    }
+
+    fn keys(&self) -> Result<Option<TrialKeys>> {
+        self.document(KEYS)
+    }
+
+    fn autoscalers(&self) -> Result<(Vec<HpaLine>, Tail)> {
+        self.lines(HPA)
+    }
+
+    fn simulation<T: DeserializeOwned>(&self) -> Result<T> {
+        read_json(&self.directory().join(SIMULATION))
+    }
+}

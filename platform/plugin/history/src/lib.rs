@@ -1,0 +1,49 @@
+//! The platform in Tally's history: its lines and files, its metrics, and its checker.
+//!
+//! ```text
+//! trials/0001/
+//!   history.jsonl.zst        HistoryLine: every request, later read and stray answer, without tasks
+//!   certificates.jsonl.zst   CertificateLine: the tasks of every answer, with certificates
+//!   events.jsonl             the platform's observations, shifted to the start of the trial
+//!   keys.json                TrialKeys
+//!   hpa.jsonl                HpaLine, in a trial with live autoscalers
+//!   simulation.json          in a simulated trial
+//! ```
+
+mod checker;
+pub mod elasticity;
+mod events;
+mod files;
+mod hpa;
+mod measurements;
+pub mod metric;
+mod reaction;
+mod record;
+pub mod reference;
+mod scaling;
+mod tasks;
+
+pub use checker::Audit;
+pub use files::{PlatformReader, PlatformWriter};
+pub use hpa::{HPA_SETTLES, HpaFact, HpaLine};
+pub use measurements::{PlatformHistory, layers, view_changes};
+pub use reaction::{ScaleUp, Stage, scale_ups};
+pub use record::{CertificateLine, Fate, HistoryLine, LayerSample, Operation, Read, Sight, Stray, TrialKeys};
+pub use reference::{Reference, ReferenceTask};
+pub use scaling::{PlatformScaling, scale_ups_of};
+pub use tasks::LayerTimes;
+
+use tally_checkers::Registry;
+
+/// Adds the platform's plug-in and checker to `registry`.
+pub fn register(registry: &mut Registry) {
+    registry.add_plugin(&PlatformHistory);
+    registry.add_checker(checker::PlatformChecker::open);
+}
+
+/// The harness's checkers together with the platform's.
+pub fn registry() -> Registry {
+    let mut registry = Registry::default();
+    register(&mut registry);
+    registry
+}

@@ -1,0 +1,175 @@
+//! The platform as a plug-in of the history: its lines, summary fields and metric values.
+
+use tally_history::{
+    Function, Measurements, Metric, Plugin, PluginLine, Quantiles, Result, Row, Sample, Summary, Tail,
+    TrialReader, TrialWriter, Window, WindowSummary, histogram_of, read_history,
+};
+use tally_model::{Observation, PlatformConfig};
+
+use crate::events;
+use crate::files::{CERTIFICATES, EVENTS, PlatformReader as _};
+use crate::metric::{self, CRITICAL_PATH, DAG_WAIT, QUEUE_WAIT};
+use crate::reaction::{ScaleUp, scale_ups};
+use crate::record::{DEAD_LETTERED, HistoryLine, LayerSample};
+use crate::scaling::PlatformScaling;
+use crate::tasks::{self, LayerTimes, Waits};
+
+/// The times of each layer in a trial's summary, in the order of `tally_model::Operation::ALL`.
+pub fn layers(summary: &Summary) -> Vec<LayerTimes> {
+    summary.extra.get("layers")
+}
+
+/// How often replica sets changed their view in a window.
+pub fn view_changes(window: &WindowSummary) -> u64 {
+    window.extra.get("view_changes")
+}
+
+/// The plug-in.
+#[derive(Clone, Copy, Debug)]
+pub struct PlatformHistory;
+
+impl PlatformHistory {
+    /// All of the platform's lines in a trial's history, and how the file ended.
+    ///
+    /// # Errors
+    /// If the history is missing or damaged.
+    pub fn lines(trial: &TrialReader) -> Result<(Vec<HistoryLine>, Tail)> {
+        let mut lines = Vec::new();
+        let tail = read_history(&trial.history_path(), &[&Self], |line| {
+            lines.extend(line.downcast().cloned())
+        })?;
+        Ok((lines, tail))
+    }
+}
+
+impl Plugin for PlatformHistory {
+    fn metrics(&self) -> &'static [Metric] {
+        metric::ALL
+    }
+
+    fn line_kinds(&self) -> &'static [&'static str] {
+        &["op", "read", "stray"]
+    }
+
+    fn parse(&self, line: &[u8]) -> serde_json::Result<Box<dyn PluginLine>> {
+        Ok(serde_json::from_slice::<Box<HistoryLine>>(line)?)
+    }
+
+    /// Version 1 of the run directory has these files and fields in every trial.
+    fn prepare(&self, trial: &mut TrialWriter) -> Result<()> {
+        trial.add_sample_defaults(&Sample::from(LayerSample::default()).extra);
+        trial.frames(CERTIFICATES)?;
+        trial.lines(EVENTS).map(drop)
+    }
+
+    fn measure(&self, trial: &TrialReader, threads: usize) -> Result<Box<dyn Measurements>> {
+        let (layers, waits) = tasks::read(&trial.certificates_path(), threads)?;
+        let events = trial.events()?.0;
+        let config = trial.keys()?.map(|keys| keys.config);
+        // The samples of a service have the platform's fields only as placeholders.
+        let samples = if trial.contract()?.is_some() {
+            Vec::new()
+        } else {
+            trial.series()?.0
+        };
+        Ok(Box::new(Measured {
+            layers,
+            waits,
+            view_changes: events::view_changes(&events),
+            scale_ups: scale_ups(&events),
+            samples: samples.iter().map(LayerSample::of).collect(),
+            events,
+            config,
+        }))
+    }
+}
+
+#[derive(Debug)]
+struct Measured {
+    layers: Vec<LayerTimes>,
+    waits: Vec<Waits>,
+    view_changes: Vec<u64>,
+    scale_ups: Vec<ScaleUp>,
+    samples: Vec<LayerSample>,
+    events: Vec<Observation>,
+    config: Option<PlatformConfig>,
+}
+
+const WAITS: [(Metric, fn(&Waits) -> u64); 3] = [
+    (QUEUE_WAIT, |waits| waits.queue_wait),
+    (DAG_WAIT, |waits| waits.dag_wait),
+    (CRITICAL_PATH, |waits| waits.critical_path),
+];
+
+impl Measurements for Measured {
+    fn extend_window(&self, window: &mut WindowSummary, rows: &[&[Row]]) {
+        for (metric, _) in WAITS {
+            let times = self.request_times(metric, &window.spans).unwrap_or_default();
+            window
+                .extra
+                .set(metric.name(), &Quantiles::of(&histogram_of(times)));
+        }
+        let changes = self
+            .view_changes
+            .iter()
+            .filter(|at| Window::any_contains(&window.spans, **at));
+        window.extra.set("view_changes", &changes.count());
+        let dead = rows
+            .iter()
+            .copied()
+            .flatten()
+            .filter(|row| row.tag == DEAD_LETTERED);
+        window.counts.extra.set("dead_lettered", &dead.count());
+    }
+
+    fn extend_summary(&self, summary: &mut Summary) {
+        summary.extra.set("layers", &self.layers);
+        summary.extra.set("scale_ups", &self.scale_ups);
+    }
+
+    fn request_times(&self, metric: Metric, spans: &[Window]) -> Option<Vec<u64>> {
+        let (_, time) = WAITS.into_iter().find(|(own, _)| *own == metric)?;
+        let inside = self
+            .waits
+            .iter()
+            .filter(|waits| Window::any_contains(spans, waits.intended));
+        Some(inside.map(time).collect())
+    }
+
+    fn number(&self, function: Function, metric: Metric, spans: &[Window], end: u64) -> Option<f64> {
+        let members = self
+            .config
+            .as_ref()
+            .map(|config| 1 + u32::from(config.replicas_per_set()));
+        let scaling = PlatformScaling::new(
+            self.samples.clone(),
+            self.scale_ups.clone(),
+            &self.events,
+            members,
+            end,
+        );
+        scaling.number(function, metric, spans)
+    }
+
+    fn warnings(&self) -> Vec<(String, String)> {
+        // A built-in policy holds its decision routinely, for example until its first reading.
+        if self
+            .config
+            .as_ref()
+            .is_none_or(|config| config.scaling.program.is_none())
+        {
+            return Vec::new();
+        }
+        let remedy = "the previous decision stayed in effect; docs/guides/custom-autoscaler.md describes the expected output";
+        let warning = |reason| {
+            (
+                format!("your autoscaler did not decide: {reason}"),
+                remedy.to_owned(),
+            )
+        };
+        events::reasons_for_holding(&self.events)
+            .into_iter()
+            .map(warning)
+            .collect()
+    }
+}

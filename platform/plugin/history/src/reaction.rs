@@ -1,0 +1,304 @@
+//! The reaction of scaling in nine stages, from the first task of a surge to the end of its backlog, computed from the
+//! platform's observations alone.
+//!
+//! A scale-up is one *episode* of one layer. It begins when the empty layer becomes busy, and ends when it is empty again.
+//! It is listed if the depth rose above the threshold or the policy asked for more sets. A set belongs to it if the first
+//! call for the set was accepted after the episode's first decision; of several, the one that answered first gives the
+//! times of the stages.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use tally_history::Reaction;
+use tally_model::{NodeId, Observation, Operation as Layer, SetId, Step};
+
+/// The nine stages, in the order in which they come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Stage {
+    /// The layer became busy.
+    Onset,
+    /// Its depth rose above the threshold.
+    OverThreshold,
+    /// The policy saw the depth that made it act.
+    MetricVisible,
+    /// The policy asked for more sets.
+    Decision,
+    /// The last call for a member of the new set was accepted.
+    CallAccepted,
+    /// The last member of the new set had started.
+    Started,
+    /// The new set takes tasks.
+    Ready,
+    /// The new set's first certified answer.
+    FirstAnswer,
+    /// The layer was seen empty again.
+    BacklogDrained,
+}
+
+impl Stage {
+    /// All stages, in order.
+    pub const ALL: [Self; 9] = [
+        Self::Onset,
+        Self::OverThreshold,
+        Self::MetricVisible,
+        Self::Decision,
+        Self::CallAccepted,
+        Self::Started,
+        Self::Ready,
+        Self::FirstAnswer,
+        Self::BacklogDrained,
+    ];
+
+    /// The stage's name in reports.
+    pub const fn label(self) -> &'static str {
+        match self {
+            Self::Onset => "onset",
+            Self::OverThreshold => "over threshold",
+            Self::MetricVisible => "metric visible",
+            Self::Decision => "decision",
+            Self::CallAccepted => "call accepted",
+            Self::Started => "started",
+            Self::Ready => "ready",
+            Self::FirstAnswer => "first answer",
+            Self::BacklogDrained => "backlog drained",
+        }
+    }
+}
+
+/// One scale-up, or an overload to which the policy did not react.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScaleUp {
+    /// The layer.
+    pub operation: Layer,
+    /// Sets wanted before; none if the policy did not act.
+    pub from: Option<u32>,
+    /// Most sets wanted in the episode; none if the policy did not act.
+    pub to: Option<u32>,
+    /// The new set that answered first (or came furthest).
+    pub set: Option<SetId>,
+    /// When each stage of [`Stage::ALL`] was reached, in nanoseconds since the trial began; none if it was not seen.
+    pub stages: [Option<u64>; 9],
+    /// The age of the sample that the policy used, in nanoseconds; none if it reads current values, or if the age is
+    /// unknown.
+    #[serde(default)]
+    pub metric_age: Option<u64>,
+}
+
+impl ScaleUp {
+    const fn of(operation: Layer) -> Self {
+        Self {
+            operation,
+            from: None,
+            to: None,
+            set: None,
+            stages: [None; 9],
+            metric_age: None,
+        }
+    }
+
+    /// When `stage` was reached.
+    pub const fn at(&self, stage: Stage) -> Option<u64> {
+        self.stages[stage as usize]
+    }
+
+    /// From the onset to `stage`; none if either was not seen.
+    pub fn since_onset(&self, stage: Stage) -> Option<u64> {
+        Some(self.at(stage)?.saturating_sub(self.at(Stage::Onset)?))
+    }
+
+    /// True if the policy asked for more sets.
+    pub const fn is_answered(&self) -> bool {
+        self.at(Stage::Decision).is_some()
+    }
+
+    /// The first stage that was seen.
+    pub fn begin(&self) -> u64 {
+        self.stages.iter().flatten().min().copied().unwrap_or(0)
+    }
+
+    pub(crate) fn reaction(&self) -> Reaction {
+        Reaction {
+            begin: self.begin(),
+            rise: self.at(Stage::Onset),
+            decided: self.at(Stage::Decision),
+            served: self.at(Stage::FirstAnswer),
+            // An overload that ended before any capacity was added has no delay.
+            is_open: self.at(Stage::BacklogDrained).is_none(),
+        }
+    }
+
+    fn reach(&mut self, stage: Stage, at: u64) {
+        self.stages[stage as usize].get_or_insert(at);
+    }
+}
+
+/// Every scale-up of a trial, in the order in which they began. `events` are in the order of time.
+pub fn scale_ups(events: &[Observation]) -> Vec<ScaleUp> {
+    let mut tracker = EpisodeTracker::default();
+    for event in events {
+        tracker.note(event);
+    }
+    tracker.finish()
+}
+
+/// What happened to one new set so far.
+#[derive(Clone, Debug, Default)]
+struct NewSet {
+    /// The members it had before it was ready: when the call was accepted, and when each was last seen to start.
+    members: BTreeMap<Option<NodeId>, (u64, Option<u64>)>,
+    ready: Option<u64>,
+    answered: Option<u64>,
+}
+
+impl NewSet {
+    /// A running member proves that its call was accepted, even if the answer to the call is recorded later.
+    fn called(&mut self, node: Option<NodeId>, at: u64) -> &mut (u64, Option<u64>) {
+        self.members.entry(node).or_insert((at, None))
+    }
+
+    /// When each stage from the accepted call to the first answer was reached.
+    fn reached(&self) -> [(Stage, Option<u64>); 4] {
+        let members = || self.members.values();
+        [
+            (Stage::CallAccepted, members().map(|(called, _)| *called).max()),
+            (
+                Stage::Started,
+                members().filter_map(|(_, started)| *started).max(),
+            ),
+            (Stage::Ready, self.ready),
+            (Stage::FirstAnswer, self.answered),
+        ]
+    }
+}
+
+#[derive(Debug, Default)]
+struct EpisodeTracker {
+    found: Vec<ScaleUp>,
+    /// Per layer: the open episode, the latest episode in which the policy acted, and the desired number of sets.
+    open: [Option<usize>; 4],
+    acting: [Option<usize>; 4],
+    wanted: [Option<f64>; 4],
+    /// The sets that exist, with the scale-up that they belong to, if any.
+    sets: BTreeMap<SetId, (Option<usize>, NewSet)>,
+    /// Sets that are gone but belonged to a scale-up.
+    gone: Vec<(usize, SetId, NewSet)>,
+}
+
+impl EpisodeTracker {
+    fn note(&mut self, event: &Observation) {
+        let at = event.at.as_nanos();
+        match (event.operation, event.set) {
+            (Some(layer), None) => self.layer(layer, event, at),
+            (_, Some(set)) => self.set(set, event, at),
+            (None, None) => {}
+        }
+    }
+
+    fn layer(&mut self, layer: Layer, event: &Observation, at: u64) {
+        match event.step {
+            Step::Onset => {
+                self.open[layer.index()] = None;
+                self.episode(layer).reach(Stage::Onset, at);
+            }
+            Step::OverThreshold => self.episode(layer).reach(Stage::OverThreshold, at),
+            Step::MetricVisible => self.episode(layer).reach(Stage::MetricVisible, at),
+            Step::MetricSampled => {
+                let age = event.value.map(|seconds| (seconds * 1e9) as u64);
+                let episode = self.episode(layer);
+                episode.metric_age = episode.metric_age.or(age);
+            }
+            Step::Decision => self.decision(layer, event.value.unwrap_or(0.0), at),
+            Step::BacklogDrained => {
+                if let Some(open) = self.open[layer.index()].take() {
+                    self.found[open].reach(Stage::BacklogDrained, at);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn decision(&mut self, layer: Layer, wanted: f64, at: u64) {
+        let before = self.wanted[layer.index()].replace(wanted);
+        let Some(before) = before.filter(|before| wanted > *before) else {
+            return;
+        };
+        let episode = self.episode(layer);
+        episode.reach(Stage::Decision, at);
+        episode.from.get_or_insert(before as u32);
+        episode.to = episode.to.max(Some(wanted as u32));
+        self.acting[layer.index()] = self.open[layer.index()];
+    }
+
+    fn episode(&mut self, layer: Layer) -> &mut ScaleUp {
+        let next = self.found.len();
+        let open = *self.open[layer.index()].get_or_insert(next);
+        if open == next {
+            self.found.push(ScaleUp::of(layer));
+        }
+        &mut self.found[open]
+    }
+
+    fn set(&mut self, set: SetId, event: &Observation, at: u64) {
+        let owner = self.acting[set.operation.index()];
+        match event.step {
+            Step::CallAccepted | Step::PodStarted => {
+                let (_, new) = self.sets.entry(set).or_insert((owner, NewSet::default()));
+                // Later members are repairs.
+                if new.ready.is_none() {
+                    let (_, started) = new.called(event.node, at);
+                    if event.step == Step::PodStarted {
+                        *started = Some(at);
+                    }
+                }
+            }
+            Step::SetReady => {
+                // A set whose calls were not seen was there before.
+                let (_, new) = self.sets.entry(set).or_insert((None, NewSet::default()));
+                new.ready.get_or_insert(at);
+            }
+            Step::FirstAnswer => {
+                if let Some((_, new)) = self.sets.get_mut(&set) {
+                    new.answered.get_or_insert(at);
+                }
+            }
+            Step::SetDeleted => {
+                if let Some((Some(owner), new)) = self.sets.remove(&set) {
+                    self.gone.push((owner, set, new));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn finish(mut self) -> Vec<ScaleUp> {
+        let alive = self
+            .sets
+            .into_iter()
+            .filter_map(|(set, (owner, new))| Some((owner?, set, new)));
+        let mut all: Vec<(usize, SetId, NewSet)> = self.gone.into_iter().chain(alive).collect();
+        // Prefer the set that reached the latest stage; among those, the one that reached it first.
+        let rank = |new: &NewSet| {
+            let late = |at: Option<u64>| at.unwrap_or(u64::MAX);
+            let [called, started, ready, answered] = new.reached().map(|(_, at)| late(at));
+            [answered, ready, started, called]
+        };
+        all.sort_by_key(|(owner, set, new)| (*owner, rank(new), *set));
+        for (owner, set, new) in all {
+            let scale_up = &mut self.found[owner];
+            if scale_up.set.is_some() {
+                continue;
+            }
+            scale_up.set = Some(set);
+            for (stage, at) in new.reached() {
+                scale_up.stages[stage as usize] = at;
+            }
+        }
+        self.found
+            .sort_by_key(|scale_up| (scale_up.begin(), scale_up.operation));
+        self.found
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,261 @@
+//! Requests to Tally's own platform as the record has them, and what is needed to check their certificates.
+//!
+//! Times inside a [`CertifiedTask`] are the platform's: only their differences are used.
+
+use serde::{Deserialize, Serialize};
+use tally_history::{End, Extra, PluginLine, Row, Sample, Timing};
+use tally_model::{CertifiedTask, Failure, Outcome, PlatformConfig, RequestId, SetRecord};
+
+/// What the client knows about a request. In this crate an [`Outcome`] is the value of an expression; a named error counts as `Ok`.
+pub type Fate = tally_history::Outcome;
+
+/// The [`Row::tag`] of a dead-lettered request.
+pub(crate) const DEAD_LETTERED: u8 = 1;
+
+/// One of the platform's lines in the history.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[expect(clippy::large_enum_variant, reason = "almost every line is an operation")]
+pub enum HistoryLine {
+    /// A planned request.
+    Op(Operation),
+    /// A later read or delivery of an outcome.
+    Read(Read),
+    /// An answer under an id that no request is known to have.
+    Stray(Stray),
+}
+
+impl PluginLine for HistoryLine {
+    /// Only outcomes that the arithmetic decides count as successes.
+    fn row(&self) -> Option<Row> {
+        let Self::Op(op) = self else { return None };
+        let end = match (&op.outcome, op.fate) {
+            (Some(Outcome::Error(failure)), _) if !failure.is_deterministic() => End::Failed,
+            (Some(_), _) => End::Answered,
+            (None, _) if op.sent.is_none() => End::Dropped,
+            (None, Fate::Fail) => End::Refused,
+            (None, _) => End::Unanswered,
+        };
+        let timing = Timing {
+            sent: op.sent,
+            first_byte: op.first_byte,
+            done: op.done,
+            gave_up: None,
+        };
+        let mut row = Row::new(op.intended, timing, end);
+        (row.accepted, row.retried) = (op.accepted, op.attempts > 1);
+        if op.outcome == Some(Outcome::Error(Failure::DeadLettered)) {
+            row.tag = DEAD_LETTERED;
+        }
+        Some(row)
+    }
+}
+
+/// One planned request from its due time to its end.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Operation {
+    /// Its number in the plan, from 0.
+    pub n: u64,
+    /// Which `[[load]]` it belongs to, from 0.
+    pub load: u16,
+    /// The expression sent.
+    pub expression: String,
+    /// When it was due.
+    pub intended: u64,
+    /// When its first byte was written to the socket; none if it was never sent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sent: Option<u64>,
+    /// When the first byte of the response to the POST arrived.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_byte: Option<u64>,
+    /// When its answer arrived.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub done: Option<u64>,
+    /// What became of it.
+    pub fate: Fate,
+    /// HTTP status of the last response to the POST; 0 if there was none.
+    pub status: u16,
+    /// True if the client got 202 (or 200): then the platform must give exactly one answer.
+    pub accepted: bool,
+    /// The id the platform gave it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<RequestId>,
+    /// The answer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outcome: Option<Outcome>,
+    /// Other ids that the platform gave when the request was sent again; none if it is idempotent.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_ids: Vec<RequestId>,
+    /// When the platform computed the final answer, by its own clock. Two such times for one request mean two stored
+    /// answers, even if the values are equal.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub folded: Option<u64>,
+    /// The tasks of the answer, with certificates, as the client received them. `PlatformWriter::operation` moves them to
+    /// `certificates.jsonl.zst`, so in a stored history this is empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tasks: Vec<CertifiedTask>,
+    /// How often it was sent, always with the same idempotency key; 0 if never.
+    pub attempts: u32,
+    /// Why it failed or is unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// True if there is no answer because the harness stopped waiting while the platform reported that it was still working
+    /// on this request, and answered others.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overdue: bool,
+}
+
+impl Operation {
+    /// A request that was planned and has not been sent.
+    pub fn planned(n: u64, load: u16, expression: impl Into<String>, intended: u64) -> Self {
+        Self {
+            n,
+            load,
+            expression: expression.into(),
+            intended,
+            sent: None,
+            first_byte: None,
+            done: None,
+            fate: Fate::Fail,
+            status: 0,
+            accepted: false,
+            id: None,
+            outcome: None,
+            other_ids: Vec::new(),
+            folded: None,
+            tasks: Vec::new(),
+            attempts: 0,
+            reason: None,
+            overdue: false,
+        }
+    }
+}
+
+/// How an answer came to be seen again.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Sight {
+    /// The client asked again.
+    #[default]
+    Read,
+    /// The platform delivered it unasked: on the event stream, or in the response to a repeated request.
+    Delivery,
+}
+
+/// Another reading of an answer after `done`: asked again, or delivered again.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Read {
+    /// The number of the request.
+    pub n: u64,
+    /// When it was received.
+    pub at: u64,
+    /// Asked for or delivered.
+    #[serde(default, skip_serializing_if = "tally_history::is_default")]
+    pub sight: Sight,
+    /// The answer; none if the platform no longer had it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outcome: Option<Outcome>,
+    /// See [`Operation::folded`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub folded: Option<u64>,
+}
+
+/// An answer under an id that no request of the trial is known to have.
+///
+/// It belongs to a request whose fate the client never learnt, or to one that was refused.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Stray {
+    /// The id it came under.
+    pub id: RequestId,
+    /// When it was received.
+    pub at: u64,
+    /// What was answered.
+    pub outcome: Outcome,
+}
+
+/// One line of `certificates.jsonl.zst`: the tasks behind one answer.
+///
+/// They have their own file because signatures do not compress, and most analyses do not need them. `n` comes first, so that a
+/// reader can skip a line without parsing the rest. Due time and expression are repeated here, so that waiting times of tasks
+/// can be computed from this file alone.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CertificateLine {
+    /// The number of the request.
+    pub n: u64,
+    /// See [`Operation::intended`]; none in older files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub intended: Option<u64>,
+    /// See [`Operation::expression`]; empty in older files.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub expression: String,
+    /// Its tasks, in dependency order.
+    pub tasks: Vec<CertifiedTask>,
+}
+
+/// `keys.json`: public keys and set records, which are needed to check the certificates of a trial.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct TrialKeys {
+    /// See [`tally_history::SCHEMA_VERSION`].
+    pub schema_version: u32,
+    /// The cluster id in signed messages: 32 hexadecimal digits.
+    pub cluster: String,
+    /// The platform's configuration: protocol, suite, replicas.
+    pub config: PlatformConfig,
+    /// Every version of every set record, in the order in which the harness received them.
+    pub sets: Vec<SetRecord>,
+}
+
+/// A [`Sample`] with the platform's fields. Arrays have one entry per layer, in the order of `tally_model::Operation::ALL`.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct LayerSample {
+    /// When the sample was taken.
+    pub at: u64,
+    /// Visible messages.
+    pub visible: [u64; 4],
+    /// Messages in flight.
+    pub in_flight: [u64; 4],
+    /// Sets that take tasks.
+    pub ready: [u32; 4],
+    /// Sets that are starting.
+    pub starting: [u32; 4],
+    /// Accepted requests without an outcome.
+    pub pending: u64,
+    /// Resident memory in bytes: control plane, largest worker or replica, harness.
+    pub rss: [u64; 3],
+}
+
+impl LayerSample {
+    /// The platform's view of a stored sample.
+    pub fn of(Sample { at, extra, rss }: &Sample) -> Self {
+        Self {
+            at: *at,
+            visible: extra.get("visible"),
+            in_flight: extra.get("in_flight"),
+            ready: extra.get("ready"),
+            starting: extra.get("starting"),
+            pending: extra.get("pending"),
+            rss: *rss,
+        }
+    }
+
+    /// Sets of all layers that take tasks or are starting.
+    pub fn sets(&self) -> f64 {
+        f64::from(self.ready.iter().chain(&self.starting).sum::<u32>())
+    }
+}
+
+impl From<LayerSample> for Sample {
+    fn from(sample: LayerSample) -> Self {
+        let mut extra = Extra::default();
+        extra.set("visible", &sample.visible);
+        extra.set("in_flight", &sample.in_flight);
+        extra.set("ready", &sample.ready);
+        extra.set("starting", &sample.starting);
+        extra.set("pending", &sample.pending);
+        Self {
+            at: sample.at,
+            extra,
+            rss: sample.rss,
+        }
+    }
+}

@@ -1,0 +1,232 @@
+//! Tests the summary of a trial against a known history.
+
+#![allow(
+    clippy::unwrap_used,
+    reason = "support code of tests ends the test where it fails"
+)]
+
+#[path = "support/requests.rs"]
+mod requests;
+
+use std::fs;
+use std::path::Path;
+
+use requests::{MILLI, analyze, answered, trial};
+use tally_history::Function::{self, Avg, Count, Max, Median, Min, Rate, Value};
+use tally_history::{Effect, FaultRecord, Metric, Sample, TrialReader, Window};
+use tally_platform_history::metric::{DEAD_LETTERED, TIME_TO_DETECT};
+use tally_platform_history::{Fate, Operation, PlatformWriter as _};
+
+/// A kill that has an impact from 1 s to 2 s.
+fn kill() -> FaultRecord {
+    let effect = |at: u64| {
+        Some(Effect {
+            at: at * MILLI,
+            evidence: "seen".into(),
+        })
+    };
+    FaultRecord {
+        name: "kill".into(),
+        kind: "kill".into(),
+        role: "worker".into(),
+        target: "add-0/worker".into(),
+        planned: 900 * MILLI,
+        duration: 1000 * MILLI,
+        requested: Some(990 * MILLI),
+        effective: effect(1000),
+        symptom: None,
+        detected: effect(1400),
+        recovered: effect(1900),
+        healed: effect(2000),
+        problem: None,
+    }
+}
+
+/// A trial of 4,000 requests, one a millisecond, with a few of everything that can happen.
+fn known_trial(root: &Path) -> TrialReader {
+    let (mut trial, reader) = trial(root);
+    for n in 0..4000 {
+        let mut op = answered(n, if (1000..2000).contains(&n) { 100 } else { 10 });
+        match n {
+            3000..3010 => {
+                op = Operation {
+                    fate: Fate::Fail,
+                    status: 429,
+                    accepted: false,
+                    outcome: None,
+                    done: None,
+                    ..op
+                }
+            }
+            3010..3015 => op = Operation::planned(n, 0, "1", n * MILLI),
+            3015..3018 => {
+                op = Operation {
+                    fate: Fate::Unknown,
+                    outcome: None,
+                    done: None,
+                    ..op
+                }
+            }
+            3018 => op.outcome = Some("error:dead_lettered".to_owned().try_into().unwrap()),
+            3019 => op.outcome = Some("error:div_by_zero".to_owned().try_into().unwrap()),
+            3020 => op.sent = Some(op.intended + 6 * MILLI),
+            _ => {}
+        }
+        trial.operation(op).unwrap();
+    }
+    trial.fault(&kill()).unwrap();
+    trial.finish().unwrap();
+    reader
+}
+
+/// Counts, percentiles, windows and metrics of a history whose figures are known by construction.
+#[test]
+fn a_summary_says_what_happened() {
+    let root = tempfile::tempdir().unwrap();
+    let trial = known_trial(root.path());
+    let analysis = analyze(&trial, 2);
+    let summary = analysis.summary(Window {
+        from: 500 * MILLI,
+        to: u64::MAX,
+    });
+    let near = |found: Option<f64>, wanted: f64| {
+        let found = found.unwrap();
+        assert!(
+            (found - wanted).abs() <= wanted * 0.001,
+            "{found} is not {wanted}"
+        );
+    };
+    for (function, metric, window, wanted) in [
+        (Count, Metric::Offered, "", 3500.0),
+        (Value, Metric::Refused, "always", 10.0),
+        (Rate, Metric::Dropped, "", 5.0 / 3500.0),
+        (Value, Metric::Timeout, "", 3.0),
+        (Value, Metric::Failed, "", 1.0),
+        (Value, DEAD_LETTERED, "", 1.0),
+        (Value, Metric::Late, "", 1.0),
+        (Median, Metric::Latency, "before", 10e6),
+        (Function::P99, Metric::Latency, "during:kill", 100e6),
+        (Max, Metric::Latency, "after:kill", 10e6),
+        (Median, Metric::SendLag, "steady", 10_000.0),
+        (Value, Metric::SuccessRate, "during", 1.0),
+        (Value, Metric::Goodput, "during", 1000.0),
+        (Max, TIME_TO_DETECT, "", 400e6),
+        (Max, Metric::TimeToRecover, "", 900e6),
+        (Max, Metric::AnswerGap, "", 91e6),
+    ] {
+        near(summary.number(function, metric, window), wanted);
+        let named = summary.window(window).unwrap();
+        near(analysis.number(function, metric, named, Some("")), wanted);
+    }
+    let during = summary.window("during").unwrap();
+    near(Some(during.service.p50 as f64), 99.99e6);
+    assert_eq!(summary.number(Max, Metric::Latency, "during:other"), None);
+    assert_eq!(
+        summary.number(Max, Metric::Refused, ""),
+        None,
+        "one number has no largest"
+    );
+    assert_eq!(summary.seconds[1].offered, 1000);
+    assert!((99 * MILLI..101 * MILLI).contains(&summary.seconds[1].p50));
+
+    let again = analyze(&trial, 1).summary(Window {
+        from: 500 * MILLI,
+        to: u64::MAX,
+    });
+    assert_eq!(
+        serde_json::to_string(&summary).unwrap(),
+        serde_json::to_string(&again).unwrap()
+    );
+    analysis.write_interval_logs(trial.directory()).unwrap();
+    let log = fs::read_to_string(trial.directory().join("latency.hdr")).unwrap();
+    assert!(log.contains("Tag=during:kill,1.000,1.000,"), "{log}");
+}
+
+/// A function of fault times covers the selected faults, and has no value if one of them lacks that time.
+#[test]
+fn a_function_of_faults_is_over_the_faults() {
+    let root = tempfile::tempdir().unwrap();
+    let (mut trial, reader) = trial(root.path());
+    for (name, detected) in [("a", 1400), ("b", 1100), ("c", 1600)] {
+        let fault = FaultRecord {
+            name: name.into(),
+            detected: Some(Effect {
+                at: detected * MILLI,
+                evidence: "seen".into(),
+            }),
+            recovered: (name != "c").then(|| kill().recovered).flatten(),
+            ..kill()
+        };
+        trial.fault(&fault).unwrap();
+    }
+    trial.finish().unwrap();
+    let analysis = analyze(&reader, 1);
+    let whole = analysis.window("whole".into(), vec![Window::ALWAYS]);
+    let milliseconds = |function: Function, metric: Metric, fault: &str| {
+        let nanos = analysis.number(function, metric, &whole, Some(fault))?;
+        Some(nanos / MILLI as f64)
+    };
+    for (function, wanted) in [
+        (Max, 600.0),
+        (Min, 100.0),
+        (Median, 400.0),
+        (Function::P99, 600.0),
+        (Avg, 1100.0 / 3.0),
+    ] {
+        assert_eq!(
+            milliseconds(function, TIME_TO_DETECT, ""),
+            Some(wanted),
+            "{function}"
+        );
+    }
+    assert_eq!(milliseconds(Median, TIME_TO_DETECT, "b"), Some(100.0));
+    assert_eq!(milliseconds(Min, Metric::TimeToRecover, ""), None, "c has none");
+    assert_eq!(milliseconds(Min, Metric::TimeToRecover, "b"), Some(900.0));
+}
+
+/// Memory metrics cover the samples in the window, for any function; unmeasured memory is none, not 0 bytes.
+#[test]
+fn memory_is_of_the_samples_in_the_window() {
+    let root = tempfile::tempdir().unwrap();
+    let (mut trial, reader) = trial(root.path());
+    for (at, rss) in [
+        (1, [10, 40, 1000]),
+        (2, [30, 20, 1000]),
+        (3, [20, 20, 1000]),
+        (4, [90, 20, 1000]),
+        (5, [0, 0, 1000]),
+    ] {
+        let sample = Sample {
+            at: at * MILLI,
+            rss,
+            ..Sample::default()
+        };
+        trial.sample(&sample).unwrap();
+    }
+    trial.finish().unwrap();
+    let analysis = analyze(&reader, 1);
+    let memory = |function: Function, from: u64, to: u64| {
+        let window = Window {
+            from: from * MILLI,
+            to: to * MILLI,
+        };
+        let window = analysis.window("looks".into(), vec![window]);
+        analysis.number(function, Metric::Rss, &window, None)
+    };
+    assert_eq!(memory(Max, 0, 9), Some(90.0));
+    assert_eq!(memory(Max, 1, 4), Some(40.0));
+    assert_eq!(memory(Min, 1, 4), Some(20.0));
+    assert_eq!(memory(Median, 1, 4), Some(30.0));
+    assert_eq!(memory(Avg, 1, 4), Some(30.0));
+    assert_eq!(memory(Max, 5, 9), None, "nothing was measured");
+}
+
+#[test]
+fn the_load_lasts_one_interval_beyond_its_last_request() {
+    let root = tempfile::tempdir().unwrap();
+    let analysis = analyze(&known_trial(root.path()), 1);
+    assert_eq!(
+        analysis.window(String::new(), vec![Window::ALWAYS]).length,
+        4000 * MILLI
+    );
+}
