@@ -187,8 +187,8 @@ fn takes(key: &Value) -> String {
 /// The tables of `docs/reference/experiment-file.md`: every key, and then every name that a value can have; shared values are listed
 /// once.
 fn reference() -> String {
-    let schema = tally_config::schema();
-    let mut names = tally_config::vocabulary();
+    let schema = tally_config::schema(tally_platform_config::format());
+    let mut names = tally_config::vocabulary(tally_platform_config::format());
     names.sort_by_key(|name| !name.is_key());
     let (mut text, mut topic, mut told) = (String::new(), "", BTreeSet::new());
     for name in &names {
@@ -300,7 +300,7 @@ fn experiments_on_pages_are_valid() {
             .filter(|block| block.contains("version = 1"))
         {
             seen += 1;
-            if let Err(problems) = tally_config::parse(block) {
+            if let Err(problems) = tally_config::parse(block, tally_platform_config::format()) {
                 panic!("an experiment in {page} is not valid: {problems:#?}\n{block}");
             }
         }

@@ -76,7 +76,7 @@ fn refusal(line: &Line) -> Option<String> {
         .filter_map(|pair| pair.split_once('='))
         .map(|(key, value)| (key.to_owned(), value.to_owned()))
         .collect();
-    let problems = tally_config::parse_with(entry.source, &sets).err()?;
+    let problems = tally_config::parse_with(entry.source, &sets, tally_platform_config::format()).err()?;
     Some(format!("{problems:?}"))
 }
 

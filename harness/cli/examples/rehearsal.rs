@@ -49,9 +49,10 @@ fn play(count: u64, rate: u64, target: std::net::SocketAddr) -> Result<(), Failu
          [[load]]\nname = \"all\"\npattern = \"constant\"\nrate = \"{rate}/s\"\nexpr = {{ kind = \"tree\", depth = 2 }}\n\
          [[expect]]\nthat = \"lost == 0\"\n"
     );
-    let experiment = tally_config::parse(&text).map_err(|problems| format!("{problems:?}"))?;
+    let experiment = tally_config::parse(&text, tally_platform_config::format())
+        .map_err(|problems| format!("{problems:?}"))?;
     let root = tempfile::tempdir()?;
-    let plan = Plan::expand(&experiment);
+    let plan = Plan::expand(&experiment, tally_platform_config::format());
     say("plan");
     let start = RunStart {
         seed: 1,

@@ -20,6 +20,7 @@ pub(crate) const COMMANDS: PlatformCommands = PlatformCommands {
 /// Adds the platform's part of each layer.
 pub(crate) fn plug_into(mut registry: Registry) -> Registry {
     tally_platform_history::register(&mut registry.history);
+    registry.format = registry.format.with_plugin(&tally_platform_config::Platform);
     registry
 }
 
@@ -48,7 +49,7 @@ pub fn run_experiment(source: &str, runs_dir: &Path) -> Result<Finished, Vec<Dia
     };
     static PROCESS: OnceLock<(Output, Interrupt)> = OnceLock::new();
     crate::install();
-    let experiment = tally_config::parse_with(source, &[])?;
+    let experiment = tally_config::parse_with(source, &[], &tally_runner::registry().format)?;
     let (output, interrupt) = PROCESS.get_or_init(|| (Output::new(SILENT), Interrupt::listen()));
     Ok(execute(
         source,

@@ -39,7 +39,7 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
         return Exit::Pass;
     }
     let path = Path::new(what);
-    let mut meanings = tally_config::meanings(what);
+    let mut meanings = tally_config::meanings(what, &tally_runner::registry().format);
     let called = Exit::ALL.into_iter().filter(|exit| is_called(*exit, what));
     meanings.extend(called.map(verdict));
     if meanings.is_empty() {
@@ -66,7 +66,7 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
     }
     match load(path, &[], output) {
         Ok((_, experiment)) => {
-            let text = tally_config::explain(&experiment);
+            let text = tally_config::explain(&experiment, &tally_runner::registry().format);
             output.line(&text);
             output.document(
                 &json!({ "what": what, "help": help, "meanings": told, "name": experiment.name, "timeline": text }),
@@ -99,6 +99,7 @@ fn of_glossary(what: &str) -> Option<Meaning> {
         place: String::new(),
         help,
         values: &[],
+        aliases: Vec::new(),
     })
 }
 
@@ -113,6 +114,7 @@ fn verdict(exit: Exit) -> Meaning {
         place: format!("exit code {}", exit.code()),
         help: exit.meaning(),
         values: &[],
+        aliases: Vec::new(),
     }
 }
 
@@ -154,7 +156,7 @@ fn document(meaning: &Meaning) -> serde_json::Value {
 
 /// Lists all names by topic, one per line.
 fn everything(output: &Output) -> Exit {
-    let mut all = tally_config::vocabulary();
+    let mut all = tally_config::vocabulary(&tally_runner::registry().format);
     all.extend(Exit::ALL.map(verdict));
     let mut topic = "";
     for meaning in &all {
@@ -182,7 +184,7 @@ fn listed((name, help): (&str, &str)) -> String {
 
 /// A suggestion for an unknown name.
 fn instead(what: &str) -> String {
-    let all = tally_config::vocabulary();
+    let all = tally_config::vocabulary(&tally_runner::registry().format);
     let names = all.iter().map(|meaning| meaning.name);
     let names = names.chain(CATALOG.iter().map(|entry| entry.name));
     let names = names.chain(Exit::ALL.into_iter().map(Exit::name));

@@ -109,7 +109,7 @@ fn import(args: &Import) -> Result<String, Vec<TableError>> {
         return Err(vec![silent(args, &recorded)]);
     }
     let text = experiment(args, &recorded, &counts, bucket);
-    match tally_config::parse(&text) {
+    match tally_config::parse(&text, &tally_runner::registry().format) {
         Ok(_) => Ok(text),
         Err(found) => {
             let told = |problem: tally_base::Diagnostic| {

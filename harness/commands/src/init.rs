@@ -57,7 +57,8 @@ pub(crate) fn run(args: &Init, output: &Output) -> Exit {
         .into_iter()
         .map(|(name, source)| (format!("{name}.toml"), format!("{DIRECTIVE}{source}")))
         .collect();
-    let schema = serde_json::to_string_pretty(&tally_config::schema()).unwrap_or_default();
+    let schema = serde_json::to_string_pretty(&tally_config::schema(&tally_runner::registry().format))
+        .unwrap_or_default();
     files.push((SCHEMA.to_owned(), schema + "\n"));
     files.push(("ci.sh".to_owned(), CI.to_owned()));
     write_all(&args.place, &files, args.force, output)
@@ -72,11 +73,11 @@ fn catalog() -> Vec<Named> {
 
 /// Lists the templates and the catalog.
 fn list(output: &Output) -> Exit {
-    let templates = tally_config::templates();
+    let templates = tally_runner::registry().format.templates();
     let catalog = catalog();
     for (head, texts) in [
-        ("Templates: --template NAME", templates),
-        ("Experiments of the catalog: --from NAME", catalog.as_slice()),
+        ("Templates: --template NAME", &templates),
+        ("Experiments of the catalog: --from NAME", &catalog),
     ] {
         output.line(head);
         for (name, text) in texts {
@@ -84,7 +85,7 @@ fn list(output: &Output) -> Exit {
         }
     }
     let names = |texts: &[Named]| -> Vec<&str> { texts.iter().map(|(name, _)| *name).collect() };
-    output.document(&json!({ "templates": names(templates), "catalog": names(&catalog) }));
+    output.document(&json!({ "templates": names(&templates), "catalog": names(&catalog) }));
     Exit::Pass
 }
 
@@ -92,8 +93,8 @@ fn list(output: &Output) -> Exit {
 fn chosen(args: &Init, output: &Output) -> Option<Vec<Named>> {
     let (wanted, what, texts) = match (&args.from, &args.template) {
         (Some(from), _) => (from, "experiment in the catalog called", catalog()),
-        (None, Some(template)) => (template, "template", tally_config::templates().to_vec()),
-        (None, None) => return Some(tally_config::templates().to_vec()),
+        (None, Some(template)) => (template, "template", tally_runner::registry().format.templates()),
+        (None, None) => return Some(tally_runner::registry().format.templates()),
     };
     let found = texts.iter().find(|(name, _)| name == wanted);
     if found.is_none() {

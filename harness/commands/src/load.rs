@@ -144,7 +144,7 @@ pub(crate) fn run(args: &Load, global: &Global, output: &Output) -> Exit {
             return Exit::BadInput;
         }
     };
-    let mut experiment = match tally_config::parse(&text) {
+    let mut experiment = match tally_config::parse(&text, &tally_runner::registry().format) {
         Ok(experiment) => experiment,
         Err(problems) => {
             output.diagnostics("your flags, as an experiment", &text, &problems);
@@ -157,7 +157,7 @@ pub(crate) fn run(args: &Load, global: &Global, output: &Output) -> Exit {
     if let Some(file) = &args.save {
         return save(file, &text, output);
     }
-    if let Some(service) = &mut experiment.service {
+    if let Some(service) = experiment.service_mut() {
         service.folder = PathBuf::new();
         if let Err(exit) = with_contents(service, output) {
             return exit;
@@ -463,9 +463,9 @@ mod tests {
             "8080",
         ])
         .unwrap();
-        let experiment =
-            tally_config::parse(&text).unwrap_or_else(|problems| panic!("{text}\n{problems:#?}"));
-        let service = experiment.service.unwrap();
+        let experiment = tally_config::parse(&text, &tally_config::Format::default())
+            .unwrap_or_else(|problems| panic!("{text}\n{problems:#?}"));
+        let service = experiment.service().unwrap();
         let request = &service.asks[0].requests[0];
         assert_eq!(request.line(), "POST /orders?a=1");
         assert_eq!(request.body.as_ref().unwrap().text(), "{\"key\": \"{{ id }}\"}");
@@ -476,7 +476,10 @@ mod tests {
                 .any(|(name, value)| name == "X-Who" && value.text() == "it's \"me\"")
         );
         assert_eq!(service.programs[0].command.len(), 3);
-        assert_eq!(service.url.unwrap().to_string(), "http://127.0.0.1:8080/");
+        assert_eq!(
+            service.url.as_ref().unwrap().to_string(),
+            "http://127.0.0.1:8080/"
+        );
         assert_eq!(experiment.expectations[0].that, "p99(latency) < 300ms");
         assert_eq!(experiment.phases.measure.as_secs(), 30);
     }
@@ -503,7 +506,11 @@ mod tests {
             ],
         ] {
             let text = written(words).unwrap();
-            let service = tally_config::parse(&text).unwrap().service.unwrap();
+            let service = tally_config::parse(&text, &tally_config::Format::default())
+                .unwrap()
+                .service()
+                .unwrap()
+                .clone();
             assert!(service.is_called() && service.connection.http2);
             assert_eq!(service.asks[0].requests[0].line(), "GRPC shop.Orders/Create");
             assert!(!text.contains("Content-Type"), "{text}");

@@ -203,11 +203,7 @@ fn refuse_agents(agents: Agents, experiments: &[(String, Experiment)]) -> Option
             "a single agent sends tens of thousands of requests a second".to_owned(),
         ));
     }
-    let is_local = |one: &&Experiment| {
-        one.service
-            .as_ref()
-            .is_some_and(|service| service.workload.is_none())
-    };
+    let is_local = |one: &&Experiment| one.service().is_some_and(|service| service.workload.is_none());
     let local = experiments.iter().map(|(_, one)| one).find(is_local);
     local.filter(|_| agents.in_cluster).map(needs_a_cluster)
 }
@@ -324,5 +320,5 @@ pub fn pairs(set: &[String], output: &Output) -> Option<Vec<(String, String)>> {
 fn explain_one_arm(experiment: &Experiment) -> String {
     let mut alone = experiment.clone();
     alone.compare = None;
-    tally_config::explain(&alone)
+    tally_config::explain(&alone, &tally_runner::registry().format)
 }

@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde_json::json;
-use tally_base::Diagnostic;
 use tally_config::{Experiment, Service};
 
 use crate::source::{self, Source};
@@ -28,7 +27,7 @@ pub(crate) fn run(args: &Validate, output: &Output) -> Exit {
         match whole.and_then(|loaded| with_files(file, loaded, output)) {
             Ok((_, experiment)) => {
                 output.line(&format!("ok     {}  ({})", file.display(), experiment.title));
-                let spare = experiment.service.iter().flat_map(Service::spare_ports);
+                let spare = experiment.service().into_iter().flat_map(Service::spare_ports);
                 for name in spare {
                     output.note(&format!(
                         "`port.{name}` names no program, so it gets a spare port"
@@ -55,7 +54,7 @@ pub(crate) fn run(args: &Validate, output: &Output) -> Exit {
 
 /// The experiment, if the files that it names can be used, too.
 fn with_files(file: &Path, loaded: (String, Experiment), output: &Output) -> Loaded {
-    let Some(service) = &loaded.1.service else {
+    let Some(service) = loaded.1.service() else {
         return Ok(loaded);
     };
     match tally_service::check_files(&loaded.1, service)
@@ -104,7 +103,7 @@ type Loaded = Result<(String, Experiment), Exit>;
 /// # Errors
 /// The exit code, if it cannot be used.
 pub fn load(file: &Path, overrides: &[(String, String)], output: &Output) -> Loaded {
-    load_by(tally_config::parse_with, file, overrides, output)
+    load_variant(None, file, overrides, output)
 }
 
 /// Like [`load`], with the file's changes for comparisons with a live autoscaler.
@@ -112,7 +111,7 @@ pub fn load(file: &Path, overrides: &[(String, String)], output: &Output) -> Loa
 /// # Errors
 /// As [`load`].
 pub(crate) fn load_live(file: &Path, overrides: &[(String, String)], output: &Output) -> Loaded {
-    load_by(tally_config::parse_live, file, overrides, output)
+    load_variant(Some("live"), file, overrides, output)
 }
 
 /// The folder that an experiment's paths are relative to. Links are resolved now, because one such as `runs/orders/latest` may
@@ -126,16 +125,16 @@ fn folder_of(file: &Path) -> PathBuf {
     }
 }
 
-fn load_by(
-    parse: fn(&str, &[(String, String)]) -> Result<Experiment, Vec<Diagnostic>>,
+fn load_variant(
+    variant: Option<&str>,
     file: &Path,
     overrides: &[(String, String)],
     output: &Output,
 ) -> Loaded {
     let Source { name, text } = source::read(file, output)?;
-    match parse(&text, overrides) {
+    match tally_config::parse_variant(&text, overrides, variant, &tally_runner::registry().format) {
         Ok(mut experiment) => {
-            if let Some(service) = &mut experiment.service {
+            if let Some(service) = experiment.service_mut() {
                 service.folder = folder_of(file);
                 with_contents(service, output)?;
                 if let Some(url) = service.url.as_ref().filter(|url| url.path != "/") {

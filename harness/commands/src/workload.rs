@@ -14,11 +14,7 @@ use crate::validate::load;
 /// Reads an experiment, which must test a workload, as it stands and with the changes of each arm.
 fn read(file: &Path, output: &Output) -> Result<Vec<Experiment>, Exit> {
     let (_, own) = load(file, &[], output)?;
-    if own
-        .service
-        .as_ref()
-        .is_none_or(|service| service.workload.is_none())
-    {
+    if own.service().is_none_or(|service| service.workload.is_none()) {
         let help = "leave it out: only a workload needs rights, and may be left changed";
         output.error(
             &format!("{} tests no workload on Kubernetes", file.display()),
@@ -37,7 +33,7 @@ fn read(file: &Path, output: &Output) -> Result<Vec<Experiment>, Exit> {
 fn of_all_arms(file: &Path, in_cluster: bool, output: &Output) -> Result<Vec<Permission>, Exit> {
     let mut all = Vec::new();
     for arm in read(file, output)? {
-        let Some(service) = &arm.service else { continue };
+        let Some(service) = arm.service() else { continue };
         let faults: Vec<_> = arm
             .faults
             .iter()
@@ -101,7 +97,7 @@ fn print(rights: &[Permission], next: &str, output: &Output) -> Exit {
 
 /// Refuses an experiment whose workload cannot be tested as it says. Returns the fewest pods with which it can begin.
 pub(super) fn check(experiment: &Experiment, in_cluster: bool, output: &Output) -> Result<Option<u64>, Exit> {
-    let Some(service) = &experiment.service else {
+    let Some(service) = experiment.service() else {
         return Ok(None);
     };
     let checked = tally_kubernetes_target::check(service, &experiment.faults, in_cluster);
@@ -119,7 +115,7 @@ pub fn put_back(file: &Path, output: &Output) -> Exit {
         Err(exit) => return exit,
     };
     let mut put = Vec::new();
-    for service in arms.iter().filter_map(|arm| arm.service.as_ref()) {
+    for service in arms.iter().filter_map(|arm| arm.service()) {
         match tally_kubernetes_target::clean_up(service) {
             Ok(done) => put.extend(done),
             Err(problem) => return complain(&problem, Exit::Cleanup, output),

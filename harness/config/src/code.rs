@@ -1,7 +1,7 @@
 //! Every error code of an experiment file, with a page of help.
 
-/// Codes and their help, in order. Codes of expressions (`F0410` to `F0417`) belong to `tally-expression`.
-pub const CODES: &[(&str, &str)] = &[
+/// Codes and their help, in order. A plug-in adds its own.
+pub(crate) const CODES: &[(&str, &str)] = &[
     (
         "F0101",
         "The file is not TOML. The message says what was expected at the place shown. Common causes: a text without quotes, a key twice, a bracket that is not closed.",
@@ -43,6 +43,10 @@ pub const CODES: &[(&str, &str)] = &[
         "A fault without `for`. Every fault has a duration, so that it ends even if the harness dies.",
     ),
     (
+        "F0209",
+        "One key is given twice, in different spellings: `max_rate` and `max-rate`, or `ready_timeout` and its older name `patience`.",
+    ),
+    (
         "F0210",
         "A key that has no effect beside the others of its table, such as `rate` of a burst. It is an error because somebody meant something by it.",
     ),
@@ -56,16 +60,8 @@ pub const CODES: &[(&str, &str)] = &[
     ),
     ("F0302", "Two loads or two faults with the same name."),
     (
-        "F0450",
-        "An expected answer that the expression can never have, or that is no answer. Answers are exact: numbers, fractions in lowest terms, or `error:NAME`. Left out, the checker computes it.",
-    ),
-    (
         "F0460",
         "A template or a check that cannot be read. Templates have values in braces, `/orders/{{ id }}`; checks compare what came back, `status == 201 && json('$.key') == id`. The help line says what to write at the place shown.",
-    ),
-    (
-        "F0451",
-        "Generated expressions could be larger than the platform accepts. Fanout to the power of depth is the number of operands.",
     ),
     (
         "F0501",
@@ -108,10 +104,6 @@ pub const CODES: &[(&str, &str)] = &[
         "F0602",
         "Two faults at once on the same role. Their effects and recoveries could not be told apart.",
     ),
-    (
-        "F0603",
-        "After the last fault there is less time than work that was in flight stays hidden; it would be counted as lost although it is only late.",
-    ),
     ("F0604", "A burst outside of the measure phase."),
     ("F0605", "More than 5,000,000 requests in one trial."),
     (
@@ -131,11 +123,3 @@ pub const CODES: &[(&str, &str)] = &[
         "A fault longer than `max_fault` in [safety], which is 60s unless the file says otherwise.",
     ),
 ];
-
-/// The page of a code, for `tally explain CODE`.
-pub fn code_help(code: &str) -> Option<&'static str> {
-    CODES
-        .iter()
-        .find(|(known, _)| *known == code)
-        .map(|(_, help)| *help)
-}

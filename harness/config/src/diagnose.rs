@@ -7,7 +7,7 @@ const MAX_PROBLEMS: usize = 100;
 
 /// The problems found so far.
 #[derive(Debug, Default)]
-pub(crate) struct Diagnostics {
+pub struct Diagnostics {
     list: Vec<Diagnostic>,
 }
 
@@ -19,7 +19,7 @@ impl Diagnostics {
     }
 
     /// Adds a problem at a place that may be outside the file, in an override.
-    pub(crate) fn at(&mut self, place: &Place, code: &str, message: impl Into<String>) -> Draft<'_> {
+    pub fn at(&mut self, place: &Place, code: &str, message: impl Into<String>) -> Draft<'_> {
         let mut diagnostic = Diagnostic::new(code, message);
         match (place.span, &place.set) {
             (Some(span), _) => diagnostic.span = Some(span),
@@ -32,7 +32,26 @@ impl Diagnostics {
         }
     }
 
-    pub(crate) fn count(&self) -> usize {
+    /// Reports that a table gives one key in two spellings.
+    pub(crate) fn same_key(&mut self, place: &Place, first: &str, second: &str) {
+        self.at(
+            place,
+            "F0209",
+            format!("`{first}` and `{second}` are the same key"),
+        )
+        .label("given twice")
+        .help("remove one of them");
+    }
+
+    /// Reports that a name is used twice for a `what`.
+    pub(crate) fn same_name(&mut self, place: &Place, what: &str, name: &str) {
+        self.at(place, "F0302", format!("there are two of the name `{name}`"))
+            .label("second one")
+            .help(format!("every {what} has a name of its own"));
+    }
+
+    /// The number of diagnostics so far.
+    pub fn count(&self) -> usize {
         self.list.len()
     }
 
@@ -46,18 +65,21 @@ impl Diagnostics {
 }
 
 /// A problem under construction; it is added when this value is dropped.
-pub(crate) struct Draft<'a> {
+#[derive(Debug)]
+pub struct Draft<'a> {
     diagnostics: &'a mut Diagnostics,
     diagnostic: Option<Diagnostic>,
 }
 
 impl Draft<'_> {
-    pub(crate) fn label(mut self, label: impl Into<String>) -> Self {
+    /// Sets the text beside the marked place.
+    pub fn label(mut self, label: impl Into<String>) -> Self {
         self.diagnostic = self.diagnostic.take().map(|diagnostic| diagnostic.label(label));
         self
     }
 
-    pub(crate) fn help(mut self, help: impl Into<String>) -> Self {
+    /// Says how to fix it.
+    pub fn help(mut self, help: impl Into<String>) -> Self {
         self.diagnostic = self.diagnostic.take().map(|diagnostic| diagnostic.help(help));
         self
     }
@@ -73,10 +95,11 @@ impl Drop for Draft<'_> {
 
 /// Where a value was written: a span of the file, or an override.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Place {
-    pub(crate) span: Option<Span>,
+pub struct Place {
+    /// Its bytes in the file.
+    pub span: Option<Span>,
     /// `key=value` of the override that wrote it.
-    pub(crate) set: Option<String>,
+    pub set: Option<String>,
 }
 
 impl Place {
@@ -96,12 +119,15 @@ impl Place {
 pub use tally_base::did_you_mean;
 
 /// The remedy for a name that is not in `names`: the most similar one, or the whole list.
-pub(crate) fn one_of<'a>(written: &str, names: impl IntoIterator<Item = &'a str> + Clone) -> String {
+pub fn one_of<'a>(written: &str, names: impl IntoIterator<Item = &'a str> + Clone) -> String {
     match did_you_mean(written, names.clone()) {
         Some(name) => format!("did you mean `{name}`?"),
-        None => {
-            let names: Vec<String> = names.into_iter().map(|name| format!("`{name}`")).collect();
-            format!("one of {}", names.join(", "))
-        }
+        None => format!("one of {}", quoted(names, ", ")),
     }
+}
+
+/// Joins names, each in backticks.
+pub fn quoted(names: impl IntoIterator<Item = impl std::fmt::Display>, separator: &str) -> String {
+    let names: Vec<String> = names.into_iter().map(|name| format!("`{name}`")).collect();
+    names.join(separator)
 }

@@ -1,83 +1,100 @@
 //! Makes a plan of an experiment: draws the loads, merges them by due time and numbers the requests; dates the faults.
 
 use tally_base::nanos;
-use tally_model::Drift;
-use tally_workloads::{Arrivals, ExpressionStream, Pattern, Span, Stream};
+use tally_workloads::{Arrivals, Fingerprint, Pattern, Span, Stream};
 
 use crate::fault::schedule;
-use crate::{ClosedLoad, Experiment, Load, MAX_SHOTS, Plan, PlannedFault, PlannedLoad, Shots};
+use crate::{
+    ClosedLoad, Experiment, Format, Load, MAX_SHOTS, Payload, Plan, PlannedFault, PlannedLoad, Schedule,
+};
+
+/// How many requests of each closed-loop user a fingerprint covers.
+const FINGERPRINTED_PER_USER: usize = 20;
 
 impl Plan {
-    /// Makes the plan of a trial. Equal experiments give equal plans; a further load changes neither the due times nor the
-    /// expressions of the others. Never more than [`MAX_SHOTS`] requests.
-    pub fn expand(experiment: &Experiment) -> Self {
+    /// Makes the plan of a trial. Equal experiments give equal plans, and adding a load changes neither the due times nor the
+    /// payloads of the others. A plan never has more than [`MAX_SHOTS`] requests.
+    pub fn expand(experiment: &Experiment, format: &Format) -> Self {
         let mut plan = Self {
             version: 1,
             name: experiment.name.clone(),
             seed: experiment.seed,
             phases: experiment.phases,
             loads: Vec::with_capacity(experiment.loads.len()),
-            shots: Shots::default(),
+            schedule: Schedule::default(),
             closed: Vec::new(),
             faults: faults(experiment),
             fingerprint: String::new(),
         };
-        for (index, load) in experiment.loads.iter().enumerate() {
-            let before = plan.shots.len();
+        for (index, load) in (0..).zip(&experiment.loads) {
+            let before = plan.schedule.len();
             match load.pattern {
                 Pattern::Closed { users, think } => plan.closed.push(ClosedLoad {
-                    load: index as u32,
+                    load: index,
                     name: load.name.clone(),
                     seed: experiment.seed,
                     users,
                     think: nanos(think),
-                    shape: load.shape.clone(),
+                    extension: load.extension.clone(),
                 }),
-                _ => shots(experiment, index as u32, load, &mut plan.shots),
+                _ => add_requests(experiment, index, load, format, &mut plan.schedule),
             }
-            let requests = (plan.shots.len() - before) as u64;
             plan.loads.push(PlannedLoad {
                 name: load.name.clone(),
                 pattern: load.pattern.clone(),
-                requests,
+                requests: (plan.schedule.len() - before) as u64,
             });
         }
         // A stable sort keeps the order of the file for requests that are due at the same time. Each load is already
         // sorted, which this algorithm uses.
-        plan.shots.sort();
-        plan.fingerprint = plan.workload_fingerprint(usize::MAX);
-        if let Some(service) = &experiment.service {
+        plan.schedule.sort();
+        plan.fingerprint = plan.workload_fingerprint(usize::MAX, format);
+        if let Some(service) = experiment.service() {
             plan.fingerprint = service.fingerprint(&plan.fingerprint);
         }
         plan
     }
+
+    /// A hash of the first `first` requests (number, due time, payload) and of the first requests of as many closed-loop users:
+    /// 32 lower-case hexadecimal digits. [`Plan::fingerprint`] covers all requests.
+    pub fn workload_fingerprint(&self, first: usize, format: &Format) -> String {
+        let mut fingerprint = Fingerprint::default();
+        for request in self.schedule.iter().take(first) {
+            fingerprint.add(request.n, request.due, request.payload);
+        }
+        for load in &self.closed {
+            fingerprint.add_fact("closed", &format!("{} {} {}", load.name, load.users, load.think));
+            for user in 0..load.users.min(first as u32) {
+                let payloads = match format.plugin {
+                    Some(plugin) => plugin.user_payloads(load, user),
+                    None => Box::new(std::iter::repeat(Payload::default())),
+                };
+                for payload in payloads.take(FINGERPRINTED_PER_USER) {
+                    fingerprint.add(u64::from(user), load.think, &payload.text);
+                }
+            }
+        }
+        fingerprint.finish()
+    }
 }
 
-fn shots(experiment: &Experiment, index: u32, load: &Load, shots: &mut Shots) {
-    let stream = |purpose| Stream::new(experiment.seed, &load.name, purpose);
+fn add_requests(experiment: &Experiment, index: u32, load: &Load, format: &Format, schedule: &mut Schedule) {
     let span = Span {
         warmup: experiment.phases.warmup,
         measure: experiment.phases.measure,
     };
-    let room = (MAX_SHOTS as usize).saturating_sub(shots.len());
+    let room = (MAX_SHOTS as usize).saturating_sub(schedule.len());
     let expected = load.pattern.expected_requests(span.warmup, span.measure) as usize;
-    shots.reserve(expected.min(room));
-    if experiment.service.is_some() {
-        // A service's requests come from templates, so only due times are planned here.
-        for due in Arrivals::new(&load.pattern, span, stream("arrivals")).take(room) {
-            shots.push(index, due, "", None, 0);
-        }
-        return;
-    }
-    let mut expressions = ExpressionStream::new(load.shape.clone(), stream("expressions"));
-    let mut work = stream("work");
-    let drift = experiment.platform.scaling.drift;
-    let drift = drift.map(|drift| nanos(span.warmup.saturating_add(drift.at)));
-    for due in Arrivals::new(&load.pattern, span, stream("arrivals")).take(room) {
-        let drawn = expressions.draw();
-        let key = work.word();
-        let key = drift.map_or(key, |from| Drift::mark(key, due >= from));
-        shots.push(index, due, &drawn.text, drawn.answer, key);
+    schedule.reserve(expected.min(room));
+    let plugin = format.plugin.filter(|_| experiment.service().is_none());
+    let mut payloads = plugin.map(|plugin| plugin.payloads(experiment, load));
+    let stream = Stream::new(experiment.seed, &load.name, "arrivals");
+    for due in Arrivals::new(&load.pattern, span, stream).take(room) {
+        schedule.push(
+            index,
+            due,
+            payloads.as_mut().map(|next| next(due)).unwrap_or_default(),
+        );
     }
 }
 

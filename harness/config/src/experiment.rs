@@ -1,17 +1,17 @@
-//! The types of an experiment: everything that a file says, read and checked.
+//! An experiment: everything that a file says, parsed and validated.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tally_model::{PlatformConfig, Scaler};
-use tally_workloads::{Pattern, Rate, Shape};
+use tally_workloads::Rate;
 
-use crate::{Condition, Fault, MetricRef, Service, Verdict};
+use crate::keys::{DAY, Kind, defaults};
+use crate::{Compare, Expectation, Extension, Fault, Load, Service, keys};
 
-/// An experiment: a platform, loads, faults, and what is expected of it.
+/// An experiment: a target, loads, faults and expectations.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Experiment {
-    /// `[a-z0-9][a-z0-9-]{0,39}`, not `latest` or `comparisons`; it becomes a folder.
+    /// `[a-z0-9][a-z0-9-]{0,39}`, not `latest` or `comparisons`; it names a directory.
     pub name: String,
     /// The display title; the name if none was given.
     pub title: String,
@@ -22,34 +22,109 @@ pub struct Experiment {
     /// The number of trials; at least 1.
     pub trials: u32,
     /// What is tested.
-    pub platform: PlatformConfig,
-    /// The policies that `tally sim` compares; none for an experiment that uses only its own.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub policies: Vec<Scaler>,
-    /// A user's service, tested instead of the platform; the platform's settings have no effect then.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub service: Option<Service>,
+    #[serde(flatten)]
+    pub target: Target,
     /// At least one.
     pub loads: Vec<Load>,
     /// In the order of the file.
     pub faults: Vec<Fault>,
     /// In the order of the file.
     pub expectations: Vec<Expectation>,
-    /// Kept for comparisons.
+    /// The arms, if it is a comparison.
     pub compare: Option<Compare>,
-    /// The safety limits of an experiment.
+    /// The safety limits.
     pub safety: Safety,
 }
 
-/// The three phases of a trial, one after the other.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Phases {
-    /// Load without faults, not measured.
-    pub warmup: Duration,
-    /// Load with faults, measured.
-    pub measure: Duration,
-    /// No new requests; what was accepted is answered.
-    pub drain: Duration,
+/// The system under test.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(from = "StoredTarget", into = "StoredTarget")]
+pub enum Target {
+    /// A user's service. The extension has no effect; it holds the plug-in's fields, which `resolved.json` always has.
+    Service(Box<Service>, Extension),
+    /// The plug-in's own system, with the settings that the plug-in read.
+    Plugin(Extension),
+}
+
+/// A target in `resolved.json`.
+#[derive(Serialize, Deserialize)]
+struct StoredTarget {
+    #[serde(flatten)]
+    extension: Extension,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    service: Option<Box<Service>>,
+}
+
+impl From<StoredTarget> for Target {
+    fn from(stored: StoredTarget) -> Self {
+        match stored.service {
+            Some(service) => Self::Service(service, stored.extension),
+            None => Self::Plugin(stored.extension),
+        }
+    }
+}
+
+impl From<Target> for StoredTarget {
+    fn from(target: Target) -> Self {
+        let (service, extension) = match target {
+            Target::Service(service, extension) => (Some(service), extension),
+            Target::Plugin(extension) => (None, extension),
+        };
+        Self { extension, service }
+    }
+}
+
+impl Experiment {
+    /// The service, if the target is one.
+    pub fn service(&self) -> Option<&Service> {
+        match &self.target {
+            Target::Service(service, _) => Some(service),
+            Target::Plugin(_) => None,
+        }
+    }
+
+    /// See [`Experiment::service`].
+    pub fn service_mut(&mut self) -> Option<&mut Service> {
+        match &mut self.target {
+            Target::Service(service, _) => Some(service),
+            Target::Plugin(_) => None,
+        }
+    }
+
+    /// The plug-in's settings.
+    pub const fn extension(&self) -> &Extension {
+        let (Target::Service(_, extension) | Target::Plugin(extension)) = &self.target;
+        extension
+    }
+
+    /// See [`Experiment::extension`].
+    pub const fn extension_mut(&mut self) -> &mut Extension {
+        let (Target::Service(_, extension) | Target::Plugin(extension)) = &mut self.target;
+        extension
+    }
+}
+
+keys! {
+    /// The three consecutive phases of a trial.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+    pub struct Phases in "`phases`" {
+        /// Load without faults; not measured.
+        warmup: Duration = Kind::duration(0, DAY), default "0s";
+        /// Load with faults; measured.
+        measure: Duration = Kind::duration(100, DAY);
+        /// Time for outstanding responses; no new requests are sent.
+        drain: Duration = Kind::duration(0, DAY), default "10s";
+    }
+
+    /// The safety limits of an experiment.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+    pub struct Safety in "[safety]" {
+        /// The maximum duration of a fault.
+        max_fault: Duration = Kind::duration(1, DAY), default "60s";
+        /// The maximum request rate to your service, counting all loads, retries, redirects and the read-back.
+        #[serde(default = "max_rate")]
+        max_rate: Rate, default "20000/s";
+    }
 }
 
 impl Phases {
@@ -61,127 +136,6 @@ impl Phases {
     }
 }
 
-/// Requests of one kind.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Load {
-    /// Unique in the file; it also names the load's random streams.
-    pub name: String,
-    /// The arrival pattern of its requests.
-    pub pattern: Pattern,
-    /// The expressions that are sent to the platform; an empty list if a service is tested, see [`Service::asks`].
-    pub shape: Shape,
-}
-
-/// The part of a trial to which an expectation applies.
-///
-/// A request belongs to the part in which it was due. The correctness counters (see [`crate::Metric::is_safety`]) always
-/// cover the whole trial.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum When {
-    /// The measure phase.
-    #[default]
-    Measure,
-    /// The measure phase up to the first fault; the warm-up if that is empty. If it is false when that fault is due, nothing is
-    /// injected and the trial ends.
-    Before,
-    /// While a fault lasts: any, or the one named.
-    During(Option<String>),
-    /// From the end of a fault to the next one, or to the end of the measure phase.
-    After(Option<String>),
-    /// The measure phase without the time of faults.
-    Steady,
-    /// The whole trial, warm-up and drain included.
-    Always,
-}
-
-impl std::fmt::Display for When {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Measure => f.write_str("measure"),
-            Self::Before => f.write_str("before"),
-            Self::During(None) => f.write_str("during"),
-            Self::During(Some(fault)) => write!(f, "during:{fault}"),
-            Self::After(None) => f.write_str("after"),
-            Self::After(Some(fault)) => write!(f, "after:{fault}"),
-            Self::Steady => f.write_str("steady"),
-            Self::Always => f.write_str("always"),
-        }
-    }
-}
-
-/// Something that must hold.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Expectation {
-    /// The given name, or else the condition's text.
-    pub name: String,
-    /// The condition as written.
-    pub that: String,
-    /// The parsed condition.
-    pub condition: Condition,
-    /// The part of the trial that it applies to.
-    pub when: When,
-    /// Whether the trial is stopped as failed when the expectation does not hold during the load.
-    pub abort: bool,
-    /// How long it may fail without interruption before `abort` stops the trial.
-    pub grace: Duration,
-}
-
-impl Expectation {
-    /// Whether it holds. `lookup` returns a metric over this expectation's window in seconds, bytes, shares (0 to 1) or
-    /// counts, and `None` without data. An expectation without data never holds.
-    pub fn evaluate(&self, lookup: &dyn Fn(&MetricRef) -> Option<f64>) -> Verdict {
-        self.condition.evaluate(lookup)
-    }
-
-    /// The metrics it needs.
-    pub fn metrics(&self) -> Vec<&MetricRef> {
-        self.condition.metrics()
-    }
-}
-
-/// What a comparison does with the experiment.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Compare {
-    /// Names of the arms, as `--against` takes them.
-    pub arms: Vec<String>,
-    /// The changes of each arm, as for `--set`; empty if the name of the arm says it.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub changes: Vec<Vec<(String, String)>>,
-    /// In which order trials of the arms follow each other.
-    pub order: CompareOrder,
-}
-
-/// See [`Compare::order`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum CompareOrder {
-    /// One trial of each arm in turn, with the same seed.
-    #[default]
-    Interleaved,
-    /// All trials of one arm, then all of the next.
-    Blocked,
-}
-
-/// The safety limits of an experiment.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Safety {
-    /// The longest fault.
-    pub max_fault: Duration,
-    /// The most requests per second that may be sent to a user's service.
-    #[serde(default = "max_rate")]
-    pub max_rate: Rate,
-}
-
 fn max_rate() -> Rate {
-    Rate::per_second(20_000)
-}
-
-impl Default for Safety {
-    fn default() -> Self {
-        Self {
-            max_fault: Duration::from_mins(1),
-            max_rate: max_rate(),
-        }
-    }
+    defaults::<Safety>().max_rate
 }

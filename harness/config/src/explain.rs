@@ -5,21 +5,20 @@ mod service;
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use tally_model::{Dispatch, Operation, PlatformConfig, Protocol, Scaler, WorkKind};
-use tally_workloads::{Pattern, Shape};
+use tally_workloads::Pattern;
 
 use crate::units::{say_duration, say_number};
-use crate::{Experiment, FaultKind, MAX_CLOSED, MAX_CLOSED_SERVICE, Phases, Plan, When, role_name};
+use crate::{Experiment, Explanation, FaultKind, Format, Phases, Plan, When, role_name};
 
 /// Bytes on disk per request, compressed; the budget of the run directory.
 const BYTES_PER_REQUEST: u64 = 120;
 
 /// The explanation: requests, time, faults, expectations, what would make it inconclusive, and the plan's hash.
-pub fn explain(experiment: &Experiment) -> String {
-    let plan = Plan::expand(experiment);
+pub fn explain(experiment: &Experiment, format: &Format) -> String {
+    let plan = Plan::expand(experiment, format);
     let mut out = String::new();
     // Writing to a String cannot fail.
-    let _ = write(experiment, &plan, &mut out);
+    let _ = write(experiment, &plan, format, &mut out);
     out
 }
 
@@ -44,7 +43,7 @@ fn write_arms(experiment: &Experiment, out: &mut String) -> std::fmt::Result {
     Ok(())
 }
 
-fn write(experiment: &Experiment, plan: &Plan, out: &mut String) -> std::fmt::Result {
+fn write(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut String) -> std::fmt::Result {
     let phases = experiment.phases;
     if experiment.title == experiment.name {
         writeln!(out, "{}", experiment.name)?;
@@ -67,51 +66,40 @@ fn write(experiment: &Experiment, plan: &Plan, out: &mut String) -> std::fmt::Re
     } else {
         format!("{} trials", experiment.trials)
     };
+    let (noun, target) = match (experiment.service(), format.plugin) {
+        (Some(service), _) => ("service", service::explain(service, played, total)?),
+        (None, Some(plugin)) => (plugin.name(), plugin.explain(experiment)),
+        (None, None) => ("target", Explanation::default()),
+    };
     writeln!(
         out,
-        "{trials}, {} in all, without starting and stopping the {}",
-        say_duration(total),
-        if experiment.service.is_some() {
-            "service"
-        } else {
-            "platform"
-        }
+        "{trials}, {} in all, without starting and stopping the {noun}",
+        say_duration(total)
     )?;
     if experiment.trials < 6 {
         writeln!(out, "(fewer than 6 trials give values without intervals)")?;
     }
     write_arms(experiment, out)?;
-    match &experiment.service {
-        Some(service) => service::write(service, played, total, out)?,
-        None => writeln!(out, "\nPlatform\n  {}", platform(&experiment.platform))?,
-    }
+    write!(out, "\n{}", target.target)?;
     timeline(experiment, plan, out)?;
     writeln!(out, "\nRequests of one trial")?;
-    for (index, (load, planned)) in experiment.loads.iter().zip(&plan.loads).enumerate() {
-        let count = match load.pattern {
-            Pattern::Closed { .. } => format!("as many as are answered, at most {}", max_closed(experiment)),
+    for (planned, sends) in plan.loads.iter().zip(&target.loads) {
+        let count = match planned.pattern {
+            Pattern::Closed { .. } => format!("as many as are answered, at most {}", target.max_closed),
             _ => format!("{} requests", planned.requests),
         };
         writeln!(
             out,
-            "  {}: {count}, {}; {}",
-            load.name,
-            load.pattern.says(say_duration),
-            match experiment
-                .service
-                .as_ref()
-                .and_then(|service| service.asks.get(index))
-            {
-                Some(ask) => service::ask(ask),
-                None => shape(&load.shape),
-            }
+            "  {}: {count}, {}; {sends}",
+            planned.name,
+            planned.pattern.says(say_duration)
         )?;
     }
-    let bytes = plan.shots.len() as u64 * BYTES_PER_REQUEST * u64::from(experiment.trials);
+    let bytes = plan.schedule.len() as u64 * BYTES_PER_REQUEST * u64::from(experiment.trials);
     writeln!(
         out,
         "  {} in all, about {} KiB of history on disk",
-        plan.shots.len(),
+        plan.schedule.len(),
         bytes.div_ceil(1_024)
     )?;
     writeln!(out, "\nExpected")?;
@@ -137,58 +125,10 @@ fn write(experiment: &Experiment, plan: &Plan, out: &mut String) -> std::fmt::Re
         writeln!(out, "  nothing: the run measures and cannot fail")?;
     }
     writeln!(out, "\nWould make it inconclusive")?;
-    for reason in spoilers(experiment, plan) {
+    for reason in spoilers(experiment, plan, target) {
         writeln!(out, "  - {reason}")?;
     }
     Ok(())
-}
-
-fn platform(config: &PlatformConfig) -> String {
-    let replicas = match config.protocol {
-        Protocol::None => "no replicas".to_owned(),
-        protocol => format!(
-            "{} replicas per set ({protocol}), {} may fail",
-            config.replicas,
-            config.faulty()
-        ),
-    };
-    let scaler = match config.scaler {
-        Scaler::Fixed(count) => format!("{count} sets per operation"),
-        Scaler::Threshold => format!(
-            "{} to {} sets per operation, one more above {} waiting tasks",
-            config.bounds.min, config.bounds.max, config.threshold
-        ),
-        Scaler::ThresholdReport => format!(
-            "up to {} sets per operation, by the report's rule above {}",
-            config.bounds.max, config.threshold
-        ),
-        policy => format!(
-            "{} to {} sets per operation, by `{policy}`",
-            config.bounds.min, config.bounds.max
-        ),
-    };
-    let work = Operation::ALL.map(|operation| match config.work_of(operation) {
-        Some(work) => format!(
-            "{operation} {} {} {}{}",
-            say_duration(work.mean),
-            work.distribution,
-            work.kind,
-            match (work.kind, work.processor) {
-                (WorkKind::Spin, _) | (WorkKind::Delay, 0) => String::new(),
-                (WorkKind::Delay, percent) => format!(" ({percent} % of it burnt)"),
-            }
-        ),
-        None => format!("{operation} none"),
-    });
-    let dispatch = match config.dispatch {
-        Dispatch::Event => "",
-        Dispatch::Report => "dispatched by the report's polling; ",
-        Dispatch::Whole => "each expression whole, by one worker; ",
-    };
-    format!(
-        "{replicas}; {scaler}; {dispatch}service time: {}",
-        work.join(", ")
-    )
 }
 
 fn timeline(experiment: &Experiment, plan: &Plan, out: &mut String) -> std::fmt::Result {
@@ -261,35 +201,7 @@ fn timeline(experiment: &Experiment, plan: &Plan, out: &mut String) -> std::fmt:
     Ok(())
 }
 
-fn shape(shape: &Shape) -> String {
-    match shape {
-        Shape::Flat { .. } => "one operation each".to_owned(),
-        Shape::Tree {
-            depth,
-            fanout,
-            dependent,
-            ..
-        } => {
-            format!(
-                "trees of depth {depth} and fanout {fanout}, {} % dependent",
-                f64::from(*dependent) / 10_000.0
-            )
-        }
-        Shape::Chained { length, .. } => format!("chains of {length} operations"),
-        Shape::Mixed { parts } => format!("a mix of {} shapes", parts.len()),
-        Shape::Fixed { list } => format!("drawn from a list of {}", list.len()),
-    }
-}
-
-/// The most requests of one closed load.
-fn max_closed(experiment: &Experiment) -> u64 {
-    match experiment.service {
-        Some(_) => MAX_CLOSED_SERVICE.into(),
-        None => MAX_CLOSED,
-    }
-}
-
-fn spoilers(experiment: &Experiment, plan: &Plan) -> Vec<String> {
+fn spoilers(experiment: &Experiment, plan: &Plan, target: Explanation) -> Vec<String> {
     let mut reasons = vec![
         "the generator is late: its p99.9 above 5 ms and above a tenth of the measured p99".to_owned(),
         "a metric of an expectation has no data".to_owned(),
@@ -311,19 +223,11 @@ fn spoilers(experiment: &Experiment, plan: &Plan) -> Vec<String> {
     for load in &plan.closed {
         reasons.push(format!(
             "`{}` has no more requests before the measure phase ends: {} are the most of a closed load",
-            load.name,
-            max_closed(experiment)
+            load.name, target.max_closed
         ));
     }
-    let fixed = matches!(experiment.platform.scaler, Scaler::Fixed(_)) && experiment.service.is_none();
+    reasons.extend(target.inconclusive);
     for expectation in &experiment.expectations {
-        let metrics = expectation.metrics();
-        if fixed && metrics.iter().any(|metric| metric.is_per_scale_up()) {
-            reasons.push(format!(
-                "`{}` needs something to be added, and `{}` never adds anything",
-                expectation.that, experiment.platform.scaler
-            ));
-        }
         if plan.windows(&expectation.when).is_empty() {
             reasons.push(format!(
                 "`{}` is about `{}`, which is empty in this plan",

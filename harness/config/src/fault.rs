@@ -5,6 +5,7 @@ pub(crate) mod clock;
 pub(crate) mod command;
 pub(crate) mod disk;
 mod family;
+pub(crate) mod keys;
 pub(crate) mod lie;
 pub(crate) mod neighbour;
 pub(crate) mod network;
@@ -19,8 +20,8 @@ use tally_model::{FaultType, NodeId, Operation};
 
 use crate::Service;
 use crate::diagnose::Diagnostics;
-use crate::read::Reader;
-use crate::section::{Key, Word, join};
+use crate::keys::Reader;
+use crate::keys::{Key, Word, join};
 use family::{Family, kinds};
 
 pub use clock::Clock;
@@ -86,7 +87,7 @@ impl FaultKind {
     }
 
     /// Reads `kind` of a fault of `subject` with the keys that belong to it, and refuses those of other kinds.
-    pub(crate) fn read(reader: &Reader<'_>, subject: Subject, diagnostics: &mut Diagnostics) -> Option<Self> {
+    pub(crate) fn read(reader: &Reader, subject: Subject, diagnostics: &mut Diagnostics) -> Option<Self> {
         let name = reader.choice("kind", diagnostics)?;
         if !Self::hits(name, subject) {
             let whom = match subject {
@@ -115,8 +116,16 @@ impl FaultKind {
             .filter(|key| !Self::takes(name, key))
             .collect();
         let help = format!("it does not belong to `kind = \"{name}\"`: leave it out");
-        crate::read::target::refuse(reader, &others, &help, diagnostics);
+        reader.refuse(&others, &help, diagnostics);
         Self::with_keys(reader, name, subject, diagnostics)
+    }
+}
+
+impl Service {
+    /// Whether its runtime injects faults of this kind.
+    pub fn runtime_injects(&self, kind: &FaultKind) -> bool {
+        let managed = self.managed.as_ref();
+        managed.is_some_and(|managed| managed.runtime.faults().contains(&kind.name()))
     }
 }
 

@@ -4,59 +4,62 @@
 //! does and when. Both are pure: the same text gives the same plan everywhere.
 
 mod code;
+mod compare;
 mod diagnose;
+mod document;
 mod expand;
+mod expect;
 mod expectation;
 mod experiment;
 mod explain;
+mod extension;
 mod fault;
-mod forecast;
-mod grpc;
-mod key;
+mod format;
+mod keys;
+mod load;
+mod overrides;
 mod plan;
 mod read;
-mod runtime;
+mod schedule;
 mod schema;
-mod section;
 mod service;
 mod share;
-mod shots;
-mod templates;
 mod units;
 mod validate;
 mod vocabulary;
 mod window;
-mod workload;
 
-pub use code::{CODES, code_help};
-pub use diagnose::did_you_mean;
+pub use compare::{Compare, CompareOrder};
+pub use diagnose::{Diagnostics, Draft, Place, did_you_mean, one_of, quoted};
+pub use document::{Entry, Node, Value};
+pub use expect::{Expectation, When};
 pub use expectation::{Comparison, Condition, MetricRef, Sample, Term, Unit, Verdict, parse_condition};
-pub use experiment::{Compare, CompareOrder, Expectation, Experiment, Load, Phases, Safety, When};
+pub use experiment::{Experiment, Phases, Safety, Target};
 pub use explain::explain;
+pub use extension::Extension;
 pub use fault::{
     Clock, Command, Disk, Fault, FaultKind, LOAD, Lie, MACHINE, Neighbour, Network, NetworkFailure, Pick,
     Way, fault_kinds, role_name,
 };
-pub use grpc::Proto;
-pub use plan::{
-    ClosedLoad, MAX_CLOSED, MAX_CLOSED_SERVICE, MAX_SHOTS, Phase, Plan, PlannedFault, PlannedLoad,
-    PlannedRequest,
+pub use format::{Explanation, Format, Plugin};
+pub use keys::{
+    Addition, CustomKind, DAY, Field, Flat, FromValue, HOUR, Key, Kind, Reader, Section, Table, Word,
+    defaults, join, optional, required,
 };
-pub use read::{MAX_FILE_BYTES, parse, parse_live, parse_with};
-pub use runtime::{Managed, Runtime};
+pub use load::Load;
+pub use plan::{ClosedLoad, MAX_CLOSED_SERVICE, MAX_SHOTS, Phase, Plan, PlannedFault, PlannedLoad};
+pub use read::{MAX_FILE_BYTES, parse, parse_variant, parse_with};
+pub use schedule::{Payload, Schedule, ScheduledRequest};
 pub use schema::schema;
-pub use section::Word;
 pub use service::{
-    COPIES, Connection, Data, Program, ReadBack, Register, RequestSpec, RowOrder, Service, ServiceCheck, Url,
+    COPIES, CommandLine, Connection, Data, Managed, NEEDS_TARGET, Program, Proto, ReadBack, Register,
+    RequestSpec, RowOrder, Runtime, Service, ServiceCheck, Url, Workload, WorkloadKind, WorkloadName,
 };
 pub use share::Share;
-pub use shots::{Shot, Shots};
 pub use tally_history::{Function, Metric};
-pub use templates::templates;
-pub use units::duration as parse_duration;
+pub use units::{duration as parse_duration, say_duration};
 pub use vocabulary::{Meaning, meanings, vocabulary};
 pub use window::Window;
-pub use workload::{Workload, WorkloadKind, WorkloadName};
 
 /// All metrics, in the order of the manual.
 pub fn metrics() -> Vec<Metric> {

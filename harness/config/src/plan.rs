@@ -4,18 +4,14 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use tally_base::nanos;
-use tally_model::{FaultType, NodeId, Operation, Outcome};
-use tally_workloads::{ExpressionStream, Fingerprint, Pattern, Shape, Stream};
+use tally_model::{FaultType, NodeId, Operation};
+use tally_workloads::{Fingerprint, Pattern};
 
-use crate::shots::{Shot, Shots};
-use crate::window::{Window, windows};
-use crate::{FaultKind, Phases, Pick, When};
+use crate::{Extension, FaultKind, Phases, Pick, Schedule};
 
 /// The most requests of one trial.
 pub const MAX_SHOTS: u64 = 5_000_000;
-/// The most requests of one closed load on the platform, for all its users together; if they are used up, the trial is inconclusive.
-pub const MAX_CLOSED: u64 = 100_000;
-/// The same on a service of the user's.
+/// The most requests of one closed-loop load on a service, for all its users together. A trial that uses them up is inconclusive.
 pub const MAX_CLOSED_SERVICE: u32 = 1_000_000;
 
 /// The plan of a trial. All times are nanoseconds since its start.
@@ -32,7 +28,8 @@ pub struct Plan {
     /// The loads, in the order of the file.
     pub loads: Vec<PlannedLoad>,
     /// Open-loop requests in the order they are due; `n` counts them from 0.
-    pub shots: Shots,
+    #[serde(rename = "shots")]
+    pub schedule: Schedule,
     /// Closed loads, whose requests come when answers do.
     pub closed: Vec<ClosedLoad>,
     /// Faults in the order they start.
@@ -52,17 +49,6 @@ pub struct PlannedLoad {
     pub requests: u64,
 }
 
-/// A request of a closed load: like a [`crate::Shot`], but without number and due time.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PlannedRequest {
-    /// What is sent.
-    pub expression: String,
-    /// The answer the file gives.
-    pub expected: Option<Outcome>,
-    /// Which draw of the service-time model its tasks get.
-    pub work_key: u64,
-}
-
 /// Users that wait for their answer, think, and ask again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClosedLoad {
@@ -76,22 +62,9 @@ pub struct ClosedLoad {
     pub users: u32,
     /// Nanoseconds between an answer and the next request of the same user.
     pub think: u64,
-    /// The shape of the users' expressions.
-    pub shape: Shape,
-}
-
-impl ClosedLoad {
-    /// The requests of one user, without end and numbered from 0; always the same for the same plan.
-    pub fn requests(&self, user: u32) -> impl Iterator<Item = PlannedRequest> + use<> {
-        let purpose = |what: &str| format!("{what} of user {user}");
-        let expressions = Stream::new(self.seed, &self.name, &purpose("expressions"));
-        let mut work = Stream::new(self.seed, &self.name, &purpose("work"));
-        ExpressionStream::new(self.shape.clone(), expressions).map(move |drawn| PlannedRequest {
-            expression: drawn.text,
-            expected: drawn.answer,
-            work_key: work.word(),
-        })
-    }
+    /// See [`crate::Load::extension`].
+    #[serde(flatten)]
+    pub extension: Extension,
 }
 
 /// Which phase of a trial.
@@ -152,9 +125,6 @@ impl PlannedFault {
     }
 }
 
-/// How many requests of each closed user a fingerprint covers.
-const FINGERPRINTED_PER_USER: usize = 20;
-
 impl Plan {
     /// Start of the measure phase.
     pub fn measure_start(&self) -> u64 {
@@ -166,10 +136,12 @@ impl Plan {
         nanos(self.phases.warmup.saturating_add(self.phases.measure))
     }
 
-    /// Outcomes that the file states, by number of the request.
-    pub fn expected(&self) -> BTreeMap<u64, Outcome> {
-        let stated = |shot: Shot<'_>| shot.expected.cloned().map(|outcome| (shot.n, outcome));
-        self.shots.iter().filter_map(stated).collect()
+    /// The responses that the file states, by the number of their request.
+    pub fn expected(&self) -> BTreeMap<u64, String> {
+        let requests = self.schedule.iter();
+        requests
+            .filter_map(|request| Some((request.n, request.expected?.to_owned())))
+            .collect()
     }
 
     /// End of the drain.
@@ -177,40 +149,15 @@ impl Plan {
         nanos(self.phases.total())
     }
 
-    /// The windows of an expectation's `when`: in order, without overlap, possibly none.
-    ///
-    /// A request belongs to the window in which it was due.
-    pub fn windows(&self, when: &When) -> Vec<Window> {
-        windows(self, when)
-    }
-
-    /// Hash of the first `first` requests (number, due time, text) and of as many requests of each closed load's users as
-    /// are relevant: 32 lower-case hexadecimal digits. [`Plan::fingerprint`] is this over all requests.
-    pub fn workload_fingerprint(&self, first: usize) -> String {
-        let mut fingerprint = Fingerprint::default();
-        for shot in self.shots.iter().take(first) {
-            fingerprint.add(shot.n, shot.due, shot.expression);
-        }
-        for load in &self.closed {
-            fingerprint.add_fact("closed", &format!("{} {} {}", load.name, load.users, load.think));
-            for user in 0..load.users.min(first as u32) {
-                for request in load.requests(user).take(FINGERPRINTED_PER_USER) {
-                    fingerprint.add(u64::from(user), load.think, &request.expression);
-                }
-            }
-        }
-        fingerprint.finish()
-    }
-
     /// Hash of everything that a trial does: workload, service times, phases and faults; 32 lower-case hexadecimal digits.
-    /// The platform's settings are left out, so that arms with the same plan have the same hash.
+    /// The target's settings are left out, so that arms with the same plan have the same hash.
     pub fn hash(&self) -> String {
         let mut hash = Fingerprint::default();
         hash.add_fact("workload", &self.fingerprint);
         let work = self
-            .shots
+            .schedule
             .iter()
-            .fold(0_u64, |sum, shot| sum.rotate_left(5) ^ shot.work_key);
+            .fold(0_u64, |sum, request| sum.rotate_left(5) ^ request.seed);
         hash.add_fact("work", &work.to_string());
         hash.add_fact("phases", &format!("{:?}", self.phases));
         for fault in &self.faults {

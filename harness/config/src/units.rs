@@ -1,11 +1,11 @@
-//! Reads and writes quantities: `250ms`, `400/s`, `64KiB`, `-999..999`. All exact, without floats in between.
+//! Reads and writes quantities: `250ms`, `400/s`, `64KiB`. All exact, without floats in between.
 
 use std::time::Duration;
 
 use tally_condition::Decimal;
 pub use tally_condition::duration;
 pub(crate) use tally_condition::size;
-use tally_workloads::{Rate, ValueRange};
+use tally_workloads::Rate;
 
 /// `400/s`, `30/m`, `0.5/s`.
 pub(crate) fn rate(text: &str) -> Option<Rate> {
@@ -17,14 +17,6 @@ pub(crate) fn rate(text: &str) -> Option<Rate> {
         _ => return None,
     };
     Some(Rate::from_micro(number.times(1_000_000, period)))
-}
-
-/// `-999..999`, both ends included.
-pub(crate) fn range(text: &str) -> Option<ValueRange> {
-    let (min, max) = text.split_once("..")?;
-    let (min, max) = (min.trim().parse().ok()?, max.trim().parse().ok()?);
-    let within = -ValueRange::MAX..=ValueRange::MAX;
-    (min <= max && within.contains(&min) && within.contains(&max)).then_some(ValueRange { min, max })
 }
 
 /// Formats a duration to three digits: `212 ms`, `1.5 s`, `2 min`.
@@ -41,8 +33,8 @@ pub(crate) fn say_seconds(seconds: f64) -> String {
     format!("{} {unit}", say_number(value))
 }
 
-/// See [`say_seconds`].
-pub(crate) fn say_duration(duration: Duration) -> String {
+/// Formats a duration to three digits: `212 ms`, `1.5 s`, `2 min`.
+pub fn say_duration(duration: Duration) -> String {
     say_seconds(duration.as_secs_f64())
 }
 
@@ -110,7 +102,6 @@ mod tests {
         assert_eq!(rate("30/m"), Some(Rate::from_micro(500_000)));
         assert_eq!(size("64KiB"), Some(65_536));
         assert_eq!(size("1.5kB"), Some(1_500));
-        assert_eq!(range("-9..9"), Some(ValueRange { min: -9, max: 9 }));
     }
 
     /// A number too large for its type is still read, so that the error can name the bounds.
@@ -152,17 +143,6 @@ mod tests {
         }
         for text in ["400", "400/", "400/d", "400s", "/s"] {
             assert_eq!(rate(text), None, "{text}");
-        }
-        for text in [
-            "",
-            "..",
-            "1",
-            "9..1",
-            "1..2..3",
-            "1..9999999999",
-            "-9223372036854775808..0",
-        ] {
-            assert_eq!(range(text), None, "{text}");
         }
         assert_eq!(size("64"), None);
     }

@@ -5,11 +5,11 @@ mod service;
 
 use std::time::Duration;
 
-use tally_model::{FaultType, Protocol};
 use tally_workloads::Pattern;
 
 use crate::diagnose::{Diagnostics, Place};
 use crate::fault::schedule;
+use crate::keys::Reader;
 use crate::plan::MAX_SHOTS;
 use crate::units::say_duration;
 use crate::{Experiment, Fault, Function, role_name};
@@ -20,25 +20,18 @@ const FEWEST_TRIALS: u32 = 6;
 const MOST_TIMES: usize = 100;
 
 /// The places in the file of values that are checked against each other.
+#[derive(Default)]
 pub(crate) struct Places {
-    pub(crate) drain: Place,
     pub(crate) trials: Place,
-    pub(crate) loads: Vec<LoadPlaces>,
+    pub(crate) loads: Vec<Reader>,
+    pub(crate) fault_tables: Vec<Reader>,
     pub(crate) faults: Vec<FaultPlaces>,
     pub(crate) expectations: Vec<Place>,
-}
-
-/// The places of a load's values.
-pub(crate) struct LoadPlaces {
-    pub(crate) name: Place,
-    pub(crate) at: Place,
-    pub(crate) length: Place,
 }
 
 /// The places of a fault's values.
 pub(crate) struct FaultPlaces {
     pub(crate) name: Place,
-    pub(crate) role: Place,
     pub(crate) at: Place,
     pub(crate) length: Place,
     pub(crate) every: Place,
@@ -49,24 +42,24 @@ pub(crate) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
     unique(
         "load",
         experiment.loads.iter().map(|load| &load.name),
-        places.loads.iter().map(|p| &p.name),
+        places.loads.iter().map(|table| table.place_of("name")),
         diagnostics,
     );
     unique(
         "fault",
         experiment.faults.iter().map(|fault| &fault.name),
-        places.faults.iter().map(|p| &p.name),
+        places.faults.iter().map(|p| p.name.clone()),
         diagnostics,
     );
     bursts(experiment, places, diagnostics);
     for (fault, place) in experiment.faults.iter().zip(&places.faults) {
-        one_fault(experiment, fault, place, &places.drain, diagnostics);
+        one_fault(experiment, fault, place, diagnostics);
         again(fault, experiment.phases.measure, place, diagnostics);
         schedule::check(experiment, fault, &place.every, diagnostics);
     }
     overlaps(experiment, places, diagnostics);
     amount(experiment, places, diagnostics);
-    if let Some(service) = &experiment.service {
+    if let Some(service) = experiment.service() {
         service::check(experiment, service, places, diagnostics);
     }
     metrics::check(experiment, places, diagnostics);
@@ -76,16 +69,13 @@ pub(crate) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
 fn unique<'a>(
     what: &str,
     names: impl Iterator<Item = &'a String>,
-    places: impl Iterator<Item = &'a Place>,
+    places: impl Iterator<Item = Place>,
     diagnostics: &mut Diagnostics,
 ) {
     let mut seen: Vec<&String> = Vec::new();
     for (name, place) in names.zip(places) {
         if seen.contains(&name) {
-            diagnostics
-                .at(place, "F0302", format!("there are two of the name `{name}`"))
-                .label("second one")
-                .help(format!("every {what} has a name of its own"));
+            diagnostics.same_name(&place, what, name);
         }
         seen.push(name);
     }
@@ -97,45 +87,24 @@ fn bursts(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostic
         let Pattern::Burst { at, length, .. } = load.pattern else {
             continue;
         };
+        let [begin, phase, left] = [at, measure, measure.saturating_sub(at)].map(say_duration);
         if at >= measure {
-            diagnostics
-                .at(
-                    &place.at,
-                    "F0604",
-                    format!(
-                        "the burst begins {} into a measure phase of {}",
-                        say_duration(at),
-                        say_duration(measure)
-                    ),
-                )
+            let message = format!("the burst begins {begin} into a measure phase of {phase}");
+            place
+                .invalid("at", "F0604", message, diagnostics)
                 .label("never happens")
                 .help("`at` counts from the start of the measure phase");
         } else if at.saturating_add(length) > measure {
-            diagnostics
-                .at(
-                    &place.length,
-                    "F0604",
-                    format!(
-                        "the burst ends after the measure phase of {}",
-                        say_duration(measure)
-                    ),
-                )
+            let message = format!("the burst ends after the measure phase of {phase}");
+            place
+                .invalid("for", "F0604", message, diagnostics)
                 .label("cut off")
-                .help(format!(
-                    "at most {} are left after `at`",
-                    say_duration(measure.saturating_sub(at))
-                ));
+                .help(format!("at most {left} are left after `at`"));
         }
     }
 }
 
-fn one_fault(
-    experiment: &Experiment,
-    fault: &Fault,
-    place: &FaultPlaces,
-    drain_place: &Place,
-    diagnostics: &mut Diagnostics,
-) {
+fn one_fault(experiment: &Experiment, fault: &Fault, place: &FaultPlaces, diagnostics: &mut Diagnostics) {
     let (phases, end) = (experiment.phases, fault.at.saturating_add(fault.length));
     if fault.at >= phases.measure {
         diagnostics
@@ -167,18 +136,6 @@ fn one_fault(
                 "at most {} are left after `at`",
                 say_duration(phases.measure.saturating_sub(fault.at))
             ));
-    } else if experiment.service.is_none() && !fault.kind.only_delays() {
-        let (wait, key) = redelivery(experiment, fault);
-        let left = phases.measure.saturating_sub(end).saturating_add(phases.drain);
-        if left < wait {
-            diagnostics
-                .at(drain_place, "F0603", format!("{} after `{}` the trial is over", say_duration(left), fault.name))
-                .label("too short")
-                .help(format!(
-                    "what was in flight comes back only after `{key}` ({}) and would count as lost: drain longer, end the fault earlier, or lower `{key}`",
-                    say_duration(wait)
-                ));
-        }
     }
     if fault.length > experiment.safety.max_fault {
         diagnostics
@@ -193,29 +150,6 @@ fn one_fault(
             )
             .label("not allowed")
             .help("shorten it, or raise `max_fault` in [safety]");
-    }
-    if experiment.service.is_none()
-        && experiment.platform.protocol == Protocol::None
-        && matches!(fault.role, FaultType::Leader | FaultType::Follower)
-    {
-        diagnostics
-            .at(
-                &place.role,
-                "F0701",
-                format!("there is no {} with `protocol = \"none\"`", role_name(fault.role)),
-            )
-            .label("nobody has this role")
-            .help("choose `protocol = \"collect\"` in [platform], or `role = \"worker\"`");
-    }
-}
-
-/// How long work that a fault interrupted can stay hidden before it is delivered again.
-fn redelivery(experiment: &Experiment, fault: &Fault) -> (Duration, &'static str) {
-    match fault.role {
-        FaultType::ControlPlane => (experiment.platform.timing.visibility, "visibility"),
-        FaultType::Worker | FaultType::Leader | FaultType::Follower => {
-            (experiment.platform.timing.task_timeout, "task-timeout")
-        }
     }
 }
 
@@ -315,7 +249,7 @@ fn amount(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostic
             .iter()
             .zip(&places.loads)
             .max_by_key(|(load, _)| of(&load.pattern));
-        let place = largest.map_or_else(Place::top, |(_, place)| place.name.clone());
+        let place = largest.map_or_else(Place::top, |(_, place)| place.place_of("name"));
         diagnostics
             .at(&place, "F0605", format!("a trial would have {total} requests"))
             .label("most of them are from here")

@@ -2,48 +2,38 @@
 //!
 //! Keys and their values come from the tables that the reader uses, so that every valid name is explained.
 
-use tally_expression::code;
 use tally_history::other_names;
 
-use crate::CODES;
-use crate::key::TOP;
-use crate::section::{Key, Kind, Section, Word};
+use crate::Format;
+use crate::code::CODES;
+use crate::keys::{Kind, Section, Word};
+use crate::read::FileKeys;
 
 /// What one name means in one place; a name may mean several things.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Meaning {
-    /// The topic that it is listed under: `Policies`, `Keys of [platform]`.
+    /// The topic that it is listed under: `Load patterns`, `Keys of [target]`.
     pub topic: String,
     /// The name as written; for a key, without its table.
     pub name: &'static str,
-    /// Where it is written, as a path in the file: `platform.scaler`; empty for names that are not in files.
+    /// Where it is written, as a path in the file: `target.url`; empty for names that are not in files.
     pub place: String,
     /// The explanation; its first sentence says the most.
     pub help: &'static str,
     /// The allowed values, for a key that takes one of several names.
     pub values: &'static [Word],
+    /// Other accepted spellings of the name.
+    pub aliases: Vec<String>,
 }
 
 /// The topic headings for the values of keys.
 const TOPICS: &[(&str, &str)] = &[
-    ("platform.scaler", "Policies"),
-    ("platform.protocol", "Protocols"),
-    ("platform.suite", "Signatures and digests"),
-    ("platform.leader", "What follows when a leader is gone"),
-    ("platform.dispatch", "When a task is sent"),
     ("fault.kind", "Kinds of faults"),
     ("fault.role", "Whom a fault hits"),
     ("fault.pick", "How many a fault hits"),
     ("fault.part", "Parts of the control plane"),
     ("load.pattern", "Load patterns"),
-    ("load.expr.kind", "Shapes of expressions"),
 ];
-
-/// The meaning of `fixed-N`, where N is any number.
-const FIXED: Word = (
-    "fixed-N",
-    "N sets per operation, whatever comes: `fixed-1` to `fixed-64`.",
-);
 
 /// Parts of a trial that an expectation can be about.
 const TIMES: &[Word] = &[
@@ -75,22 +65,10 @@ const FUNCTIONS: &[Word] = &[
     ("count", "How many."),
 ];
 
-/// Errors of expressions, which have a crate of their own.
-const EXPRESSION_CODES: &[&str] = &[
-    code::SYNTAX,
-    code::TOO_LARGE,
-    code::ZERO_DIVISOR,
-    code::TOO_DEEP,
-    code::CHARACTER,
-    code::NUMBER,
-    code::OVERFLOW,
-    code::REPORT_FORM,
-];
-
 /// Every name, topic by topic, each once per topic.
-pub fn vocabulary() -> Vec<Meaning> {
+pub fn vocabulary(format: &Format) -> Vec<Meaning> {
     let mut all: Vec<Meaning> = Vec::new();
-    for meaning in everything() {
+    for meaning in everything(format) {
         let known = |other: &Meaning| other.topic == meaning.topic && other.name == meaning.name;
         if !all.iter().any(known) {
             all.push(meaning);
@@ -99,29 +77,35 @@ pub fn vocabulary() -> Vec<Meaning> {
     all
 }
 
-/// What a name means: a value, a key with or without its tables (`scaler`, `platform.scaler`), a metric, an error code.
-pub fn meanings(name: &str) -> Vec<Meaning> {
-    let fixed = name
-        .strip_prefix("fixed-")
-        .is_some_and(|sets| sets.parse::<u32>().is_ok());
+/// What a name means: a value, a key with or without its tables (`url`, `target.url`), a metric, an error code. Aliases
+/// are found too.
+pub fn meanings(name: &str, format: &Format) -> Vec<Meaning> {
     let percentile = name
         .strip_prefix('p')
         .is_some_and(|share| share.parse::<f64>().is_ok());
-    let name = match name {
-        _ if fixed => FIXED.0,
-        _ if percentile => FUNCTIONS[0].0,
-        name => name,
-    };
+    let name = if percentile { FUNCTIONS[0].0 } else { name };
+    // A value such as `fixed-3` is listed as `fixed-N`.
+    let numbered = name
+        .rsplit_once('-')
+        .filter(|(_, number)| number.parse::<u32>().is_ok());
+    let numbered = numbered.map(|(stem, _)| format!("{stem}-N"));
     let all = if name.contains('.') {
-        everything()
+        everything(format)
     } else {
-        vocabulary()
+        vocabulary(format)
     };
     let metrics = crate::metrics();
     let other = other_names(&metrics).filter(|(other, _)| *other == name);
     all.into_iter()
         .filter(|meaning| {
-            meaning.name.eq_ignore_ascii_case(name) || (meaning.is_key() && meaning.place == name)
+            let table = meaning
+                .place
+                .strip_suffix(meaning.name)
+                .filter(|_| meaning.is_key());
+            let own = table.and_then(|table| name.strip_prefix(table)).unwrap_or(name);
+            let mut spellings = meaning.aliases.iter().map(String::as_str).chain([meaning.name]);
+            spellings.any(|spelling| spelling.eq_ignore_ascii_case(own))
+                || numbered.as_deref() == Some(meaning.name)
         })
         .chain(other.map(|word| Meaning::of("No metric, but", "", word)))
         .collect()
@@ -135,6 +119,7 @@ impl Meaning {
             place: place.to_owned(),
             help,
             values: &[],
+            aliases: Vec::new(),
         }
     }
 
@@ -153,13 +138,14 @@ impl Meaning {
 /// How topics of keys begin.
 const KEYS: &str = "Keys of ";
 
-fn everything() -> Vec<Meaning> {
+fn everything(format: &Format) -> Vec<Meaning> {
     let (mut values, mut keys) = (Vec::new(), Vec::new());
-    walk(&TOP, "", &mut values, &mut keys);
+    let topics = [TOPICS, format.plugin.map_or(&[], |plugin| plugin.topics())].concat();
+    walk(FileKeys::SECTION, "", format, &topics, &mut values, &mut keys);
     // The meanings that people ask for most come first, the rest in the order of the file.
     values.sort_by_key(|value| {
-        let known = TOPICS.iter().position(|(place, _)| *place == value.place);
-        known.unwrap_or(TOPICS.len())
+        let known = topics.iter().position(|(place, _)| *place == value.place);
+        known.unwrap_or(topics.len())
     });
     let metrics = crate::metrics()
         .into_iter()
@@ -176,10 +162,8 @@ fn everything() -> Vec<Meaning> {
         of("Functions of metrics", "expect.that", FUNCTIONS),
         of("Parts of a trial", "expect.when", TIMES),
     ];
-    let of_expressions = EXPRESSION_CODES
-        .iter()
-        .filter_map(|code| Some((*code, code::code_help(code)?)));
-    let mut codes: Vec<Word> = CODES.iter().copied().chain(of_expressions).collect();
+    let mut codes = CODES.to_vec();
+    codes.extend(format.plugin.iter().flat_map(|plugin| plugin.codes()));
     codes.sort_unstable();
     values
         .into_iter()
@@ -189,103 +173,54 @@ fn everything() -> Vec<Meaning> {
         .collect()
 }
 
-/// The keys of a table and of those in it, and the names that they take.
-fn walk(section: &'static Section, path: &str, values: &mut Vec<Meaning>, keys: &mut Vec<Meaning>) {
-    let place = |key: &Key| {
-        if path.is_empty() {
-            key.name.to_owned()
-        } else {
-            format!("{path}.{}", key.name)
-        }
-    };
-    for key in section.keys {
-        let place = place(key);
-        let words = key.kind.words();
-        let topic = TOPICS.iter().find(|(known, _)| *known == place);
+/// Collects the keys of a table and of the tables in it, and the names of their values.
+fn walk(
+    section: &Section,
+    path: &str,
+    format: &Format,
+    topics: &[Word],
+    values: &mut Vec<Meaning>,
+    keys: &mut Vec<Meaning>,
+) {
+    let own = section.all_keys(&format.additions);
+    for key in &own {
+        let place = format!("{path}{}", key.name);
+        let topic = topics.iter().find(|(known, _)| *known == place);
         let topic = topic.map_or_else(
             || format!("Values of `{place}`"),
             |(_, topic)| (*topic).to_owned(),
         );
-        values.extend(words.iter().map(|word| Meaning::of(&topic, &place, *word)));
-        if matches!(key.kind, Kind::Scaler { .. }) {
-            values.push(Meaning::of(&topic, &place, FIXED));
-        }
+        let aliases = if let Kind::Choice { aliases, .. } = key.kind {
+            aliases
+        } else {
+            &[]
+        };
+        values.extend(key.kind.words().iter().map(|word| {
+            Meaning {
+                aliases: aliases
+                    .iter()
+                    .filter(|(_, name)| *name == word.0)
+                    .map(|(alias, _)| (*alias).to_owned())
+                    .collect(),
+                ..Meaning::of(&topic, &place, *word)
+            }
+        }));
         keys.push(Meaning {
-            values: words,
-            ..Meaning::of(&format!("{KEYS}{}", section.title), &place, (key.name, key.doc))
+            values: key.kind.words(),
+            aliases: key.aliases(),
+            ..Meaning::of(&format!("{KEYS}{}", section.title), &place, (key.name, key.help))
         });
     }
-    for key in section.keys {
-        let place = place(key);
-        match key.kind {
-            Kind::Table(inner) | Kind::Tables(inner) => walk(inner, &place, values, keys),
-            Kind::Expressions { shape, fixed } => {
-                walk(shape, &place, values, keys);
-                walk(fixed, &place, values, keys);
-            }
-            _ => {}
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Every name has an explanation that is a sentence, and is found under itself; keys under their path as well.
-    #[test]
-    fn every_name_is_explained() {
-        for meaning in vocabulary() {
-            assert!(
-                meaning.help.ends_with(['.', '`', ')']) && meaning.help.len() > 5,
-                "{meaning:?}"
+    for key in &own {
+        for inner in key.kind.tables() {
+            walk(
+                inner,
+                &format!("{path}{}.", key.name),
+                format,
+                topics,
+                values,
+                keys,
             );
-            assert!(
-                !meaning.help.contains("[`"),
-                "a link for programmers: {meaning:?}"
-            );
-            assert!(meanings(meaning.name).contains(&meaning), "{meaning:?}");
-            if meaning.is_key() {
-                assert!(meanings(&meaning.place).contains(&meaning), "{meaning:?}");
-            }
-        }
-        for name in [
-            "kalman",
-            "fixed-3",
-            "pbft",
-            "node-kill",
-            "mmpp",
-            "latency",
-            "p99",
-            "F0412",
-            "f0501",
-            "platform.work.mul.mean",
-        ] {
-            assert!(!meanings(name).is_empty(), "{name}");
-        }
-        assert!(meanings("nonsense").is_empty());
-    }
-
-    /// The explained functions and windows are those that files can use.
-    #[test]
-    fn functions_and_times_are_those_of_files() {
-        for (function, _) in FUNCTIONS {
-            let metric = if matches!(*function, "rate" | "count") {
-                "lost"
-            } else {
-                "latency"
-            };
-            let condition = format!(
-                "{function}({metric}) < 1{}",
-                if metric == "latency" { "s" } else { "" }
-            );
-            assert!(crate::parse_condition(&condition).is_ok(), "{condition}");
-        }
-        for (time, _) in TIMES {
-            let chaos = crate::templates().iter().find(|(name, _)| *name == "chaos");
-            let chaos = chaos.unwrap().1;
-            let file = chaos.replace("when = \"steady\"", &format!("when = \"{time}\""));
-            assert!(file.contains(time) && crate::parse(&file).is_ok(), "{time}");
         }
     }
 }

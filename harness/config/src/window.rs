@@ -20,8 +20,16 @@ impl Window {
     }
 }
 
-/// The windows of `when` in a plan, in order and not overlapping; possibly none.
-pub(crate) fn windows(plan: &Plan, when: &When) -> Vec<Window> {
+impl Plan {
+    /// The windows of an expectation's `when`: in order, without overlap, possibly none.
+    ///
+    /// A request belongs to the window in which it was due.
+    pub fn windows(&self, when: &When) -> Vec<Window> {
+        windows(self, when)
+    }
+}
+
+fn windows(plan: &Plan, when: &When) -> Vec<Window> {
     let measure = Window {
         start: plan.measure_start(),
         end: plan.measure_end(),

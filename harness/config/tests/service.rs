@@ -37,21 +37,28 @@ that = "lost == 0 && success_rate >= 60% && answer_gap < 5s"
 /// Everything that a service needs is read, and goes through JSON unchanged, as a stored run has it.
 #[test]
 fn a_service_is_read_whole() {
-    let experiment = parse(ORDERS).unwrap();
-    let service = experiment.service.as_ref().unwrap();
+    let experiment = parse(ORDERS, &tally_config::Format::default()).unwrap();
+    let service = experiment.service().unwrap();
     assert_eq!(service.programs[0].name, "service");
     assert_eq!(service.asks[0].requests[0].line(), "POST /orders");
     assert_eq!(service.checks_of("create", false).count(), 1);
     assert_eq!(service.checks_of("create", true).count(), 1);
     assert_eq!(experiment.faults[0].program.as_deref(), Some("service"));
-    let plan = Plan::expand(&experiment);
-    assert_eq!(plan.shots.len(), 220);
+    let plan = Plan::expand(&experiment, &tally_config::Format::default());
+    assert_eq!(plan.schedule.len(), 220);
     let text = serde_json::to_string(&experiment).unwrap();
     let again: tally_config::Experiment = serde_json::from_str(&text).unwrap();
     assert_eq!(again, experiment);
-    let other = parse(&ORDERS.replace("POST /orders", "PUT /orders")).unwrap();
-    assert_ne!(Plan::expand(&other).fingerprint, plan.fingerprint);
-    let words = tally_config::explain(&experiment);
+    let other = parse(
+        &ORDERS.replace("POST /orders", "PUT /orders"),
+        &tally_config::Format::default(),
+    )
+    .unwrap();
+    assert_ne!(
+        Plan::expand(&other, &tally_config::Format::default()).fingerprint,
+        plan.fingerprint
+    );
+    let words = tally_config::explain(&experiment, &tally_config::Format::default());
     assert!(
         words.contains("POST /orders, with the rows of users.csv round and round"),
         "{words}"
@@ -120,7 +127,7 @@ fn what_does_not_fit_is_told_at_its_place() {
     ] {
         let text = ORDERS.replacen(old, new, 1);
         assert_ne!(text, ORDERS, "{old}");
-        let diagnostics = parse(&text).unwrap_err();
+        let diagnostics = parse(&text, &tally_config::Format::default()).unwrap_err();
         let found = diagnostics.iter().find(|problem| {
             let span = problem
                 .span
@@ -151,7 +158,7 @@ that = "status == 200"
 [safety]
 hosts = ["a"]
 "#;
-    let diagnostics = parse(text).unwrap_err();
+    let diagnostics = parse(text, &tally_config::Format::default()).unwrap_err();
     let named = |key: &str| {
         diagnostics
             .iter()

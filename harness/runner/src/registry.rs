@@ -7,6 +7,8 @@ use std::sync::OnceLock;
 pub struct Registry {
     /// The checkers, and the plug-ins of the history.
     pub history: tally_checkers::Registry,
+    /// The tables and keys of experiment files.
+    pub format: tally_config::Format,
 }
 
 static REGISTRY: OnceLock<Registry> = OnceLock::new();

@@ -11,6 +11,7 @@ use tally_consensus::Keys;
 use tally_embedded::{Embedded, Settings};
 use tally_local::{Options, Platform};
 use tally_model::{Precondition, Suite};
+use tally_platform_config::PlatformExperiment;
 use tally_platform_target::gateway::Client;
 use tally_ports::MetadataStore;
 
@@ -134,12 +135,13 @@ fn round_trip(pace: Pace) -> Result<f64, Problem> {
 
 /// Asks an idle platform for its health, on one connection that stays open.
 fn http(pace: Pace, experiment: &str, folder: &Path) -> Result<f64, Problem> {
-    let experiment = tally_config::parse_with(experiment, &[]).map_err(|problems| format!("{problems:?}"))?;
+    let experiment = tally_config::parse_with(experiment, &[], tally_platform_config::format())
+        .map_err(|problems| format!("{problems:?}"))?;
     let data = tempfile::tempdir_in(folder).map_err(said("a folder for a platform"))?;
     let timeout = Duration::from_mins(1);
     let options = Options {
         data: data.path().to_owned(),
-        platform: experiment.platform,
+        platform: experiment.platform().clone(),
         http: None,
         daemon: false,
         timeout,

@@ -27,11 +27,9 @@ fn reader(file: &Path) -> Command {
 /// An agent with another plan, because it runs another version of the program, is refused by name before anything is sent.
 #[test]
 fn an_agent_with_another_plan_is_refused() {
-    let burst = tally_config::templates()
-        .iter()
-        .find(|(name, _)| *name == "burst");
-    let experiment = tally_config::parse(burst.unwrap().1).unwrap();
-    let plan = Plan::expand(&experiment);
+    let format = tally_config::Format::default();
+    let experiment = tally_config::parse(format.templates()[0].1, &format).unwrap();
+    let plan = Plan::expand(&experiment, &format);
     let folder = tempfile::tempdir().unwrap();
     let assignment = Assignment {
         experiment,

@@ -149,7 +149,7 @@ fn make(args: &Import, source: &str) -> Result<Converted, TableError> {
     }
     let text = written::experiment(args, &imported.connection, &requests)
         .map_err(|(problem, help)| TableError::new(problem, help))?;
-    match tally_config::parse(&text) {
+    match tally_config::parse(&text, &tally_runner::registry().format) {
         Ok(_) => Ok(Converted {
             text,
             imported,

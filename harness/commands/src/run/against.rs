@@ -119,7 +119,7 @@ pub(super) fn plan(
     let list = of_file.filter(|_| args.against.is_empty());
     let is_complete = list.is_some_and(|arms| arms.len() > 1);
     let names = list.unwrap_or(&args.against);
-    let arms = match plugin.filter(|_| own.service.is_none()) {
+    let arms = match plugin.filter(|_| own.service().is_none()) {
         Some(plugin) => plugin.arms(names, is_complete, &own, output),
         None => Arm::parse_all(names, &own, &|text| Arm::of_service(text, &own)).map(|mut arms| {
             // Two named programs are compared with each other; a single one with the program of the file.
@@ -215,7 +215,11 @@ fn must_be_fair(arms: &[Arm], experiments: &[Vec<Experiment>], output: &Output) 
 /// Refuses arms of a service whose loads differ: the comparison is between services, not between loads.
 fn must_ask_the_same(arms: &[Arm], experiments: &[Vec<Experiment>], output: &Output) -> Result<(), Exit> {
     let first = experiments.iter().filter_map(|pairs| pairs.first());
-    let asked = |one: &Experiment| one.service.is_some().then(|| Plan::expand(one).fingerprint);
+    let asked = |one: &Experiment| {
+        one.service()
+            .is_some()
+            .then(|| Plan::expand(one, &tally_runner::registry().format).fingerprint)
+    };
     let plans: Vec<Option<String>> = first.map(asked).collect();
     let Some(other) = plans.iter().position(|plan| *plan != plans[0]) else {
         return Ok(());

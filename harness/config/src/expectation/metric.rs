@@ -60,7 +60,7 @@ impl MetricRef {
     }
 
     /// True when there is a value for each rise of the load that scaling had to answer.
-    pub(crate) fn is_per_scale_up(&self) -> bool {
+    pub fn is_per_scale_up(&self) -> bool {
         matches!(self.sample, Sample::One(metric) if metric.form() == Form::Times(DurationOf::ScaleUp))
     }
 

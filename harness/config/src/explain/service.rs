@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use crate::units::say_duration;
-use crate::{RequestSpec, RowOrder, Service};
+use crate::{Explanation, MAX_CLOSED_SERVICE, RequestSpec, RowOrder, Service};
 
 /// How long a HorizontalPodAutoscaler remembers load unless `behavior` says otherwise, plus the reconciles that it needs after
 /// that.
@@ -12,9 +12,25 @@ const REST: Duration = Duration::from_mins(6);
 /// How long a recreated autoscaler takes to reconcile twice.
 const RECREATE: Duration = Duration::from_secs(80);
 
-/// Writes the section about the service. `trials` counts the trials of all arms, and `phases` is their total length.
-pub(super) fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> std::fmt::Result {
-    writeln!(out, "\nService")?;
+/// Explains a service. `trials` counts the trials of all arms, and `phases` is their total length.
+pub(super) fn explain(
+    service: &Service,
+    trials: u32,
+    phases: Duration,
+) -> Result<Explanation, std::fmt::Error> {
+    let mut target = String::new();
+    write(service, trials, phases, &mut target)?;
+    let loads = service.asks.iter().map(ask).collect();
+    Ok(Explanation {
+        target,
+        loads,
+        max_closed: MAX_CLOSED_SERVICE.into(),
+        inconclusive: Vec::new(),
+    })
+}
+
+fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> std::fmt::Result {
+    writeln!(out, "Service")?;
     for program in &service.programs {
         let words: Vec<&str> = program
             .command
@@ -81,7 +97,7 @@ pub(super) fn write(service: &Service, trials: u32, phases: Duration, out: &mut 
 }
 
 /// Describes the requests of a load.
-pub(super) fn ask(ask: &RequestSpec) -> String {
+fn ask(ask: &RequestSpec) -> String {
     let what = match (&ask.requests[..], &ask.targets) {
         (_, Some(file)) => format!("the requests of {}", file.display()),
         ([one], None) => one.line(),

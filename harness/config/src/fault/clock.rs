@@ -6,9 +6,9 @@ use tally_history::Subject;
 use super::Family;
 use crate::FaultKind;
 use crate::diagnose::Diagnostics;
-use crate::key::DAY;
-use crate::read::Reader;
-use crate::section::{Key, Kind, Word, optional};
+use crate::keys::DAY;
+use crate::keys::Reader;
+use crate::keys::{Key, Kind, Word, optional};
 use crate::units;
 
 /// The kind's name and help text.
@@ -40,7 +40,7 @@ impl Family for Clock {
         subject == Subject::Platform
     }
 
-    fn read(reader: &Reader<'_>, _: &str, _: Subject, diagnostics: &mut Diagnostics) -> Option<FaultKind> {
+    fn read(reader: &Reader, _: &str, _: Subject, diagnostics: &mut Diagnostics) -> Option<FaultKind> {
         const HELP: &str =
             "write how far the clock is ahead or behind: `offset = \"1h\"`, `offset = \"-1h\"`";
         if !reader.has("offset") {
@@ -53,7 +53,7 @@ impl Family for Clock {
                 .label("in this table")
                 .help(HELP);
         }
-        let text = reader.text("offset", diagnostics)?;
+        let text = &*reader.get::<String>("offset", diagnostics)?;
         let size = units::duration(text.strip_prefix('-').unwrap_or(text));
         let millis = size.and_then(|size| i64::try_from(size.as_millis()).ok());
         let millis = millis.filter(|millis| (1_000..=DAY as i64).contains(millis));

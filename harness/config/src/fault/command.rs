@@ -8,8 +8,8 @@ use super::Family;
 use crate::FaultKind;
 use crate::Service;
 use crate::diagnose::Diagnostics;
-use crate::read::{Reader, target};
-use crate::section::{Key, Kind, Word, optional};
+use crate::keys::Reader;
+use crate::keys::{Key, Kind, Word, optional};
 
 /// The kind's name and help text.
 const COMMAND: Word = (
@@ -54,7 +54,7 @@ impl Family for Command {
     const KINDS: &[Word] = &[COMMAND];
     const KEYS: &[Key] = KEYS;
 
-    fn check(&self, reader: &Reader<'_>, _: &Service, hit: &[String], diagnostics: &mut Diagnostics) {
+    fn check(&self, reader: &Reader, _: &Service, hit: &[String], diagnostics: &mut Diagnostics) {
         if hit.len() > 1 {
             diagnostics
                 .at(
@@ -71,20 +71,19 @@ impl Family for Command {
         subject == Subject::Service
     }
 
-    fn read(reader: &Reader<'_>, _: &str, _: Subject, diagnostics: &mut Diagnostics) -> Option<FaultKind> {
-        target::refuse(
-            reader,
-            &["pick"],
-            "its commands are run once: leave it out",
-            diagnostics,
-        );
+    fn read(reader: &Reader, _: &str, _: Subject, diagnostics: &mut Diagnostics) -> Option<FaultKind> {
+        reader.refuse(&["pick"], "its commands are run once: leave it out", diagnostics);
         if !reader.has("do") {
             diagnostics
             .at(&reader.place, "F0202", "`do` is missing for `kind = \"command\"`")
             .label("in this table")
             .help("add what begins the fault: `do = [\"fallocate\", \"-l\", \"1G\", \"{{ folder }}/full\"]`");
         }
-        let mut command = |key| target::command(reader, key, diagnostics);
+        let mut command = |key| {
+            reader
+                .get(key, diagnostics)
+                .map(|line: crate::CommandLine| line.0)
+        };
         let (begin, undo, proof) = (command("do"), command("undo"), command("proof"));
         Some(FaultKind::Command(Self {
             begin: begin?,

@@ -10,8 +10,8 @@ use tally_request::{Name, Template};
 use super::Family;
 use crate::FaultKind;
 use crate::diagnose::Diagnostics;
-use crate::read::{Reader, target};
-use crate::section::{Key, Kind, Word, optional};
+use crate::keys::Reader;
+use crate::keys::{Key, Kind, Word, optional};
 use crate::units::say_duration;
 use crate::{Program, Service};
 
@@ -54,13 +54,13 @@ pub enum Disk {
 }
 
 /// Reads a fault of the kind `name`, which is one of these.
-fn read(reader: &Reader<'_>, name: &str, diagnostics: &mut Diagnostics) -> Option<Disk> {
+fn read(reader: &Reader, name: &str, diagnostics: &mut Diagnostics) -> Option<Disk> {
     let others = |key| format!("`{key}` does not belong to `kind = \"{name}\"`: leave it out");
     if name != SLOW.0 {
-        target::refuse(reader, &["delay"], &others("delay"), diagnostics);
+        reader.refuse(&["delay"], &others("delay"), diagnostics);
     }
     if name != POWER_LOSS.0 {
-        target::refuse(reader, &["cache"], &others("cache"), diagnostics);
+        reader.refuse(&["cache"], &others("cache"), diagnostics);
     }
     match name {
         "disk-full" => Some(Disk::Full),
@@ -89,10 +89,10 @@ impl Family for Disk {
         matches!(self, Self::Slow(_))
     }
 
-    fn check(&self, reader: &Reader<'_>, service: &Service, hit: &[String], diagnostics: &mut Diagnostics) {
+    fn check(&self, reader: &Reader, service: &Service, hit: &[String], diagnostics: &mut Diagnostics) {
         let help = "the disk of a program keeps what it has called safe: leave it out";
         if matches!(self, Disk::PowerLoss(_)) {
-            target::refuse(reader, &["cache"], help, diagnostics);
+            reader.refuse(&["cache"], help, diagnostics);
         }
         // Only `{{ folder }}` is on the disk that fails.
         let has_folder = |program: &&Program| {
@@ -116,7 +116,7 @@ impl Family for Disk {
         matches!(subject, Subject::Platform | Subject::Service)
     }
 
-    fn read(reader: &Reader<'_>, name: &str, _: Subject, diagnostics: &mut Diagnostics) -> Option<FaultKind> {
+    fn read(reader: &Reader, name: &str, _: Subject, diagnostics: &mut Diagnostics) -> Option<FaultKind> {
         read(reader, name, diagnostics).map(FaultKind::Disk)
     }
 

@@ -3,8 +3,8 @@
 use tally_history::Subject;
 
 use crate::diagnose::Diagnostics;
-use crate::read::Reader;
-use crate::section::{Key, Word};
+use crate::keys::Reader;
+use crate::keys::{Key, Word};
 use crate::{FaultKind, Service};
 
 /// A kind of fault with keys of its own, or several that share their keys.
@@ -28,7 +28,7 @@ pub(crate) trait Family {
 
     /// Reads its keys.
     fn read(
-        reader: &Reader<'_>,
+        reader: &Reader,
         name: &str,
         subject: Subject,
         diagnostics: &mut Diagnostics,
@@ -41,7 +41,7 @@ pub(crate) trait Family {
     fn says(&self) -> String;
 
     /// Refuses a fault that could have no effect on the programs `hit` of a service.
-    fn check(&self, _reader: &Reader<'_>, _service: &Service, _hit: &[String], _problems: &mut Diagnostics) {}
+    fn check(&self, _reader: &Reader, _service: &Service, _hit: &[String], _problems: &mut Diagnostics) {}
 
     /// Whether the fault only slows work down, without interrupting any.
     fn only_delays(&self) -> bool {
@@ -84,7 +84,7 @@ macro_rules! kinds {
                 $(($family::has(name) && ($family::KEYS.iter().any(|own| own.name == key) || $family::BORROWS.contains(&key))))||+
             }
 
-            fn with_keys(reader: &Reader<'_>, name: &str, subject: Subject, diagnostics: &mut Diagnostics) -> Option<Self> {
+            fn with_keys(reader: &Reader, name: &str, subject: Subject, diagnostics: &mut Diagnostics) -> Option<Self> {
                 $(if $family::has(name) {
                     return $family::read(reader, name, subject, diagnostics);
                 })+
@@ -92,7 +92,7 @@ macro_rules! kinds {
             }
 
             /// Refuses a fault that could have no effect on the programs `hit` of a service.
-            pub(crate) fn check(&self, reader: &Reader<'_>, service: &Service, hit: &[String], diagnostics: &mut Diagnostics) {
+            pub(crate) fn check(&self, reader: &Reader, service: &Service, hit: &[String], diagnostics: &mut Diagnostics) {
                 match self {
                     $(Self::$family(own) => own.check(reader, service, hit, diagnostics),)+
                     _ => {}
@@ -116,7 +116,7 @@ macro_rules! kinds {
             }
 
             /// Whether the fault only slows work down, without interrupting any.
-            pub(crate) fn only_delays(&self) -> bool {
+            pub fn only_delays(&self) -> bool {
                 match self {
                     $(Self::$family(own) => own.only_delays(),)+
                     _ => false,

@@ -7,8 +7,8 @@ use tally_history::Subject;
 use super::Family;
 use crate::FaultKind;
 use crate::diagnose::Diagnostics;
-use crate::read::Reader;
-use crate::section::{Key, Kind, Word, optional};
+use crate::keys::Reader;
+use crate::keys::{Key, Kind, Word, optional};
 
 /// The kind that has these keys.
 const CORRUPT: &str = "corrupt";
@@ -52,6 +52,7 @@ const KEYS: &[Key] = &[optional(
     "how",
     Kind::Choice {
         of: HOW,
+        aliases: &[],
         instead: &[
             ("silent", "`mute` says nothing"),
             ("delay", "`slow` says everything late"),
@@ -72,7 +73,7 @@ impl Family for Lie {
         subject == Subject::Platform
     }
 
-    fn read(reader: &Reader<'_>, _: &str, _: Subject, diagnostics: &mut Diagnostics) -> Option<FaultKind> {
+    fn read(reader: &Reader, _: &str, _: Subject, diagnostics: &mut Diagnostics) -> Option<FaultKind> {
         let how = reader.choice("how", diagnostics);
         let lie = Lie::ALL.iter().find(|lie| Some(lie.name()) == how);
         Some(lie.map_or(FaultKind::Corrupt, |lie| FaultKind::Lie(*lie)))

@@ -8,8 +8,8 @@ use super::Family;
 use crate::FaultKind;
 use crate::Service;
 use crate::diagnose::Diagnostics;
-use crate::read::{Reader, target};
-use crate::section::{Key, Kind, Word, optional};
+use crate::keys::Reader;
+use crate::keys::{Key, Kind, Word, optional};
 
 /// The name of the victim of a fault that hits the whole machine.
 pub const MACHINE: &str = "this machine";
@@ -59,21 +59,20 @@ pub(crate) fn is_of_machine(name: Option<&str>) -> bool {
 }
 
 /// Reads a fault of the kind `name`, which is one of these.
-fn read(reader: &Reader<'_>, name: &str, diagnostics: &mut Diagnostics) -> Option<Neighbour> {
+fn read(reader: &Reader, name: &str, diagnostics: &mut Diagnostics) -> Option<Neighbour> {
     let help = format!("it does not belong to `kind = \"{name}\"`: leave it out");
     if name == BUSY.0 {
-        target::refuse(reader, &["most"], &help, diagnostics);
+        reader.refuse(&["most"], &help, diagnostics);
         let whole = "it hits the whole machine: leave it out";
-        target::refuse(
-            reader,
+        reader.refuse(
             &["role", "program", "pick", "operation", "part"],
             whole,
             diagnostics,
         );
-        let cores = reader.integer("cores", diagnostics);
+        let cores = reader.get::<u64>("cores", diagnostics);
         return Some(Neighbour::Busy(cores.unwrap_or(1) as u32));
     }
-    target::refuse(reader, &["cores"], &help, diagnostics);
+    reader.refuse(&["cores"], &help, diagnostics);
     if !reader.has("most") {
         diagnostics
             .at(
@@ -85,7 +84,7 @@ fn read(reader: &Reader<'_>, name: &str, diagnostics: &mut Diagnostics) -> Optio
             .help("add how much the program may hold: `most = \"256MiB\"`");
     }
     reader
-        .size("most", diagnostics)
+        .get::<u64>("most", diagnostics)
         .map(|most| Neighbour::Memory(most as u64))
 }
 
@@ -98,7 +97,7 @@ impl Family for Neighbour {
         matches!(self, Self::Busy(_))
     }
 
-    fn check(&self, reader: &Reader<'_>, service: &Service, _: &[String], diagnostics: &mut Diagnostics) {
+    fn check(&self, reader: &Reader, service: &Service, _: &[String], diagnostics: &mut Diagnostics) {
         if !service.programs.is_empty() {
             return;
         }
@@ -124,7 +123,7 @@ impl Family for Neighbour {
         subject == Subject::Service || (subject == Subject::Platform && name == BUSY.0)
     }
 
-    fn read(reader: &Reader<'_>, name: &str, _: Subject, diagnostics: &mut Diagnostics) -> Option<FaultKind> {
+    fn read(reader: &Reader, name: &str, _: Subject, diagnostics: &mut Diagnostics) -> Option<FaultKind> {
         read(reader, name, diagnostics).map(FaultKind::Neighbour)
     }
 

@@ -10,9 +10,9 @@ use super::Family;
 use crate::FaultKind;
 use crate::Service;
 use crate::diagnose::Diagnostics;
-use crate::key::HOUR;
-use crate::read::{Reader, target};
-use crate::section::{Key, Kind, Word, optional};
+use crate::keys::HOUR;
+use crate::keys::Reader;
+use crate::keys::{Key, Kind, Word, optional};
 use crate::units::say_duration;
 
 const SLOW: Word = (
@@ -63,6 +63,7 @@ const KEYS: &[Key] = &[
         "way",
         Kind::Choice {
             of: WAYS,
+            aliases: &[],
             instead: &[],
         },
         "slow, silence: which bytes or messages are hurt. Default both.",
@@ -197,7 +198,7 @@ impl Network {
 }
 
 /// Reads a network fault of the kind `name` with its keys, and refuses the keys of other kinds.
-fn read(reader: &Reader<'_>, name: &str, diagnostics: &mut Diagnostics) -> Option<Network> {
+fn read(reader: &Reader, name: &str, diagnostics: &mut Diagnostics) -> Option<Network> {
     let does = match name {
         "slow" => slow(reader, diagnostics)?,
         "silence" => NetworkFailure::Silence,
@@ -209,11 +210,11 @@ fn read(reader: &Reader<'_>, name: &str, diagnostics: &mut Diagnostics) -> Optio
     };
     if name != SLOW.0 {
         let help = "it belongs to `kind = \"slow\"`: leave it out";
-        target::refuse(reader, OF_SLOW, help, diagnostics);
+        reader.refuse(OF_SLOW, help, diagnostics);
     }
     if !matches!(does, NetworkFailure::Slow { .. } | NetworkFailure::Silence) {
         let help = "it belongs to `slow` and `silence`: leave it out";
-        target::refuse(reader, &["way"], help, diagnostics);
+        reader.refuse(&["way"], help, diagnostics);
     }
     Some(Network {
         does,
@@ -222,17 +223,17 @@ fn read(reader: &Reader<'_>, name: &str, diagnostics: &mut Diagnostics) -> Optio
             Some("back") => Way::Back,
             _ => Way::Both,
         },
-        from: reader.name("from", diagnostics).map(str::to_owned),
+        from: reader.get::<String>("from", diagnostics),
     })
 }
 
-fn slow(reader: &Reader<'_>, diagnostics: &mut Diagnostics) -> Option<NetworkFailure> {
+fn slow(reader: &Reader, diagnostics: &mut Diagnostics) -> Option<NetworkFailure> {
     let known = diagnostics.count();
     let delay = reader.duration("delay", diagnostics).unwrap_or_default();
     let jitter = reader.duration("jitter", diagnostics).unwrap_or_default();
-    let bandwidth = reader.size("bandwidth", diagnostics).map(|bytes| bytes as u64);
+    let bandwidth = reader.get::<u64>("bandwidth", diagnostics);
     let mut share = |key| {
-        let share = reader.number(key, diagnostics).unwrap_or_default();
+        let share = reader.get::<f64>(key, diagnostics).unwrap_or_default();
         (share * 1e6).round() as u32
     };
     let (loss, duplicate, reorder) = (share("loss"), share("duplicate"), share("reorder"));
@@ -265,7 +266,7 @@ impl Family for Network {
     const KINDS: &[Word] = KINDS;
     const KEYS: &[Key] = KEYS;
 
-    fn check(&self, reader: &Reader<'_>, service: &Service, hit: &[String], diagnostics: &mut Diagnostics) {
+    fn check(&self, reader: &Reader, service: &Service, hit: &[String], diagnostics: &mut Diagnostics) {
         if !hit.is_empty() {
             super::ways::check(self, reader, service, hit, diagnostics);
         }
@@ -280,7 +281,7 @@ impl Family for Network {
     }
 
     fn read(
-        reader: &Reader<'_>,
+        reader: &Reader,
         name: &str,
         subject: Subject,
         diagnostics: &mut Diagnostics,
@@ -296,7 +297,7 @@ impl Family for Network {
             ),
             Subject::Workload => (&["from"][..], "a pod is cut off from all others: leave it out"),
         };
-        target::refuse(reader, keys, help, diagnostics);
+        reader.refuse(keys, help, diagnostics);
         read(reader, name, diagnostics).map(FaultKind::Network)
     }
 

@@ -4,7 +4,7 @@ use tally_request::Name;
 
 use super::network::Network;
 use crate::diagnose::{Diagnostics, one_of};
-use crate::read::Reader;
+use crate::keys::Reader;
 use crate::{Program, Service};
 
 /// The name that stands for the load as the source of connections; no program can have it.
@@ -49,7 +49,7 @@ fn ports(program: &Program) -> impl Iterator<Item = &str> {
 /// Refuses a fault of the programs `hit` that would affect no connection.
 pub(crate) fn check(
     network: &Network,
-    reader: &Reader<'_>,
+    reader: &Reader,
     service: &Service,
     hit: &[String],
     diagnostics: &mut Diagnostics,

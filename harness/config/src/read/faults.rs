@@ -6,20 +6,15 @@ use tally_history::Subject;
 use tally_model::FaultType;
 
 use crate::diagnose::{Diagnostics, one_of};
-use crate::read::{Reader, target};
+use crate::keys::Reader;
 use crate::{Fault, FaultKind, MACHINE, Neighbour, Pick, Service};
 
 /// Reads a fault of a service: of its programs or of their network.
-pub(crate) fn of_service(
-    reader: &Reader<'_>,
-    service: &Service,
-    diagnostics: &mut Diagnostics,
-) -> Option<Fault> {
-    let name = reader.name("name", diagnostics);
+pub(crate) fn of_service(reader: &Reader, service: &Service, diagnostics: &mut Diagnostics) -> Option<Fault> {
+    let name = reader.get::<String>("name", diagnostics);
     let kind = FaultKind::read(reader, Subject::Service, diagnostics);
     let help = "name one of the programs with `program`, or leave it out";
-    target::refuse(
-        reader,
+    reader.refuse(
         &["role", "operation", "part", "member", "selector"],
         help,
         diagnostics,
@@ -47,13 +42,13 @@ pub(crate) fn of_service(
                     format!("`{}` needs a target that Tally can stop", kind.name()),
                 )
                 .label("nobody to hit")
-                .help(format!("give `[target]` a `{}`; with only a `url`, use a fault of the network: `kind = \"silence\"`", crate::runtime::keys_for(kind.name()).join("` or a `")));
+                .help(format!("give `[target]` a `{}`; with only a `url`, use a fault of the network: `kind = \"silence\"`", crate::service::keys_for(kind.name()).join("` or a `")));
         }
         Some(kind) => kind.check(reader, service, &among, diagnostics),
         None => {}
     }
     Some(Fault {
-        name: name?.to_owned(),
+        name: name?,
         kind: kind?,
         role: FaultType::ControlPlane,
         pick,
@@ -65,12 +60,12 @@ pub(crate) fn of_service(
         at: at?,
         length: length?,
         every,
-        schedule: reader.name("schedule", diagnostics).map(str::to_owned),
+        schedule: reader.get::<String>("schedule", diagnostics),
     })
 }
 
 /// The distinct programs that can be hit; empty if one of them does not exist, which is reported.
-fn among(reader: &Reader<'_>, service: &Service, is_way: bool, diagnostics: &mut Diagnostics) -> Vec<String> {
+fn among(reader: &Reader, service: &Service, is_way: bool, diagnostics: &mut Diagnostics) -> Vec<String> {
     let programs = service.programs.iter().map(|program| program.name.as_str());
     // Network faults also work for a `url`, although Tally did not start that service.
     let mut known: Vec<&str> = programs.collect();
@@ -82,7 +77,12 @@ fn among(reader: &Reader<'_>, service: &Service, is_way: bool, diagnostics: &mut
         return vec![asked.to_owned()];
     }
     let mut among: Vec<String> = Vec::new();
-    for name in reader.names("program", diagnostics) {
+    for name in reader
+        .get::<Vec<String>>("program", diagnostics)
+        .iter()
+        .flatten()
+        .map(String::as_str)
+    {
         if !known.contains(&name) {
             diagnostics
                 .at(
@@ -102,7 +102,7 @@ fn among(reader: &Reader<'_>, service: &Service, is_way: bool, diagnostics: &mut
 }
 
 /// Reads how many of the programs are hit, which must be at least one.
-fn pick(reader: &Reader<'_>, among: &[String], diagnostics: &mut Diagnostics) -> Pick {
+fn pick(reader: &Reader, among: &[String], diagnostics: &mut Diagnostics) -> Pick {
     let pick = match reader.choice("pick", diagnostics) {
         Some("minority") => Pick::Minority,
         Some("majority") => Pick::Majority,

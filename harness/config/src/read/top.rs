@@ -1,180 +1,263 @@
-//! Reads the top level of the file.
+//! The top level of the file.
 
-use std::time::Duration;
-
-use tally_model::PlatformConfig;
-
+use super::{faults, workload};
+use crate::compare::{self, CompareKeys};
 use crate::diagnose::{Diagnostics, Place};
-use crate::read::{
-    Document, Node, Reader, Value, compare, expectations, faults, loads, platform, scaling, target, workload,
-};
-use crate::validate::{self, FaultPlaces, LoadPlaces, Places};
-use crate::{Experiment, Fault, FaultKind, Load, Phases, Safety, Service};
+use crate::document::{Document, Value};
+use crate::expect::{self, ExpectKeys};
+use crate::fault::keys::FAULT;
+use crate::keys::{Flat, Kind, Reader, Table, defaults};
+use crate::load::{self, LoadKeys};
+use crate::overrides::Scope;
+use crate::service::{self, CheckKeys, NEEDS_TARGET, ProgramKeys, RequestKeys, TargetKeys, WorkloadSafety};
+use crate::validate::{self, FaultPlaces, Places};
+use crate::{Experiment, Extension, Fault, Format, Load, Phases, Safety, Service, Target, keys};
 
-/// Reads everything; `None` if a required part is missing, which was reported then.
-pub(crate) fn read(document: &Document, diagnostics: &mut Diagnostics) -> Option<Experiment> {
-    let top = Reader::new(&crate::key::TOP, &document.entries, Place::top(), diagnostics);
-    top.integer("version", diagnostics);
-    let name = top.folder("name", diagnostics).unwrap_or_default();
-    let title = top.text("title", diagnostics).unwrap_or(name);
-    let seed = top.integer("seed", diagnostics).map_or(1, |seed| seed as u64);
-    let trials = top.integer("trials", diagnostics).unwrap_or(1) as u32;
-    let phase_table = top.table("phases", diagnostics);
-    let phases = phase_table.as_ref().and_then(|table| phases(table, diagnostics));
-    let (mut platform, policies) = match top.table("platform", diagnostics) {
-        Some(table) => (
-            platform::read(&table, diagnostics),
-            scaling::policies(&table, diagnostics),
-        ),
-        None => (PlatformConfig::default(), Vec::new()),
+keys! {
+    pub(crate) struct FileKeys in "the file" {
+        /// The version of this format: 1.
+        _version as "version": Option<u8> = Kind::OneOf(&[1]), required;
+        /// The name of the experiment, and of the directory that holds its runs.
+        name: Option<String> = Kind::Folder, required;
+        /// A one-line description.
+        title: Option<String>;
+        /// The seed of all random choices.
+        seed: u64 = Kind::integer(0, i64::MAX), default 1;
+        /// The duration of each phase.
+        phases: Option<Table<Phases>>, required;
+        /// How many times the experiment is run.
+        trials: u32 = Kind::integer(1, 1_000), default 1;
+        /// The service under test.
+        target: Option<Table<TargetKeys>>;
+        /// Programs that the service depends on. They are started before it.
+        program: Vec<Table<ProgramKeys>>;
+        /// The requests to send; at least one table.
+        load: Vec<Table<LoadKeys>>, required;
+        /// Conditions that your service's responses must meet.
+        check: Vec<Table<CheckKeys>>;
+        /// The faults to inject.
+        fault: Vec<Reader> = Kind::Tables(&FAULT);
+        /// Conditions on metrics that the run must meet.
+        expect: Vec<Table<ExpectKeys>>;
+        /// The arms that `tally run` compares.
+        compare: Option<Table<CompareKeys>>;
+        /// Limits on what the experiment may do.
+        safety: Option<Table<SafetyKeys>>;
+    }
+    @instead {
+        "duration" => "`phases` says how long everything lasts: `phases = { measure = \"30s\" }`",
+        "scenarios" => "requests are `[[load]]` tables",
+        "thresholds" => "what must hold are `[[expect]]` tables",
+    }
+
+    pub(crate) struct SafetyKeys in "[safety]" {
+        /// The limits of every experiment.
+        limits: Flat<Safety>;
+        /// Hosts other than this machine that may receive load. Default: none.
+        hosts: Vec<String>;
+        /// The limits of a workload on Kubernetes.
+        workload: Flat<WorkloadSafety>;
+    }
+    @instead { "rollback" => "every fault ends by itself" }
+}
+
+/// Reads and validates everything. Returns `None` if a required part is missing, which has been reported.
+pub(super) fn read(
+    document: &Document,
+    format: &Format,
+    diagnostics: &mut Diagnostics,
+) -> Option<Experiment> {
+    let additions = format.additions.as_slice().into();
+    let file = Reader::new(
+        FileKeys::SECTION,
+        &document.entries,
+        Place::top(),
+        additions,
+        diagnostics,
+    );
+    let keys = FileKeys::read(&file, diagnostics)?;
+    let is_service = file.has("target");
+    let extension = match format.plugin {
+        Some(plugin) => plugin.read_target(&file, is_service, diagnostics),
+        None if is_service => Extension::default(),
+        None => {
+            diagnostics
+                .at(&file.place, "F0202", "`[target]` is missing in the file")
+                .label("this build of Tally has no built-in system to test")
+                .help("add `[target]` with the `url` of your service, or with a `command` that starts it");
+            return None;
+        }
     };
-    platform.seed = seed;
-    let mut places = Places {
-        drain: phase_table
-            .map(|table| table.place_of("drain"))
-            .unwrap_or_default(),
-        trials: top.place_of("trials"),
-        loads: Vec::new(),
-        faults: Vec::new(),
-        expectations: Vec::new(),
-    };
-    let mut service = read_service(&top, diagnostics);
-    let loads = read_loads(&top, service.as_mut(), &mut places, diagnostics);
-    let faults = read_faults(&top, service.as_ref(), &mut places, diagnostics);
-    platform.corruptible = faults
-        .iter()
-        .any(|fault| matches!(fault.kind, FaultKind::Corrupt | FaultKind::Lie(_)));
-    platform.breakable = faults
-        .iter()
-        .any(|fault| matches!(fault.kind, FaultKind::Network(_)));
-    let expectations = expectations::read(&top, &mut places, diagnostics);
-    let compare = top
-        .table("compare", diagnostics)
-        .map(|table| compare::read(&table, service.is_some(), diagnostics));
-    let safety_table = top.table("safety", diagnostics);
-    workload::safety(&top, safety_table.as_ref(), service.as_mut(), diagnostics);
-    let safety = safety_table.map_or_else(Safety::default, |table| {
-        safety(&table, service.as_mut(), diagnostics)
+    let mut service = keys.target.as_ref().map(|target| {
+        let (service, is_grpc) = service::read_target(&file, target, &keys.program, diagnostics);
+        Service {
+            checks: service::read_checks(&keys.check, is_grpc, diagnostics),
+            ..service
+        }
     });
-    let experiment = Experiment {
-        name: name.to_owned(),
-        title: title.to_owned(),
-        seed,
-        phases: phases?,
-        trials,
-        platform,
-        policies,
-        service,
+    if !is_service {
+        file.refuse(&["program", "check"], NEEDS_TARGET, diagnostics);
+    }
+    let mut places = Places {
+        trials: file.place_of("trials"),
+        ..Places::default()
+    };
+    let loads = read_loads(
+        &file,
+        &keys.load,
+        service.as_mut(),
+        format,
+        &mut places,
+        diagnostics,
+    );
+    let fault_tables = if is_service && service.is_none() {
+        &[]
+    } else {
+        &keys.fault[..]
+    };
+    let faults = read_faults(fault_tables, service.as_ref(), &mut places, diagnostics);
+    // Invalid faults still count as known names, so that one mistake is reported once.
+    let fault_names: Vec<&str> = keys
+        .fault
+        .iter()
+        .filter_map(|table| table.node("name")?.text())
+        .collect();
+    let mut expectations = Vec::new();
+    for table in &keys.expect {
+        if let Some(expectation) = expect::read(table, &fault_names, diagnostics) {
+            places.expectations.push(table.place_of("that"));
+            expectations.push(expectation);
+        }
+    }
+    let plugin = format.plugin.filter(|_| service.is_none());
+    let compare = keys.compare.map(|table| {
+        let scope = Scope::new(FileKeys::SECTION, &format.additions);
+        compare::read(
+            &table,
+            &scope,
+            plugin.map_or("target", |plugin| plugin.name()),
+            diagnostics,
+        )
+    });
+    let safety = read_safety(&file, keys.safety, service.as_mut(), diagnostics);
+    let (name, phases) = (keys.name.unwrap_or_default(), keys.phases?);
+    let mut experiment = Experiment {
+        title: keys.title.unwrap_or_else(|| name.clone()),
+        name,
+        seed: keys.seed,
+        phases: phases.keys,
+        trials: keys.trials,
+        target: match service {
+            Some(service) => Target::Service(Box::new(service), extension),
+            None => Target::Plugin(extension),
+        },
         loads,
         faults,
         expectations,
         compare,
         safety,
     };
+    if let Some(plugin) = format.plugin {
+        plugin.derive_settings(&mut experiment);
+    }
+    if let Some(plugin) = plugin {
+        plugin.validate(&experiment, &phases, &places.fault_tables, diagnostics);
+    }
     validate::check(&experiment, &places, diagnostics);
     Some(experiment)
 }
 
-/// Reads the tested service, and refuses keys that have no effect on it.
-fn read_service(top: &Reader<'_>, diagnostics: &mut Diagnostics) -> Option<Service> {
-    if top.has("target") {
-        let help = "a file tests a service of your own or Tally's platform: leave `[target]` or this out";
-        target::refuse(top, &["platform", crate::key::LIVE], help, diagnostics);
-    } else {
-        target::refuse(top, &["program", "check"], target::NEEDS, diagnostics);
-    }
-    target::read(top, diagnostics)
-}
-
 fn read_loads(
-    top: &Reader<'_>,
+    file: &Reader,
+    tables: &[Table<LoadKeys>],
     mut service: Option<&mut Service>,
+    format: &Format,
     places: &mut Places,
     diagnostics: &mut Diagnostics,
 ) -> Vec<Load> {
-    let tables = top.tables("load", diagnostics);
-    if matches!(top.node("load"), Some(Node { value: Value::Array(items), .. }) if items.is_empty()) {
-        diagnostics
-            .at(&top.place_of("load"), "F0202", "there is no load")
+    if file
+        .node("load")
+        .is_some_and(|node| matches!(&node.value, Value::Array(items) if items.is_empty()))
+    {
+        file.invalid("load", "F0202", "there is no load", diagnostics)
             .label("empty")
             .help("add a `[[load]]` table");
     }
-    let mut loads = Vec::new();
-    for table in &tables {
-        let load = if top.has("target") {
-            let read = loads::of_service(table, diagnostics);
-            read.map(|(load, ask)| {
-                if let Some(service) = &mut service {
-                    service.asks.push(ask);
-                }
-                load
-            })
-        } else {
-            loads::read(table, diagnostics)
+    let (is_service, mut loads) = (file.has("target"), Vec::new());
+    for table in tables {
+        let pattern = load::pattern(table, diagnostics);
+        let extension = match format.plugin {
+            Some(plugin) => plugin.read_load(table, is_service, diagnostics),
+            None => Some(Extension::default()),
         };
-        if let Some(load) = load {
-            places.loads.push(LoadPlaces {
-                name: table.place_of("name"),
-                at: table.place_of("at"),
-                length: table.place_of("for"),
-            });
-            loads.push(load);
+        let spec = if is_service {
+            table.keys.requests.0.to_spec(table, diagnostics)
+        } else {
+            table.refuse_all(RequestKeys::SECTION, NEEDS_TARGET, diagnostics);
+            None
+        };
+        let (Some(name), Some(pattern), Some(extension)) = (table.keys.name.clone(), pattern, extension)
+        else {
+            continue;
+        };
+        match (&mut service, spec) {
+            (Some(service), Some(spec)) => service.asks.push(spec),
+            (Some(_), None) => continue,
+            (None, _) => {}
         }
+        places.loads.push(table.reader.clone());
+        loads.push(Load {
+            name,
+            pattern,
+            extension,
+        });
     }
     loads
 }
 
 fn read_faults(
-    top: &Reader<'_>,
+    tables: &[Reader],
     service: Option<&Service>,
     places: &mut Places,
     diagnostics: &mut Diagnostics,
 ) -> Vec<Fault> {
     let mut faults = Vec::new();
-    for table in &top.tables("fault", diagnostics) {
+    for table in tables {
         let fault = match service {
             Some(Service {
                 workload: Some(workload),
                 ..
             }) => workload::fault(table, workload, diagnostics),
             Some(service) => faults::of_service(table, service, diagnostics),
-            None if top.has("target") => None,
             None => faults::platform::read(table, diagnostics),
         };
         if let Some(fault) = fault {
             places.faults.push(FaultPlaces {
                 name: table.place_of("name"),
-                role: table.place_of("role"),
                 at: table.place_of("at"),
                 length: table.place_of("for"),
                 every: table.place_of("every"),
             });
+            places.fault_tables.push(table.clone());
             faults.push(fault);
         }
     }
     faults
 }
 
-fn phases(table: &Reader<'_>, diagnostics: &mut Diagnostics) -> Option<Phases> {
-    let warmup = table.duration("warmup", diagnostics);
-    let measure = table.duration("measure", diagnostics);
-    let drain = table.duration("drain", diagnostics);
-    Some(Phases {
-        warmup: warmup.unwrap_or_default(),
-        measure: measure?,
-        drain: drain.unwrap_or(Duration::from_secs(10)),
-    })
-}
-
-fn safety(table: &Reader<'_>, service: Option<&mut Service>, diagnostics: &mut Diagnostics) -> Safety {
-    let base = Safety::default();
-    let hosts = table.texts("hosts", diagnostics);
-    match service {
-        Some(service) => service.hosts = hosts.into_iter().map(|(host, _)| host.to_owned()).collect(),
-        None => target::refuse(table, &["hosts", "max_rate"], target::NEEDS, diagnostics),
+fn read_safety(
+    file: &Reader,
+    table: Option<Table<SafetyKeys>>,
+    mut service: Option<&mut Service>,
+    diagnostics: &mut Diagnostics,
+) -> Safety {
+    let (keys, table) = table.map_or_else(|| (defaults(), None), |table| (table.keys, Some(table.reader)));
+    match (&mut service, &table) {
+        (Some(service), _) => service.hosts = keys.hosts,
+        (None, Some(table)) => table.refuse(&["hosts", "max_rate"], NEEDS_TARGET, diagnostics),
+        (None, None) => {}
     }
-    Safety {
-        max_fault: table.duration("max_fault", diagnostics).unwrap_or(base.max_fault),
-        max_rate: table.rate("max_rate", diagnostics).unwrap_or(base.max_rate),
-    }
+    let workload = service.and_then(|service| service.workload.as_mut());
+    service::read_safety(keys.workload.0, file, table.as_ref(), workload, diagnostics);
+    keys.limits.0
 }

@@ -8,7 +8,7 @@ use crate::{Experiment, Metric, MetricRef, Service, When};
 
 /// Refuses metrics of which a trial of this kind never has data.
 pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
-    let subject = match &experiment.service {
+    let subject = match experiment.service() {
         None => Subject::Platform,
         Some(service) if service.workload.is_some() => Subject::Workload,
         Some(_) => Subject::Service,
@@ -26,7 +26,7 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
                 .label("cannot stop anything")
                 .help("leave out `abort` and `when = \"before\"`");
         }
-        let unchecked = |metric| Some((metric, missing_check(experiment.service.as_ref()?, metric)?));
+        let unchecked = |metric| Some((metric, missing_check(experiment.service()?, metric)?));
         if let Some((metric, help)) = metrics.clone().find_map(unchecked) {
             let message = format!(
                 "nothing in this file can find `{}` answers, so their number is always 0",

@@ -40,7 +40,7 @@ pub(super) fn check(
             .iter()
             .zip(&places.loads)
             .max_by_key(|(load, _)| load.pattern.peak());
-        let place = largest.map_or_else(Place::top, |(_, place)| place.name.clone());
+        let place = largest.map_or_else(Place::top, |(_, place)| place.place_of("name"));
         diagnostics
             .at(&place, "F0901", format!("up to {peak} would be sent"))
             .label("most of them are from here")

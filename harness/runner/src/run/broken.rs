@@ -75,7 +75,10 @@ mod tests {
         let text = "version = 1\nname = \"one\"\ntarget = { url = \"http://localhost:1\" }\n\
                     phases = { warmup = \"0s\", measure = \"1s\", drain = \"1s\" }\n\
                     [[load]]\nname = \"l\"\npattern = \"constant\"\nrate = \"2/s\"\nrequest = \"GET /\"\n";
-        let plan = Plan::expand(&tally_config::parse(text).unwrap());
+        let plan = Plan::expand(
+            &tally_config::parse(text, tally_platform_config::format()).unwrap(),
+            tally_platform_config::format(),
+        );
         let root = tempfile::tempdir().unwrap();
         let mut trial = TrialWriter::create(root.path()).unwrap();
         let timing = Timing {

@@ -1,7 +1,5 @@
 //! Checks the history of a run against its plan, at the end of the run and in `tally check`.
 
-use std::collections::BTreeMap;
-
 use tally_checkers::Options;
 use tally_config::Plan;
 use tally_history::{Result, RunReader, TrialReader};
@@ -10,17 +8,11 @@ use tally_history::{Result, RunReader, TrialReader};
 /// certificates to verify. How many requests a closed load sends depends on the answers, so they are not counted.
 pub fn check_options(plan: &Plan) -> Options {
     Options {
-        planned: plan.closed.is_empty().then_some(plan.shots.len() as u64),
-        expected: expected(plan),
+        planned: plan.closed.is_empty().then_some(plan.schedule.len() as u64),
+        expected: plan.expected(),
         seed: plan.seed,
         ..Options::default()
     }
-}
-
-/// The results that the plan states, by request id.
-pub(super) fn expected(plan: &Plan) -> BTreeMap<u64, String> {
-    let stated = plan.expected().into_iter();
-    stated.map(|(n, result)| (n, result.to_string())).collect()
 }
 
 /// The plan of a trial: its own, or that of the run.
@@ -45,7 +37,10 @@ mod tests {
                  [[load]]\nname = \"l\"\n{pattern}\nexpr = [{{ text = \"1+1\", answer = \"2\" }}]\n\
                  [[expect]]\nthat = \"lost == 0\"\n"
             );
-            Plan::expand(&tally_config::parse(&text).unwrap())
+            Plan::expand(
+                &tally_config::parse(&text, tally_platform_config::format()).unwrap(),
+                tally_platform_config::format(),
+            )
         };
         let open = check_options(&plan(11, "pattern = \"constant\"\nrate = \"2/s\""));
         assert_eq!((open.seed, open.planned, open.expected.len()), (11, Some(2), 2));

@@ -142,7 +142,7 @@ fn assemble(
     if trials.is_empty() {
         expectations = experiment.expectations.iter().map(not_played).collect();
     }
-    if experiment.service.is_some() {
+    if experiment.service().is_some() {
         // Added last, because this warning never explains the verdict.
         let found = |trial: &TrialReport| held_back(trial.summary.window("steady")?);
         warnings.extend(trials.iter().find_map(found));

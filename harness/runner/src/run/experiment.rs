@@ -33,14 +33,14 @@ pub fn execute(
             typed.join(" and ")
         ));
     }
-    let plan = Arc::new(Plan::expand(experiment));
+    let plan = Arc::new(Plan::expand(experiment, &crate::registry().format));
     let mut progress = output.progress();
     progress.step(&format!(
         "{}: seed {}, plan {}, {} request(s), {} fault(s)",
         experiment.name,
         experiment.seed,
         plan.fingerprint,
-        plan.shots.len(),
+        plan.schedule.len(),
         plan.faults.len()
     ));
     let run = match create(source, experiment, &plan, settings) {
@@ -57,7 +57,7 @@ pub fn execute(
         let plan = if number == 1 {
             Arc::clone(&plan)
         } else {
-            Arc::new(Plan::expand(&own))
+            Arc::new(Plan::expand(&own, &crate::registry().format))
         };
         let trial_run = TrialRun {
             experiment: &own,
@@ -128,7 +128,7 @@ fn create(
         let run = run.with_plugins(crate::registry().history.plugins());
         let script = repro::script(&run.id(), &plan.fingerprint, experiment, settings);
         run.write_text(Document::Repro, &script)?;
-        if let Some(service) = &experiment.service {
+        if let Some(service) = experiment.service() {
             let manifest = service
                 .workload
                 .as_ref()
@@ -142,7 +142,7 @@ fn create(
         Ok(run)
     });
     let run = written.map_err(|error| error.to_string())?;
-    if let Some(service) = &experiment.service {
+    if let Some(service) = experiment.service() {
         let copies = run.directory().join(COPIES);
         tally_service::keep_imports(service, &copies)
             .map_err(|error| format!("{}: {error}", copies.display()))?;

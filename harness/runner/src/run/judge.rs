@@ -6,8 +6,9 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use tally_checkers::{CheckReport, Safety};
 use tally_clients::{is_valid, lag_bound, sent_beyond};
-use tally_config::{MAX_CLOSED, MAX_CLOSED_SERVICE};
+use tally_config::MAX_CLOSED_SERVICE;
 use tally_history::{FaultRecord, InvalidReason, TrialValidity};
+use tally_platform_config::MAX_CLOSED;
 use tally_reports::AgentFacts;
 use tally_trial::LaneReport;
 

@@ -55,14 +55,14 @@ pub struct Services;
 
 impl Launcher for Services {
     fn location(&self, experiment: &Experiment) -> &'static str {
-        match &experiment.service {
+        match experiment.service() {
             Some(service) if service.workload.is_some() => "kube",
             _ => "local",
         }
     }
 
     fn target<'a>(&'a self, launch: Launch<'a>) -> Box<dyn System + 'a> {
-        let Some(service) = &launch.experiment.service else {
+        let Some(service) = launch.experiment.service() else {
             unreachable!("only a plug-in reads a file without [target], and it has a launcher")
         };
         match &service.managed {

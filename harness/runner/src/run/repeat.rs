@@ -10,9 +10,7 @@ pub(crate) fn of_trial(experiment: &Experiment, number: u32) -> Experiment {
 
 /// The same experiment drawn from another seed.
 pub fn with_seed(experiment: &Experiment, seed: u64) -> Experiment {
-    let mut drawn = experiment.clone();
-    (drawn.seed, drawn.platform.seed) = (seed, seed);
-    drawn
+    crate::registry().format.with_seed(experiment, seed)
 }
 
 /// The seed after `earlier` trials; seeds of files are whole numbers up to 2^63 - 1.
@@ -31,9 +29,9 @@ mod tests {
             let text = format!(
                 "version = 1\nname = \"one\"\nseed = {seed}\n\
                  phases = {{ warmup = \"0s\", measure = \"1s\", drain = \"1s\" }}\n\
-                 [[load]]\nname = \"l\"\npattern = \"poisson\"\nrate = \"20/s\"\nexpr = {{ kind = \"flat\" }}\n"
+                 [[load]]\nname = \"l\"\npattern = \"poisson\"\nrate = \"20/s\"\nrequest = \"GET /\"\n[target]\nurl = \"localhost\""
             );
-            tally_config::parse(&text).unwrap()
+            tally_config::parse(&text, &crate::registry().format).unwrap()
         };
         for number in 1..=3 {
             assert_eq!(of_trial(&file(7), number), file(6 + u64::from(number)));

@@ -28,7 +28,7 @@ pub(super) fn script(id: &str, plan: &str, experiment: &Experiment, settings: &S
     flags.extend(experiment.compare.is_some().then(|| "--no-compare".to_owned()));
     flags.extend(
         experiment
-            .service
+            .service()
             .iter()
             .flat_map(|service| sets(&places(service))),
     );

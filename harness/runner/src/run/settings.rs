@@ -42,7 +42,7 @@ impl Settings {
 
     pub(crate) fn launcher(&self, experiment: &Experiment) -> &dyn Launcher {
         match &self.plugin {
-            Some(plugin) if experiment.service.is_none() => plugin.as_ref(),
+            Some(plugin) if experiment.service().is_none() => plugin.as_ref(),
             _ => &Services,
         }
     }

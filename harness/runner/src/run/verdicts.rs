@@ -172,8 +172,11 @@ fn crash(plan: &Plan) -> Vec<FaultRecord> {
 
 /// Runs the experiment against the store, through the same code as a real trial.
 fn run(design: &Design, behaviour: &Behaviour) -> (Judgement, Truth) {
-    let experiment = tally_config::parse(&design.text()).unwrap();
-    let (service, plan) = (experiment.service.as_ref().unwrap(), Plan::expand(&experiment));
+    let experiment = tally_config::parse(&design.text(), tally_platform_config::format()).unwrap();
+    let (service, plan) = (
+        experiment.service().unwrap(),
+        Plan::expand(&experiment, tally_platform_config::format()),
+    );
     let loads = BoundLoads::at(
         &experiment,
         service,
@@ -215,11 +218,11 @@ fn run(design: &Design, behaviour: &Behaviour) -> (Judgement, Truth) {
         .map(|fault| fault.planned..fault.planned + fault.duration);
     let store = Store::new(behaviour, design.attempts, down);
     let position = |n: u64| RequestPosition {
-        load: plan.shots.get(n).unwrap().load as u16,
+        load: plan.schedule.get(n).unwrap().load as u16,
         ordinal: 0,
         n: n as u32,
     };
-    let requests = (0..).zip(plan.shots.iter()).map(|(n, shot)| {
+    let requests = (0..).zip(plan.schedule.iter()).map(|(n, shot)| {
         let mut bytes = Vec::new();
         loads.write(position(n), &mut bytes);
         (shot.due, bytes)

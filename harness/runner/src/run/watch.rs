@@ -14,7 +14,6 @@ use tally_clients::is_valid;
 use tally_config::{Expectation, Experiment, Plan, PlannedFault, When};
 use tally_history::{Analysis, FaultRecord, InvalidReason, Result, TrialReader, TrialValidity};
 
-use super::checking::expected;
 use super::facts::{Facts, measure};
 use super::judge::Judged;
 
@@ -200,7 +199,7 @@ impl<'a> Watch<'a> {
             let options = Options {
                 threads: 1,
                 audit: AuditLimit::Sample(0),
-                expected: expected(self.plan),
+                expected: self.plan.expected(),
                 ..Options::default()
             };
             let (analysis, check) = checkers.analyze(&reader, faults, &options)?;

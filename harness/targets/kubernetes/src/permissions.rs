@@ -398,7 +398,11 @@ mod tests {
             load = [{ name = "l", pattern = "constant", rate = "5/s", request = "GET /" }]
             safety = { contexts = ["kind-shop"] }
         "#;
-        let service = tally_config::parse(file).unwrap().service.unwrap();
+        let service = tally_config::parse(file, &tally_config::Format::default())
+            .unwrap()
+            .service()
+            .unwrap()
+            .clone();
         let workload = service.workload.clone().unwrap();
         let permissions = |faults: &[Primitive]| {
             let needed = needed(&workload, faults, Uses::default());

@@ -129,7 +129,11 @@ mod tests {
             "version = 1\nname = \"x\"\nphases = {{ measure = \"1s\" }}\n[target]\nurl = \"http://localhost:1\"\n\
              [[load]]\nname = \"a\"\npattern = \"constant\"\nrate = \"1/s\"\nrequest = \"GET /\"\n[safety]\nhosts = [{hosts}]\n"
         );
-        tally_config::parse(&text).unwrap().service.unwrap()
+        tally_config::parse(&text, &tally_config::Format::default())
+            .unwrap()
+            .service()
+            .unwrap()
+            .clone()
     }
 
     /// Load may go to this machine under any name, and to other hosts only if they are listed. The test makes no lookup or

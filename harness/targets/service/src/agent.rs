@@ -96,7 +96,7 @@ fn endpoint(service: &Service, details: &Details, address: std::net::SocketAddr)
 pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
     let share = assignment.share()?;
     let experiment = &assignment.experiment;
-    let service = experiment.service.as_ref().ok_or("no service is tested")?;
+    let service = experiment.service().ok_or("no service is tested")?;
     let details: Details = serde_json::from_value(assignment.details)
         .map_err(|_| "its assignment comes from another version of Tally")?;
     tally_secrets::register(details.secrets.iter().cloned());
@@ -111,7 +111,7 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
         timeout: service.connection.timeout,
         ..Scope::default()
     };
-    let plan = Plan::expand(experiment);
+    let plan = Plan::expand(experiment, &tally_config::Format::default());
     let authority = details.url.authority();
     let loads = BoundLoads::bind(
         experiment,

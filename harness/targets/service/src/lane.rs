@@ -21,12 +21,12 @@ impl<'a> Numbers<'a> {
         let mut next = vec![0; plan.loads.len()];
         let several = plan.loads.len() > 1;
         let ordinals = if several {
-            let place = |shot: tally_config::Shot<'_>| {
+            let place = |shot: tally_config::ScheduledRequest<'_>| {
                 let next: &mut u32 = &mut next[shot.load as usize];
                 *next += 1;
                 *next - 1
             };
-            plan.shots.iter().map(place).collect()
+            plan.schedule.iter().map(place).collect()
         } else {
             Vec::new()
         };
@@ -35,8 +35,8 @@ impl<'a> Numbers<'a> {
 
     /// What number `n` is; closed loads come after the open ones, [`MOST_CLOSED`] numbers each.
     pub(crate) fn which(&self, n: u64) -> RequestPosition {
-        let open = self.plan.shots.len() as u64;
-        if let Some(shot) = self.plan.shots.get(n) {
+        let open = self.plan.schedule.len() as u64;
+        if let Some(shot) = self.plan.schedule.get(n) {
             return RequestPosition {
                 load: shot.load as u16,
                 ordinal: self.ordinals.get(n as usize).copied().unwrap_or(n as u32),
@@ -72,7 +72,7 @@ impl<'a> Requests<'a> {
             closed,
             share,
         };
-        let open = (share.len(numbers.plan.shots.len() as u64) > 0).then(|| one(None));
+        let open = (share.len(numbers.plan.schedule.len() as u64) > 0).then(|| one(None));
         let closed = (0..numbers.plan.closed.len())
             .filter(|place| share.len(numbers.plan.closed[*place].users.into()) > 0)
             .map(|place| one(Some(place)));
@@ -93,7 +93,7 @@ impl<'a> Requests<'a> {
 impl Source for Requests<'_> {
     fn len(&self) -> usize {
         self.share.len(match self.closed {
-            None => self.numbers.plan.shots.len() as u64,
+            None => self.numbers.plan.schedule.len() as u64,
             Some(_) => MOST_CLOSED.into(),
         }) as usize
     }
@@ -103,10 +103,10 @@ impl Source for Requests<'_> {
         match self.closed {
             None => ScheduledRequest {
                 n: index,
-                due_ns: plan.shots.get(index).map_or(0, |shot| shot.due),
+                due_ns: plan.schedule.get(index).map_or(0, |shot| shot.due),
             },
             Some(place) => ScheduledRequest {
-                n: plan.shots.len() as u64 + place as u64 * u64::from(MOST_CLOSED) + index,
+                n: plan.schedule.len() as u64 + place as u64 * u64::from(MOST_CLOSED) + index,
                 due_ns: plan.closed[place].think,
             },
         }

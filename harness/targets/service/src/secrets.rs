@@ -9,7 +9,7 @@ use tally_secrets::Secret;
 /// Registers the secrets of `experiment`, whose runs go to `runs`; call it before anything is recorded. Returns the variables that
 /// stand for its typed credentials in the stored experiment.
 pub fn register_secrets(experiment: &Experiment, runs: &Path) -> Vec<String> {
-    if experiment.service.is_none() {
+    if experiment.service().is_none() {
         return Vec::new();
     }
     let found = register(experiment, experiment, runs);
@@ -20,7 +20,7 @@ pub fn register_secrets(experiment: &Experiment, runs: &Path) -> Vec<String> {
 
 /// Registers the secrets in `part`, which is `experiment`, alone or with what it reads, and returns them.
 pub(crate) fn register(part: &impl Serialize, experiment: &Experiment, runs: &Path) -> Vec<Secret> {
-    let folder = experiment.service.as_ref().map(|service| &service.folder);
+    let folder = experiment.service().map(|service| &service.folder);
     // Reports and `repro.sh` must be able to name these.
     let public = (
         &experiment.name,

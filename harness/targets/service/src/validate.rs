@@ -34,7 +34,7 @@ pub fn check_files(experiment: &Experiment, service: &Service) -> Result<(), Tri
         (None, Some(_)) => scope::own_url(service, &scope)?.authority(),
         (None, None) => "127.0.0.1".to_owned(), // found later, on its cluster or in its runtime
     };
-    let plan = Plan::expand(experiment);
+    let plan = Plan::expand(experiment, &tally_config::Format::default());
     let scratch =
         tempfile::tempdir().map_err(|error| TrialError::Setup(format!("no temporary directory: {error}")))?;
     fault::commands(service, &plan, &scope, scratch.path())?;

@@ -43,8 +43,11 @@ impl Scripted {
 
     /// Returns how the trial ended, the calls, and the names in the stored fault log.
     fn trial(&self, agents: Option<Agents>) -> (Ended, String, Vec<String>) {
-        let experiment = tally_config::parse(EXPERIMENT).unwrap();
-        let (plan, runs) = (Arc::new(Plan::expand(&experiment)), tempfile::tempdir().unwrap());
+        let experiment = tally_config::parse(EXPERIMENT, &tally_config::Format::default()).unwrap();
+        let (plan, runs) = (
+            Arc::new(Plan::expand(&experiment, &tally_config::Format::default())),
+            tempfile::tempdir().unwrap(),
+        );
         let start = RunStart {
             seed: 0,
             plan: &plan.fingerprint,

@@ -3,6 +3,7 @@
 use tally_config::Experiment;
 use tally_model::{Protocol, Scaler};
 use tally_output::Output;
+use tally_platform_config::PlatformExperiment;
 use tally_platform_target::Location;
 use tally_runner::comparison::{Arm, ArmError};
 
@@ -147,7 +148,7 @@ impl Baseline {
 
 /// Adds the file's own settings, named after their scaler, unless they are among the arms.
 pub(crate) fn with_own(mut arms: Vec<Arm>, own: &Experiment) -> Vec<Arm> {
-    let scaler = serde_json::to_value(own.platform.scaler).unwrap_or_default();
+    let scaler = serde_json::to_value(own.platform().scaler).unwrap_or_default();
     let own = Arm::own(tally_reports::scaler_name(&scaler));
     if arms.iter().all(|arm| arm.label != own.label) {
         arms.push(own);
@@ -159,10 +160,10 @@ pub(crate) fn with_own(mut arms: Vec<Arm>, own: &Experiment) -> Vec<Arm> {
 /// replicas, so beside them other arms have replicas only if they ask for them; otherwise the comparison would measure the
 /// cost of replication.
 pub(crate) fn on_equal_terms(arms: Vec<Arm>, own: &Experiment, output: &Output) -> Vec<Arm> {
-    let keep = |arm| keeping(arm, own.platform.scaler);
+    let keep = |arm| keeping(arm, own.platform().scaler);
     let arms: Vec<Arm> = arms.into_iter().map(keep).collect();
     let reason = arms.iter().find_map(plain);
-    let Some(reason) = reason.filter(|_| own.platform.protocol != Protocol::None) else {
+    let Some(reason) = reason.filter(|_| own.platform().protocol != Protocol::None) else {
         return arms;
     };
     output.note(&format!(
@@ -180,7 +181,8 @@ mod tests {
         let text = format!(
             "version = 1\nname = \"x\"\ntrials = 6\nphases = {{ measure = \"9s\", drain = \"60s\" }}\n{lines}\n"
         );
-        tally_config::parse(&text).unwrap_or_else(|problems| panic!("{problems:#?}"))
+        tally_config::parse(&text, tally_platform_config::format())
+            .unwrap_or_else(|problems| panic!("{problems:#?}"))
     }
 
     const PLATFORM: &str =

@@ -25,7 +25,7 @@ pub(crate) fn run(args: &Demo, global: &Global, output: &Output) -> Exit {
         .collect();
     // The demo is an ordinary experiment of the catalog.
     let text = catalog_entry("demo").map_or("", |entry| entry.source);
-    let experiment = match tally_config::parse_with(text, &overrides) {
+    let experiment = match tally_config::parse_with(text, &overrides, &tally_runner::registry().format) {
         Ok(experiment) => experiment,
         Err(problems) => {
             output.diagnostics("demo", text, &problems);

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tally_config::{Experiment, WorkloadName};
 use tally_model::{Limits, Scaling};
+use tally_platform_config::PlatformExperiment;
 
 use tally_output::{Exit, Output};
 use tally_platform_target::{Location, own_policy};
@@ -43,16 +44,12 @@ fn comparison(experiment: &Experiment) -> Option<Idle> {
 /// The settings and faults of an experiment that have no effect on `target`.
 pub(crate) fn idle(experiment: &Experiment, target: Location) -> Vec<Idle> {
     let mut idle = Vec::new();
-    if let Some(workload) = experiment
-        .service
-        .as_ref()
-        .and_then(|service| service.workload.as_ref())
-    {
+    if let Some(workload) = experiment.service().and_then(|service| service.workload.as_ref()) {
         // A workload's file names its cluster.
         idle.extend(elsewhere(&workload.object, target));
         return idle;
     }
-    if experiment.service.is_some() {
+    if experiment.service().is_some() {
         let problem = match target {
             Location::Local => None,
             Location::Sim => Some(
@@ -74,14 +71,14 @@ pub(crate) fn idle(experiment: &Experiment, target: Location) -> Vec<Idle> {
     match target {
         Location::Local | Location::Sim => {
             idle.extend(cluster_faults(experiment));
-            let program = own_policy::program(&experiment.platform);
+            let program = own_policy::program(experiment.platform());
             idle.extend(program.err().map(|problem| {
                 let help = "`scaler` names a program from the folder that you are in, such as ./mine.py";
                 (problem, help.to_owned())
             }));
         }
         Location::Kind | Location::Kube => {
-            idle.extend(experiment.platform.scaling.program.as_ref().map(|program| {
+            idle.extend(experiment.platform().scaling.program.as_ref().map(|program| {
                 (
                     format!("{program} runs on this machine, and the platform's pods do not"),
                     "play it without --target, or in virtual time with --target sim".to_owned(),
@@ -90,9 +87,9 @@ pub(crate) fn idle(experiment: &Experiment, target: Location) -> Vec<Idle> {
         }
     }
     if target == Location::Sim {
-        idle.extend(http_limits(&experiment.platform.limits));
+        idle.extend(http_limits(&experiment.platform().limits));
     } else {
-        idle.extend(simulated_machine(&experiment.platform.scaling));
+        idle.extend(simulated_machine(&experiment.platform().scaling));
     }
     idle
 }
@@ -202,7 +199,8 @@ mod tests {
             "version = 1\nname = \"x\"\ntrials = 6\nphases = {{ measure = \"9s\", drain = \"60s\" }}\n{lines}\n\
              [[load]]\nname = \"l\"\npattern = \"constant\"\nrate = \"9/s\"\nexpr = {{ kind = \"flat\" }}\n"
         );
-        tally_config::parse(&text).unwrap_or_else(|problems| panic!("{problems:#?}"))
+        tally_config::parse(&text, tally_platform_config::format())
+            .unwrap_or_else(|problems| panic!("{problems:#?}"))
     }
 
     /// Each setting is refused, with a remedy that can be typed, on the targets where it has no effect, and accepted on the
@@ -250,18 +248,17 @@ mod tests {
             }
         }
         let mut service = with("");
-        service.service = tally_config::parse(
+        service.target = tally_config::parse(
             "version = 1\nname = \"x\"\nphases = { measure = \"9s\" }\n[target]\nurl = \"http://127.0.0.1:1\"\n\
-             [[load]]\nname = \"l\"\npattern = \"constant\"\nrate = \"9/s\"\nrequest = \"GET /\"\n",
-        )
+             [[load]]\nname = \"l\"\npattern = \"constant\"\nrate = \"9/s\"\nrequest = \"GET /\"\n", tally_platform_config::format())
         .unwrap()
-        .service;
+        .target;
         let refused = everywhere.map(|target| !idle(&service, target).is_empty());
         assert_eq!(refused, [false, true, true, true]);
         let compared = with("[compare]\narms = [\"hpa\", \"fixed-2\"]");
         assert!(comparison(&compared).is_some_and(|(told, _)| told.contains("arms hpa, fixed-2")));
         assert_eq!(comparison(&with("")), None);
-        let [(_, help)] = &http_limits(&with("[platform]\nconnections = 9").platform.limits)[..] else {
+        let [(_, help)] = &http_limits(&with("[platform]\nconnections = 9").platform().limits)[..] else {
             panic!("one is changed");
         };
         let set = help
@@ -273,7 +270,7 @@ mod tests {
         assert!(http_limits(&{
             let text = "version = 1\nname = \"x\"\nphases = { measure = \"9s\" }\n[platform]\nconnections = 9\n[[load]]\nname = \"l\"\n\
                         pattern = \"constant\"\nrate = \"9/s\"\nexpr = { kind = \"flat\" }\n";
-            tally_config::parse_with(text, &[(key, value)]).unwrap().platform.limits
+            tally_config::parse_with(text, &[(key, value)], tally_platform_config::format()).unwrap().platform().limits
         })
         .is_empty());
     }

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use tally_config::Experiment;
+use tally_platform_config::PlatformExperiment;
 use tally_platform_target::deploy::{Arm, ClusterTarget};
 use tally_platform_target::{Location, attached};
 use tally_runner::run::{Launch, Launcher, Settings};
@@ -49,7 +50,7 @@ impl Launcher for Platform {
     }
 
     fn check(&self, experiment: &Experiment) -> Result<(), String> {
-        match self.attach.then(|| attached(&experiment.platform)) {
+        match self.attach.then(|| attached(experiment.platform())) {
             Some(Err(TrialError::Refused(problem))) => Err(problem),
             _ => Ok(()),
         }
@@ -73,7 +74,7 @@ impl Launcher for Platform {
         let mut flags = Vec::new();
         // `tally sim --start-delay` has no counterpart among the flags of `run`.
         let start = self.costs.pod_start;
-        if experiment.platform.scaling.start_delay.is_none() && start != Costs::default().pod_start {
+        if experiment.platform().scaling.start_delay.is_none() && start != Costs::default().pod_start {
             flags.extend([
                 "--set".to_owned(),
                 format!("platform.start-delay={}ms", start.as_millis()),

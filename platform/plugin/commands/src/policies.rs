@@ -8,6 +8,7 @@ use serde_json::json;
 use tally_config::{Experiment, Plan};
 use tally_history::write_documents;
 use tally_model::{PlatformConfig, Scaler};
+use tally_platform_config::PlatformExperiment;
 use tally_reports::{
     Curves, PolicyArm, PolicyCase, PolicyComparison, PolicyRun, policies_html, policies_text,
 };
@@ -161,7 +162,7 @@ fn play(
     let tasks: Vec<Task> = case
         .seeds
         .iter()
-        .map(|seed| Task::new(Plan::expand(seed)))
+        .map(|seed| Task::new(Plan::expand(seed, tally_platform_config::format())))
         .collect();
     let seeds = tasks.len();
     let all = policies.len() * seeds;
@@ -173,7 +174,7 @@ fn play(
             let (policy, seed) = (policies[job as usize / seeds], job as usize % seeds);
             let platform = PlatformConfig {
                 scaler: policy,
-                ..case.seeds[seed].platform.clone()
+                ..case.seeds[seed].platform().clone()
             };
             let played = tasks[seed].play(&platform, stage.costs);
             played.map_err(|problem| format!("{} with {policy}: {problem}", case.name))
@@ -243,7 +244,7 @@ fn arm(policy: Scaler, seeds: &[Experiment], runs: &[Played]) -> PolicyArm {
 
 /// What the experiment asks of a policy, in words.
 fn setting(experiment: &Experiment) -> String {
-    let platform = &experiment.platform;
+    let platform = experiment.platform();
     let start = platform.scaling.start_delay;
     let start = start.map_or_else(String::new, |delay| format!(", sets take {delay:?} to start"));
     format!(

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde_json::json;
 use tally_config::{Experiment, Plan};
 use tally_history::{Environment, HistoryError, RunReader, RunStart, RunWriter};
+use tally_platform_config::PlatformExperiment;
 use tally_platform_history::PlatformReader as _;
 use tally_simulated::Costs;
 use tally_simulated::swarm::{self, Draw};
@@ -15,7 +16,7 @@ use crate::sim::{KNOWN, protocols};
 use crate::simulate::{Facts, Setup, play};
 use tally_commands::Global;
 use tally_output::{Exit, Output};
-use tally_runner::run::{Watch, plan_of, with_seed};
+use tally_runner::run::{Watch, plan_of};
 use tally_trial::tag_of;
 
 /// What was played, its trace, and the expected trace.
@@ -89,7 +90,17 @@ fn trial(run: &str, number: u32, global: &Global, output: &Output) -> Result<Pla
         })?;
     let facts: Facts = recorded.simulation().map_err(unreadable)?;
     let recorded: Plan = plan_of(&run, recorded).map_err(unreadable)?;
-    let experiment = with_seed(&run.resolved().map_err(unreadable)?, recorded.seed);
+    let stored = run.resolved().map_err(unreadable)?;
+    tally_platform_config::format()
+        .check_stored(&stored)
+        .map_err(|error| {
+            (
+                Exit::BadInput,
+                format!("resolved.json cannot be read: {error}"),
+                None,
+            )
+        })?;
+    let experiment = tally_platform_config::format().with_seed(&stored, recorded.seed);
     let replayed = again(&run, &experiment, &recorded, number, &facts, output)
         .map_err(|problem| (Exit::Setup, problem, None))?;
     Ok(Played {
@@ -110,7 +121,7 @@ fn again(
     output: &Output,
 ) -> Result<Facts, String> {
     let told = |error: &dyn std::fmt::Display| error.to_string();
-    let plan = Arc::new(Plan::expand(experiment));
+    let plan = Arc::new(Plan::expand(experiment, tally_platform_config::format()));
     if plan.fingerprint != recorded.fingerprint {
         return Err("this version of the program makes another plan of the experiment".to_owned());
     }
@@ -138,7 +149,7 @@ fn again(
     let setup = Setup {
         number,
         plan: &plan,
-        platform: &experiment.platform,
+        platform: experiment.platform(),
         shadows: &[],
         tag: tag_of(&run.id()),
         interrupted: &|| false,

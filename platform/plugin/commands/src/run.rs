@@ -8,6 +8,7 @@ use tally_commands::Global;
 use tally_commands::run::{Refusal, Run, RunPlugin, needs_a_cluster};
 use tally_config::Experiment;
 use tally_output::{Exit, Output};
+use tally_platform_config::PlatformExperiment;
 use tally_platform_target::Location;
 use tally_platform_target::deploy::{self, Bundle, ClusterTarget};
 use tally_runner::comparison::{Arm, ArmError};
@@ -48,7 +49,7 @@ impl RunPlugin for PlatformRun<'_> {
             .into_iter()
             .map(named)
             .collect();
-        let is_service = experiment.service.is_some();
+        let is_service = experiment.service().is_some();
         match (agents, self.target) {
             (Some(_), Location::Sim) => all.push((
                 "agents send real requests, and the target is `sim`".to_owned(),
@@ -63,8 +64,8 @@ impl RunPlugin for PlatformRun<'_> {
             let problem = "--attach is for Tally's platform, and a file tests a service of your own";
             all.push((problem.to_owned(), "leave it out".to_owned()));
         }
-        if !experiment.policies.is_empty() {
-            let policy = experiment.platform.scaler;
+        if !experiment.policies().is_empty() {
+            let policy = experiment.platform().scaler;
             output.note(&format!(
                 "{name}: `{policy}` drives; the `policies` of [platform] are compared by `tally sim`"
             ));

@@ -13,7 +13,7 @@ pub(crate) fn run(args: &Serve) -> Exit {
     let result = match args.role {
         Role::Supervisor => serve_supervisor().map_err(|error| error.to_string()),
         Role::ControlPlane => serve_control_plane().map_err(|error| error.to_string()),
-        Role::Agent => tally_agents::serve(|assignment, harness| match assignment.experiment.service {
+        Role::Agent => tally_agents::serve(|assignment, harness| match assignment.experiment.service() {
             Some(_) => tally_service::work(assignment, harness),
             None => tally_platform_target::agents::work(assignment, harness),
         }),

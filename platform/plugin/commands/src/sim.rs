@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tally_config::Experiment;
 use tally_model::Protocol;
+use tally_platform_config::PlatformExperiment;
 use tally_simulated::Costs;
 
 use crate::args::Sim;
@@ -192,7 +193,7 @@ fn seeds(
         let (source, mut experiment) = load(file, &overrides, output)?;
         // The flag replaces the value of the file, but not one of `--set`.
         if args.start_delay.is_some() && set.iter().all(|(key, _)| key != "platform.start-delay") {
-            experiment.platform.scaling.start_delay = None;
+            experiment.edit_platform(|platform| platform.scaling.start_delay = None);
         }
         Ok((source, experiment))
     };

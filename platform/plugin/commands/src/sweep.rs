@@ -5,6 +5,7 @@ use std::path::Path;
 
 use tally_config::Experiment;
 use tally_model::{PlatformConfig, Scaler, Scaling};
+use tally_platform_config::PlatformExperiment;
 use tally_platform_target::own_policy;
 
 use crate::args::Sim;
@@ -91,10 +92,10 @@ impl PolicyChoice {
         let experiments = || read.iter().filter_map(|(_, seeds)| seeds.first());
         if policies.is_empty() {
             let of_files: Vec<Scaler> = experiments()
-                .flat_map(|experiment| &experiment.policies)
+                .flat_map(|experiment| experiment.policies())
                 .copied()
                 .collect();
-            let own = experiments().map(|experiment| experiment.platform.scaler);
+            let own = experiments().map(|experiment| experiment.platform().scaler);
             let own: Vec<Scaler> = if of_files.is_empty() && self.sweeps {
                 own.collect()
             } else {
@@ -141,7 +142,7 @@ impl PolicyChoice {
             let mut seeds = seeds.clone();
             if self.program.is_some() {
                 for experiment in &mut seeds {
-                    experiment.platform.scaling.program.clone_from(&self.program);
+                    experiment.edit_platform(|platform| platform.scaling.program.clone_from(&self.program));
                 }
             }
             Case::new(point, seeds)

@@ -12,6 +12,7 @@ use crate::args::Up;
 use crate::status::{remedy, unreadable};
 use tally_commands::load;
 use tally_output::{Exit, Output, Progress};
+use tally_platform_config::PlatformExperiment;
 use tally_platform_target::{Local, wait_until_ready};
 
 /// Starts the supervisor as a daemon and waits until the platform answers. If the last platform crashed and had the same
@@ -186,7 +187,7 @@ pub(super) fn configured(args: &Up, output: &Output) -> Result<PlatformConfig, E
             .into_iter()
             .filter_map(|(key, value)| Some((format!("platform.{key}"), value?)))
             .collect();
-        let platform = load(file, &changes, output)?.1.platform;
+        let platform = load(file, &changes, output)?.1.platform().clone();
         if platform.scaling.needs_the_plan(platform.scaler) {
             let help =
                 "choose another `scaler`, or leave `up` out: `tally run` starts a platform that is told";

@@ -22,7 +22,10 @@ const AGAIN: Duration = Duration::from_millis(50);
 /// The error that stopped it.
 pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
     let share = assignment.share()?;
-    let plan = Arc::new(Plan::expand(&assignment.experiment));
+    let plan = Arc::new(Plan::expand(
+        &assignment.experiment,
+        tally_platform_config::format(),
+    ));
     let address = Address {
         target: assignment.address,
         tag: assignment.tag,

@@ -6,7 +6,8 @@ use std::sync::mpsc::sync_channel;
 use std::time::{Duration, Instant};
 
 use tally_clients::{Control, LoadError, Loop, Options, Report, RetryPolicy, ScheduledRequest, Sent, Source};
-use tally_config::{ClosedLoad, MAX_CLOSED, Plan, PlannedRequest, Share};
+use tally_config::{ClosedLoad, Payload, Plan, Share};
+use tally_platform_config::MAX_CLOSED;
 use tally_trial::Lane;
 
 use super::gateway::{Submission, serialise, ticket};
@@ -79,14 +80,14 @@ enum Origin {
         users: u32,
         load: u16,
         think: u64,
-        requests: Arc<Vec<PlannedRequest>>,
+        requests: Arc<Vec<Payload>>,
     },
 }
 
 impl Source for Requests {
     fn len(&self) -> usize {
         match &self.from {
-            Origin::Plan(plan) => self.share.len(plan.shots.len() as u64) as usize,
+            Origin::Plan(plan) => self.share.len(plan.schedule.len() as u64) as usize,
             Origin::Closed { requests, users, .. } => {
                 let rounds = requests.len() / (*users).max(1) as usize;
                 rounds * self.users(*users)
@@ -100,7 +101,7 @@ impl Source for Requests {
                 let n = self.share.nth(index as u64);
                 ScheduledRequest {
                     n,
-                    due_ns: plan.shots.get(n).map_or(0, |shot| shot.due),
+                    due_ns: plan.schedule.get(n).map_or(0, |shot| shot.due),
                 }
             }
             Origin::Closed {
@@ -119,10 +120,10 @@ impl Source for Requests {
     fn write(&self, index: usize, bytes: &mut Vec<u8>) {
         let n = self.scheduled(index).n;
         let known = match &self.from {
-            Origin::Plan(plan) => plan.shots.get(n).map(|shot| (shot.expression, shot.work_key)),
+            Origin::Plan(plan) => plan.schedule.get(n).map(|shot| (shot.payload, shot.seed)),
             Origin::Closed { first, requests, .. } => requests
                 .get((n - first) as usize)
-                .map(|request| (request.expression.as_str(), request.work_key)),
+                .map(|request| (request.text.as_str(), request.seed)),
         };
         let Some((expression, work_key)) = known else {
             return;
@@ -145,10 +146,10 @@ impl Requests {
     pub(crate) fn expected(&self, n: u64) -> Option<Expected> {
         let agents = self.address.agents.max(1);
         match &self.from {
-            Origin::Plan(plan) => plan.shots.get(n).map(|shot| Expected {
+            Origin::Plan(plan) => plan.schedule.get(n).map(|shot| Expected {
                 load: shot.load as u16,
-                expression: shot.expression.to_owned(),
-                work_key: shot.work_key,
+                expression: shot.payload.to_owned(),
+                work_key: shot.seed,
                 agent: Share::holder(n, agents),
             }),
             Origin::Closed {
@@ -162,8 +163,8 @@ impl Requests {
                 let request = requests.get(usize::try_from(place).ok()?)?;
                 Some(Expected {
                     load: *load,
-                    expression: request.expression.clone(),
-                    work_key: request.work_key,
+                    expression: request.text.clone(),
+                    work_key: request.seed,
                     agent: Share::holder(place % u64::from((*users).max(1)), agents),
                 })
             }
@@ -190,7 +191,7 @@ pub(crate) fn of(plan: &Arc<Plan>, address: &Address, share: Share) -> std::io::
         Ok(())
     };
     add(Origin::Plan(Arc::clone(plan)), Loop::Open, 1)?;
-    let mut next = plan.shots.len() as u64;
+    let mut next = plan.schedule.len() as u64;
     for load in &plan.closed {
         let requests = closed(load);
         let first = next;
@@ -213,8 +214,10 @@ pub(crate) fn of(plan: &Arc<Plan>, address: &Address, share: Share) -> std::io::
 }
 
 /// The users' requests in turns: the first of each, the second of each, and so on.
-fn closed(load: &ClosedLoad) -> Vec<PlannedRequest> {
-    let mut users: Vec<_> = (0..load.users).map(|user| load.requests(user)).collect();
+fn closed(load: &ClosedLoad) -> Vec<Payload> {
+    let mut users: Vec<_> = (0..load.users)
+        .map(|user| tally_platform_config::user_requests(load, user))
+        .collect();
     let rounds = MAX_CLOSED / u64::from(load.users.max(1));
     let mut requests = Vec::new();
     for _ in 0..rounds {

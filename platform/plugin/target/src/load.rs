@@ -9,6 +9,7 @@ use tally_clients::LoadError;
 use tally_config::Share;
 use tally_core::Context as _;
 use tally_history::FaultRecord;
+use tally_platform_config::PlatformExperiment;
 use tally_platform_history::PlatformWriter as _;
 use tally_trial::{LaneReport, Load, Trial, TrialError, TrialStart};
 
@@ -113,7 +114,7 @@ impl Load for PlatformLoad<'_> {
     /// Waits until every accepted request is answered, or as long as [`DrainDeadline`] allows.
     fn drain(&self) {
         let (trial, drain) = (self.trial, self.trial.plan.phases.drain);
-        let mut deadline = DrainDeadline::new(Instant::now(), drain, &trial.experiment.platform.timing);
+        let mut deadline = DrainDeadline::new(Instant::now(), drain, &trial.experiment.platform().timing);
         let cx = trial.with_grace(2 * GRACE);
         let mut rereader = Rereader::new(self.world.http(), &self.recorder, &cx);
         if !trial.is_cancelled() {

@@ -7,6 +7,7 @@ use serde_json::Value;
 use tally_history::SCHEMA_VERSION;
 use tally_history::Sample;
 use tally_model::{Epoch, SetId, SetRecord};
+use tally_platform_config::PlatformExperiment;
 use tally_platform_history::LayerSample;
 use tally_platform_history::PlatformWriter as _;
 use tally_platform_history::TrialKeys;
@@ -85,7 +86,7 @@ impl<'a> Sampler<'a> {
             let keys = TrialKeys {
                 schema_version: SCHEMA_VERSION,
                 cluster: self.cluster.clone(),
-                config: self.trial.experiment.platform.clone(),
+                config: self.trial.experiment.platform().clone(),
                 sets: self.records.clone(),
             };
             self.trial.write(|writer| writer.keys(&keys));

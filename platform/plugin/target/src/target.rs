@@ -8,6 +8,8 @@ use tally_agents::AgentHosts;
 use tally_core::{Capabilities, Context as _};
 use tally_history::Sample;
 use tally_local::Options;
+use tally_platform_config::PlatformExperiment;
+use tally_platform_config::PlatformPlan;
 use tally_trial::{Deployment, Load, Memory, Target, Trial, TrialError};
 
 use crate::attached::attached;
@@ -32,7 +34,7 @@ pub struct Platform {
 
 impl Target for Platform {
     fn start<'a>(&'a self, trial: &'a Trial<'a>) -> Result<Box<dyn Deployment + 'a>, TrialError> {
-        let config = &trial.experiment.platform;
+        let config = trial.experiment.platform();
         let (world, started): (Box<dyn World>, Option<Box<dyn StartedPlatform>>) = match &self.cluster {
             Some((target, arm)) => {
                 let platform = start(target, config.clone(), *arm, trial).map_err(TrialError::Setup)?;
@@ -58,7 +60,7 @@ fn start_locally(trial: &Trial<'_>) -> Result<(Local, Owned), TrialError> {
     for file in STORE {
         trial.runner.remove_on_exit(&data.join(file));
     }
-    let mut platform = placed(trial.experiment.platform.clone()).map_err(TrialError::Refused)?;
+    let mut platform = placed(trial.experiment.platform().clone()).map_err(TrialError::Refused)?;
     if platform.scaling.needs_the_plan(platform.scaler) {
         platform.scaling.forecast = Some(trial.plan.forecast(&platform));
     }
@@ -98,7 +100,7 @@ impl Deployment for RunningPlatform<'_> {
     }
 
     fn capabilities(&self) -> Capabilities<'_> {
-        self.world.capabilities(&self.trial.experiment.platform)
+        self.world.capabilities(self.trial.experiment.platform())
     }
 
     fn sample(&self, sample: Sample, peaks: &mut Memory) -> Option<Sample> {

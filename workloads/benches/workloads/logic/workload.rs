@@ -10,7 +10,7 @@ fn every_workload_is_an_experiment() {
     for workload in WORKLOADS {
         for scale in [Scale::Full, Scale::Quick, Scale::Smoke] {
             let source = workload.experiment(scale).unwrap();
-            let experiment = tally_config::parse_with(&source, &[])
+            let experiment = tally_config::parse_with(&source, &[], tally_platform_config::format())
                 .unwrap_or_else(|problems| panic!("{}: {problems:?}\n{source}", workload.name));
             assert_eq!(experiment.trials, 1, "{}", workload.name);
             assert_eq!(

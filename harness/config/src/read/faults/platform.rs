@@ -5,28 +5,23 @@ use tally_model::{FaultType, NodeId, Operation};
 
 use crate::diagnose::Diagnostics;
 use crate::fault::neighbour;
-use crate::read::{Reader, target};
+use crate::keys::Reader;
 use crate::{Fault, FaultKind, MACHINE, Pick};
 
 /// The kinds of fault that may hit all members of a role at once.
 const HITS_ALL: &[&str] = &["kill", "pause", "slow"];
 
 /// Reads a fault of Tally's own platform.
-pub(crate) fn read(reader: &Reader<'_>, diagnostics: &mut Diagnostics) -> Option<Fault> {
-    let of_machine = neighbour::is_of_machine(
-        reader
-            .has("kind")
-            .then(|| reader.text("kind", diagnostics))
-            .flatten(),
-    );
+pub(crate) fn read(reader: &Reader, diagnostics: &mut Diagnostics) -> Option<Fault> {
+    let of_machine = neighbour::is_of_machine(reader.node("kind").and_then(|node| node.text()));
     if !reader.has("role") && !reader.has("member") && !of_machine {
         diagnostics
             .at(&reader.place, "F0202", "`role` is missing in [[fault]]")
             .label("in this table")
             .help("add `role = \"worker\"`: to whom");
     }
-    target::refuse(reader, &["program", "selector"], target::NEEDS, diagnostics);
-    let name = reader.name("name", diagnostics);
+    reader.refuse(&["program", "selector"], crate::NEEDS_TARGET, diagnostics);
+    let name = reader.get::<String>("name", diagnostics);
     let kind = FaultKind::read(reader, Subject::Platform, diagnostics);
     let role = reader.choice("role", diagnostics).map(|role| match role {
         "leader" => FaultType::Leader,
@@ -73,7 +68,7 @@ pub(crate) fn read(reader: &Reader<'_>, diagnostics: &mut Diagnostics) -> Option
             .help("leave it out, or aim at the control plane");
     }
     Some(Fault {
-        name: name?.to_owned(),
+        name: name?,
         kind: kind?,
         role: if of_machine {
             FaultType::ControlPlane
@@ -93,24 +88,19 @@ pub(crate) fn read(reader: &Reader<'_>, diagnostics: &mut Diagnostics) -> Option
         at: at?,
         length: length?,
         every: reader.duration("every", diagnostics),
-        schedule: reader.name("schedule", diagnostics).map(str::to_owned),
+        schedule: reader.get::<String>("schedule", diagnostics),
     })
 }
 
 /// The victim, if the file names it.
-fn member(reader: &Reader<'_>, of_machine: bool, diagnostics: &mut Diagnostics) -> Option<NodeId> {
-    let name = reader.text("member", diagnostics)?;
+fn member(reader: &Reader, of_machine: bool, diagnostics: &mut Diagnostics) -> Option<NodeId> {
+    let name = reader.get::<String>("member", diagnostics)?;
     if of_machine {
-        target::refuse(
-            reader,
-            &["member"],
-            "the whole machine is hit: leave it out",
-            diagnostics,
-        );
+        reader.refuse(&["member"], "the whole machine is hit: leave it out", diagnostics);
         return None;
     }
     let help = "`member` says who is hit: leave it out";
-    target::refuse(reader, &["role", "pick", "operation"], help, diagnostics);
+    reader.refuse(&["role", "pick", "operation"], help, diagnostics);
     let member = name.parse().ok().filter(|member| *member != NodeId::Control);
     if member.is_none() {
         let what = format!("`{}` is not the name of a member", name.escape_debug());
@@ -124,7 +114,7 @@ fn member(reader: &Reader<'_>, of_machine: bool, diagnostics: &mut Diagnostics) 
 
 /// How many are hit.
 fn pick(
-    reader: &Reader<'_>,
+    reader: &Reader,
     kind: Option<&FaultKind>,
     role: Option<FaultType>,
     diagnostics: &mut Diagnostics,
@@ -152,7 +142,7 @@ fn pick(
 }
 
 /// Refuses what cannot be done to a role.
-fn must_suit(kind: &FaultKind, role: FaultType, reader: &Reader<'_>, diagnostics: &mut Diagnostics) {
+fn must_suit(kind: &FaultKind, role: FaultType, reader: &Reader, diagnostics: &mut Diagnostics) {
     let is_control = role == FaultType::ControlPlane;
     if is_control && matches!(kind, FaultKind::Corrupt | FaultKind::Lie(_)) {
         diagnostics

@@ -7,7 +7,8 @@ fn with(lines: &str) -> Experiment {
     let text = format!(
         "version = 1\nname = \"x\"\ntrials = 6\nphases = {{ measure = \"9s\", drain = \"60s\" }}\n{lines}\n"
     );
-    tally_config::parse(&text).unwrap_or_else(|problems| panic!("{problems:#?}"))
+    tally_config::parse(&text, tally_platform_config::format())
+        .unwrap_or_else(|problems| panic!("{problems:#?}"))
 }
 
 const SERVICE: &str = "[target]\ncommand = [\"./orders\", \"{{ port }}\"]\n\

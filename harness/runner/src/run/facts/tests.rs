@@ -43,7 +43,7 @@ for = "1s"
 
 fn experiment(that: &str, when: &str) -> Experiment {
     let text = format!("{FILE}\n[[expect]]\nthat = \"{that}\"\nwhen = \"{when}\"\n");
-    tally_config::parse(&text).unwrap()
+    tally_config::parse(&text, tally_platform_config::format()).unwrap()
 }
 
 fn kill(name: &str, at: u64, detected: u64) -> FaultRecord {
@@ -139,7 +139,7 @@ fn judged_with(
     standing: &TrialValidity,
 ) -> Judged {
     let experiment = experiment(that, when);
-    let plan = Plan::expand(&experiment);
+    let plan = Plan::expand(&experiment, tally_platform_config::format());
     let analysis = Analysis::read(reader, &[&tally_platform_history::PlatformHistory], 1).unwrap();
     let summary = analysis.summary(measure(&plan));
     let check = tally_platform_history::registry()
@@ -166,7 +166,7 @@ fn latency_that_tally_may_have_caused_fails_no_service() {
         ("p90(latency) < 1ms && success_rate < 50%", Some(false)),
     ] {
         let experiment = experiment(that, "measure");
-        let plan = Plan::expand(&experiment);
+        let plan = Plan::expand(&experiment, tally_platform_config::format());
         let facts = Facts {
             analysis: &analysis,
             summary: &analysis.summary(measure(&plan)),

@@ -113,8 +113,9 @@ fn a_fault_that_goes_on_is_not_the_steady_state() {
     let run = run(root.path());
     let mut trial = run.trial(1).unwrap();
     let steady = "\n[[expect]]\nthat = \"max(latency) < 100ms\"\nwhen = \"steady\"\nabort = true\n";
-    let experiment = tally_config::parse(&format!("{FILE}{steady}")).unwrap();
-    let plan = Plan::expand(&experiment);
+    let experiment =
+        tally_config::parse(&format!("{FILE}{steady}"), tally_platform_config::format()).unwrap();
+    let plan = Plan::expand(&experiment, tally_platform_config::format());
     let checkers = tally_platform_history::registry();
     let watch = Watch {
         checkers: &checkers,
@@ -159,8 +160,9 @@ fn a_late_generator_stops_nothing_but_wrong_answers() {
     ] {
         let mut trial = run.trial(number).unwrap();
         let expectation = format!("\n[[expect]]\nthat = \"{that}\"\nabort = true\n");
-        let experiment = tally_config::parse(&format!("{FILE}{expectation}")).unwrap();
-        let plan = Plan::expand(&experiment);
+        let experiment =
+            tally_config::parse(&format!("{FILE}{expectation}"), tally_platform_config::format()).unwrap();
+        let plan = Plan::expand(&experiment, tally_platform_config::format());
         let checkers = tally_platform_history::registry();
         let watch = Watch {
             checkers: &checkers,
@@ -192,8 +194,8 @@ fn a_platform_that_is_not_well_is_not_broken() {
     ] {
         let mut trial = run.trial(number).unwrap();
         let text = format!("{file}\n[[expect]]\nthat = \"{that}\"\nwhen = \"before\"\n");
-        let experiment = tally_config::parse(&text).unwrap();
-        let plan = Plan::expand(&experiment);
+        let experiment = tally_config::parse(&text, tally_platform_config::format()).unwrap();
+        let plan = Plan::expand(&experiment, tally_platform_config::format());
         let checkers = tally_platform_history::registry();
         let watch = Watch {
             checkers: &checkers,

@@ -158,10 +158,12 @@ impl Topic {
         let entry =
             catalog_entry(self.experiment).ok_or(format!("no `{}` in the catalog", self.experiment))?;
         let parse = |changes: &[(String, String)]| {
-            tally_config::parse_live(entry.source, changes).map_err(|problems| {
-                let messages: Vec<&str> = problems.iter().map(|problem| problem.message.as_str()).collect();
-                format!("{}: {}", self.experiment, messages.join("; "))
-            })
+            tally_platform_config::parse_live(entry.source, changes, &tally_runner::registry().format)
+                .map_err(|problems| {
+                    let messages: Vec<&str> =
+                        problems.iter().map(|problem| problem.message.as_str()).collect();
+                    format!("{}: {}", self.experiment, messages.join("; "))
+                })
         };
         let first_seed = parse(&[])?.seed;
         let baseline = self.baseline(is_simulated);
@@ -213,7 +215,9 @@ mod tests {
                 .map(|(arm, one)| (arm.label.as_str(), vec![one]))
                 .collect();
             tally_reports::fair(&arms).unwrap();
-            let plans: Vec<String> = first().map(|one| Plan::expand(one).fingerprint).collect();
+            let plans: Vec<String> = first()
+                .map(|one| Plan::expand(one, tally_platform_config::format()).fingerprint)
+                .collect();
             assert!(plans.iter().all(|plan| *plan == plans[0]), "{}", topic.name);
         }
     }

@@ -64,7 +64,7 @@ pub(crate) struct Played {
 impl Task {
     /// Evaluates every request of the plan with the checker's own evaluator.
     pub(crate) fn new(plan: Plan) -> Self {
-        let expected = plan.shots.iter().map(|shot| evaluate(shot.expression));
+        let expected = plan.schedule.iter().map(|shot| evaluate(shot.payload));
         Self {
             expected: expected.collect(),
             plan: Arc::new(plan),
@@ -74,7 +74,7 @@ impl Task {
     /// Whether anything is due in the measure phase.
     fn is_measured(&self) -> bool {
         let measure = self.plan.measure_start()..self.plan.measure_end();
-        !self.plan.closed.is_empty() || self.plan.shots.iter().any(|shot| measure.contains(&shot.due))
+        !self.plan.closed.is_empty() || self.plan.schedule.iter().any(|shot| measure.contains(&shot.due))
     }
 
     /// Plays the plan on a platform.
@@ -176,12 +176,7 @@ impl<'a> ArmSamples<'a> {
             Outcome::Error(failure) if !failure.is_deterministic() => self.failed += 1,
             Outcome::Value(_) | Outcome::Error(_) => self.wrong += u64::from(!right),
         }
-        let work_key = self
-            .task
-            .plan
-            .shots
-            .get(request.n)
-            .map_or(0, |shot| shot.work_key);
+        let work_key = self.task.plan.schedule.get(request.n).map_or(0, |shot| shot.seed);
         for task in &answer.tasks {
             self.served(task, work_key);
         }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tally_config::Plan;
 use tally_model::{PlatformConfig, Scaler};
+use tally_platform_config::PlatformPlan;
 use tally_platform_target::own_policy;
 use tally_roles::autoscaler::Advisers;
 use tally_simulated::{Costs, Machine, Options, World};

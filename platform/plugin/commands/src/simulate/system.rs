@@ -1,6 +1,7 @@
 //! The platform in virtual time as a system under test.
 
 use tally_core::Context as _;
+use tally_platform_config::PlatformExperiment;
 use tally_simulated::Costs;
 use tally_trial::{Ended, System, Trial, TrialError, TrialResult};
 
@@ -24,7 +25,7 @@ impl System for Simulated<'_> {
 impl Simulated<'_> {
     fn played(&self, trial: &Trial<'_>) -> Result<TrialResult, TrialError> {
         let writer = trial.record()?;
-        let platform = &trial.experiment.platform;
+        let platform = trial.experiment.platform();
         let setup = Setup {
             number: trial.number,
             plan: trial.plan,

@@ -3,19 +3,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tally_config::{ClosedLoad, MAX_CLOSED, Plan};
+use tally_config::{ClosedLoad, Plan};
+use tally_platform_config::MAX_CLOSED;
 use tally_simulated::{Shot, Shots, Timeline, Users};
 
 /// The requests of all clients, and the load of each number beyond the plan's own.
 pub(super) fn timeline(plan: &Arc<Plan>, tag: &str) -> Timeline {
     let open = Arc::clone(plan);
-    let shots = (0..plan.shots.len() as u64).filter_map(move |n| {
-        let shot = open.shots.get(n)?;
+    let shots = (0..plan.schedule.len() as u64).filter_map(move |n| {
+        let shot = open.schedule.get(n)?;
         Some(Shot {
             n,
             due: Duration::from_nanos(shot.due),
-            expression: shot.expression.to_owned(),
-            work_key: shot.work_key,
+            expression: shot.payload.to_owned(),
+            work_key: shot.seed,
         })
     });
     let users = plan.closed.iter().enumerate().map(|(index, load)| Users {
@@ -35,15 +36,15 @@ pub(super) fn timeline(plan: &Arc<Plan>, tag: &str) -> Timeline {
 
 /// The first number of a closed load.
 const fn first_of(plan: &Plan, index: usize) -> u64 {
-    plan.shots.len() as u64 + index as u64 * MAX_CLOSED
+    plan.schedule.len() as u64 + index as u64 * MAX_CLOSED
 }
 
 /// The load of a request.
 pub(super) fn load_of(plan: &Plan, n: u64) -> u16 {
-    match plan.shots.get(n) {
+    match plan.schedule.get(n) {
         Some(shot) => shot.load as u16,
         None => {
-            let index = (n - plan.shots.len() as u64) / MAX_CLOSED;
+            let index = (n - plan.schedule.len() as u64) / MAX_CLOSED;
             plan.closed.get(index as usize).map_or(0, |load| load.load as u16)
         }
     }
@@ -51,7 +52,9 @@ pub(super) fn load_of(plan: &Plan, n: u64) -> u16 {
 
 /// The users' requests in turns: the first of each, the second of each, and so on.
 fn closed(load: &ClosedLoad, first: u64) -> Shots {
-    let mut users: Vec<_> = (0..load.users).map(|user| load.requests(user)).collect();
+    let mut users: Vec<_> = (0..load.users)
+        .map(|user| tally_platform_config::user_requests(load, user))
+        .collect();
     let count = MAX_CLOSED - MAX_CLOSED % u64::from(load.users.max(1));
     let requests = (0..count).filter_map(move |index| {
         let user = (index % users.len() as u64) as usize;
@@ -59,8 +62,8 @@ fn closed(load: &ClosedLoad, first: u64) -> Shots {
         Some(Shot {
             n: first + index,
             due: Duration::ZERO,
-            expression: request.expression,
-            work_key: request.work_key,
+            expression: request.text,
+            work_key: request.seed,
         })
     });
     Box::new(requests)

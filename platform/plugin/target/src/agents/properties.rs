@@ -47,7 +47,10 @@ that = "lost == 0"
 "#;
 
 fn plan() -> Arc<Plan> {
-    Arc::new(Plan::expand(&parse(MIXED).unwrap()))
+    Arc::new(Plan::expand(
+        &parse(MIXED, tally_platform_config::format()).unwrap(),
+        tally_platform_config::format(),
+    ))
 }
 
 fn driver(plan: &Arc<Plan>, agents: u32, share: Share) -> LoadDriver {
@@ -173,7 +176,7 @@ proptest! {
         let shares = (0..of).filter_map(|index| Share::new(index, of));
         let mut union: Vec<_> = shares.flat_map(|share| requests(&driver(&plan, of, share))).collect();
         union.sort();
-        prop_assert!(whole.len() > plan.shots.len());
+        prop_assert!(whole.len() > plan.schedule.len());
         prop_assert_eq!(union, whole);
     }
 

@@ -27,7 +27,10 @@ fn driver(loads: &str) -> LoadDriver {
         "version = 1\nname = \"desk\"\nphases = {{ warmup = \"0s\", measure = \"1s\", drain = \"1s\" }}\n{loads}\
          [[expect]]\nthat = \"lost == 0\"\n"
     );
-    let plan = Arc::new(Plan::expand(&tally_config::parse(&text).unwrap()));
+    let plan = Arc::new(Plan::expand(
+        &tally_config::parse(&text, tally_platform_config::format()).unwrap(),
+        tally_platform_config::format(),
+    ));
     let address = Address {
         target: "127.0.0.1:1".parse().unwrap(),
         tag: "desk".into(),

@@ -19,8 +19,8 @@ impl Desk {
         let text = "version = 1\nname = \"desk\"\nphases = { warmup = \"0s\", measure = \"1s\", drain = \"1s\" }\n\
             [[load]]\nname = \"all\"\npattern = \"constant\"\nrate = \"9/s\"\nexpr = { kind = \"tree\", depth = 2 }\n\
             [[expect]]\nthat = \"lost == 0\"\n";
-        let experiment = tally_config::parse(text).unwrap();
-        let plan = tally_config::Plan::expand(&experiment);
+        let experiment = tally_config::parse(text, tally_platform_config::format()).unwrap();
+        let plan = tally_config::Plan::expand(&experiment, tally_platform_config::format());
         let start = RunStart {
             seed: 1,
             plan: &plan.fingerprint,

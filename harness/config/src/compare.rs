@@ -1,0 +1,144 @@
+//! `[compare]`: the arms of a comparison, what each one changes, and the order of their trials.
+
+use serde::{Deserialize, Serialize};
+
+use crate::diagnose::Diagnostics;
+use crate::document::{Entry, Node, Value};
+use crate::keys::{Kind, Table};
+use crate::overrides::{Scope, leaves};
+use crate::{choices, keys};
+
+/// What a comparison does with the experiment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Compare {
+    /// Names of the arms, as `--against` takes them.
+    pub arms: Vec<String>,
+    /// The changes of each arm, as for `--set`; empty if the name of the arm says it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<Vec<(String, String)>>,
+    /// In which order trials of the arms follow each other.
+    pub order: CompareOrder,
+}
+
+choices! {
+    /// See [`Compare::order`].
+    #[derive(Serialize, Deserialize)]
+    #[serde(rename_all = "lowercase")]
+    pub enum CompareOrder {
+        /// One trial of each arm in turn, with the same seed.
+        Interleaved = "interleaved",
+        /// All trials of one arm, then all trials of the next.
+        Blocked = "blocked",
+    }
+}
+
+impl Default for CompareOrder {
+    fn default() -> Self {
+        crate::defaults::<CompareKeys>().order
+    }
+}
+
+keys! {
+    pub(crate) struct CompareKeys in "[compare]" {
+        /// A list of names as for `--against`, or a table of changes for each arm:
+        /// `arms.new.target.command = ["./orders-1.5"]`.
+        arms: Option<Node> = Kind::Arms, required;
+        /// The order in which trials run.
+        order: CompareOrder, default "interleaved";
+    }
+}
+
+/// Keys that all arms share; they are set by a flag or for the whole file.
+const SHARED: [&str; 5] = ["version", "name", "seed", "trials", "compare"];
+
+/// Keys of `[target]` in which arms usually differ. An arm may leave out `target.` before them.
+const OF_TARGET: [&str; 4] = ["manifest", "patch", "command", "url"];
+
+/// Reads the table. `scaler_table` is the table to which an arm's `scaler` belongs.
+pub(crate) fn read(
+    table: &Table<CompareKeys>,
+    scope: &Scope<'_>,
+    scaler_table: &str,
+    diagnostics: &mut Diagnostics,
+) -> Compare {
+    let (mut arms, mut changes) = (Vec::new(), Vec::new());
+    if let Some(Value::Table(tables)) = table.keys.arms.as_ref().map(|node| &node.value) {
+        for arm in tables {
+            scope.check_spellings(&arm.node, diagnostics);
+            changes.push(changed(arm, scaler_table, diagnostics));
+            arms.push(arm.key.clone());
+        }
+    } else {
+        arms = table.get("arms", diagnostics).unwrap_or_default();
+    }
+    // A single table is compared with the unchanged file.
+    if table.has("arms") && arms.len() < 2 && changes.is_empty() {
+        table
+            .invalid("arms", "F0205", "a comparison has at least two arms", diagnostics)
+            .label("nothing to compare")
+            .help("write `arms = [\"threshold\", \"fixed-4\"]`");
+    }
+    Compare {
+        arms,
+        changes,
+        order: table.keys.order,
+    }
+}
+
+/// What one arm changes, as for `--set`.
+fn changed(arm: &Entry, scaler_table: &str, diagnostics: &mut Diagnostics) -> Vec<(String, String)> {
+    let fits = |b: u8| b.is_ascii_alphanumeric() || b"-_".contains(&b);
+    if !(1..=40).contains(&arm.key.len()) || !arm.key.bytes().all(fits) {
+        diagnostics
+            .at(
+                &arm.key_place,
+                "F0301",
+                format!("`{}` is not the name of an arm", arm.key.escape_debug()),
+            )
+            .label("its name")
+            .help("1 to 40 letters, digits, `-` and `_`");
+    }
+    let Value::Table(entries) = &arm.node.value else {
+        let help = "an arm is a table of what it changes: `target.command = [\"./orders-1.5\"]`";
+        return arm.node.wrong_type(help, diagnostics).unwrap_or_default();
+    };
+    for entry in entries
+        .iter()
+        .filter(|entry| SHARED.contains(&entry.key.as_str()))
+    {
+        let message = format!("`{}` is the same for all arms", entry.key);
+        diagnostics
+            .at(&entry.key_place, "F0210", message)
+            .label("without effect")
+            .help("write it at the top of the file");
+    }
+    let change = |(path, leaf): (Vec<&str>, &Entry)| {
+        let key = path.join(".");
+        let key = match key.split('.').next().unwrap_or_default() {
+            "scaler" => format!("{scaler_table}.{key}"),
+            first if OF_TARGET.contains(&first) => format!("target.{key}"),
+            _ => key,
+        };
+        (key, plain(&leaf.node).to_string())
+    };
+    leaves(entries).into_iter().map(change).collect()
+}
+
+/// Converts a node to a TOML value without source positions.
+fn plain(node: &Node) -> toml::Value {
+    match &node.value {
+        Value::Text { text, .. } | Value::Beyond(text) => toml::Value::String(text.clone()),
+        Value::Integer(number) => toml::Value::Integer(*number),
+        Value::Float(number) => toml::Value::Float(*number),
+        Value::Boolean(flag) => toml::Value::Boolean(*flag),
+        // No key takes a date; that error is reported when the arm is read.
+        Value::Datetime => toml::Value::String("a date".to_owned()),
+        Value::Array(items) => toml::Value::Array(items.iter().map(plain).collect()),
+        Value::Table(entries) => {
+            let entries = entries
+                .iter()
+                .map(|entry| (entry.key.clone(), plain(&entry.node)));
+            toml::Value::Table(entries.collect())
+        }
+    }
+}

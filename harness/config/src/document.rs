@@ -1,0 +1,246 @@
+//! A TOML document as a tree in which every value knows its place in the file.
+
+use tally_base::{Diagnostic, Span};
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+use crate::diagnose::{Diagnostics, Place};
+
+/// The whole file.
+#[derive(Clone, Debug)]
+pub(crate) struct Document {
+    pub(crate) entries: Vec<Entry>,
+}
+
+/// A key and its value.
+#[derive(Clone, Debug)]
+pub struct Entry {
+    /// The key, as written.
+    pub key: String,
+    /// Where the key is.
+    pub key_place: Place,
+    /// The value.
+    pub node: Node,
+}
+
+/// A value and its place.
+#[derive(Clone, Debug)]
+pub struct Node {
+    /// Where it is.
+    pub place: Place,
+    /// The value.
+    pub value: Value,
+}
+
+/// A TOML value.
+#[derive(Clone, Debug)]
+#[allow(missing_docs, reason = "the types of TOML")]
+pub enum Value {
+    /// A string. `start` is its position in the file if it is written there without escapes.
+    Text {
+        text: String,
+        start: Option<usize>,
+    },
+    Integer(i64),
+    /// An integer that does not fit `i64`, as written.
+    Beyond(String),
+    Float(f64),
+    Boolean(bool),
+    Datetime,
+    Array(Vec<Node>),
+    Table(Vec<Entry>),
+}
+
+impl Value {
+    /// With an article, for messages.
+    pub(crate) const fn describe(&self) -> &'static str {
+        match self {
+            Self::Text { .. } => "a string",
+            Self::Integer(_) | Self::Beyond(_) => "an integer",
+            Self::Float(_) => "a number",
+            Self::Boolean(_) => "true or false",
+            Self::Datetime => "a date",
+            Self::Array(_) => "a list",
+            Self::Table(_) => "a table",
+        }
+    }
+}
+
+impl Node {
+    /// The string, if it is one.
+    pub fn text(&self) -> Option<&str> {
+        match &self.value {
+            Value::Text { text, .. } => Some(text),
+            _ => None,
+        }
+    }
+
+    /// Reports that it has the wrong type, and returns `None`.
+    pub fn wrong_type<T>(&self, help: impl Into<String>, diagnostics: &mut Diagnostics) -> Option<T> {
+        let message = format!("this is {}", self.value.describe());
+        diagnostics
+            .at(&self.place, "F0203", message)
+            .label("wrong type")
+            .help(help);
+        None
+    }
+
+    /// Reports a diagnostic about this string at its place in the file.
+    pub fn report(&self, found: Diagnostic, diagnostics: &mut Diagnostics) {
+        let span = found
+            .span
+            .unwrap_or(Span::new(0, self.text().map_or(0, str::len)));
+        let mut draft = diagnostics.at(&self.inside(span.start, span.end), &found.code, found.message);
+        if let Some(label) = found.label {
+            draft = draft.label(label);
+        }
+        if let Some(help) = found.help {
+            draft.help(help);
+        }
+    }
+
+    /// The place of bytes `start..end` of this string, or of the whole string if it has escapes.
+    pub(crate) fn inside(&self, start: usize, end: usize) -> Place {
+        match (&self.value, &self.place) {
+            (
+                Value::Text {
+                    start: Some(base), ..
+                },
+                Place { span: Some(_), .. },
+            ) => Place::in_file(Span::new(base + start, base + end)),
+            _ => self.place.clone(),
+        }
+    }
+}
+
+impl Document {
+    /// Reads as much as can be read and reports what cannot.
+    pub(crate) fn parse(source: &str, diagnostics: &mut Diagnostics) -> Self {
+        let (table, errors) = DeTable::parse_recoverable(source);
+        for error in errors {
+            let span = error
+                .span()
+                .map_or(Span::new(0, 0), |span| Span::new(span.start, span.end));
+            let message = error.message().lines().next().unwrap_or("not TOML").to_owned();
+            diagnostics.push(
+                Diagnostic::new("F0101", message)
+                    .at(span)
+                    .help(remedy(source, span)),
+            );
+        }
+        Self {
+            entries: entries(table.get_ref(), source),
+        }
+    }
+}
+
+/// The remedy for a line that is not TOML, such as typographic quotes copied from a web page.
+fn remedy(source: &str, span: Span) -> &'static str {
+    let start = source.get(..span.start).unwrap_or_default();
+    let start = start.rfind('\n').map_or(0, |end| end + 1);
+    let line = source
+        .get(start..)
+        .unwrap_or_default()
+        .lines()
+        .next()
+        .unwrap_or_default();
+    if line.trim_start().starts_with("```") {
+        "this line is of Markdown: leave it out"
+    } else if line.contains(['\u{201c}', '\u{201d}', '\u{201e}', '\u{2018}', '\u{2019}']) {
+        "this line has curly quotes: type straight ones"
+    } else if line.contains(|c: char| c.is_whitespace() && !matches!(c, ' ' | '\t')) {
+        "this line has a character that only looks like a space, such as a no-break space: type it again"
+    } else {
+        "the file is TOML: https://toml.io"
+    }
+}
+
+/// Reads the value of an override: as TOML if possible, otherwise as a string.
+pub(crate) fn override_value(key: &str, text: &str) -> Node {
+    let place = Place {
+        span: None,
+        set: Some(format!("{key}={text}")),
+    };
+    let mut node = match DeValue::parse(text) {
+        Ok(value) if !matches!(value.get_ref(), DeValue::Datetime(_)) => node(&value, text),
+        _ => Node {
+            place: Place::default(),
+            value: Value::Text {
+                text: text.to_owned(),
+                start: None,
+            },
+        },
+    };
+    relocate(&mut node, &place);
+    node
+}
+
+fn relocate(node: &mut Node, place: &Place) {
+    node.place = place.clone();
+    match &mut node.value {
+        Value::Text { start, .. } => *start = None,
+        Value::Array(items) => items.iter_mut().for_each(|item| relocate(item, place)),
+        Value::Table(entries) => {
+            for entry in entries {
+                entry.key_place = place.clone();
+                relocate(&mut entry.node, place);
+            }
+        }
+        Value::Integer(_) | Value::Beyond(_) | Value::Float(_) | Value::Boolean(_) | Value::Datetime => {}
+    }
+}
+
+fn place<T>(spanned: &Spanned<T>) -> Place {
+    let span = spanned.span();
+    Place::in_file(Span::new(span.start, span.end))
+}
+
+fn entries(table: &DeTable<'_>, source: &str) -> Vec<Entry> {
+    let mut entries: Vec<Entry> = table
+        .iter()
+        .map(|(key, value)| Entry {
+            key: key.get_ref().to_string(),
+            key_place: place(key),
+            node: node(value, source),
+        })
+        .collect();
+    entries.sort_by_key(|entry| entry.key_place.span);
+    entries
+}
+
+/// The depth is limited by the TOML parser, to 80 levels.
+fn node(spanned: &Spanned<DeValue<'_>>, source: &str) -> Node {
+    let place = place(spanned);
+    let value = match spanned.get_ref() {
+        DeValue::String(text) => {
+            let start = place.span.and_then(|span| verbatim(source, span, text));
+            Value::Text {
+                text: text.to_string(),
+                start,
+            }
+        }
+        DeValue::Integer(number) => match i64::from_str_radix(number.as_str(), number.radix()) {
+            Ok(number) => Value::Integer(number),
+            Err(_) => Value::Beyond(number.to_string()),
+        },
+        DeValue::Float(number) => Value::Float(number.as_str().parse().unwrap_or(f64::NAN)),
+        DeValue::Boolean(flag) => Value::Boolean(*flag),
+        DeValue::Datetime(_) => Value::Datetime,
+        DeValue::Array(items) => Value::Array(items.iter().map(|item| node(item, source)).collect()),
+        DeValue::Table(table) => Value::Table(entries(table, source)),
+    };
+    Node { place, value }
+}
+
+/// Where the content of a quoted string begins; none if it has escapes.
+fn verbatim(source: &str, span: Span, text: &str) -> Option<usize> {
+    let written = source.get(span.start..span.end)?;
+    [1, 3]
+        .into_iter()
+        .find(|quotes| {
+            written
+                .get(*quotes..)
+                .is_some_and(|rest| rest.len() == text.len() + quotes && rest.starts_with(text))
+        })
+        .map(|quotes| span.start + quotes)
+}

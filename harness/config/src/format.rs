@@ -1,0 +1,118 @@
+//! What other crates add to the format of experiment files.
+
+use std::fmt::Debug;
+
+use crate::diagnose::Diagnostics;
+use crate::keys::{Addition, Reader, Word};
+use crate::schedule::Payload;
+use crate::{ClosedLoad, Experiment, Extension, Load};
+
+/// The experiment files that a build of Tally understands. The default has no plug-in, so every file needs a `[target]`.
+#[derive(Clone, Debug, Default)]
+pub struct Format {
+    /// The plug-in that reads files without `[target]`.
+    pub(crate) plugin: Option<&'static dyn Plugin>,
+    /// Keys that other crates add.
+    pub(crate) additions: Vec<Addition>,
+}
+
+impl Format {
+    /// Adds a plug-in and its keys.
+    pub fn with_plugin(mut self, plugin: &'static dyn Plugin) -> Self {
+        self.additions.extend(plugin.keys());
+        self.plugin = Some(plugin);
+        self
+    }
+
+    /// The names and texts of the templates for `tally init`, simplest first. Each is a valid experiment.
+    pub fn templates(&self) -> Vec<(&'static str, &'static str)> {
+        let mut templates = vec![("service", include_str!("../templates/service.toml"))];
+        templates.extend(self.plugin.iter().flat_map(|plugin| plugin.templates()));
+        templates
+    }
+
+    /// The same experiment with another seed.
+    pub fn with_seed(&self, experiment: &Experiment, seed: u64) -> Experiment {
+        let mut other = Experiment {
+            seed,
+            ..experiment.clone()
+        };
+        if let Some(plugin) = self.plugin {
+            plugin.derive_settings(&mut other);
+        }
+        other
+    }
+
+    /// Checks the plug-in's fields of an experiment that was read from JSON.
+    ///
+    /// # Errors
+    /// If they cannot be decoded.
+    pub fn check_stored(&self, experiment: &Experiment) -> Result<(), String> {
+        self.plugin
+            .map_or(Ok(()), |plugin| plugin.check_stored(experiment))
+    }
+}
+
+/// A system that Tally can test in place of a user's service: its keys, its requests and its explanations.
+pub trait Plugin: Debug + Sync {
+    /// The name of its top-level table, which is also what messages call it.
+    fn name(&self) -> &'static str;
+
+    /// The keys that it adds to the tables of the file.
+    fn keys(&self) -> Vec<Addition>;
+
+    /// Reads its top-level keys. For a service, it refuses them and returns its defaults.
+    fn read_target(&self, file: &Reader, is_service: bool, diagnostics: &mut Diagnostics) -> Extension;
+
+    /// Reads its keys of a `[[load]]`, in the same way.
+    fn read_load(&self, load: &Reader, is_service: bool, diagnostics: &mut Diagnostics) -> Option<Extension>;
+
+    /// Updates the settings that follow from the rest of the experiment, such as its seed.
+    fn derive_settings(&self, experiment: &mut Experiment);
+
+    /// Checks an experiment on its system as a whole. `faults` are the tables of [`Experiment::faults`].
+    fn validate(
+        &self,
+        experiment: &Experiment,
+        phases: &Reader,
+        faults: &[Reader],
+        diagnostics: &mut Diagnostics,
+    );
+
+    /// See [`Format::check_stored`].
+    ///
+    /// # Errors
+    /// If its fields cannot be decoded.
+    fn check_stored(&self, experiment: &Experiment) -> Result<(), String>;
+
+    /// Returns a generator for an open-loop load, which is called with the due time of each request in order.
+    fn payloads(&self, experiment: &Experiment, load: &Load) -> Box<dyn FnMut(u64) -> Payload>;
+
+    /// The endless requests of one user of a closed-loop load.
+    fn user_payloads(&self, load: &ClosedLoad, user: u32) -> Box<dyn Iterator<Item = Payload>>;
+
+    /// Describes an experiment on its system.
+    fn explain(&self, experiment: &Experiment) -> Explanation;
+
+    /// Headings in `tally explain` for the values of its keys, by the path of the key.
+    fn topics(&self) -> &'static [(&'static str, &'static str)];
+
+    /// Its error codes.
+    fn codes(&self) -> Vec<Word>;
+
+    /// The names and texts of its templates.
+    fn templates(&self) -> &'static [(&'static str, &'static str)];
+}
+
+/// The parts of an experiment's explanation that depend on its target.
+#[derive(Debug, Default)]
+pub struct Explanation {
+    /// The section about the target, with its heading.
+    pub target: String,
+    /// What each load sends.
+    pub loads: Vec<String>,
+    /// The maximum number of requests of a closed-loop load.
+    pub max_closed: u64,
+    /// What would make a run on this target inconclusive.
+    pub inconclusive: Vec<String>,
+}

@@ -1,0 +1,332 @@
+//! Reads one table of the file, and reports keys that are unknown, missing or without effect.
+
+use std::ops::Deref;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{Addition, Key, Kind, Section};
+use crate::diagnose::{Diagnostics, Draft, Place, did_you_mean, quoted};
+use crate::document::{Entry, Node, Value, override_value};
+
+/// A table of the file, with the declarations of its keys. Keys are looked up by their documented names, however the file
+/// spells them. Reading an invalid value reports it and returns `None`, so that the caller can go on.
+#[derive(Clone, Debug)]
+pub struct Reader {
+    title: &'static str,
+    keys: Arc<[Key]>,
+    entries: Arc<[Entry]>,
+    additions: Arc<[Addition]>,
+    /// Where the table is, for diagnostics about missing keys.
+    pub place: Place,
+}
+
+/// The values of a table together with its [`Reader`], for rules that involve several keys.
+#[derive(Clone, Debug)]
+pub struct Table<T> {
+    /// The values.
+    pub keys: T,
+    /// Where they were read from.
+    pub reader: Reader,
+}
+
+impl<T> Deref for Table<T> {
+    type Target = Reader;
+
+    fn deref(&self) -> &Reader {
+        &self.reader
+    }
+}
+
+/// A value in the file, with the declaration of its key.
+#[derive(Clone, Copy, Debug)]
+pub struct Field<'a> {
+    /// The table that contains it.
+    pub parent: &'a Reader,
+    /// The key, as the file spells it.
+    pub name: &'a str,
+    /// The declared type and range.
+    pub kind: Kind,
+    /// The value.
+    pub node: &'a Node,
+}
+
+/// A type that the value of a key can be read into.
+pub trait FromValue: Sized {
+    /// The kind of a key of this type, unless its declaration gives another.
+    const KIND: Kind = Kind::Text;
+    /// Whether a key of this type must be present if it has no default.
+    const REQUIRED: bool = true;
+
+    /// Reads a value, or reports why it is invalid.
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self>;
+
+    /// The value of a key that is missing or invalid and has no default.
+    fn absent() -> Option<Self> {
+        None
+    }
+}
+
+/// A table with the declared default of every key.
+///
+/// # Panics
+/// If one of its keys is required.
+pub fn defaults<T: FromValue>() -> T {
+    let diagnostics = &mut Diagnostics::default();
+    let nothing = Section {
+        title: "",
+        keys: &[],
+        instead: &[],
+    };
+    let parent = &Reader::new(&nothing, &[], Place::top(), Arc::default(), diagnostics);
+    let field = Field {
+        parent,
+        name: "",
+        kind: T::KIND,
+        node: &override_value("", "{}"),
+    };
+    T::from_value(&field, diagnostics).unwrap_or_else(|| unreachable!("{diagnostics:?}"))
+}
+
+impl Field<'_> {
+    /// Opens the value as a table with the keys of `section`.
+    pub fn table(&self, section: &Section, diagnostics: &mut Diagnostics) -> Option<Reader> {
+        match (&self.node.value, self.kind) {
+            (_, Kind::Flat(_)) => Some(self.parent.clone()),
+            (Value::Table(entries), _) => {
+                let (place, additions) = (self.node.place.clone(), self.parent.additions.clone());
+                Some(Reader::new(section, entries, place, additions, diagnostics))
+            }
+            _ => self
+                .node
+                .wrong_type(format!("{} is a table", section.title), diagnostics),
+        }
+    }
+}
+
+impl Reader {
+    /// Opens a table, and reports its unknown, repeated and missing keys.
+    pub(crate) fn new(
+        section: &Section,
+        entries: &[Entry],
+        place: Place,
+        additions: Arc<[Addition]>,
+        diagnostics: &mut Diagnostics,
+    ) -> Self {
+        let reader = Self {
+            title: section.title,
+            keys: section.all_keys(&additions).into(),
+            entries: entries.into(),
+            additions,
+            place,
+        };
+        for entry in entries {
+            match reader.entry(&entry.key) {
+                _ if reader.key(&entry.key).is_none() => reader.unknown(entry, section, diagnostics),
+                Some(first) if first.key != entry.key => {
+                    diagnostics.same_key(&entry.key_place, &first.key, &entry.key)
+                }
+                _ => {}
+            }
+        }
+        for key in reader.missing_keys() {
+            reader.report_missing(key, diagnostics);
+        }
+        reader
+    }
+
+    fn missing_keys(&self) -> impl Iterator<Item = &Key> {
+        self.keys.iter().filter(|key| key.required && !self.has(key.name))
+    }
+
+    fn unknown(&self, entry: &Entry, section: &Section, diagnostics: &mut Diagnostics) {
+        let (key, title) = (&entry.key, self.title);
+        if let Some((_, hint)) = section.instead.iter().find(|(name, _)| name == key) {
+            let message = format!("{title} has no `{key}`");
+            diagnostics
+                .at(&entry.key_place, "F0207", message)
+                .label("not available")
+                .help(*hint);
+            return;
+        }
+        let names = || self.keys.iter().map(|key| key.name);
+        let written = key.replace('-', "_");
+        let by_alias = || {
+            let alias = did_you_mean(&written, self.keys.iter().filter_map(|key| key.alias))?;
+            Some(self.key(alias)?.name)
+        };
+        // A missing key is the most likely one to be meant.
+        let near = did_you_mean(&written, self.missing_keys().map(|key| key.name));
+        let help = match near.or_else(|| did_you_mean(&written, names())).or_else(by_alias) {
+            Some(name) => format!("did you mean `{name}`?"),
+            None => format!("{title} has {}", quoted(names(), ", ")),
+        };
+        let message = format!("unknown key `{key}` in {title}");
+        diagnostics
+            .at(&entry.key_place, "F0201", message)
+            .label("not a key of this table")
+            .help(help);
+    }
+
+    fn report_missing(&self, key: &Key, diagnostics: &mut Diagnostics) {
+        let (code, help) = match (self.title, key.name, key.kind) {
+            ("[[fault]]", "for", _) => (
+                "F0208",
+                "write how long it lasts, `for = \"5s\"`: every fault ends by itself".to_owned(),
+            ),
+            (_, name, Kind::Tables(_)) => ("F0202", format!("add a `[[{name}]]` table: {}", key.help)),
+            (_, name, kind) => (
+                "F0202",
+                format!("add `{name} = {}`: {}", kind.example(), key.help),
+            ),
+        };
+        let message = format!("`{}` is missing in {}", key.name, self.title);
+        diagnostics
+            .at(&self.place, code, message)
+            .label("in this table")
+            .help(help);
+    }
+
+    /// The declaration of a key.
+    pub fn key(&self, name: &str) -> Option<&Key> {
+        self.keys.iter().find(|key| key.is_called(name))
+    }
+
+    fn entry(&self, name: &str) -> Option<&Entry> {
+        let key = self.key(name)?;
+        self.entries.iter().find(|entry| key.is_called(&entry.key))
+    }
+
+    /// Whether the file gives the key.
+    pub fn has(&self, name: &str) -> bool {
+        self.entry(name).is_some()
+    }
+
+    /// The unparsed value of a key.
+    pub fn node(&self, name: &str) -> Option<&Node> {
+        self.entry(name).map(|entry| &entry.node)
+    }
+
+    /// Where the value of a key is, or the table if the key is missing.
+    pub fn place_of(&self, name: &str) -> Place {
+        self.node(name).map_or(&self.place, |node| &node.place).clone()
+    }
+
+    /// Where the key itself is, or the table if the key is missing.
+    pub fn key_place(&self, name: &str) -> Place {
+        self.entry(name)
+            .map_or(&self.place, |entry| &entry.key_place)
+            .clone()
+    }
+
+    /// The value of a key, or its default if it is missing or invalid.
+    pub fn get<T: FromValue>(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<T> {
+        debug_assert!(self.key(name).is_some(), "{} has no `{name}`", self.title);
+        self.field(self.key(name)?, diagnostics)
+    }
+
+    /// Like [`Reader::get`], by a declaration that may be stricter than the table's own.
+    pub fn field<T: FromValue>(&self, key: &Key, diagnostics: &mut Diagnostics) -> Option<T> {
+        let read = |name: &str, node: &Node, diagnostics: &mut Diagnostics| {
+            T::from_value(
+                &Field {
+                    parent: self,
+                    name,
+                    kind: key.kind,
+                    node,
+                },
+                diagnostics,
+            )
+        };
+        let given = match self.entries.iter().find(|entry| key.is_called(&entry.key)) {
+            _ if matches!(key.kind, Kind::Flat(_)) => {
+                read(key.name, &override_value(key.name, "{}"), diagnostics)
+            }
+            Some(entry) => read(&entry.key, &entry.node, diagnostics),
+            None => {
+                if key.required && !self.key(key.name).is_some_and(|own| own.required) {
+                    self.report_missing(key, diagnostics);
+                }
+                None
+            }
+        };
+        let default = || read(key.name, &override_value(key.name, key.default?), diagnostics);
+        given.or_else(default).or_else(T::absent)
+    }
+
+    /// Starts a diagnostic about the value of a key.
+    pub fn invalid<'d>(
+        &self,
+        key: &str,
+        code: &str,
+        message: impl Into<String>,
+        diagnostics: &'d mut Diagnostics,
+    ) -> Draft<'d> {
+        diagnostics.at(&self.place_of(key), code, message)
+    }
+
+    /// Reports that the table lacks something.
+    pub fn lacks(&self, message: impl Into<String>, help: impl Into<String>, diagnostics: &mut Diagnostics) {
+        diagnostics
+            .at(&self.place, "F0202", message)
+            .label("in this table")
+            .help(help);
+    }
+
+    /// Reports each of `keys` that the file gives: "`key` has no effect `context`".
+    pub fn no_effect(&self, keys: &[&str], context: &str, help: &str, diagnostics: &mut Diagnostics) {
+        for entry in keys.iter().filter_map(|key| self.entry(key)) {
+            let message = format!("`{}` means nothing {context}", entry.key);
+            diagnostics
+                .at(&entry.key_place, "F0210", message)
+                .label("without effect")
+                .help(help);
+        }
+    }
+
+    /// Reports each of `keys` that the file gives as having no effect here.
+    pub fn refuse(&self, keys: &[&str], help: &str, diagnostics: &mut Diagnostics) {
+        self.no_effect(keys, "here", help, diagnostics);
+    }
+
+    /// Like [`Reader::refuse`], for all keys of `section`.
+    pub fn refuse_all(&self, section: &Section, help: &str, diagnostics: &mut Diagnostics) {
+        let keys: Vec<&str> = section.all_keys(&[]).iter().map(|key| key.name).collect();
+        self.refuse(&keys, help, diagnostics);
+    }
+
+    /// Reports each of `keys` that the file gives without `needed`.
+    pub fn only_with(&self, keys: &[&str], needed: &str, diagnostics: &mut Diagnostics) {
+        if !self.has(needed) {
+            let help = format!("add `{needed}`, or leave it out");
+            self.no_effect(keys, &format!("without `{needed}`"), &help, diagnostics);
+        }
+    }
+
+    /// Reports `second` if the file also gives `first`. Returns whether it does.
+    pub fn not_both(
+        &self,
+        [first, second]: [&str; 2],
+        message: &str,
+        help: &str,
+        diagnostics: &mut Diagnostics,
+    ) -> bool {
+        let both = self.has(first) && self.has(second);
+        if both {
+            diagnostics
+                .at(&self.key_place(second), "F0210", message)
+                .label("second one")
+                .help(help);
+        }
+        both
+    }
+
+    /// The documented name of the value of a key of [`Kind::Choice`].
+    pub fn choice(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<&'static str> {
+        self.get(name, diagnostics)
+    }
+
+    /// [`Reader::get`] for a duration.
+    pub fn duration(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<Duration> {
+        self.get(name, diagnostics)
+    }
+}

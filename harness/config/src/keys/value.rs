@@ -1,0 +1,404 @@
+//! Reads values into the common types, within the bounds that their keys declare.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use tally_workloads::Rate;
+
+use super::reader::{Field, FromValue, Reader, Table};
+use super::{Kind, MAX_COUNT, RESERVED};
+use crate::diagnose::{Diagnostics, one_of, quoted};
+use crate::document::{Node, Value};
+use crate::units;
+
+impl<'a> Field<'a> {
+    /// The value as a string.
+    pub fn text(&self, diagnostics: &mut Diagnostics) -> Option<&'a str> {
+        let help = || format!("`{}` is a string, such as {}", self.name, self.kind.example());
+        self.node
+            .text()
+            .or_else(|| self.node.wrong_type(help(), diagnostics))
+    }
+
+    /// The documented name of a value of [`Kind::Choice`].
+    pub fn choice(&self, diagnostics: &mut Diagnostics) -> Option<&'static str> {
+        let (text, key) = (self.text(diagnostics)?, self.name);
+        let Kind::Choice { of, aliases, instead } = self.kind else {
+            return None;
+        };
+        let lookup =
+            |pairs: &[(&str, &'static str)]| pairs.iter().find(|(name, _)| *name == text).map(|(_, to)| *to);
+        let names = of.iter().map(|(name, _)| *name);
+        if let Some(name) = names
+            .clone()
+            .find(|name| *name == text)
+            .or_else(|| lookup(aliases))
+        {
+            return Some(name);
+        }
+        let (code, label, help) = match lookup(instead) {
+            Some(hint) => (
+                "F0207",
+                "not available",
+                format!("{hint}; `{key}` can be {}", quoted(names, ", ")),
+            ),
+            None => ("F0206", "unknown", one_of(text, names)),
+        };
+        let message = format!("`{key}` cannot be `{}`", text.escape_debug());
+        diagnostics
+            .at(&self.node.place, code, message)
+            .label(label)
+            .help(help);
+        None
+    }
+
+    /// Parses a string with `parse`. If that fails, reports that the string is not `what`.
+    pub fn quantity<T>(
+        &self,
+        parse: fn(&str) -> Option<T>,
+        what: &str,
+        help: &str,
+        diagnostics: &mut Diagnostics,
+    ) -> Option<T> {
+        let text = self.text(diagnostics)?;
+        parse(text).or_else(|| {
+            let message = format!("`{}` is not {what}", text.escape_debug());
+            diagnostics
+                .at(&self.node.place, "F0204", message)
+                .label(format!("`{}` is {what}", self.name))
+                .help(help);
+            None
+        })
+    }
+
+    /// Reports that the value is outside `bounds`, and returns `None`.
+    pub fn out_of_bounds<T>(&self, bounds: &str, diagnostics: &mut Diagnostics) -> Option<T> {
+        let value = match &self.node.value {
+            Value::Integer(number) => number.to_string(),
+            Value::Float(number) => number.to_string(),
+            Value::Beyond(text) | Value::Text { text, .. } => text.clone(),
+            other => other.describe().to_owned(),
+        };
+        let message = format!("`{}` cannot be {value}", self.name);
+        diagnostics
+            .at(&self.node.place, "F0205", message)
+            .label("out of bounds")
+            .help(format!("write {bounds}"));
+        None
+    }
+
+    /// The same key with an element of its value.
+    pub const fn element(&self, node: &'a Node) -> Self {
+        Self { node, ..*self }
+    }
+
+    fn integer(&self, diagnostics: &mut Diagnostics) -> Option<i64> {
+        if let Kind::Size { min, max } = self.kind {
+            let size = self.quantity(
+                units::size,
+                "a size",
+                "units are B, kB, MB, KiB and MiB: `64KiB`",
+                diagnostics,
+            )?;
+            let size = i64::try_from(size).ok().filter(|_| (min..=max).contains(&size));
+            return size
+                .or_else(|| self.out_of_bounds(&format!("a size from {min}B to {max}B"), diagnostics));
+        }
+        let number = match &self.node.value {
+            Value::Integer(number) => Some(*number),
+            Value::Beyond(_) => None,
+            _ => {
+                return self
+                    .node
+                    .wrong_type(format!("`{}` is an integer", self.name), diagnostics);
+            }
+        };
+        match self.kind {
+            Kind::Integer { min, max } if !number.is_some_and(|number| (min..=max).contains(&number)) => {
+                self.out_of_bounds(&format!("from {min} to {max}"), diagnostics)
+            }
+            Kind::OneOf(numbers) if !number.is_some_and(|number| numbers.contains(&number)) => {
+                let numbers: Vec<String> = numbers.iter().map(i64::to_string).collect();
+                self.out_of_bounds(&numbers.join(" or "), diagnostics)
+            }
+            _ => number,
+        }
+    }
+
+    /// Reads each string of a table, as a field with the name of its key. A repeated header is a list of strings.
+    fn pairs<T: FromValue>(&self, diagnostics: &mut Diagnostics) -> Option<Vec<T>> {
+        let Value::Table(entries) = &self.node.value else {
+            let help = format!("`{}` is a table of strings: `{{ name = \"...\" }}`", self.name);
+            return self.node.wrong_type(help, diagnostics);
+        };
+        let mut pairs = Vec::new();
+        for entry in entries {
+            let nodes = match (&entry.node.value, self.kind) {
+                (Value::Array(items), Kind::Headers) if !items.is_empty() => items,
+                _ => std::slice::from_ref(&entry.node),
+            };
+            pairs.extend(nodes.iter().filter_map(|node| match node.text() {
+                Some(_) => T::from_value(
+                    &Field {
+                        name: &entry.key,
+                        node,
+                        ..*self
+                    },
+                    diagnostics,
+                ),
+                None => node.wrong_type(format!("the values of `{}` are strings", self.name), diagnostics),
+            }));
+        }
+        Some(pairs)
+    }
+
+    /// Reports the first element that is not a count.
+    fn check_counts(&self, items: &[Node], diagnostics: &mut Diagnostics) -> Option<()> {
+        let is_count = |item: &&Node| matches!(item.value, Value::Integer(count) if (0..=MAX_COUNT.into()).contains(&count));
+        let Some(item) = items.iter().find(|item| !is_count(item)) else {
+            return Some(());
+        };
+        diagnostics
+            .at(&item.place, "F0205", format!("`{}` cannot have this", self.name))
+            .label("not a count")
+            .help(format!("every element is an integer from 0 to {MAX_COUNT}"));
+        None
+    }
+}
+
+impl FromValue for String {
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let text = match field.kind {
+            Kind::Choice { .. } => field.choice(diagnostics)?,
+            _ => field.text(diagnostics)?,
+        };
+        let is_name = matches!(field.kind, Kind::Name | Kind::Names | Kind::Folder);
+        let fits = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
+        if is_name && !((1..=40).contains(&text.len()) && text.bytes().all(fits)) {
+            diagnostics
+                .at(
+                    &field.node.place,
+                    "F0301",
+                    format!("`{}` is not a name", text.escape_debug()),
+                )
+                .label("names become paths")
+                .help("a name has 1 to 40 of the characters a-z, 0-9 and -");
+            return None;
+        }
+        if matches!(field.kind, Kind::Folder) && (text.starts_with('-') || RESERVED.contains(&text)) {
+            diagnostics
+                .at(
+                    &field.node.place,
+                    "F0301",
+                    format!("`{text}` cannot be the name of a folder of runs"),
+                )
+                .label("commands would take it for something else")
+                .help(format!(
+                    "it begins with a letter or digit, and is not {}",
+                    RESERVED.join(" or ")
+                ));
+            return None;
+        }
+        Some(text.to_owned())
+    }
+}
+
+/// The documented name of a value of [`Kind::Choice`].
+impl FromValue for &'static str {
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        field.choice(diagnostics)
+    }
+}
+
+impl FromValue for PathBuf {
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        field.text(diagnostics).map(Self::from)
+    }
+}
+
+impl FromValue for bool {
+    const KIND: Kind = Kind::Flag;
+
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        match field.node.value {
+            Value::Boolean(flag) => Some(flag),
+            _ => field.node.wrong_type(
+                format!("`{}` is true or false, without quotes", field.name),
+                diagnostics,
+            ),
+        }
+    }
+}
+
+macro_rules! integers {
+    ($($type:ty),+) => {$(
+        /// An integer, or the bytes of a [`Kind::Size`].
+        impl FromValue for $type {
+            fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+                field.integer(diagnostics).map(|number| number as Self)
+            }
+        }
+    )+};
+}
+integers!(u8, u16, u32, u64, usize, i32);
+
+impl FromValue for f64 {
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let number = match field.node.value {
+            Value::Float(number) => number,
+            Value::Integer(number) => number as Self,
+            Value::Beyond(_) => Self::INFINITY,
+            _ => {
+                return field
+                    .node
+                    .wrong_type(format!("`{}` is a number", field.name), diagnostics);
+            }
+        };
+        match field.kind {
+            Kind::Number { min, max } if !(min..=max).contains(&number) => {
+                field.out_of_bounds(&format!("a number from {min} to {max}"), diagnostics)
+            }
+            _ => Some(number),
+        }
+    }
+}
+
+impl FromValue for Duration {
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let help = "units are ns, us, ms, s, m and h: `250ms`, `1.5s`";
+        let duration = field.quantity(units::duration, "a duration", help, diagnostics)?;
+        let Kind::Duration { min, max } = field.kind else {
+            return Some(duration);
+        };
+        let [min, max] = [min, max].map(Self::from_millis);
+        if (min..=max).contains(&duration) {
+            return Some(duration);
+        }
+        let [min, max] = [min, max].map(units::say_duration);
+        field.out_of_bounds(&format!("a duration from {min} to {max}"), diagnostics)
+    }
+}
+
+impl FromValue for Rate {
+    const KIND: Kind = Kind::Rate;
+
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let rate = field.quantity(
+            units::rate,
+            "a rate",
+            "units are /s, /m and /h: `400/s`, `30/m`",
+            diagnostics,
+        )?;
+        if rate > Self::MAX {
+            return field.out_of_bounds(&format!("at most {}", Self::MAX), diagnostics);
+        }
+        Some(rate)
+    }
+}
+
+impl<T: FromValue> FromValue for Option<T> {
+    const KIND: Kind = T::KIND;
+    const REQUIRED: bool = false;
+
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        T::from_value(field, diagnostics).map(Some)
+    }
+
+    fn absent() -> Option<Self> {
+        Some(None)
+    }
+}
+
+/// The valid elements of a list.
+impl<T: FromValue> FromValue for Vec<T> {
+    const KIND: Kind = match T::KIND {
+        Kind::Table(section) => Kind::Tables(section),
+        _ => Kind::Texts,
+    };
+    const REQUIRED: bool = false;
+
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let (name, node) = (field.name, field.node);
+        let items = match (&node.value, field.kind) {
+            (_, Kind::Pairs | Kind::Headers) => return field.pairs(diagnostics),
+            (Value::Array(items), Kind::Counts) => {
+                field.check_counts(items, diagnostics).map(|()| &items[..])?
+            }
+            (Value::Array(items), _) => items,
+            (_, Kind::Names) => return T::from_value(field, diagnostics).map(|one| vec![one]),
+            (_, Kind::Tables(_)) => {
+                return node.wrong_type(format!("write `[[{name}]]` with two brackets"), diagnostics);
+            }
+            (_, Kind::Counts) => {
+                return node.wrong_type(format!("`{name}` is a list of integers"), diagnostics);
+            }
+            _ => return node.wrong_type(format!("`{name}` is a list, in square brackets"), diagnostics),
+        };
+        let read = |item: &Node| match (field.kind, item.text()) {
+            (Kind::Tables(_) | Kind::Counts, _) | (_, Some(_)) => {
+                T::from_value(&field.element(item), diagnostics)
+            }
+            _ => item.wrong_type(format!("`{name}` is a list of strings"), diagnostics),
+        };
+        Some(items.iter().filter_map(read).collect())
+    }
+
+    fn absent() -> Option<Self> {
+        Some(Self::new())
+    }
+}
+
+/// A value and where it is.
+impl<T: FromValue> FromValue for (T, Node) {
+    const KIND: Kind = T::KIND;
+
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        Some((T::from_value(field, diagnostics)?, field.node.clone()))
+    }
+}
+
+/// The unparsed value, for a key that is read by hand.
+impl FromValue for Node {
+    fn from_value(field: &Field<'_>, _: &mut Diagnostics) -> Option<Self> {
+        Some(field.node.clone())
+    }
+}
+
+/// A table whose keys are read later, because their meaning depends on other tables.
+impl FromValue for Reader {
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        field.table(field.kind.tables().first()?, diagnostics)
+    }
+}
+
+impl<T: FromValue> FromValue for Table<T> {
+    const KIND: Kind = T::KIND;
+
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let reader = field.table(T::KIND.tables().first()?, diagnostics)?;
+        let flat = Field {
+            parent: &reader,
+            kind: Flat::<T>::KIND,
+            ..*field
+        };
+        Some(Self {
+            keys: T::from_value(&flat, diagnostics)?,
+            reader,
+        })
+    }
+}
+
+/// As the type of a field in [`keys!`](crate::keys!), makes the keys of `T` keys of the same table.
+#[derive(Clone, Debug)]
+pub struct Flat<T>(pub T);
+
+impl<T: FromValue> FromValue for Flat<T> {
+    const KIND: Kind = match T::KIND {
+        Kind::Table(section) => Kind::Flat(section),
+        _ => panic!("only a table can be flattened"),
+    };
+
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        T::from_value(field, diagnostics).map(Self)
+    }
+}

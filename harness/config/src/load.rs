@@ -1,0 +1,151 @@
+//! `[[load]]`: when requests are sent. Each pattern has its own keys and refuses those of the others.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tally_workloads::{Pattern, Rate};
+
+use crate::diagnose::{Diagnostics, quoted};
+use crate::keys::{DAY, Flat, Kind, Table};
+use crate::service::RequestKeys;
+use crate::{Extension, choices, keys};
+
+/// A stream of requests. For a service, [`crate::Service::requests`] says what they are.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Load {
+    /// Unique in the file; it also names the load's random streams.
+    pub name: String,
+    /// The arrival pattern of its requests.
+    pub pattern: Pattern,
+    /// What the plug-in read.
+    #[serde(flatten)]
+    pub extension: Extension,
+}
+
+const ONE_LINE: &str = "`request` has method and path: `request = \"POST /orders\"`";
+
+keys! {
+    pub(crate) struct LoadKeys in "[[load]]" {
+        /// The name of the load. Its random numbers depend on it.
+        name: Option<String> = Kind::Name, required;
+        /// The arrival pattern of the requests.
+        pattern: Option<PatternKind>, required;
+        /// The parameters of the pattern.
+        parameters: Flat<PatternKeys>;
+        /// The requests to a service.
+        requests: Flat<RequestKeys>;
+    }
+    @instead {
+        "rps" => "`rate` says it: `rate = \"50/s\"`",
+        "url" | "path" | "method" => ONE_LINE,
+        "json" => "`body` is the text that is sent: `body = '{\"key\": \"{{ id }}\"}'`",
+        "duration" => "every load lasts as long as `phases` at the top of the file",
+    }
+
+    pub(crate) struct PatternKeys in "[[load]]" {
+        /// constant, poisson: the request rate.
+        rate: Option<Rate>;
+        /// ramp: the rate at the start of the measure phase. step: the rate before the step.
+        from: Option<Rate>;
+        /// ramp: the rate at the end of the measure phase. step: the rate after the step.
+        to: Option<Rate>;
+        /// burst: the rate outside the burst. hill, square, mmpp: the lower rate.
+        base: Option<Rate>;
+        /// burst: the rate during the burst. hill, square, mmpp: the higher rate.
+        peak: Option<Rate>;
+        /// burst, step: when the rate changes, counted from the start of the measure phase.
+        at: Option<Duration> = Kind::duration(0, DAY);
+        /// square: the length of one period, half of it at each rate.
+        period: Option<Duration> = Kind::duration(10, DAY);
+        /// mmpp: the mean time spent at `base`.
+        calm: Option<Duration> = Kind::duration(10, DAY);
+        /// mmpp: the mean time spent at `peak`.
+        storm: Option<Duration> = Kind::duration(10, DAY);
+        /// trace: the exact number of requests in each bucket, sent at random times within it. `tally import` writes this list.
+        counts: Option<Vec<u32>> = Kind::Counts;
+        /// trace: the duration of one bucket.
+        bucket: Option<Duration> = Kind::duration(10, DAY);
+        /// burst: the duration of the burst.
+        length as "for": Option<Duration> = Kind::duration(1, DAY);
+        /// closed: the number of virtual users.
+        users: Option<u32> = Kind::integer(1, 10_000);
+        /// closed: the think time between a response and the same user's next request.
+        think: Option<Duration> = Kind::duration(0, DAY), default "0s";
+    }
+}
+
+/// Declares the patterns: each is a variant of [`Pattern`], whose fields are those of the same name in [`PatternKeys`].
+macro_rules! patterns {
+    ($($(#[doc = $help:literal])+ $variant:ident = $name:literal { $($field:ident $(as $key:literal)?),+ })+) => {
+        choices! {
+            pub(crate) enum PatternKind { $($(#[doc = $help])+ $variant = $name,)+ }
+        }
+
+        impl PatternKind {
+            const ALL: &[Self] = &[$(Self::$variant),+];
+
+            fn keys(self) -> Vec<&'static str> {
+                match self { $(Self::$variant => vec![$([$($key,)? stringify!($field)][0]),+],)+ }
+            }
+
+            fn build(self, keys: &PatternKeys) -> Option<Pattern> {
+                Some(match self { $(Self::$variant => Pattern::$variant { $($field: Option::clone(&keys.$field)?),+ },)+ })
+            }
+        }
+    };
+}
+
+patterns! {
+    /// Evenly spaced requests at `rate`.
+    Constant = "constant" { rate }
+    /// Evenly spaced requests at a rate that goes linearly from `from` to `to` over the measure phase.
+    Ramp = "ramp" { from, to }
+    /// Evenly spaced requests at `base`, with one burst at `peak`.
+    Burst = "burst" { base, peak, at, length as "for" }
+    /// Random arrivals at a mean of `rate`, as from many independent clients.
+    Poisson = "poisson" { rate }
+    /// Random arrivals whose mean rate jumps from `from` to `to`.
+    Step = "step" { from, to, at }
+    /// Random arrivals whose mean rate rises from `base` to `peak` in the middle of the measure phase, and falls again.
+    Hill = "hill" { base, peak }
+    /// Random arrivals whose mean rate alternates between `base` and `peak` every half `period`.
+    Square = "square" { base, peak, period }
+    /// Random arrivals whose mean rate switches between `base` and `peak` at random times (a Markov-modulated Poisson process).
+    Mmpp = "mmpp" { base, peak, calm, storm }
+    /// Replays a recorded trace: `counts` requests in consecutive buckets.
+    Trace = "trace" { counts, bucket }
+    /// Closed loop: each of `users` sends a request, waits for the response, thinks and repeats. A slow service gets less load.
+    Closed = "closed" { users, think }
+}
+
+/// Reads the pattern of a load.
+pub(crate) fn pattern(table: &Table<LoadKeys>, diagnostics: &mut Diagnostics) -> Option<Pattern> {
+    let before = diagnostics.count();
+    let kind = table.keys.pattern?;
+    let (own, context) = (kind.keys(), format!("for `pattern = \"{}\"`", kind.name()));
+    for key in PatternKeys::SECTION.keys {
+        let name = key.name;
+        if !own.contains(&name) {
+            let owners = PatternKind::ALL
+                .iter()
+                .filter(|owner| owner.keys().contains(&name));
+            let help = format!(
+                "leave it out; it belongs to {}",
+                quoted(owners.map(|owner| owner.name()), " and ")
+            );
+            table.no_effect(&[name], &context, &help, diagnostics);
+        } else if !table.has(name) && key.default.is_none() {
+            let help = format!("add `{name} = {}`", key.kind.example());
+            table.lacks(format!("`{name}` is missing {context}"), help, diagnostics);
+        }
+    }
+    let pattern = kind.build(&table.keys.parameters.0)?;
+    if diagnostics.count() == before && pattern.is_silent() {
+        let key = own[own.len().min(2) - 1];
+        table
+            .invalid(key, "F0205", "this load never sends anything", diagnostics)
+            .label("no requests")
+            .help("write a rate above 0");
+    }
+    (diagnostics.count() == before).then_some(pattern)
+}

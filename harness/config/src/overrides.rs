@@ -1,0 +1,245 @@
+//! `--set key=value`: replaces values in the tree before it is checked.
+
+use crate::diagnose::{Diagnostics, Place, one_of};
+use crate::document::{Document, Entry, Node, Value, override_value};
+use crate::keys::{Addition, Key, Kind, Section};
+
+/// The longest key, in parts.
+const MAX_PARTS: usize = 8;
+
+/// The keys of the table that a path has reached, so that any spelling of a key finds its entry. A table whose keys the user
+/// chooses has none.
+#[derive(Clone)]
+pub(crate) struct Scope<'a> {
+    keys: Vec<Key>,
+    additions: &'a [Addition],
+}
+
+impl<'a> Scope<'a> {
+    pub(crate) fn new(section: &Section, additions: &'a [Addition]) -> Self {
+        Self {
+            keys: section.all_keys(additions),
+            additions,
+        }
+    }
+
+    fn key(&self, written: &str) -> Option<&Key> {
+        self.keys.iter().find(|key| key.is_called(written))
+    }
+
+    fn is_same(&self, one: &str, other: &str) -> bool {
+        one == other || self.key(one).is_some_and(|key| key.is_called(other))
+    }
+
+    /// The scope of the table, or of the tables, under a key.
+    fn below(&self, written: &str) -> Self {
+        let tables = self.key(written).map(|key| key.kind.tables()).unwrap_or_default();
+        let keys = tables.iter().flat_map(|section| section.all_keys(self.additions));
+        Self {
+            keys: keys.collect(),
+            ..*self
+        }
+    }
+
+    /// The top-level keys whose tables hold changes to the rest of the file.
+    pub(crate) fn variants(&self) -> impl Iterator<Item = &'static str> {
+        self.keys
+            .iter()
+            .filter(|key| matches!(key.kind, Kind::Changes))
+            .map(|key| key.name)
+    }
+
+    /// Reports keys that a table of changes gives in two spellings. The TOML parser limits the depth to 80 levels.
+    pub(crate) fn check_spellings(&self, changes: &Node, diagnostics: &mut Diagnostics) {
+        let Value::Table(entries) = &changes.value else {
+            return;
+        };
+        for entry in entries {
+            let known = self.key(&entry.key);
+            let first = known.and_then(|key| entries.iter().find(|first| key.is_called(&first.key)));
+            if let Some(first) = first.filter(|first| first.key != entry.key) {
+                diagnostics.same_key(&entry.key_place, &first.key, &entry.key);
+            }
+            let below = self.below(&entry.key);
+            match (&entry.node.value, known.map(|key| key.kind)) {
+                // The next part of the path selects a table of the list.
+                (Value::Table(items), Some(Kind::Tables(_))) => {
+                    items
+                        .iter()
+                        .for_each(|item| below.check_spellings(&item.node, diagnostics));
+                }
+                _ => below.check_spellings(&entry.node, diagnostics),
+            }
+        }
+    }
+}
+
+/// Sets `key`, or reports why that is impossible. Unknown keys are reported later, by the reader of the table.
+pub(crate) fn apply(
+    document: &mut Document,
+    scope: &Scope<'_>,
+    key: &str,
+    value: &str,
+    diagnostics: &mut Diagnostics,
+) {
+    let parts: Vec<&str> = key.split('.').map(str::trim).collect();
+    let place = Place {
+        span: None,
+        set: Some(format!("{key}={value}")),
+    };
+    if parts.len() > MAX_PARTS || parts.iter().any(|part| part.is_empty()) {
+        diagnostics
+            .at(&place, "F0211", "this is not a key of an experiment")
+            .help("write the path of a value, such as `--set phases.measure=1m`");
+        return;
+    }
+    let node = override_value(key, value);
+    set(&mut document.entries, scope, &parts, node, &place, diagnostics);
+}
+
+/// Sets every value of `changes`, a table with the structure of the file.
+pub(crate) fn merge(
+    document: &mut Document,
+    scope: &Scope<'_>,
+    changes: &Entry,
+    diagnostics: &mut Diagnostics,
+) {
+    let Value::Table(entries) = &changes.node.value else {
+        let message = format!(
+            "[{}] is a table, not {}",
+            changes.key,
+            changes.node.value.describe()
+        );
+        diagnostics
+            .at(&changes.node.place, "F0203", message)
+            .help("write what changes as it stands in the file, such as `phases.measure = \"75s\"`");
+        return;
+    };
+    scope.check_spellings(&changes.node, diagnostics);
+    for (path, leaf) in leaves(entries) {
+        set(
+            &mut document.entries,
+            scope,
+            &path,
+            leaf.node.clone(),
+            &leaf.key_place,
+            diagnostics,
+        );
+    }
+}
+
+/// Every value that is not a table, with its path. The TOML parser limits the depth to 80 levels.
+pub(crate) fn leaves(entries: &[Entry]) -> Vec<(Vec<&str>, &Entry)> {
+    let mut found = Vec::new();
+    for entry in entries {
+        let mut below = match &entry.node.value {
+            Value::Table(inner) => leaves(inner),
+            _ => vec![(Vec::new(), entry)],
+        };
+        below.iter_mut().for_each(|(path, _)| path.insert(0, &entry.key));
+        found.extend(below);
+    }
+    found
+}
+
+fn set(
+    entries: &mut Vec<Entry>,
+    scope: &Scope<'_>,
+    parts: &[&str],
+    node: Node,
+    place: &Place,
+    diagnostics: &mut Diagnostics,
+) {
+    let Some((first, rest)) = parts.split_first() else {
+        return;
+    };
+    let index = entries
+        .iter()
+        .position(|entry| scope.is_same(first, &entry.key))
+        .unwrap_or_else(|| {
+            let value = Value::Table(Vec::new());
+            let empty = Node {
+                place: place.clone(),
+                value,
+            };
+            entries.push(Entry {
+                key: (*first).to_owned(),
+                key_place: place.clone(),
+                node: empty,
+            });
+            entries.len() - 1
+        });
+    let entry = &mut entries[index];
+    if rest.is_empty() {
+        entry.node = node;
+        return;
+    }
+    match &mut entry.node.value {
+        Value::Table(inner) => set(inner, &scope.below(first), rest, node, place, diagnostics),
+        Value::Array(items) => set_in_list(items, &scope.below(first), first, rest, node, place, diagnostics),
+        value => {
+            diagnostics
+                .at(
+                    place,
+                    "F0211",
+                    format!("`{first}` is {} and has no keys", value.describe()),
+                )
+                .help(format!("write `--set {first}=VALUE`"));
+        }
+    }
+}
+
+/// Reaches one table of a list by its number or its name.
+fn set_in_list(
+    items: &mut [Node],
+    scope: &Scope<'_>,
+    list: &str,
+    parts: &[&str],
+    node: Node,
+    place: &Place,
+    diagnostics: &mut Diagnostics,
+) {
+    let Some((which, rest)) = parts.split_first() else {
+        return;
+    };
+    let names: Vec<String> = items
+        .iter()
+        .map(|item| name_of(item).unwrap_or_default().to_owned())
+        .collect();
+    let index = which.parse().ok().filter(|index| *index < items.len());
+    let found = index.or_else(|| names.iter().position(|name| name == which));
+    match found.map(|index| &mut items[index].value) {
+        Some(Value::Table(inner)) if !rest.is_empty() => set(inner, scope, rest, node, place, diagnostics),
+        Some(value) if rest.is_empty() && !matches!(value, Value::Table(_) | Value::Array(_)) => {
+            *value = node.value;
+        }
+        Some(_) => {
+            diagnostics
+                .at(
+                    place,
+                    "F0211",
+                    format!("only values inside of `{list}.{which}` can be set"),
+                )
+                .help(format!("write `--set {list}.{which}.KEY=VALUE`"));
+        }
+        None => {
+            let known = names.iter().map(String::as_str).filter(|name| !name.is_empty());
+            let help = if names.iter().all(String::is_empty) {
+                format!("there are {} of them, numbered from 0", names.len())
+            } else {
+                one_of(which, known.collect::<Vec<_>>())
+            };
+            diagnostics
+                .at(place, "F0211", format!("there is no `{list}` called `{which}`"))
+                .help(help);
+        }
+    }
+}
+
+fn name_of(node: &Node) -> Option<&str> {
+    let Value::Table(entries) = &node.value else {
+        return None;
+    };
+    let entry = entries.iter().find(|entry| entry.key == "name")?;
+    entry.node.text()
+}

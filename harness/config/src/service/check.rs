@@ -1,0 +1,132 @@
+//! `[[check]]`: conditions on a service's responses, and read-backs of acknowledged writes.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tally_request::{Check, Request, Template};
+
+use super::request::{Content, located};
+use crate::diagnose::Diagnostics;
+use crate::document::Node;
+use crate::keys::{HOUR, Kind, Table};
+use crate::{choices, keys};
+
+/// What must be true of answers.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ServiceCheck {
+    /// Its name, unique in the file.
+    pub name: String,
+    /// The condition.
+    pub that: Check,
+    /// Only answers to this load.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub load: Option<String>,
+    /// The read-back request; none if the check applies to the load's own answers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after: Option<ReadBack>,
+}
+
+/// The request that reads back an acknowledged request.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ReadBack {
+    /// The request, whose templates get the values of the acknowledged request.
+    pub request: Request,
+    /// The expression that counts the stored copies; the count must be 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub count: Option<Check>,
+    /// How long a write may take to appear; the drain phase if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub within: Option<Duration>,
+    /// Whether a write that appears late is a failure.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub read_your_writes: bool,
+}
+
+choices! {
+    pub(crate) enum Moment {
+        /// Every response to the load.
+        Response = "response" | "answer",
+        /// Acknowledged writes are read back with `request`: the most recent ones after each fault, and all of them after the load.
+        After = "after",
+    }
+}
+
+keys! {
+    pub(crate) struct CheckKeys in "[[check]]" {
+        /// The name of the check, shown in reports.
+        name: Option<String> = Kind::Name, required;
+        /// A condition on a response: `status == 201 && json('$.key') == id`.
+        that: Option<(String, Node)>, required;
+        /// Check only the responses to this load. Default: all loads.
+        load: Option<String> = Kind::Name;
+        /// What is checked.
+        when: Moment, default "response";
+        /// after: the read-back request, with the placeholders of the acknowledged request: `GET /orders/{{ id }}`.
+        request: Option<Request>;
+        /// after: the headers of the read-back request.
+        headers: Vec<(String, Template)> = Kind::Headers;
+        /// after: the body of the read-back request.
+        body: Option<Template>;
+        /// after: counts the stored copies, `count('$.items')`. Zero is a lost write, more than one a duplicate.
+        count: Option<Check>;
+        /// after: how long to retry reading a missing write before it counts as lost. Default: the drain phase.
+        within: Option<Duration> = Kind::duration(0, HOUR);
+        /// after: fail the run if a write is missing at first and appears later. Otherwise it is reported as late.
+        read_your_writes: bool, default false;
+    }
+    @instead { "status" | "expect" => "`that` has the whole condition: `that = \"status == 200\"`" }
+}
+
+/// Reads the checks of a file; their conditions are about gRPC responses if `is_grpc`.
+pub(crate) fn read_checks(
+    tables: &[Table<CheckKeys>],
+    is_grpc: bool,
+    diagnostics: &mut Diagnostics,
+) -> Vec<ServiceCheck> {
+    let mut checks: Vec<ServiceCheck> = Vec::new();
+    let parse = if is_grpc { Check::of_grpc } else { Check::parse };
+    for table in tables {
+        let keys = &table.keys;
+        let that = keys
+            .that
+            .as_ref()
+            .and_then(|(text, node)| located(parse(text), node, diagnostics));
+        let content = Content {
+            headers: keys.headers.clone(),
+            body: keys.body.clone(),
+            body_file: None,
+        };
+        let request = content.complete(keys.request.as_ref(), table, diagnostics);
+        if keys.when == Moment::Response {
+            let (only_after, help) = (
+                ["request", "count", "within", "read_your_writes"],
+                "add `when = \"after\"`, or leave it out",
+            );
+            table.no_effect(&only_after, "for answers to the load", help, diagnostics);
+        } else if !table.has("request") {
+            let help = "add what is asked again: `request = \"GET /orders/{{ id }}\"`";
+            table.lacks("`request` is missing for `when = \"after\"`", help, diagnostics);
+        }
+        let (Some(name), Some(that)) = (keys.name.clone(), that) else {
+            continue;
+        };
+        if checks.iter().any(|check| check.name == name) {
+            diagnostics.same_name(&table.place_of("name"), "check", &name);
+        }
+        let after = request
+            .filter(|_| keys.when == Moment::After)
+            .map(|request| ReadBack {
+                request,
+                count: keys.count.clone(),
+                within: keys.within,
+                read_your_writes: keys.read_your_writes,
+            });
+        checks.push(ServiceCheck {
+            name,
+            that,
+            load: keys.load.clone(),
+            after,
+        });
+    }
+    checks
+}

@@ -1,0 +1,336 @@
+//! The requests that a load sends to a service: one, several in rotation, or those of a file.
+
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use tally_request::{Check, Flaw, Request, Template};
+use tally_workloads::Fingerprint;
+
+use crate::diagnose::Diagnostics;
+use crate::document::{Node, Value};
+use crate::keys::{Field, Flat, FromValue, Kind, Reader, Table};
+use crate::{choices, keys};
+
+/// The requests of a load.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RequestSpec {
+    /// Sent in rotation; at least one, unless `targets` supplies them.
+    pub requests: Vec<Request>,
+    /// A file of requests, in the formats of vegeta.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub targets: Option<PathBuf>,
+    /// The key that each request reads or writes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub register: Option<Register>,
+    /// The expression that extracts the id of the created object from an answer: `json('$.id')`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub capture: Option<Check>,
+    /// A table, a row for each request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data: Option<Data>,
+    /// A hash of what its files contain; see [`RequestSpec::set_contents`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub contents: Option<String>,
+}
+
+impl RequestSpec {
+    /// The files with request bodies.
+    pub fn body_files(&self) -> impl Iterator<Item = &Path> {
+        self.requests
+            .iter()
+            .filter_map(|request| request.body_file.as_deref())
+    }
+
+    /// Records what its files contain. The fingerprint then covers their contents instead of their paths.
+    pub fn set_contents(&mut self, parts: impl Iterator<Item = String>) {
+        let mut hash = Fingerprint::default();
+        for part in parts {
+            hash.add_fact("part", &part);
+        }
+        self.contents = Some(hash.finish());
+    }
+
+    /// What the fingerprint covers of it.
+    pub(super) fn fingerprinted(&self) -> String {
+        let mut ask = self.clone();
+        if ask.contents.is_some() {
+            let bodies = ask
+                .requests
+                .iter_mut()
+                .filter_map(|request| request.body_file.as_mut());
+            let data = ask.data.as_mut().map(|data| &mut data.file);
+            for path in bodies.chain(data).chain(&mut ask.targets) {
+                *path = PathBuf::new();
+            }
+        }
+        serde_json::to_string(&ask).unwrap_or_default()
+    }
+}
+
+/// Reads or writes of keys, whose history must be linearizable.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Register {
+    /// The value must be unique to the request.
+    Writes {
+        /// The key.
+        key: Template,
+        /// What is written.
+        value: Template,
+    },
+    /// A read; the answer contains the value.
+    Reads {
+        /// The key.
+        key: Template,
+        /// The expression for the value in the answer: `json('$.value')`, `body`.
+        value: Check,
+    },
+}
+
+/// A table of values.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Data {
+    /// A CSV or JSON Lines file, relative to the folder of the experiment file.
+    pub file: PathBuf,
+    /// Which row comes next.
+    pub order: RowOrder,
+}
+
+choices! {
+    /// The order in which the rows of a table are used.
+    #[derive(Serialize, Deserialize)]
+    #[serde(rename_all = "lowercase")]
+    pub enum RowOrder {
+        /// In order, starting over after the last row.
+        Circular = "circular",
+        /// In order, each row once. A table with fewer rows than requests is refused before anything is sent.
+        Queue = "queue",
+        /// At random, drawn from the seed.
+        Random = "random",
+    }
+}
+
+impl Default for RowOrder {
+    fn default() -> Self {
+        crate::defaults::<RequestKeys>().rows
+    }
+}
+
+keys! {
+    pub(crate) struct RequestKeys in "[[load]]" {
+        /// The method and path of the request to your service: `POST /orders`. Placeholders: `{{ id }}`, `{{ n }}`,
+        /// `{{ row.COLUMN }}`, `{{ env.VARIABLE }}`.
+        request: Option<Request>;
+        /// Its headers and body.
+        content: Flat<Content>;
+        /// Several requests that are sent in rotation, instead of `request`. `tally import` writes them.
+        requests: Vec<Table<ListedRequest>>;
+        /// A CSV or JSON Lines file that supplies one row per request. The path is relative to the experiment file.
+        data: Option<PathBuf>;
+        /// The order in which the rows of `data` are used.
+        rows: RowOrder, default "circular";
+        /// Declares that `request` writes a key: `{ key = "{{ row.key }}", value = "{{ id }}" }`. Every value must be unique.
+        /// Reads are then checked too.
+        writes: Option<Write>;
+        /// Declares that `request` reads a key: `{ key = "{{ row.key }}", value = "json('$.value')" }`.
+        reads: Option<Read>;
+        /// Extracts the id of what `request` created from the response: `json('$.id')`, `header('location')`. Checks with
+        /// `when = "after"` use it as `{{ captured }}`. At most 1,024 characters.
+        capture: Option<Check>;
+        /// A file of requests in one of vegeta's formats, sent in rotation instead of `request`.
+        targets: Option<PathBuf>;
+    }
+
+    pub(crate) struct ListedRequest in "[[load.requests]]" {
+        /// The method and path: `POST /orders`.
+        request: Option<Request>, required;
+        /// Its headers and body.
+        content: Flat<Content>;
+    }
+
+    pub(crate) struct Content in "a request" {
+        /// Request headers, in addition to those of `[target]`. A list repeats a header. An empty `accept`, `user-agent` or
+        /// `content-type` is not sent.
+        headers: Vec<(String, Template)> = Kind::Headers;
+        /// The request body.
+        body: Option<Template>;
+        /// A file with the request body, instead of `body`. A text file may contain placeholders; a binary file is sent unchanged.
+        body_file: Option<PathBuf>;
+    }
+
+    pub(crate) struct Write in "`writes`" {
+        /// The key that is written: `{{ row.key }}`.
+        key: Template;
+        /// The value that is written: `{{ id }}`.
+        value: Template;
+    }
+
+    pub(crate) struct Read in "`reads`" {
+        /// The key that is read: `{{ row.key }}`.
+        key: Template;
+        /// Where the response has the value: `json('$.value')` or `body`.
+        value: Check;
+    }
+}
+
+impl RequestKeys {
+    /// Combines the keys of `load`.
+    pub(crate) fn to_spec(&self, load: &Reader, diagnostics: &mut Diagnostics) -> Option<RequestSpec> {
+        load.only_with(&["rows"], "data", diagnostics);
+        let mut requests = Vec::from_iter(self.content.0.complete(self.request.as_ref(), load, diagnostics));
+        for table in &self.requests {
+            requests.extend(
+                table
+                    .keys
+                    .content
+                    .0
+                    .complete(table.keys.request.as_ref(), table, diagnostics),
+            );
+        }
+        let mut sources = ["request", "requests", "targets"]
+            .into_iter()
+            .filter(|key| load.has(key));
+        let Some(first) = sources.next() else {
+            load.lacks(
+                "`request` is missing in [[load]]",
+                "add `request = \"GET /\"`: what is asked",
+                diagnostics,
+            );
+            return None;
+        };
+        if let Some(second) = sources.next() {
+            let message = format!("a load has `{first}` or `{second}`, not both");
+            load.not_both(
+                [first, second],
+                &message,
+                "leave one of them out, or write two loads",
+                diagnostics,
+            );
+            return None;
+        }
+        if first == "requests" && requests.is_empty() {
+            load.invalid("requests", "F0205", "this list has no request", diagnostics)
+                .label("empty")
+                .help("write `[[load.requests]]` with `request = \"GET /\"` below it");
+        }
+        load.not_both(
+            ["writes", "reads"],
+            "a request reads a key or writes it, not both",
+            "write two loads",
+            diagnostics,
+        );
+        let register = match (&self.writes, &self.reads) {
+            (Some(Write { key, value }), _) => Some(Register::Writes {
+                key: key.clone(),
+                value: value.clone(),
+            }),
+            (_, Some(Read { key, value })) => Some(Register::Reads {
+                key: key.clone(),
+                value: value.clone(),
+            }),
+            _ => None,
+        };
+        Some(RequestSpec {
+            requests,
+            register,
+            capture: self.capture.clone(),
+            targets: self.targets.clone(),
+            data: self.data.clone().map(|file| Data {
+                file,
+                order: self.rows,
+            }),
+            contents: None,
+        })
+    }
+}
+
+impl Content {
+    /// Adds the headers and body to the `request` of `table`.
+    pub(super) fn complete(
+        &self,
+        request: Option<&Request>,
+        table: &Reader,
+        diagnostics: &mut Diagnostics,
+    ) -> Option<Request> {
+        table.only_with(&["headers", "body", "body_file"], "request", diagnostics);
+        let request = request?.clone();
+        table.not_both(
+            ["body", "body_file"],
+            "a request has `body` or `body_file`, not both",
+            "leave one of them out",
+            diagnostics,
+        );
+        Some(Request {
+            headers: self.headers.clone(),
+            body: self.body.clone(),
+            body_file: self.body_file.clone(),
+            ..request
+        })
+    }
+}
+
+/// Reports a syntax error in the string `node` at its place in the file.
+pub(super) fn located<T>(parsed: Result<T, Flaw>, node: &Node, diagnostics: &mut Diagnostics) -> Option<T> {
+    let report = |error: Flaw| {
+        let place = node.inside(error.start, error.end);
+        diagnostics
+            .at(&place, "F0460", error.message)
+            .label("here")
+            .help(error.help);
+    };
+    parsed.map_err(report).ok()
+}
+
+macro_rules! parsed_strings {
+    ($($type:ty),+) => {$(
+        impl FromValue for $type {
+            fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+                located(Self::parse(field.text(diagnostics)?), field.node, diagnostics)
+            }
+        }
+    )+};
+}
+parsed_strings!(Request, Template, Check);
+
+/// A header or an environment variable.
+impl FromValue for (String, Template) {
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let fits = |b: u8| b.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&b);
+        if field.name.is_empty() || !field.name.bytes().all(fits) {
+            let what = if matches!(field.kind, Kind::Headers) {
+                "header"
+            } else {
+                "variable"
+            };
+            let message = format!("`{}` is not a valid {what} name", field.name.escape_debug());
+            diagnostics
+                .at(&field.node.place, "F0301", message)
+                .label("its name")
+                .help("letters, digits, `-` and `_`");
+            return None;
+        }
+        Some((field.name.to_owned(), Template::from_value(field, diagnostics)?))
+    }
+}
+
+/// A program and its arguments; never empty.
+#[derive(Clone, Debug)]
+pub struct CommandLine(pub Vec<Template>);
+
+impl FromValue for CommandLine {
+    const KIND: Kind = Kind::Texts;
+
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let words: Vec<Template> = Vec::from_value(field, diagnostics)?;
+        let Value::Array(items) = &field.node.value else {
+            return None;
+        };
+        if items.is_empty() {
+            diagnostics
+                .at(&field.node.place, "F0205", "an empty command starts nothing")
+                .label("empty")
+                .help("write the program first: `[\"./orders\", \"--port\", \"{{ port }}\"]`");
+        }
+        (!words.is_empty() && words.len() == items.len()).then_some(Self(words))
+    }
+}

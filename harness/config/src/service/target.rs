@@ -1,0 +1,262 @@
+//! `[target]` and `[[program]]`: where a service is, or how it is started.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use tally_request::{Name, Request, Template};
+
+use super::runtime::{self, RuntimeKeys};
+use super::workload::{self, WorkloadKeys};
+use super::{CommandLine, Connection, Program, Proto, Service, Url};
+use crate::diagnose::Diagnostics;
+use crate::document::{Node, Value};
+use crate::keys::{Flat, HOUR, Kind, Reader, Table};
+use crate::{choices, keys};
+
+choices! {
+    pub(crate) enum Http {
+        /// HTTP/1.1, one request at a time on each connection.
+        One = "1.1",
+        /// HTTP/2: negotiated by ALPN for https, with prior knowledge for http.
+        Two = "2",
+    }
+}
+
+keys! {
+    pub(crate) struct TargetKeys in "[target]" {
+        /// The base URL of the service: `http://127.0.0.1:8080`.
+        url: Option<Url>;
+        /// A workload on Kubernetes.
+        workload: Flat<WorkloadKeys>;
+        /// The program and arguments that Tally starts and stops: `["./orders", "--port", "{{ port }}"]`.
+        command: Option<CommandLine>;
+        /// The environment of `command`.
+        process: Flat<ProcessKeys>;
+        /// The readiness probe, repeated until its status is below 400: `GET /healthz`. Default: any response to `GET /`.
+        ready: Option<Request>;
+        /// How long to wait for the service to become ready; the last probe still gets its full `timeout`. Default: 30s for a
+        /// service that Tally starts and for a `workload`, otherwise 2s.
+        ready_timeout: Option<Duration> = Kind::duration(1, HOUR), alias "patience";
+        /// Headers for every request: `{ authorization = "Bearer {{ env.TOKEN }}" }`.
+        headers: Vec<(String, Template)> = Kind::Headers;
+        /// gRPC: the service's `.proto` file, or a descriptor set from `buf build -o` or `protoc --descriptor_set_out`.
+        proto: Option<PathBuf>;
+        /// gRPC: directories to search for that file's imports, if they are not beside or above it.
+        import_paths: Vec<PathBuf>;
+        /// The HTTP version. Default: 1.1, and 2 for gRPC.
+        http: Option<Http>;
+        /// A PEM file with a client certificate. Requires `key`.
+        cert: Option<PathBuf>;
+        /// A PEM file with the private key of `cert`.
+        key: Option<PathBuf>;
+        /// How connections are made.
+        connection: Flat<Connection>;
+        /// A service in a runtime.
+        _runtime: Flat<RuntimeKeys>;
+    }
+    @instead {
+        "base_url" => "`url` says where the service is",
+        "host" => "`url` says where the service is: `url = \"http://127.0.0.1:8080\"`",
+        "cmd" | "args" => "`command` is the program with its arguments: `command = [\"./orders\", \"--port\", \"{{ port }}\"]`",
+        "env" => "`environment` has the variables of the program",
+        "cwd" => "`working_dir` says where the program runs",
+    }
+
+    pub(crate) struct ProgramKeys in "[[program]]" {
+        /// The name that faults and `{{ port.NAME }}` use.
+        name: Option<String> = Kind::Name, required;
+        /// The program and its arguments: `["redis-server", "--port", "{{ port.redis }}", "--dir", "{{ folder }}"]`.
+        command: Option<CommandLine>, required;
+        /// The environment of `command`.
+        process: Flat<ProcessKeys>;
+    }
+
+    pub(crate) struct ProcessKeys in "a program" {
+        /// Environment variables for `command`, in addition to Tally's own.
+        environment: Vec<(String, Template)> = Kind::Pairs;
+        /// The working directory of `command`. Default: the directory of the experiment file.
+        working_dir: Option<PathBuf>, alias "folder";
+    }
+}
+
+/// Reads a service without its requests and checks, and returns whether it is a gRPC service.
+pub(crate) fn read_target(
+    file: &Reader,
+    target: &Table<TargetKeys>,
+    programs: &[Table<ProgramKeys>],
+    diagnostics: &mut Diagnostics,
+) -> (Service, bool) {
+    let keys = &target.keys;
+    let programs = read_programs(target, programs, diagnostics);
+    target.only_with(&["connect_to"], "url", diagnostics);
+    let workload = workload::read(&keys.workload.0, target, diagnostics);
+    let managed = runtime::read(file, target, diagnostics);
+    if managed.is_none()
+        && programs.is_empty()
+        && !["url", "command", "workload"].iter().any(|key| target.has(key))
+    {
+        let help = "add `url = \"http://127.0.0.1:8080\"`, or `command` to have it started";
+        target.lacks("nobody knows where the service is", help, diagnostics);
+    }
+    if keys.cert.is_some() != keys.key.is_some() {
+        let (one, other) = if keys.key.is_some() {
+            ("key", "cert")
+        } else {
+            ("cert", "key")
+        };
+        diagnostics
+            .at(
+                &target.key_place(one),
+                "F0202",
+                format!("`{one}` needs `{other}`"),
+            )
+            .label("alone")
+            .help(format!("add `{other} = \"client.pem\"`"));
+    }
+    let is_grpc = is_grpc(file, target, diagnostics);
+    // A service that Tally neither starts nor scales is up already or will not come up, so the wait is short.
+    let wait = Duration::from_secs(if programs.is_empty() && workload.is_none() {
+        2
+    } else {
+        30
+    });
+    let service = Service {
+        url: keys.url.clone(),
+        workload,
+        managed,
+        programs,
+        ready: keys.ready.clone(),
+        patience: keys.ready_timeout.unwrap_or(wait),
+        headers: keys.headers.clone(),
+        connection: Connection {
+            http2: is_grpc || keys.http == Some(Http::Two),
+            identity: keys.cert.clone().zip(keys.key.clone()),
+            ..keys.connection.0.clone()
+        },
+        proto: keys.proto.clone().map(|file| Proto {
+            file,
+            folders: keys.import_paths.clone(),
+        }),
+        asks: Vec::new(),
+        checks: Vec::new(),
+        folder: PathBuf::new(),
+        hosts: Vec::new(),
+    };
+    (service, is_grpc)
+}
+
+/// Reads the programs in the order in which they start: the service's own `command` is the last.
+fn read_programs(
+    target: &Table<TargetKeys>,
+    tables: &[Table<ProgramKeys>],
+    diagnostics: &mut Diagnostics,
+) -> Vec<Program> {
+    let others = tables
+        .iter()
+        .map(|Table { keys, reader }| (reader, keys.name.as_deref(), &keys.command, &keys.process.0));
+    let own = (
+        &target.reader,
+        Some("service"),
+        &target.keys.command,
+        &target.keys.process.0,
+    );
+    let (tables, programs): (Vec<&Reader>, Vec<Program>) = others
+        .chain([own])
+        .filter_map(|(table, name, command, process)| {
+            let program = Program {
+                name: name?.to_owned(),
+                command: command.clone()?.0,
+                environment: process.environment.clone(),
+                folder: process.working_dir.clone(),
+            };
+            Some((table, program))
+        })
+        .unzip();
+    for (table, program) in tables.into_iter().zip(&programs) {
+        check_port_names(table, program, &programs, diagnostics);
+    }
+    programs
+}
+
+/// Reports `{{ port.NAME }}` where NAME is a misspelled program. Any other unknown name gets a spare port.
+fn check_port_names(table: &Reader, program: &Program, all: &[Program], diagnostics: &mut Diagnostics) {
+    let command = program.command.iter().map(|word| ("command", word));
+    let environment = program
+        .environment
+        .iter()
+        .map(|(_, value)| ("environment", value));
+    for (key, template) in command.chain(environment) {
+        for name in template.names() {
+            let Name::Port(Some(name)) = name else { continue };
+            let exists = all.iter().any(|program| program.name == *name);
+            if let Some(meant) = all.iter().find(|program| !exists && is_typo(name, &program.name)) {
+                let help = format!(
+                    "did you mean `port.{}`? For a spare port, choose a more distinct name",
+                    meant.name
+                );
+                let message = format!("no program is named `{}`", name.escape_debug());
+                table
+                    .invalid(key, "F0460", message, diagnostics)
+                    .label("here")
+                    .help(help);
+            }
+        }
+    }
+}
+
+/// Short names (`db` and `lb`) and names that differ only in digits (`redis2` and `redis`) are similar on purpose.
+fn is_typo(written: &str, program: &str) -> bool {
+    let letters = |name: &str| name.replace(|c: char| c.is_ascii_digit(), "");
+    program.len() >= 4
+        && letters(written) != letters(program)
+        && strsim::damerau_levenshtein(&written.to_lowercase(), program) <= 1
+}
+
+/// Whether the file makes gRPC calls. Reports HTTP requests mixed with them, and keys of the other protocol.
+fn is_grpc(file: &Reader, target: &Table<TargetKeys>, diagnostics: &mut Diagnostics) -> bool {
+    let is_call = |node: &&Node| {
+        let method = node.text().and_then(|text| text.split_whitespace().next());
+        method.is_some_and(|method| method.eq_ignore_ascii_case("GRPC"))
+    };
+    let (calls, others): (Vec<&Node>, Vec<&Node>) = requests(file).into_iter().partition(is_call);
+    if calls.is_empty() {
+        let help = "nothing calls a method: write `request = \"GRPC shop.Orders/Create\"`, or leave it out";
+        target.refuse(&["proto", "import_paths"], help, diagnostics);
+        return false;
+    }
+    if let Some(other) = others.first() {
+        diagnostics
+            .at(&other.place, "F0210", "this is no gRPC call, and others are")
+            .label("asked by HTTP")
+            .help("write `GRPC shop.Orders/Create`, or give it a file of its own");
+    }
+    if target.keys.http == Some(Http::One) {
+        target
+            .invalid("http", "F0210", "gRPC needs HTTP/2", diagnostics)
+            .label("here")
+            .help("leave it out");
+    }
+    target.only_with(&["import_paths"], "proto", diagnostics);
+    true
+}
+
+/// The `request` of every load and check, valid or not, and `targets`, which are HTTP requests.
+fn requests(file: &Reader) -> Vec<&Node> {
+    let mut found = Vec::new();
+    let mut open: Vec<&Node> = ["load", "check"]
+        .into_iter()
+        .filter_map(|key| file.node(key))
+        .collect();
+    while let Some(node) = open.pop() {
+        match &node.value {
+            Value::Array(items) => open.extend(items),
+            Value::Table(entries) => {
+                let of = |name: &'static str| entries.iter().filter(move |entry| entry.key == name);
+                found.extend(of("request").chain(of("targets")).map(|entry| &entry.node));
+                open.extend(of("requests").map(|entry| &entry.node));
+            }
+            _ => {}
+        }
+    }
+    found
+}

@@ -1,0 +1,159 @@
+//! The URL of a service.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::diagnose::Diagnostics;
+use crate::keys::{Field, FromValue};
+
+/// Scheme, host, port and path.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct Url {
+    /// Whether it is `https`.
+    pub secure: bool,
+    /// A name or an address, without brackets.
+    pub host: String,
+    /// The port.
+    pub port: u16,
+    /// Path and query, beginning with `/`.
+    pub path: String,
+}
+
+impl Url {
+    /// `host:port`, as in the `Host` header: without the port that the scheme has anyway.
+    pub fn authority(&self) -> String {
+        let host = if self.host.contains(':') {
+            format!("[{}]", self.host)
+        } else {
+            self.host.clone()
+        };
+        let usual = if self.secure { 443 } else { 80 };
+        if self.port == usual {
+            host
+        } else {
+            format!("{host}:{}", self.port)
+        }
+    }
+
+    /// Reads `https://staging.example:8443/base`.
+    ///
+    /// # Errors
+    /// What is wrong, and what to write.
+    pub fn parse(text: &str) -> Result<Self, (String, String)> {
+        let wrong = |what: &str, help: &str| Err((what.to_owned(), help.to_owned()));
+        let example = "write `http://127.0.0.1:8080`";
+        let whole = if text.contains("://") {
+            text.to_owned()
+        } else {
+            format!("http://{text}")
+        };
+        let Ok(uri) = whole.parse::<http::Uri>() else {
+            return wrong("this is no URL", example);
+        };
+        let secure = match uri.scheme_str() {
+            Some("http" | "grpc") => false,
+            Some("https" | "grpcs") => true,
+            _ => return wrong("only http, https, grpc and grpcs are spoken here", example),
+        };
+        let Some(authority) = uri.authority() else {
+            return wrong("this URL has no host", example);
+        };
+        if authority.as_str().contains('@') {
+            return wrong(
+                "a URL has no place for secrets",
+                "give a header: `authorization = \"Basic {{ env.LOGIN }}\"`",
+            );
+        }
+        let host = authority.host().trim_start_matches('[').trim_end_matches(']');
+        if host.is_empty() {
+            return wrong("this URL has no host", example);
+        }
+        let usual = if secure { 443 } else { 80 };
+        let has_port = authority
+            .as_str()
+            .rsplit_once(']')
+            .map_or(authority.as_str(), |(_, rest)| rest);
+        let port = match authority.port_u16() {
+            None if !has_port.contains(':') => usual,
+            None | Some(0) => return wrong("a port is from 1 to 65535", example),
+            Some(port) => port,
+        };
+        let path = uri.path_and_query().map_or("/", http::uri::PathAndQuery::as_str);
+        Ok(Self {
+            secure,
+            host: host.to_owned(),
+            port,
+            path: path.to_owned(),
+        })
+    }
+}
+
+impl FromValue for Url {
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let url = Self::parse(field.text(diagnostics)?);
+        url.map_err(|(message, help)| {
+            diagnostics
+                .at(&field.node.place, "F0204", message)
+                .label("here")
+                .help(help)
+        })
+        .ok()
+    }
+}
+
+impl fmt::Display for Url {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let scheme = if self.secure { "https" } else { "http" };
+        write!(f, "{scheme}://{}{}", self.authority(), self.path)
+    }
+}
+
+impl TryFrom<String> for Url {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        Self::parse(&text).map_err(|(problem, _)| problem)
+    }
+}
+
+impl From<Url> for String {
+    fn from(url: Url) -> Self {
+        url.to_string()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// URLs parse in the forms that people write, and print in a form that parses again.
+    #[test]
+    fn urls_are_read_as_people_write_them() {
+        for (text, shown) in [
+            (
+                "http://127.0.0.1:8080/orders?a=1",
+                "http://127.0.0.1:8080/orders?a=1",
+            ),
+            ("localhost:80", "http://localhost/"),
+            ("https://[::1]:8443", "https://[::1]:8443/"),
+            ("HTTPS://Shop.example/", "https://Shop.example/"),
+        ] {
+            let url = Url::parse(text).unwrap();
+            assert_eq!(url.to_string(), shown);
+            assert_eq!(Url::parse(&url.to_string()), Ok(url));
+        }
+        for text in [
+            "",
+            "ftp://x",
+            "http://",
+            "http://u:p@x/",
+            "http://x:99999",
+            "http://a b",
+            "http://x:0",
+        ] {
+            assert!(Url::parse(text).is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,315 @@
+//! A user's workload on Kubernetes, and what may be done to it.
+
+use std::fmt;
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+use crate::diagnose::Diagnostics;
+use crate::keys;
+use crate::keys::{Field, FromValue, Kind, Reader, defaults};
+
+/// An existing Deployment or StatefulSet behind a Service and, if it has one, under an autoscaler.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Workload {
+    /// Which object.
+    pub object: WorkloadName,
+    /// Its Service, if several lead to its pods.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub service: Option<String>,
+    /// Name or number of the Service's port, if it has several.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub port: Option<String>,
+    /// Objects that are applied before a trial and put back after it, relative to the folder of the experiment file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub manifest: Option<PathBuf>,
+    /// A change of its autoscaler for a trial, as `kubectl patch` takes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub patch: Option<String>,
+    /// Whether the load goes to its pods through the API server.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub port_forward: bool,
+    /// The image of agents on the cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub agent_image: Option<String>,
+    /// Whether its autoscaler is deleted and recreated before a trial, so that it forgets earlier load.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub recreate_autoscaler: bool,
+    /// A program that takes the place of its autoscaler for a trial, with its arguments after spaces, relative to the folder of
+    /// the experiment file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scaler: Option<String>,
+    /// Contexts of the kubeconfig that may be used; at least one.
+    pub contexts: Vec<String>,
+    /// Pods that a fault leaves ready.
+    pub min_ready: u32,
+}
+
+impl Workload {
+    /// A workload with default settings and no allowed cluster yet.
+    pub fn new(object: WorkloadName) -> Self {
+        let WorkloadSafety {
+            contexts,
+            min_ready,
+            recreate_autoscaler,
+        } = defaults();
+        Self {
+            object,
+            service: None,
+            port: None,
+            manifest: None,
+            patch: None,
+            port_forward: false,
+            agent_image: None,
+            recreate_autoscaler,
+            scaler: None,
+            contexts,
+            min_ready,
+        }
+    }
+
+    /// Whether a trial changes its autoscaler.
+    pub const fn changes_autoscaler(&self) -> bool {
+        self.manifest.is_some() || self.patch.is_some() || self.scaler.is_some() || self.recreate_autoscaler
+    }
+}
+
+keys! {
+    pub(crate) struct WorkloadKeys in "[target]" {
+        /// The Deployment or StatefulSet to test on Kubernetes: `shop/deployment/checkout`. Tally finds its Service and autoscaler.
+        workload: Option<WorkloadName>;
+        /// workload: the Service to use, if several select its pods.
+        service: Option<String>;
+        /// workload: the name or number of the Service's port, if it has several.
+        port: Option<String>;
+        /// workload: a file with a HorizontalPodAutoscaler or a KEDA ScaledObject that replaces its autoscaler during a trial.
+        manifest: Option<PathBuf>;
+        /// workload: a merge patch or JSON patch that is applied to its autoscaler during a trial: `spec: {maxReplicas: 9}`.
+        patch: Option<String>;
+        /// workload: send the load to its pods through the API server. This is slow, and meant for a first test.
+        port_forward: bool, default false;
+        /// workload: the Tally image that sends the load with `--in-cluster`. Default: `tally:dev`.
+        agent_image: Option<String>;
+        /// workload: [your own program](../guides/custom-autoscaler.md#a-workload-on-kubernetes) that replaces its autoscaler
+        /// during a trial: `./mine.py`.
+        scaler: Option<String>;
+    }
+
+    pub(crate) struct WorkloadSafety in "[safety]" {
+        /// The kubeconfig contexts that may be used. A workload on Kubernetes needs at least one.
+        contexts: Vec<String>;
+        /// How many pods of a workload must stay ready. A fault that would leave fewer is not injected.
+        min_ready: u32 = Kind::integer(0, 10_000), default 1;
+        /// Delete and recreate the workload's autoscaler before each trial, instead of waiting for its stabilization window.
+        recreate_autoscaler: bool, default false;
+    }
+}
+
+const NEEDS_WORKLOAD: &str =
+    "it belongs to a workload on Kubernetes: add `workload = \"shop/deployment/checkout\"`, or leave it out";
+const STARTS_NOTHING: &str = "a workload is there already, and Tally starts nothing: leave it out";
+
+/// Reads the workload that `target` names, if any; [`read_safety`] completes it.
+pub(super) fn read(keys: &WorkloadKeys, target: &Reader, diagnostics: &mut Diagnostics) -> Option<Workload> {
+    if !target.has("workload") {
+        target.refuse_all(WorkloadKeys::SECTION, NEEDS_WORKLOAD, diagnostics);
+        return None;
+    }
+    target.refuse(
+        &["command", "environment", "working_dir"],
+        STARTS_NOTHING,
+        diagnostics,
+    );
+    if target.has("url") {
+        let help = "with a `url` the load takes that way, whatever Service there is: leave it out";
+        target.refuse(&["service", "port", "port_forward"], help, diagnostics);
+    }
+    let object = keys.workload.clone()?;
+    let autoscalers = ["scaler", "manifest", "patch"]
+        .into_iter()
+        .filter(|key| target.has(key));
+    let help = "a trial has one autoscaler, by `scaler`, `manifest` or `patch`: leave one out";
+    target.refuse(&autoscalers.skip(1).collect::<Vec<_>>(), help, diagnostics);
+    Some(Workload {
+        service: keys.service.clone(),
+        port: keys.port.clone(),
+        manifest: keys.manifest.clone(),
+        patch: keys.patch.clone(),
+        port_forward: keys.port_forward,
+        agent_image: keys.agent_image.clone(),
+        scaler: keys.scaler.clone(),
+        ..Workload::new(object)
+    })
+}
+
+/// Applies the workload's keys of `[safety]`, which is `table` if the file has it.
+pub(crate) fn read_safety(
+    keys: WorkloadSafety,
+    file: &Reader,
+    table: Option<&Reader>,
+    workload: Option<&mut Workload>,
+    diagnostics: &mut Diagnostics,
+) {
+    let Some(workload) = workload else {
+        if let Some(table) = table {
+            table.refuse_all(WorkloadSafety::SECTION, NEEDS_WORKLOAD, diagnostics);
+        }
+        return;
+    };
+    file.refuse(&["program"], STARTS_NOTHING, diagnostics);
+    if keys.contexts.is_empty() {
+        let place = table.map_or_else(|| file.place_of("target"), |table| table.place.clone());
+        diagnostics
+            .at(&place, "F0202", "nobody said on which cluster this may be done")
+            .label("no context is named")
+            .help("add `contexts = [\"kind-shop\"]` to [safety]; `kubectl config get-contexts` lists them");
+    }
+    workload.contexts = keys.contexts;
+    workload.min_ready = keys.min_ready;
+    workload.recreate_autoscaler = keys.recreate_autoscaler;
+}
+
+/// `NAMESPACE/KIND/NAME`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct WorkloadName {
+    /// Its namespace.
+    pub namespace: String,
+    /// The kind of object.
+    pub kind: WorkloadKind,
+    /// Its name.
+    pub name: String,
+}
+
+/// The kind of controller that creates the pods.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum WorkloadKind {
+    /// Pods that are alike.
+    Deployment,
+    /// Pods with names and disks of their own.
+    StatefulSet,
+}
+
+impl WorkloadKind {
+    /// The kind as Kubernetes spells it.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Deployment => "Deployment",
+            Self::StatefulSet => "StatefulSet",
+        }
+    }
+
+    /// The plural resource name in the API.
+    pub const fn plural(self) -> &'static str {
+        match self {
+            Self::Deployment => "deployments",
+            Self::StatefulSet => "statefulsets",
+        }
+    }
+}
+
+impl WorkloadName {
+    /// Reads `shop/deployment/checkout`; the kind also as kubectl abbreviates it.
+    ///
+    /// # Errors
+    /// What is wrong, and what to write.
+    pub fn parse(text: &str) -> Result<Self, (String, String)> {
+        let example = "write namespace, kind and name: `shop/deployment/checkout`";
+        let wrong = |what: String| Err((what, example.to_owned()));
+        let parts: Vec<&str> = text.split('/').collect();
+        let [namespace, kind, name] = parts[..] else {
+            return wrong(format!("`{}` names no workload", text.escape_debug()));
+        };
+        let kind = match kind.to_ascii_lowercase().as_str() {
+            "deployment" | "deployments" | "deploy" => WorkloadKind::Deployment,
+            "statefulset" | "statefulsets" | "sts" => WorkloadKind::StatefulSet,
+            other => {
+                return wrong(format!(
+                    "`{}` is no kind of workload: there are deployment and statefulset",
+                    other.escape_debug()
+                ));
+            }
+        };
+        if let Some(bad) = [namespace, name].into_iter().find(|part| !is_name(part)) {
+            return wrong(format!("`{}` is no name in Kubernetes", bad.escape_debug()));
+        }
+        Ok(Self {
+            namespace: namespace.to_owned(),
+            kind,
+            name: name.to_owned(),
+        })
+    }
+}
+
+/// A DNS subdomain, as names of objects must be (Kubernetes, "Object Names and IDs").
+fn is_name(text: &str) -> bool {
+    let inside = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || matches!(b, b'-' | b'.');
+    let edge = |b: Option<u8>| b.is_some_and(|b| b.is_ascii_alphanumeric());
+    text.len() <= 253 && text.bytes().all(inside) && edge(text.bytes().next()) && edge(text.bytes().last())
+}
+
+impl FromValue for WorkloadName {
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let name = Self::parse(field.text(diagnostics)?);
+        name.map_err(|(message, help)| {
+            diagnostics
+                .at(&field.node.place, "F0301", message)
+                .label("here")
+                .help(help)
+        })
+        .ok()
+    }
+}
+
+impl fmt::Display for WorkloadName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let kind = self.kind.name().to_ascii_lowercase();
+        write!(f, "{}/{kind}/{}", self.namespace, self.name)
+    }
+}
+
+impl TryFrom<String> for WorkloadName {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        Self::parse(&text).map_err(|(problem, _)| problem)
+    }
+}
+
+impl From<WorkloadName> for String {
+    fn from(name: WorkloadName) -> Self {
+        name.to_string()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Workload names parse in the forms that people write, and print in a form that parses again.
+    #[test]
+    fn workloads_are_read_as_people_write_them() {
+        for (text, shown) in [
+            ("shop/deployment/checkout", "shop/deployment/checkout"),
+            ("shop/Deployment/a.b-c", "shop/deployment/a.b-c"),
+            ("shop/sts/db-0", "shop/statefulset/db-0"),
+        ] {
+            let name = WorkloadName::parse(text).unwrap();
+            assert_eq!(name.to_string(), shown);
+            assert_eq!(WorkloadName::parse(&name.to_string()), Ok(name));
+        }
+        for text in [
+            "",
+            "checkout",
+            "deployment/checkout",
+            "shop/pod/checkout",
+            "shop/deployment/",
+            "shop/deployment/-a",
+            "Shop/deployment/a",
+            "shop/deployment/a b",
+            "a/shop/deployment/a",
+        ] {
+            assert!(WorkloadName::parse(text).is_err(), "{text}");
+        }
+    }
+}

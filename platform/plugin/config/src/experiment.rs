@@ -1,0 +1,50 @@
+//! The platform's settings within an experiment.
+
+use std::sync::LazyLock;
+
+use serde::{Deserialize, Serialize};
+use tally_config::{Experiment, Extension};
+use tally_model::{PlatformConfig, Scaler};
+
+/// The platform's fields in `resolved.json`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Settings {
+    #[serde(default)]
+    pub(crate) platform: PlatformConfig,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) policies: Vec<Scaler>,
+}
+
+/// `Format::check_stored` refuses an experiment whose settings cannot be decoded, so the defaults are never a guess.
+fn settings(experiment: &Experiment) -> &Settings {
+    static DEFAULT: LazyLock<Settings> = LazyLock::new(Settings::default);
+    experiment.extension().get().unwrap_or_else(|_| &*DEFAULT)
+}
+
+/// Access to the platform's settings. For an experiment on a service they are the defaults, and have no effect.
+pub trait PlatformExperiment {
+    /// The configuration of the platform.
+    fn platform(&self) -> &PlatformConfig;
+
+    /// The policies that `tally sim` compares; empty if the experiment uses only its own.
+    fn policies(&self) -> &[Scaler];
+
+    /// Changes the configuration of the platform.
+    fn edit_platform(&mut self, edit: impl FnOnce(&mut PlatformConfig));
+}
+
+impl PlatformExperiment for Experiment {
+    fn platform(&self) -> &PlatformConfig {
+        &settings(self).platform
+    }
+
+    fn policies(&self) -> &[Scaler] {
+        &settings(self).policies
+    }
+
+    fn edit_platform(&mut self, edit: impl FnOnce(&mut PlatformConfig)) {
+        let mut settings = settings(self).clone();
+        edit(&mut settings.platform);
+        *self.extension_mut() = Extension::new(settings);
+    }
+}

@@ -1,0 +1,104 @@
+//! The platform's part of `tally explain`.
+
+use tally_config::{Experiment, Explanation, say_duration};
+use tally_model::{Dispatch, Operation, PlatformConfig, Protocol, Scaler, WorkKind};
+
+use crate::experiment::PlatformExperiment;
+use crate::expr::{Shape, shape_of};
+use crate::plan::MAX_CLOSED;
+
+pub(crate) fn explain(experiment: &Experiment) -> Explanation {
+    let scaler = experiment.platform().scaler;
+    let never_scales = experiment.expectations.iter().filter(|expectation| {
+        matches!(scaler, Scaler::Fixed(_))
+            && expectation
+                .metrics()
+                .iter()
+                .any(|metric| metric.is_per_scale_up())
+    });
+    Explanation {
+        target: format!("Platform\n  {}\n", platform(experiment.platform())),
+        loads: experiment
+            .loads
+            .iter()
+            .map(|load| shape(&shape_of(&load.extension)))
+            .collect(),
+        max_closed: MAX_CLOSED,
+        inconclusive: never_scales
+            .map(|expectation| {
+                format!(
+                    "`{}` needs something to be added, and `{scaler}` never adds anything",
+                    expectation.that
+                )
+            })
+            .collect(),
+    }
+}
+
+fn platform(config: &PlatformConfig) -> String {
+    let replicas = match config.protocol {
+        Protocol::None => "no replicas".to_owned(),
+        protocol => format!(
+            "{} replicas per set ({protocol}), {} may fail",
+            config.replicas,
+            config.faulty()
+        ),
+    };
+    let scaler = match config.scaler {
+        Scaler::Fixed(count) => format!("{count} sets per operation"),
+        Scaler::Threshold => format!(
+            "{} to {} sets per operation, one more above {} waiting tasks",
+            config.bounds.min, config.bounds.max, config.threshold
+        ),
+        Scaler::ThresholdReport => format!(
+            "up to {} sets per operation, by the report's rule above {}",
+            config.bounds.max, config.threshold
+        ),
+        policy => format!(
+            "{} to {} sets per operation, by `{policy}`",
+            config.bounds.min, config.bounds.max
+        ),
+    };
+    let work = Operation::ALL.map(|operation| match config.work_of(operation) {
+        Some(work) => format!(
+            "{operation} {} {} {}{}",
+            say_duration(work.mean),
+            work.distribution,
+            work.kind,
+            match (work.kind, work.processor) {
+                (WorkKind::Spin, _) | (WorkKind::Delay, 0) => String::new(),
+                (WorkKind::Delay, percent) => format!(" ({percent} % of it burnt)"),
+            }
+        ),
+        None => format!("{operation} none"),
+    });
+    let dispatch = match config.dispatch {
+        Dispatch::Event => "",
+        Dispatch::Report => "dispatched by the report's polling; ",
+        Dispatch::Whole => "each expression whole, by one worker; ",
+    };
+    format!(
+        "{replicas}; {scaler}; {dispatch}service time: {}",
+        work.join(", ")
+    )
+}
+
+fn shape(shape: &Shape) -> String {
+    match shape {
+        Shape::Flat { .. } => "one operation each".to_owned(),
+        Shape::Tree {
+            depth,
+            fanout,
+            dependent,
+            ..
+        } => {
+            format!(
+                "trees of depth {depth} and fanout {fanout}, {} % dependent",
+                f64::from(*dependent) / 10_000.0
+            )
+        }
+        Shape::Chained { length, .. } => format!("chains of {length} operations"),
+        Shape::Mixed { parts } => format!("a mix of {} shapes", parts.len()),
+        Shape::Fixed { list } => format!("drawn from a list of {}", list.len()),
+    }
+}

@@ -1,0 +1,15 @@
+//! The platform's part of an experiment file: `[platform]`, `[live]`, and the expressions that loads send to it.
+//!
+//! [`Platform`] plugs them into `tally-config`. [`PlatformExperiment`] and [`PlatformPlan`] give typed access to the result.
+
+mod experiment;
+mod explain;
+mod expr;
+mod fault;
+mod plan;
+mod plugin;
+mod settings;
+
+pub use experiment::PlatformExperiment;
+pub use plan::{MAX_CLOSED, PlatformPlan, user_requests};
+pub use plugin::{Platform, format, parse_live};

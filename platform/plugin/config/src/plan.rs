@@ -1,0 +1,142 @@
+//! The platform's requests in a plan, and the forecast of their tasks for policies that know the future.
+
+use std::time::Duration;
+
+use tally_base::nanos;
+use tally_config::{ClosedLoad, Experiment, Load, Payload, Plan};
+use tally_expression::Dag;
+use tally_model::{Dispatch, Drift, Forecast, Operation, PlatformConfig};
+use tally_workloads::Stream;
+
+use crate::experiment::PlatformExperiment;
+use crate::expr::{ExpressionStream, FixedExpression, shape_of};
+
+/// The most requests of one closed-loop load, for all its users together. A trial that uses them up is inconclusive.
+pub const MAX_CLOSED: u64 = 100_000;
+
+/// The request's seed selects the service times of its tasks.
+fn payload(expression: FixedExpression, seed: u64) -> Payload {
+    Payload {
+        text: expression.text,
+        expected: expression.answer.map(String::from),
+        seed,
+    }
+}
+
+/// Generates the requests of an open-loop load from their due times.
+pub(crate) fn requests(experiment: &Experiment, load: &Load) -> impl FnMut(u64) -> Payload + use<> {
+    let stream = |purpose| Stream::new(experiment.seed, &load.name, purpose);
+    let mut expressions = ExpressionStream::new(shape_of(&load.extension), stream("expressions"));
+    let mut work = stream("work");
+    let drift = experiment.platform().scaling.drift;
+    let drift = drift.map(|drift| nanos(experiment.phases.warmup.saturating_add(drift.at)));
+    move |due| {
+        let key = work.word();
+        payload(
+            expressions.draw(),
+            drift.map_or(key, |from| Drift::mark(key, due >= from)),
+        )
+    }
+}
+
+/// The endless requests of one user of a closed-loop load; always the same for the same plan.
+pub fn user_requests(load: &ClosedLoad, user: u32) -> impl Iterator<Item = Payload> + use<> {
+    let stream = |purpose| Stream::new(load.seed, &load.name, &format!("{purpose} of user {user}"));
+    let mut work = stream("work");
+    ExpressionStream::new(shape_of(&load.extension), stream("expressions"))
+        .map(move |expression| payload(expression, work.word()))
+}
+
+/// The length of a forecast's buckets.
+const BUCKET: Duration = Duration::from_millis(500);
+
+/// What a plan means for the platform.
+pub trait PlatformPlan {
+    /// Tasks per operation and half second. A task counts when its request is due, although it may have to wait for
+    /// operands. Closed loads are not included.
+    ///
+    /// With `dispatch = whole`, an expression counts at the layer of its root: its total service time, divided by the mean
+    /// service time of one task there, or 1 if that is zero.
+    fn forecast(&self, platform: &PlatformConfig) -> Forecast;
+}
+
+impl PlatformPlan for Plan {
+    fn forecast(&self, platform: &PlatformConfig) -> Forecast {
+        let bucket = BUCKET.as_nanos() as u64;
+        let length = usize::try_from(self.measure_end().div_ceil(bucket)).unwrap_or(0);
+        let mut arrivals: [Vec<f64>; 4] = std::array::from_fn(|_| vec![0.0; length]);
+        for request in self.schedule.iter() {
+            let Ok(expression) = tally_expression::parse(request.payload) else {
+                continue;
+            };
+            let place = usize::try_from(request.due / bucket).unwrap_or(usize::MAX);
+            for (layer, tasks) in tasks_of(&expression.dag(), platform) {
+                if let Some(count) = arrivals[layer.index()].get_mut(place) {
+                    *count += tasks;
+                }
+            }
+        }
+        Forecast {
+            bucket: BUCKET,
+            arrivals: arrivals.map(|counts| counts.into_iter().map(|count| count.round() as u32).collect()),
+            drift: platform
+                .scaling
+                .drift
+                .map(|drift| (self.phases.warmup.saturating_add(drift.at), drift.factor)),
+        }
+    }
+}
+
+/// How many tasks of which layers an expression is.
+fn tasks_of(dag: &Dag, platform: &PlatformConfig) -> Vec<(Operation, f64)> {
+    let each = dag.tasks.iter().map(|task| task.operation);
+    let Some(root) = each
+        .clone()
+        .next_back()
+        .filter(|_| platform.dispatch == Dispatch::Whole)
+    else {
+        return each.map(|operation| (operation, 1.0)).collect();
+    };
+    let mean = |operation| {
+        platform
+            .work_of(operation)
+            .map_or(0.0, |work| work.mean.as_secs_f64())
+    };
+    let all: f64 = each.map(mean).sum();
+    let tasks = if mean(root) > 0.0 { all / mean(root) } else { 1.0 };
+    vec![(root, tasks)]
+}
+
+#[cfg(test)]
+mod tests {
+    use tally_model::{Work, WorkDistribution, WorkKind};
+
+    use super::*;
+
+    /// With `dispatch = whole`, the root's layer gets the service time of all operations, counted in its own tasks.
+    #[test]
+    fn a_whole_expression_counts_at_its_root() -> Result<(), String> {
+        let dag = tally_expression::parse("(1+2)*(3+4)")
+            .map_err(|error| error.to_string())?
+            .dag();
+        let mut platform = PlatformConfig::default();
+        let [add, mul] = [Operation::Add, Operation::Mul];
+        let each = tasks_of(&dag, &platform);
+        assert_eq!(each, [(add, 1.0), (add, 1.0), (mul, 1.0)]);
+        platform.dispatch = Dispatch::Whole;
+        assert_eq!(tasks_of(&dag, &platform), [(mul, 1.0)]);
+        let work = |millis| {
+            Some(Work {
+                kind: WorkKind::Delay,
+                mean: Duration::from_millis(millis),
+                distribution: WorkDistribution::Fixed,
+                replicas: false,
+                processor: 0,
+            })
+        };
+        platform.work[add.index()] = work(30);
+        platform.work[mul.index()] = work(20);
+        assert_eq!(tasks_of(&dag, &platform), [(mul, 4.0)]);
+        Ok(())
+    }
+}

@@ -1,0 +1,186 @@
+//! Plugs the platform into the format of experiment files.
+
+use std::sync::LazyLock;
+
+use tally_base::Diagnostic;
+use tally_config::{
+    Addition, ClosedLoad, Diagnostics, Experiment, Explanation, Extension, Format, Kind, Load, Payload,
+    Plugin, Reader, Word, optional,
+};
+use tally_expression::code;
+
+use crate::experiment::{PlatformExperiment, Settings};
+use crate::expr::{self, Expressions};
+use crate::{explain, fault, plan, settings};
+
+/// The table of changes for comparisons with a live autoscaler.
+const LIVE: &str = "live";
+
+/// The platform as a plug-in of `tally-config`.
+#[derive(Clone, Copy, Debug)]
+pub struct Platform;
+
+/// The format of experiment files with the platform.
+pub fn format() -> &'static Format {
+    static FORMAT: LazyLock<Format> = LazyLock::new(|| Format::default().with_plugin(&Platform));
+    &FORMAT
+}
+
+/// Like [`tally_config::parse_with`], with the changes of `[live]` for a comparison with a live HorizontalPodAutoscaler.
+///
+/// # Errors
+/// As [`tally_config::parse_with`].
+pub fn parse_live(
+    source: &str,
+    overrides: &[(String, String)],
+    format: &Format,
+) -> Result<Experiment, Vec<Diagnostic>> {
+    tally_config::parse_variant(source, overrides, Some(LIVE), format)
+}
+
+impl Plugin for Platform {
+    fn name(&self) -> &'static str {
+        "platform"
+    }
+
+    fn keys(&self) -> Vec<Addition> {
+        let add = |table, before, name, kind, help| Addition {
+            table,
+            before,
+            keys: vec![optional(name, kind, help)],
+        };
+        let platform = "Settings of Tally's built-in platform, which is tested if there is no `[target]`.";
+        let live = "Values that change for every arm of a comparison with a live HorizontalPodAutoscaler: `phases.measure = \"75s\"`.";
+        let expressions = "The expressions that are sent to Tally's built-in platform; required there.";
+        vec![
+            add(
+                "the file",
+                Some("target"),
+                "platform",
+                Kind::Table(settings::PLATFORM),
+                platform,
+            ),
+            add("the file", None, LIVE, Kind::Changes, live),
+            add("[[load]]", Some("request"), "expr", expr::KIND, expressions),
+        ]
+    }
+
+    fn read_target(&self, file: &Reader, is_service: bool, diagnostics: &mut Diagnostics) -> Extension {
+        if is_service {
+            let help = "a file tests a service of your own or Tally's platform: leave `[target]` or this out";
+            file.refuse(&["platform"], help, diagnostics);
+        }
+        let table: Option<Reader> = file.get("platform", diagnostics);
+        Extension::new(
+            table
+                .and_then(|table| settings::read(&table, diagnostics))
+                .unwrap_or_default(),
+        )
+    }
+
+    fn read_load(&self, load: &Reader, is_service: bool, diagnostics: &mut Diagnostics) -> Option<Extension> {
+        if is_service {
+            load.refuse(&["expr"], "a service is asked by `request`", diagnostics);
+            return Some(Extension::new(Expressions::NONE));
+        }
+        if !load.has("expr") {
+            let help = "add `expr = { kind = \"flat\" }`: what is asked; or `[target]`, to ask a service of your own";
+            load.lacks("`expr` is missing in [[load]]", help, diagnostics);
+        }
+        load.get::<Expressions>("expr", diagnostics).map(Extension::new)
+    }
+
+    fn derive_settings(&self, experiment: &mut Experiment) {
+        let (seed, corruptible, breakable) = (
+            experiment.seed,
+            fault::corrupts(experiment),
+            fault::breaks_links(experiment),
+        );
+        experiment.edit_platform(|platform| {
+            (platform.seed, platform.corruptible, platform.breakable) = (seed, corruptible, breakable);
+        });
+    }
+
+    fn validate(
+        &self,
+        experiment: &Experiment,
+        phases: &Reader,
+        faults: &[Reader],
+        diagnostics: &mut Diagnostics,
+    ) {
+        for (fault, table) in experiment.faults.iter().zip(faults) {
+            fault::validate(experiment, fault, phases, table, diagnostics);
+        }
+    }
+
+    fn check_stored(&self, experiment: &Experiment) -> Result<(), String> {
+        experiment.extension().get::<Settings>()?;
+        let mut loads = experiment.loads.iter();
+        Ok(loads.try_for_each(|load| load.extension.get::<Expressions>().map(drop))?)
+    }
+
+    fn payloads(&self, experiment: &Experiment, load: &Load) -> Box<dyn FnMut(u64) -> Payload> {
+        Box::new(plan::requests(experiment, load))
+    }
+
+    fn user_payloads(&self, load: &ClosedLoad, user: u32) -> Box<dyn Iterator<Item = Payload>> {
+        Box::new(plan::user_requests(load, user))
+    }
+
+    fn explain(&self, experiment: &Experiment) -> Explanation {
+        explain::explain(experiment)
+    }
+
+    fn topics(&self) -> &'static [(&'static str, &'static str)] {
+        &[
+            ("load.expr.kind", "Shapes of expressions"),
+            ("platform.scaler", "Policies"),
+            ("platform.protocol", "Protocols"),
+            ("platform.suite", "Signatures and digests"),
+            ("platform.leader", "Leader changes"),
+            ("platform.dispatch", "Task dispatch"),
+        ]
+    }
+
+    fn codes(&self) -> Vec<Word> {
+        use code::{CHARACTER, NUMBER, OVERFLOW, REPORT_FORM, SYNTAX, TOO_DEEP, TOO_LARGE, ZERO_DIVISOR};
+        let of_expressions = [
+            SYNTAX,
+            TOO_LARGE,
+            ZERO_DIVISOR,
+            TOO_DEEP,
+            CHARACTER,
+            NUMBER,
+            OVERFLOW,
+            REPORT_FORM,
+        ];
+        let of_expressions = of_expressions
+            .into_iter()
+            .filter_map(|code| Some((code, code::code_help(code)?)));
+        of_expressions.chain(CODES).collect()
+    }
+
+    fn templates(&self) -> &'static [(&'static str, &'static str)] {
+        &[
+            ("burst", include_str!("../templates/burst.toml")),
+            ("dependent", include_str!("../templates/dependent.toml")),
+            ("chaos", include_str!("../templates/chaos.toml")),
+            ("ci", include_str!("../templates/ci.toml")),
+        ]
+    }
+}
+
+const CODES: [Word; 3] = [
+    (
+        "F0450",
+        "The expected answer is malformed, or the expression can never have it. Answers are exact: numbers, fractions in lowest terms, or `error:NAME`. If you leave it out, the checker computes it.",
+    ),
+    (
+        "F0451",
+        "Generated expressions could be larger than the platform accepts. The number of operands is `fanout` to the power of `depth`.",
+    ),
+    (
+        "F0603",
+        "The trial ends too soon after the last fault. Work that was in flight is redelivered only after a timeout, and would count as lost although it is only late.",
+    ),
+];

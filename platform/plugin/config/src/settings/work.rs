@@ -1,0 +1,103 @@
+//! `work`: the service time of all operations, and `work.add` and so on for one, which inherits the keys that it omits.
+
+use std::time::Duration;
+
+use tally_config::{Diagnostics, Flat, Kind, Reader, Table, keys};
+use tally_model::{Operation, Work, WorkDistribution, WorkKind};
+
+keys! {
+    pub(super) struct WorkKeys in "`work`" {
+        /// The values for all operations.
+        all: Flat<ServiceTime>;
+        /// Overrides for additions.
+        add: Option<Table<ServiceTime>>;
+        /// Overrides for subtractions.
+        sub: Option<Table<ServiceTime>>;
+        /// Overrides for multiplications.
+        mul: Option<Table<ServiceTime>>;
+        /// Overrides for divisions.
+        div: Option<Table<ServiceTime>>;
+    }
+
+    pub(super) struct ServiceTime in "`work` of one operation" {
+        /// `delay` sleeps, `spin` uses the CPU. Default: `delay`.
+        kind: Option<&'static str> = Kind::choice(WorkKind::WORDS);
+        /// The mean service time; more than 0.
+        mean: Option<Duration> = Kind::duration(0, 600_000);
+        /// The distribution of the service time. Default: `exponential`.
+        dist: Option<&'static str> = Kind::choice(WorkDistribution::WORDS);
+        /// Whether replicas repeat the work. Default: `false`.
+        replicas: Option<bool>;
+        /// The percentage of a `delay` that uses the CPU. Default: `0`.
+        cpu: Option<u8> = Kind::integer(0, 100), alias "processor";
+    }
+}
+
+/// The service time of each operation, in the order of [`Operation::ALL`].
+pub(super) fn read(table: &Table<WorkKeys>, diagnostics: &mut Diagnostics) -> [Option<Work>; 4] {
+    let WorkKeys {
+        all: Flat(all),
+        add,
+        sub,
+        mul,
+        div,
+    } = &table.keys;
+    let tables = [add, sub, mul, div];
+    let (mut work, mut any_delays) = ([None; 4], false);
+    for (operation, own) in Operation::ALL.into_iter().zip(tables) {
+        let keys = own.as_ref().map_or(all, |own| &own.keys);
+        let kind = keys
+            .kind
+            .or(all.kind)
+            .and_then(WorkKind::from_name)
+            .unwrap_or(WorkKind::Delay);
+        let distribution = keys.dist.or(all.dist).and_then(WorkDistribution::from_name);
+        work[operation.index()] = keys.mean.or(all.mean).map(|mean| Work {
+            kind,
+            mean,
+            distribution: distribution.unwrap_or(WorkDistribution::Exponential),
+            replicas: keys.replicas.or(all.replicas).unwrap_or(false),
+            processor: keys.cpu.or(all.cpu).unwrap_or(0),
+        });
+        any_delays |= kind == WorkKind::Delay;
+        let Some(own) = own else { continue };
+        check(keys, own, kind == WorkKind::Delay, diagnostics);
+        if all.mean.is_none() && !own.has("mean") {
+            own.lacks(
+                format!("`mean` is missing in `work.{operation}`"),
+                "add `mean = \"20ms\"` here or in `work`",
+                diagnostics,
+            );
+        }
+    }
+    check(all, table, any_delays, diagnostics);
+    if !table.has("mean") && tables.iter().all(|own| own.is_none()) {
+        table.lacks(
+            "`mean` is missing in `work`",
+            "add `mean = \"20ms\"`: the mean service time",
+            diagnostics,
+        );
+    }
+    work
+}
+
+/// Refuses a mean of 0, and `cpu` where there is no delay for it to be a share of.
+fn check(keys: &ServiceTime, table: &Reader, delays: bool, diagnostics: &mut Diagnostics) {
+    if keys.mean == Some(Duration::ZERO) {
+        table
+            .invalid("mean", "F0205", "`mean` cannot be 0", diagnostics)
+            .label("out of bounds")
+            .help("leave `work` out for no service time");
+    }
+    if !delays && table.has("cpu") {
+        table
+            .invalid(
+                "cpu",
+                "F0210",
+                "`kind = \"spin\"` burns all of its time",
+                diagnostics,
+            )
+            .label("without effect")
+            .help("leave `cpu` out, or choose `kind = \"delay\"`");
+    }
+}

@@ -1,0 +1,222 @@
+//! No key is silently ignored: each changes the experiment, or is refused where it has no effect.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod grpc;
+mod rows;
+mod service;
+mod workload;
+
+use std::collections::BTreeSet;
+
+use rows::{EVEN, LOAD, PATTERNS, PLATFORM, SHAPES, tables};
+use tally_config::{parse, vocabulary};
+use tally_platform_config::format;
+
+/// The smallest experiment, with a place for lines in each of its tables.
+fn file(top: &str, phases: &str, platform: &str, load: &str, tables: &str) -> String {
+    format!(
+        "version = 1\nname = \"x\"\n{top}\nphases = {{ measure = \"30s\", {phases} }}\n[platform]\n{platform}\n\
+         [[load]]\nname = \"l\"\n{load}\n{tables}\n"
+    )
+}
+
+/// Every key of the vocabulary has a row here, and the row's two files give different experiments.
+#[test]
+fn every_key_makes_another_experiment() {
+    let mut seen = BTreeSet::new();
+    let mut differ = |key: &str, one: String, other: String| {
+        let read = |text: &str| {
+            parse(text, format()).unwrap_or_else(|diagnostics| panic!("{key}: {diagnostics:#?}\n{text}"))
+        };
+        assert_ne!(read(&one), read(&other), "`{key}` is read and forgotten");
+        seen.insert(key.to_owned());
+    };
+    let drain = "drain = \"60s\"";
+    for (key, beside, value) in PLATFORM {
+        let (one, other) = match key.split_once('.') {
+            Some(_) => ((*beside).to_owned(), (*value).to_owned()),
+            None => ((*beside).to_owned(), format!("{beside}\n{key} = {value}")),
+        };
+        let of = |lines: &str| file("", drain, lines, EVEN, "");
+        differ(&format!("platform.{key}"), of(&one), of(&other));
+    }
+    for (key, one, other) in LOAD {
+        let of = |load: &str| file("", drain, "", load, "").replace("name = \"l\"\nname", "name");
+        differ(&format!("load.{key}"), of(one), of(other));
+    }
+    for (pattern, keys) in PATTERNS {
+        for (changed, ..) in *keys {
+            let load = |is_other: bool| {
+                let lines = keys.iter().map(|(key, value, other)| {
+                    let value = if is_other && key == changed { other } else { value };
+                    format!("{key} = {value}\n")
+                });
+                let lines: String = lines.collect();
+                file(
+                    "",
+                    drain,
+                    "",
+                    &format!("pattern = \"{pattern}\"\n{lines}expr = {{ kind = \"flat\" }}"),
+                    "",
+                )
+            };
+            differ(&format!("load.{changed}"), load(false), load(true));
+        }
+    }
+    for (key, one, other) in SHAPES {
+        let of = |expr: &str| {
+            file(
+                "",
+                drain,
+                "",
+                &format!("pattern = \"constant\"\nrate = \"9/s\"\nexpr = {expr}"),
+                "",
+            )
+        };
+        differ(&format!("load.expr.{key}"), of(one), of(other));
+        // A part of a mix has the same keys.
+        let part = |expr: &str| of(&format!("{{ kind = \"mixed\", parts = [{expr}] }}"));
+        if !one.starts_with('[') {
+            differ(&format!("load.expr.parts.{key}"), part(one), part(other));
+        }
+    }
+    let mix = |parts: &str| {
+        let expr = format!("expr = {{ kind = \"mixed\", parts = [{parts}] }}");
+        file(
+            "",
+            drain,
+            "",
+            &format!("pattern = \"constant\"\nrate = \"9/s\"\n{expr}"),
+            "",
+        )
+    };
+    let (flat, heavy) = ("{ kind = \"flat\" }", "{ kind = \"flat\", weight = 2 }");
+    differ("load.expr.parts", mix(flat), mix(&format!("{flat}, {flat}")));
+    differ("load.expr.parts.weight", mix(flat), mix(heavy));
+    for (key, one, other) in tables() {
+        let of = |tables: &str| file("trials = 6", drain, "", EVEN, tables);
+        differ(key, of(&one), of(&other));
+    }
+    for (key, one, other) in at_the_top().into_iter().chain(of_services()) {
+        differ(key, one, other);
+    }
+
+    // Not covered: `version` has one value, `live` is read only for a live autoscaler, and tables are tested through their keys.
+    let apart = ["version", "live", "phases", "platform", "target", "load"];
+    let keys = vocabulary(format())
+        .into_iter()
+        .filter(|meaning| meaning.is_key())
+        .map(|meaning| meaning.place);
+    let missing: Vec<String> = keys
+        .filter(|key| !seen.contains(key) && !apart.contains(&key.as_str()))
+        .collect();
+    assert!(
+        missing.is_empty(),
+        "keys without a row that shows what they do: {missing:#?}"
+    );
+}
+
+/// Keys of the file itself and of its phases, each with two files that differ in it alone.
+fn at_the_top() -> Vec<(&'static str, String, String)> {
+    let of = |top: &str, phases: &str| file(top, phases, "", EVEN, "");
+    let drain = "drain = \"60s\"";
+    let plain = of("", drain);
+    vec![
+        ("title", plain.clone(), of("title = \"t\"", drain)),
+        ("seed", plain.clone(), of("seed = 2", drain)),
+        ("trials", plain.clone(), of("trials = 2", drain)),
+        ("phases.warmup", of("", ""), of("", "warmup = \"1s\"")),
+        ("phases.drain", of("", ""), of("", "drain = \"1s\"")),
+        (
+            "phases.measure",
+            plain.clone(),
+            plain.replace("\"30s\"", "\"31s\""),
+        ),
+        (
+            "name",
+            plain.clone(),
+            plain.replace("name = \"x\"", "name = \"y\""),
+        ),
+    ]
+}
+
+/// Pairs of files for the keys of services and workloads.
+fn of_services() -> impl Iterator<Item = (&'static str, String, String)> {
+    let of_service = service::KEYS.iter().map(|row| (service::FILE, row));
+    let of_workload = workload::KEYS.iter().map(|row| (workload::FILE, row));
+    let of_grpc = grpc::KEYS.iter().map(|row| (grpc::FILE, row));
+    of_service
+        .chain(of_workload)
+        .chain(of_grpc)
+        .map(|(file, (key, from, to))| {
+            let other = file.replacen(from, to, 1);
+            assert_ne!(file, other, "{key}: `{from}` is not in the file");
+            (*key, file.to_owned(), other)
+        })
+        .chain([workload::port_forward()])
+        .chain(
+            RUNTIMES
+                .iter()
+                .map(|(key, one, other)| (*key, managed(one), managed(other))),
+        )
+}
+
+/// A key of a runtime, and two forms of `[target]` that differ in it.
+const RUNTIMES: &[(&str, &str, &str)] = &[
+    ("target.container", "container = 'a'", "container = 'b'"),
+    (
+        "target.container_port",
+        "container = 'a'",
+        "container = 'a'\ncontainer_port = '80'",
+    ),
+];
+
+/// An experiment with this target. It has no fault, because runtimes differ in those that they can inject.
+fn managed(target: &str) -> String {
+    format!(
+        "version = 1\nname = 'x'\nphases = {{ measure = '9s' }}\n\
+         load = [{{ name = 'a', pattern = 'constant', rate = '9/s', request = 'GET /' }}]\n\
+         [target]\n{target}\n"
+    )
+}
+
+#[test]
+fn keys_of_two_kinds_of_target_are_refused() {
+    for (target, key) in [
+        ("container = 'a'\ncommand = ['x']", "command"),
+        ("container = 'a'\nworkload = 'a/deployment/b'", "workload"),
+        ("command = ['x']\ncontainer_port = '80'", "container_port"),
+    ] {
+        let said = format!("{:?}", parse(&managed(target), format()).unwrap_err());
+        assert!(said.contains(&format!("`{key}` means nothing")), "{said}");
+    }
+}
+
+/// A key that belongs to one choice is refused with another choice, unless that choice comes from an override.
+#[test]
+fn a_key_of_another_way_is_refused() {
+    for (key, way) in [
+        ("count-leader-vote = false", "protocol=collect"),
+        ("report-poll = \"1s\"", "dispatch=report"),
+        ("report-sleep = \"1s\"", "dispatch=report"),
+    ] {
+        let text = file("", "drain = \"60s\"", key, EVEN, "");
+        let diagnostics = parse(&text, format()).unwrap_err();
+        assert!(
+            diagnostics.iter().all(|problem| problem.code == "F0210"),
+            "{diagnostics:#?}"
+        );
+        let (choice, value) = way.split_once('=').unwrap();
+        let text = file(
+            "",
+            "drain = \"60s\"",
+            &format!("{choice} = \"{value}\"\n{key}"),
+            EVEN,
+            "",
+        );
+        let usual = if choice == "protocol" { "pbft" } else { "event" };
+        let tried = [(format!("platform.{choice}"), usual.to_owned())];
+        assert!(tally_config::parse_with(&text, &tried, format()).is_ok(), "{way}");
+    }
+}
