@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 #[path = "tidy/arrows.rs"]
 mod arrows;
-#[path = "tidy/drawing.rs"]
-mod drawing;
+#[path = "tidy/circles.rs"]
+mod circles;
 #[path = "tidy/fences.rs"]
 mod fences;
 #[path = "tidy/sources.rs"]
@@ -123,7 +123,7 @@ fn hold(reason: &str, violations: &[String]) {
 
 /// Every file passes all rules about single files.
 #[test]
-fn every_source_keeps_the_rules_of_the_house() {
+fn every_file_follows_the_rules() {
     let files = files();
     let mut found = Vec::new();
     for rule in sources::RULES {
@@ -137,54 +137,47 @@ fn every_source_keeps_the_rules_of_the_house() {
             ));
         }
     }
-    hold("the rules of the house are broken:", &found);
+    hold("these rules are broken:", &found);
 }
 
-/// A crate depends only on the crates in its row, and SDKs are used only in their own crates.
+/// A crate depends only on the layers below it, the harness on no crate of the platform, and SDKs are used only in their own crates.
 #[test]
 fn arrows_point_one_way() {
     let manifests = arrows::manifests(&files());
     hold(
-        "this dependency between crates is not allowed (ARCHITECTURE.md): move the code, or change its row in tests/tidy/arrows.rs or fences.rs and say why",
+        "this dependency between crates is not allowed (ARCHITECTURE.md): move the code, or change tests/tidy/arrows.rs or fences.rs and say why",
         &arrows::violations(&manifests),
     );
 }
 
-/// ARCHITECTURE.md shows the allowed dependencies. `TALLY_BLESS=1` redraws them.
+/// The files of a crate can be read in an order in which each uses only earlier ones.
 #[test]
-fn the_picture_of_the_crates_is_what_they_may_use() {
-    let [from, to] = ["<!-- crates -->\n", "<!-- /crates -->\n"];
-    let path = root().join("ARCHITECTURE.md");
-    let page = std::fs::read_to_string(&path).unwrap();
-    let (before, rest) = page.split_once(from).unwrap();
-    let (found, after) = rest.split_once(to).unwrap();
-    let wanted = drawing::draw(drawing::GROUPS, arrows::ARROWS).unwrap();
-    if std::env::var_os("TALLY_BLESS").is_some() {
-        std::fs::write(&path, format!("{before}{from}{wanted}{to}{after}")).unwrap();
-        return;
-    }
-    assert_eq!(
-        found, wanted,
-        "draw it anew: TALLY_BLESS=1 cargo test -p tally --test tidy picture"
+fn files_do_not_import_each_other_in_a_cycle() {
+    hold(
+        "move what both need into a file of its own, or merge them",
+        &circles::violations(&files()),
     );
 }
 
-/// An arrow that others imply is left out; one that points up, and a crate without a box, are refused.
+/// A cycle through a re-export is found; uses of a parent, comments and tests make none.
 #[test]
-fn the_picture_has_no_needless_arrow() {
-    let groups: &[drawing::Group] = &[("A", &["a"]), ("B", &["b"]), ("C", &["c", "d"])];
-    let arrows: &[(&str, &[&str])] = &[
-        ("tally-a", &["tally-b", "tally-c"]),
-        ("tally-b", &["tally-c"]),
-        ("tally-d", &["tally-c"]),
-    ];
-    let drawn = drawing::draw(groups, arrows).unwrap();
-    let found: Vec<&str> = drawn.lines().filter(|line| line.contains("-->")).collect();
-    assert_eq!(found, ["  0 --> 1", "  1 --> 2"]);
-    for (name, allowed) in [("tally-c", &["tally-a"][..]), ("tally-new", &[])] {
-        let refused = drawing::draw(groups, &[(name, allowed)]).unwrap_err();
-        assert!(refused.contains(name), "{refused}");
+fn planted_cycles_are_found() {
+    let found = |b: &str| {
+        let files = [
+            ("lib", "mod a;\nmod b;\npub use a::{A, child::C};"),
+            ("a", "pub mod child;\nuse crate::b::B;"),
+            ("a/child", "use super::A;"),
+            ("b", b),
+        ];
+        circles::violations(&files.map(|(name, text)| File {
+            path: format!("x/src/{name}.rs"),
+            text: text.to_owned(),
+        }))
+    };
+    for cyclic in ["use crate::{C as D};", "fn f() { super::a::g() }"] {
+        assert_eq!(found(cyclic), ["x/src/a.rs uses b", "x/src/b.rs uses a"]);
     }
+    assert!(found("// use crate::A;\n#[cfg(test)]\nmod tests {\nuse crate::A;\n}").is_empty());
 }
 
 /// Versions, lints and the licence are inherited from the workspace.
@@ -295,23 +288,52 @@ fn every_rule_finds_what_is_planted() {
 #[test]
 fn planted_arrows_are_found() {
     let manifest = |text: &str| toml::from_str::<toml::Table>(text).unwrap();
-    let backwards =
-        "[package]\nname = \"tally-model\"\n[dependencies]\ntally-roles.workspace = true\ntokio = \"1\"";
-    let stranger = "[package]\nname = \"tally-stranger\"";
     let planted: BTreeMap<String, toml::Table> = [
-        ("platform/logic/model/Cargo.toml".to_owned(), manifest(backwards)),
-        ("platform/stranger/Cargo.toml".to_owned(), manifest(stranger)),
+        (
+            "platform/logic/model",
+            "tally-model",
+            "[dependencies]\ntally-sqs.workspace = true\ntokio = \"1\"",
+        ),
+        (
+            "platform/io/sqs",
+            "tally-sqs",
+            "[dependencies]\ntally-etcd.workspace = true",
+        ),
+        (
+            "platform/io/etcd",
+            "tally-etcd",
+            "[dependencies]\ntally-model.workspace = true",
+        ),
+        (
+            "reports",
+            "tally-reports",
+            "[dev-dependencies]\ntally-model.workspace = true",
+        ),
+        (
+            "harness/cli",
+            "tally",
+            "[dependencies]\ntally-sqs.workspace = true\ntally-etcd.optional = true",
+        ),
+        ("stranger", "tally-stranger", ""),
     ]
+    .map(|(path, name, rest)| {
+        (
+            format!("{path}/Cargo.toml"),
+            manifest(&format!("[package]\nname = \"{name}\"\n{rest}")),
+        )
+    })
     .into();
-    let arrows = arrows::violations(&planted).join("\n");
-    for expected in [
-        "tally-model -> tally-roles",
-        "tokio",
-        "tally-stranger has no row",
-        "tally-reports has a row",
-    ] {
-        assert!(arrows.contains(expected), "`{expected}` not found in:\n{arrows}");
-    }
+    assert_eq!(
+        arrows::violations(&planted),
+        [
+            "harness/cli: tally-sqs must be optional, behind the feature `platform`",
+            "platform/io/sqs: an adapter may not use the adapter tally-etcd",
+            "platform/logic/model: the layer `platform logic` may not use tally-sqs",
+            "platform/logic/model: it does no IO, so it may not use tokio",
+            "reports: the layer `reports` may not use tally-model, not even in tests",
+            "stranger: it is in no layer",
+        ]
+    );
     let copies = arrows::not_inherited(&planted).join("\n");
     for expected in ["tokio", "lints", "version"] {
         assert!(copies.contains(expected), "`{expected}` not found in:\n{copies}");

@@ -5,230 +5,73 @@ use std::collections::BTreeMap;
 use super::File;
 use super::fences::{FENCES, IMPURE, PURE};
 
-/// Crates without dependencies of ours, which any other may use.
-const SHARED: [&str; 2] = ["tally-model", "tally-secrets"];
+/// A layer: its name, the folders of its crates, and the layers that they may use besides their own and those below these.
+struct Layer(&'static str, &'static [&'static str], &'static [&'static str]);
 
-/// Every crate of the workspace with those that it may depend on. Each may also depend on those of [`SHARED`].
-/// Dependencies of tests and benchmarks do not count.
-pub(crate) const ARROWS: &[(&str, &[&str])] = &[
-    // Logic depends only on logic.
-    ("tally-model", &[]),
-    ("tally-expression", &[]),
-    ("tally-consensus", &["tally-expression"]),
-    ("tally-scaling", &[]),
-    ("tally-substrate", &[]),
-    (
-        "tally-roles",
-        &["tally-expression", "tally-consensus", "tally-scaling"],
+/// A crate belongs to the first layer that has its folder.
+const LAYERS: &[Layer] = &[
+    Layer(
+        "program",
+        &["harness/cli", "workloads/benches", "tests"],
+        &["plug-in"],
     ),
-    // Adapters (io) do not depend on each other.
-    ("tally-ports", &[]),
-    (
-        "tally-wire",
-        &["tally-expression", "tally-consensus", "tally-roles"],
+    Layer("plug-in", &["platform/plugin"], &["commands", "platform worlds"]),
+    Layer("commands", &["harness/commands"], &["runner"]),
+    Layer("runner", &["harness/runner"], &["targets", "reports", "checkers"]),
+    Layer("targets", &["harness/targets"], &["trial"]),
+    Layer(
+        "trial",
+        &["harness/trial", "harness/agents", "harness/faults"],
+        &["config", "clients"],
     ),
-    ("tally-runtime", &["tally-ports", "tally-roles"]),
-    ("tally-embedded", &["tally-ports", "tally-substrate"]),
-    ("tally-grpc", &["tally-ports", "tally-substrate", "tally-wire"]),
-    // The accept loop is not an adapter: every HTTP server uses it.
-    ("tally-listen", &[]),
-    ("tally-http", &["tally-roles", "tally-expression", "tally-listen"]),
-    ("tally-sqs", &["tally-ports"]),
-    ("tally-etcd", &["tally-ports"]),
-    // A server over the embedded queues, not an adapter to somebody else's.
-    (
-        "tally-sqs-server",
-        &["tally-ports", "tally-embedded", "tally-listen"],
+    Layer(
+        "config",
+        &["harness/config", "harness/core", "harness/request", "workloads"],
+        &["history"],
     ),
-    ("tally-kubernetes", &["tally-ports"]),
-    // Worlds: where the platform runs. Their common code is in `tally-process`.
-    (
-        "tally-process",
+    // To the right of the history, everything is a function of the run folder.
+    Layer("reports", &["reports"], &["history"]),
+    Layer("checkers", &["harness/checkers"], &["history"]),
+    Layer("history", &["harness/history"], &["text"]),
+    Layer("clients", &["harness/clients"], &["text"]),
+    Layer(
+        "text",
         &[
-            "tally-consensus",
-            "tally-roles",
-            "tally-ports",
-            "tally-wire",
-            "tally-runtime",
-            "tally-grpc",
-            "tally-http",
+            "harness/condition",
+            "harness/tables",
+            "harness/output",
+            "harness/secrets",
         ],
+        &["libs"],
     ),
-    (
-        "tally-local",
-        &[
-            "tally-roles",
-            "tally-ports",
-            "tally-wire",
-            "tally-runtime",
-            "tally-embedded",
-            "tally-grpc",
-            "tally-http",
-            "tally-process",
-        ],
-    ),
-    (
-        "tally-cluster",
-        &[
-            "tally-roles",
-            "tally-ports",
-            "tally-runtime",
-            "tally-grpc",
-            "tally-http",
-            "tally-listen",
-            "tally-process",
-            "tally-kubernetes",
-            "tally-sqs",
-            "tally-etcd",
-        ],
-    ),
-    (
-        "tally-simulated",
-        &["tally-consensus", "tally-substrate", "tally-roles"],
-    ),
-    // The harness may use the platform, never the other way round.
-    ("tally-request", &[]),
-    // From `tally-history` it uses the list of metrics, which holds both their names and their computation.
-    (
-        "tally-config",
-        &[
-            "tally-history",
-            "tally-expression",
-            "tally-workloads",
-            "tally-request",
-        ],
-    ),
-    // Reads tables and texts in the formats that people have.
-    ("tally-tables", &[]),
-    ("tally-clients", &[]),
-    ("tally-core", &["tally-history"]),
-    // What is common to all systems under test.
-    (
-        "tally-trial",
-        &["tally-history", "tally-clients", "tally-output", "tally-config"],
-    ),
-    ("tally-agents", &["tally-clients", "tally-config", "tally-trial"]),
-    // Starts the user's programs.
-    ("tally-programs", &["tally-history", "tally-core", "tally-disk"]),
-    // A file system under a program; the only crate that knows FUSE.
-    ("tally-disk", &[]),
-    // A proxy in front of a program; it depends on neither side.
-    ("tally-proxy", &[]),
-    (
-        "tally-service",
-        &[
-            "tally-agents",
-            "tally-history",
-            "tally-core",
-            "tally-disk",
-            "tally-clients",
-            "tally-config",
-            "tally-programs",
-            "tally-proxy",
-            "tally-request",
-            "tally-tables",
-            "tally-trial",
-        ],
-    ),
-    // Our own platform: the only system under test that the harness knows from the inside.
-    (
-        "tally-platform-target",
-        &[
-            "tally-agents",
-            "tally-history",
-            "tally-core",
-            "tally-cluster",
-            "tally-clients",
-            "tally-local",
-            "tally-output",
-            "tally-config",
-            "tally-roles",
-            "tally-runtime",
-            "tally-substrate",
-            "tally-trial",
-        ],
-    ),
-    // The user's workload on a cluster: of the platform only its Kubernetes adapter is used.
-    (
-        "tally-kubernetes-target",
-        &[
-            "tally-agents",
-            "tally-history",
-            "tally-core",
-            "tally-kubernetes",
-            "tally-config",
-            "tally-runtime",
-            "tally-service",
-            "tally-tables",
-            "tally-trial",
-        ],
-    ),
-    ("tally-history", &["tally-expression"]),
-    // The checker shares wire types and certificates with the platform, not its evaluator.
-    ("tally-checkers", &["tally-consensus", "tally-history"]),
-    ("tally-secrets", &[]),
-    // Output for people and programs.
-    ("tally-output", &["tally-runtime"]),
-    (
-        "tally-runner",
-        &[
-            "tally-agents",
-            "tally-scaling",
-            "tally-history",
-            "tally-core",
-            "tally-checkers",
-            "tally-consensus",
-            "tally-clients",
-            "tally-output",
-            "tally-config",
-            "tally-platform-target",
-            "tally-reports",
-            "tally-roles",
-            "tally-service",
-            "tally-simulated",
-            "tally-substrate",
-            "tally-trial",
-            "tally-kubernetes-target",
-            "tally-workloads",
-        ],
-    ),
-    (
-        "tally",
-        &[
-            "tally-agents",
-            "tally-consensus",
-            "tally-scaling",
-            "tally-expression",
-            "tally-config",
-            "tally-request",
-            "tally-tables",
-            "tally-clients",
-            "tally-disk",
-            "tally-programs",
-            "tally-history",
-            "tally-checkers",
-            "tally-reports",
-            "tally-workloads",
-            "tally-local",
-            "tally-cluster",
-            "tally-sqs-server",
-            "tally-output",
-            "tally-runner",
-            "tally-simulated",
-            "tally-runtime",
-            "tally-platform-target",
-            "tally-service",
-            "tally-trial",
-            "tally-kubernetes-target",
-        ],
-    ),
-    ("tally-workloads", &["tally-tables"]),
-    // Benchmarks; no crate depends on them.
-    ("tally-benches", &[]),
-    ("tally-reports", &["tally-history"]),
-    // Real services and clusters for tests, behind a feature.
-    ("tally-containers", &[]),
+    Layer("platform worlds", &["platform/worlds"], &["platform io"]),
+    Layer("platform io", &["platform/io"], &["platform logic", "libs"]),
+    Layer("platform logic", &["platform/logic"], &["pure libs"]),
+    Layer("pure libs", &["libs/base", "libs/scaling"], &[]),
+    Layer("libs", &["libs"], &["pure libs"]),
 ];
+
+/// Each hides one SDK or store behind the ports, so none knows another.
+const ADAPTERS: [&str; 6] = [
+    "tally-embedded",
+    "tally-sqs",
+    "tally-etcd",
+    "tally-grpc",
+    "tally-http",
+    "tally-platform-kubernetes",
+];
+
+impl Layer {
+    fn of(folder: &str) -> Option<&'static Self> {
+        let has = |prefix: &&str| std::path::Path::new(folder).starts_with(prefix);
+        LAYERS.iter().find(|layer| layer.1.iter().any(has))
+    }
+
+    fn may_use(&self, other: &Self) -> bool {
+        let mut below = LAYERS.iter().filter(|layer| self.2.contains(&layer.0));
+        self.0 == other.0 || below.any(|layer| layer.may_use(other))
+    }
+}
 
 /// The manifests of the members, by path.
 pub(crate) fn manifests(files: &[File]) -> BTreeMap<String, toml::Table> {
@@ -244,34 +87,51 @@ pub(crate) fn manifests(files: &[File]) -> BTreeMap<String, toml::Table> {
 
 /// All forbidden dependencies.
 pub(crate) fn violations(manifests: &BTreeMap<String, toml::Table>) -> Vec<String> {
+    let folders = manifests
+        .iter()
+        .map(|(path, manifest)| (package(manifest), path.trim_end_matches("/Cargo.toml")));
+    let folders: BTreeMap<&str, &str> = folders.collect();
+    let is_platform = |name: &str| {
+        folders
+            .get(name)
+            .is_some_and(|folder| folder.starts_with("platform/"))
+    };
     let mut found = Vec::new();
-    let mut seen = Vec::new();
-    for (path, manifest) in manifests {
+    for manifest in manifests.values() {
         let name = package(manifest);
-        seen.push(name);
-        let Some((_, allowed)) = ARROWS.iter().find(|(row, _)| *row == name) else {
-            found.push(format!("{path}: {name} has no row among the arrows"));
+        let mut refuse = |why: String| found.push(format!("{}: {why}", folders[name]));
+        let Some(layer) = Layer::of(folders[name]) else {
+            refuse("it is in no layer".to_owned());
             continue;
         };
-        for dependency in shipped(manifest) {
-            let ours = ARROWS.iter().any(|(row, _)| *row == dependency);
-            if ours && !SHARED.contains(&dependency) && !allowed.contains(&dependency) {
-                found.push(format!("{path}: {name} -> {dependency} is not among the arrows"));
+        for (other, entry) in dependencies(manifest, &["dependencies", "build-dependencies"]) {
+            let theirs = folders.get(other).and_then(|folder| Layer::of(folder));
+            if theirs.is_some_and(|theirs| !layer.may_use(theirs)) {
+                refuse(format!("the layer `{}` may not use {other}", layer.0));
             }
-            if IMPURE.contains(&dependency) && PURE.contains(&name) {
-                found.push(format!("{path}: {name} is pure and must not know {dependency}"));
+            if name == "tally" && is_platform(other) && entry.get("optional").is_none() {
+                refuse(format!("{other} must be optional, behind the feature `platform`"));
             }
-            let fence = FENCES.iter().find(|(foreign, _)| *foreign == dependency);
+            if ADAPTERS.contains(&name) && ADAPTERS.contains(&other) {
+                refuse(format!("an adapter may not use the adapter {other}"));
+            }
+            if IMPURE.contains(&other) && PURE.contains(&name) {
+                refuse(format!("it does no IO, so it may not use {other}"));
+            }
+            let fence = FENCES.iter().find(|(foreign, _)| *foreign == other);
             if let Some((_, inside)) = fence.filter(|(_, inside)| !inside.contains(&name)) {
-                found.push(format!(
-                    "{path}: {dependency} is fenced in {} and must not be named by {name}",
-                    inside.join(", ")
+                refuse(format!("only {} may use {other}", inside.join(", ")));
+            }
+        }
+        for (other, _) in dependencies(manifest, &["dev-dependencies"]) {
+            if is_platform(other) && !is_platform(name) && layer.0 != "program" {
+                refuse(format!(
+                    "the layer `{}` may not use {other}, not even in tests",
+                    layer.0
                 ));
             }
         }
     }
-    let stale = ARROWS.iter().filter(|(row, _)| !seen.contains(row));
-    found.extend(stale.map(|(row, _)| format!("{row} has a row among the arrows and no manifest")));
     found
 }
 
@@ -313,18 +173,17 @@ fn package(manifest: &toml::Table) -> &str {
     name.and_then(toml::Value::as_str).unwrap_or("?")
 }
 
-/// Names of normal and build dependencies, also those for one target only.
-fn shipped(manifest: &toml::Table) -> Vec<&str> {
-    let platforms = manifest.get("target").and_then(toml::Value::as_table);
-    let tables = platforms
+/// The dependencies of these kinds, also those for one target only.
+fn dependencies<'a>(manifest: &'a toml::Table, kinds: &[&str]) -> Vec<(&'a str, &'a toml::Value)> {
+    let targets = manifest.get("target").and_then(toml::Value::as_table);
+    let targets = targets
         .into_iter()
         .flatten()
-        .filter_map(|(_, platform)| platform.as_table());
-    let tables = std::iter::once(manifest).chain(tables);
-    let kinds = tables.flat_map(|table| ["dependencies", "build-dependencies"].map(|kind| table.get(kind)));
-    let named = kinds
+        .filter_map(|(_, target)| target.as_table());
+    let tables = std::iter::once(manifest).chain(targets);
+    let lists = tables.flat_map(|table| kinds.iter().filter_map(|kind| table.get(*kind)?.as_table()));
+    lists
         .flatten()
-        .filter_map(toml::Value::as_table)
-        .flat_map(toml::Table::keys);
-    named.map(String::as_str).collect()
+        .map(|(name, entry)| (name.as_str(), entry))
+        .collect()
 }

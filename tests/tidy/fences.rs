@@ -1,5 +1,11 @@
 //! Which crate may use which library.
 
+const KUBERNETES: &[&str] = &[
+    "tally-kubernetes",
+    "tally-platform-kubernetes",
+    "tally-kubernetes-target",
+];
+
 /// External crates with IO or an SDK, and the only crates of the workspace that may use each.
 pub(crate) const FENCES: &[(&str, &[&str])] = &[
     ("fuser", &["tally-disk"]),
@@ -29,20 +35,29 @@ pub(crate) const FENCES: &[(&str, &[&str])] = &[
         "tonic-health",
         &["tally-grpc", "tally-process", "tally-local", "tally-cluster"],
     ),
-    ("kube", &["tally-kubernetes", "tally-kubernetes-target"]),
-    ("k8s-openapi", &["tally-kubernetes", "tally-kubernetes-target"]),
+    ("kube", KUBERNETES),
+    ("k8s-openapi", KUBERNETES),
     ("tonic-prost", &["tally-wire", "tally-etcd"]),
     ("ed25519-dalek", &["tally-consensus"]),
     ("rsa", &["tally-consensus"]),
     // SQS identifies messages by MD5; it is not used for security.
     ("md-5", &["tally-consensus", "tally-sqs-server"]),
-    ("plotters", &["tally-reports"]),
+    ("plotters", &["tally-reports", "tally-platform-reports"]),
     ("minijinja", &["tally-reports"]),
     ("csv", &["tally-tables"]),
     ("encoding_rs", &["tally-tables"]),
-    ("clap", &["tally", "tally-output"]),
-    ("clap_complete", &["tally"]),
-    ("clap_mangen", &["tally"]),
+    ("h2", &["tally-clients"]),
+    (
+        "clap",
+        &[
+            "tally",
+            "tally-commands",
+            "tally-platform-commands",
+            "tally-output",
+        ],
+    ),
+    ("clap_complete", &["tally-commands"]),
+    ("clap_mangen", &["tally-commands"]),
     ("indicatif", &["tally-output"]),
     ("miette", &["tally-output"]),
     ("httparse", &["tally-clients", "tally-platform-target"]),
@@ -71,6 +86,9 @@ pub(crate) const IMPURE: &[&str] = &[
 
 /// Crates that do no IO themselves: all logic, and the parts of the harness that only compute.
 pub(crate) const PURE: &[&str] = &[
+    "tally-base",
+    "tally-condition",
+    "tally-platform-config",
     "tally-model",
     "tally-expression",
     "tally-consensus",

@@ -142,7 +142,15 @@ fn not_ascii(file: &File) -> Vec<String> {
 
 /// Clocks, threads, files, sockets and unordered maps in the shipped part of the logic.
 fn impure(file: &File) -> Vec<String> {
-    let inside = ["platform/logic/", "harness/config/src/", "workloads/src/"];
+    let inside = [
+        "platform/logic/",
+        "platform/plugin/config/src/",
+        "libs/base/src/",
+        "libs/scaling/src/",
+        "harness/condition/src/",
+        "harness/config/src/",
+        "workloads/src/",
+    ];
     let is_test = file.path.contains("/tests") || file.path.ends_with("small_stack.rs");
     if !file.is_rust() || is_test || !inside.iter().any(|room| file.path.starts_with(room)) {
         return Vec::new();
