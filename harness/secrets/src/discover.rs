@@ -6,45 +6,11 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::Secret;
-use crate::masker::is_word;
+use crate::forms::{after_scheme, forms, is_word, url_password};
+use crate::names::{ends_like_credential, is_credential_field};
 
 /// The most typed credentials that are masked.
 const MAX_TYPED: usize = 256;
-/// How the name of a header or variable that holds a credential ends, in lower case and without punctuation.
-const ENDINGS: [&str; 15] = [
-    "authorization",
-    "auth",
-    "cookie",
-    "token",
-    "secret",
-    "password",
-    "passwd",
-    "passphrase",
-    "apikey",
-    "accesskey",
-    "secretkey",
-    "privatekey",
-    "credential",
-    "credentials",
-    "signature",
-];
-/// The same for a field of a query, form or JSON body. These are whole names, because `page_token` is no credential.
-const FIELDS: [&str; 14] = [
-    "password",
-    "passwd",
-    "pwd",
-    "passphrase",
-    "secret",
-    "clientsecret",
-    "token",
-    "accesstoken",
-    "refreshtoken",
-    "idtoken",
-    "authtoken",
-    "apikey",
-    "accesskey",
-    "sessionid",
-];
 
 /// The secrets of `experiment`, given in its serialised form. `environment` looks a variable up. A value that is a part of
 /// `public`, the paths and names that Tally must be able to print, is no secret.
@@ -116,7 +82,7 @@ pub fn discover(
                 typed: true,
             });
             // If it is encoded in an unusual way, no form of the decoded value matches it.
-            if !crate::forms::forms(&secrets[secrets.len() - 1])
+            if !forms(&secrets[secrets.len() - 1])
                 .iter()
                 .any(|(form, _)| form == value)
             {
@@ -139,18 +105,13 @@ fn is_distinctive(value: &str) -> bool {
     value.len() >= 8 || (value.len() >= 6 && has(u8::is_ascii_alphabetic) && has(u8::is_ascii_digit))
 }
 
-fn letters(name: &str) -> String {
-    let letters = name.chars().filter(char::is_ascii_alphanumeric);
-    letters.map(|c| c.to_ascii_lowercase()).collect()
-}
-
 fn is_name(text: &str) -> bool {
     text.chars()
         .all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
 }
 
 fn is_credential(name: &str) -> bool {
-    is_name(name) && ENDINGS.iter().any(|ending| letters(name).ends_with(ending))
+    is_name(name) && ends_like_credential(name)
 }
 
 fn variable_for(name: &str) -> String {
@@ -187,10 +148,6 @@ fn walk<'a>(value: &'a Value, texts: &mut Vec<&'a str>, typed: &mut Vec<(&'a str
 
 /// The credentials within a text: `password=x` of a query, form or command, `"password": "x"` of JSON, and that of a URL.
 fn fields(text: &str) -> Vec<(&str, &str)> {
-    let is_field = |name: &str| {
-        let letters = letters(name);
-        is_name(name) && (FIELDS.contains(&letters.as_str()) || letters.ends_with("password"))
-    };
     let pairs = text
         .split(['?', '&', ' '])
         .filter_map(|pair| pair.split_once('='));
@@ -201,21 +158,9 @@ fn fields(text: &str) -> Vec<(&str, &str)> {
     let quoted: Vec<&str> = text.split('"').collect();
     let members = quoted.windows(3).filter(|member| member[1].trim() == ":");
     found.extend(members.map(|member| (member[0], member[2])));
-    found.retain(|(name, _)| is_field(name));
+    found.retain(|(name, _)| is_name(name) && is_credential_field(name));
     found.extend(url_password(text).map(|password| ("password", password)));
     found
-}
-
-/// The password of `scheme://user:password@host`.
-pub(crate) fn url_password(text: &str) -> Option<&str> {
-    let authority = text.split_once("://")?.1.split(['/', ' ', '?']).next()?;
-    Some(authority.rsplit_once('@')?.0.split_once(':')?.1)
-}
-
-/// The token of `Bearer TOKEN`, or of another scheme.
-pub(crate) fn after_scheme(value: &str) -> Option<&str> {
-    let (scheme, token) = value.split_once(' ')?;
-    (scheme.chars().all(|c| c.is_ascii_alphabetic()) && !token.contains(' ')).then_some(token)
 }
 
 /// The names that follow `env.` in templates and checks.

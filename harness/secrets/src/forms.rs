@@ -61,8 +61,8 @@ pub(crate) fn forms(secret: &Secret) -> Vec<(String, String)> {
 /// cookies, and the lines of a key file.
 fn parts(value: &str) -> Vec<&str> {
     let mut parts: Vec<&str> = value.lines().collect();
-    parts.extend(crate::discover::after_scheme(value));
-    parts.extend(crate::discover::url_password(value));
+    parts.extend(after_scheme(value));
+    parts.extend(url_password(value));
     if !value.contains("://") && !value.contains(char::is_whitespace) {
         parts.extend(value.split_once(':').map(|(_, password)| password));
     }
@@ -74,6 +74,24 @@ fn parts(value: &str) -> Vec<&str> {
     parts.retain(|part| part.len() >= MIN_PART);
     parts.insert(0, value);
     parts
+}
+
+/// The password of `scheme://user:password@host`.
+pub(crate) fn url_password(text: &str) -> Option<&str> {
+    let authority = text.split_once("://")?.1.split(['/', ' ', '?']).next()?;
+    Some(authority.rsplit_once('@')?.0.split_once(':')?.1)
+}
+
+/// The token of `Bearer TOKEN`, or of another scheme.
+pub(crate) fn after_scheme(value: &str) -> Option<&str> {
+    let (scheme, token) = value.split_once(' ')?;
+    (scheme.chars().all(|c| c.is_ascii_alphabetic()) && !token.contains(' ')).then_some(token)
+}
+
+/// Whether `value` may also be an ordinary word or number. Such a secret is masked only where it stands alone.
+pub(crate) fn is_word(value: &str) -> bool {
+    let is_plain = |c: char| c.is_ascii_alphabetic() || c == '-' || c == '_';
+    value.len() <= 20 && (value.chars().all(is_plain) || value.chars().all(|c| c.is_ascii_digit()))
 }
 
 fn encodings(text: &str) -> Vec<(&'static str, String)> {

@@ -10,6 +10,7 @@
 mod discover;
 mod forms;
 mod masker;
+mod names;
 
 use std::borrow::Cow;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -18,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 pub use discover::discover;
 use masker::{Masker, Words};
+pub use names::{is_credential_field, is_credential_header};
 
 /// A value that must not be recorded or shown.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]

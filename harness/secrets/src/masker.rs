@@ -6,19 +6,13 @@ use std::ops::Range;
 use aho_corasick::{AhoCorasick, MatchKind};
 
 use crate::Secret;
-use crate::forms::{forms, json_escaped};
+use crate::forms::{forms, is_word, json_escaped};
 
 /// Whether secrets that are plain words are masked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Words {
     Masked,
     Kept,
-}
-
-/// Whether `value` may also be an ordinary word or number. Such a secret is masked only where it stands alone.
-pub(crate) fn is_word(value: &str) -> bool {
-    let is_plain = |c: char| c.is_ascii_alphabetic() || c == '-' || c == '_';
-    value.len() <= 20 && (value.chars().all(is_plain) || value.chars().all(|c| c.is_ascii_digit()))
 }
 
 struct Pattern {

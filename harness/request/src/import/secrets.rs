@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::LazyLock;
 
 use regex::Regex;
+use tally_secrets::{is_credential_field, is_credential_header};
 
 use super::text::Text;
 use super::url::decoded;
@@ -26,60 +27,6 @@ impl fmt::Debug for Secret {
             .field("variable", &self.variable)
             .finish_non_exhaustive()
     }
-}
-
-/// Substrings of the names of headers that carry a secret, without punctuation.
-const HEADERS: [&str; 8] = [
-    "authorization",
-    "cookie",
-    "token",
-    "secret",
-    "password",
-    "apikey",
-    "credential",
-    "signature",
-];
-
-/// Names of fields that carry a secret, without punctuation.
-const FIELDS: [&str; 16] = [
-    "password",
-    "passwd",
-    "pwd",
-    "passphrase",
-    "secret",
-    "clientsecret",
-    "token",
-    "accesstoken",
-    "refreshtoken",
-    "idtoken",
-    "csrftoken",
-    "csrfmiddlewaretoken",
-    "authenticitytoken",
-    "apikey",
-    "accesskey",
-    "sessionid",
-];
-
-/// Letters of a name in lower case.
-fn letters(name: &str) -> String {
-    let letters = name.chars().filter(char::is_ascii_alphanumeric);
-    letters.map(|c| c.to_ascii_lowercase()).collect()
-}
-
-/// Also true for nested and qualified names such as `user[password]` and `new_password`.
-fn is_field(name: &str) -> bool {
-    let last = name
-        .trim_end_matches(']')
-        .rsplit(['[', '.', ':'])
-        .next()
-        .unwrap_or(name);
-    let is_password = ["password", "passwordconfirmation"]
-        .iter()
-        .any(|end| letters(last).ends_with(end));
-    is_password
-        || [name, last]
-            .iter()
-            .any(|name| FIELDS.contains(&letters(name).as_str()))
 }
 
 /// Finds the fields of a body: the name in group 1, the value in group 2.
@@ -135,9 +82,8 @@ impl Secrets {
 
     /// The value of a header, or the variable that replaces it.
     pub(super) fn header(&mut self, name: &str, value: Text) -> Text {
-        let plain = letters(name);
         match value.plain() {
-            Some(text) if !text.is_empty() && HEADERS.iter().any(|part| plain.contains(part)) => {
+            Some(text) if !text.is_empty() && is_credential_header(name) => {
                 self.variable(name, format!("the header `{name}`"), text)
             }
             _ => value,
@@ -173,7 +119,7 @@ impl Secrets {
                 text.push('&');
             }
             match field.split_once('=') {
-                Some((name, value)) if is_field(&decoded(name)) && !value.is_empty() => {
+                Some((name, value)) if is_credential_field(&decoded(name)) && !value.is_empty() => {
                     text.push_str(&format!("{name}="));
                     let value = decoded(&value.replace('+', " "));
                     text.append(self.variable(
@@ -214,7 +160,8 @@ impl Secrets {
         let mut whole = Text::default();
         let mut end = 0;
         for found in pattern.iter().flat_map(|pattern| pattern.captures_iter(text)) {
-            let (Some(value), name) = (found.get(2).filter(|_| is_field(&found[1])), &found[1]) else {
+            let (Some(value), name) = (found.get(2).filter(|_| is_credential_field(&found[1])), &found[1])
+            else {
                 continue;
             };
             let Some(plain) = decode(value.as_str()) else {

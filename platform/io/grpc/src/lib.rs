@@ -10,7 +10,6 @@
 mod cluster_client;
 mod cluster_server;
 mod convert;
-mod disturbance;
 mod error;
 mod health;
 mod incoming;

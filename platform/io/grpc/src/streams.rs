@@ -2,6 +2,8 @@
 //!
 //! Packets that wait for the same peer travel in one frame, so that a burst costs one write and no trailers.
 
+mod faults;
+
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -18,8 +20,8 @@ use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use tonic::transport::Endpoint;
 use tonic::{Request, Streaming};
 
-use crate::disturbance::{Disturbance, Message};
 use crate::peers::{Outgoing, Peers, line};
+use faults::{Disturbance, Message};
 
 /// Packets in one frame at most.
 const FRAME_MAX: usize = 256;

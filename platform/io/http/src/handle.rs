@@ -10,14 +10,20 @@ use tally_model::{AnswerMessage, Instant, Limits, Observation, RequestId};
 use tally_roles::gateway::{CallId, GatewayCommand, GatewayEvent, Gauge, Response, Submission};
 use tally_roles::port::PortCommand;
 use tokio::sync::{mpsc, oneshot};
+use tokio_util::sync::CancellationToken;
 
+use crate::counters::Metrics;
 use crate::journal::Journal;
-use crate::metrics::Metrics;
 use crate::status::StatusSource;
 use crate::subscribers::Subscribers;
 
-/// The gateway's own events, so that nothing is converted.
-pub type DoorEvent = GatewayEvent;
+/// What handlers share.
+#[derive(Clone, Debug)]
+pub(crate) struct App {
+    pub(crate) handle: GatewayHandle,
+    /// Cancelled when the server shuts down; streams end with it.
+    pub(crate) stop: CancellationToken,
+}
 
 /// Reads the clock of the world.
 pub type Now = Arc<dyn Fn() -> Instant + Send + Sync>;
@@ -37,7 +43,7 @@ pub(crate) struct Inner {
     pub(crate) metrics: Metrics,
     pub(crate) connections: Arc<Connections>,
     gauge: RwLock<Gauge>,
-    events: mpsc::Sender<DoorEvent>,
+    events: mpsc::Sender<GatewayEvent>,
     calls: Mutex<HashMap<CallId, oneshot::Sender<Response>>>,
     next: AtomicU64,
     closed: RwLock<Option<String>>,
@@ -58,7 +64,11 @@ pub(crate) struct GatewayUnavailable;
 impl GatewayHandle {
     /// The handle, and the receiver that the gateway's driver reads. At most `limits.connections` events wait in between;
     /// beyond that clients get 503.
-    pub fn new(limits: Limits, now: Now, source: Arc<dyn StatusSource>) -> (Self, mpsc::Receiver<DoorEvent>) {
+    pub fn new(
+        limits: Limits,
+        now: Now,
+        source: Arc<dyn StatusSource>,
+    ) -> (Self, mpsc::Receiver<GatewayEvent>) {
         let (events, receiver) = mpsc::channel(limits.connections.max(1));
         let inner = Inner {
             limits,
@@ -155,7 +165,7 @@ impl GatewayHandle {
         work_key: Option<u64>,
     ) -> Result<Response, GatewayUnavailable> {
         self.ask(|call| {
-            DoorEvent::Submit(Submission {
+            GatewayEvent::Submit(Submission {
                 call,
                 expression,
                 key,
@@ -169,15 +179,15 @@ impl GatewayHandle {
 
     /// What is known about a request.
     pub(crate) async fn lookup(&self, id: RequestId) -> Result<Response, GatewayUnavailable> {
-        self.ask(|call| DoorEvent::Lookup { call, id }).await
+        self.ask(|call| GatewayEvent::Lookup { call, id }).await
     }
 
     /// The answer to a request, if it comes before `until`.
     pub(crate) async fn wait(&self, id: RequestId, until: Instant) -> Result<Response, GatewayUnavailable> {
-        self.ask(|call| DoorEvent::Wait { call, id, until }).await
+        self.ask(|call| GatewayEvent::Wait { call, id, until }).await
     }
 
-    async fn ask(&self, event: impl FnOnce(CallId) -> DoorEvent) -> Result<Response, GatewayUnavailable> {
+    async fn ask(&self, event: impl FnOnce(CallId) -> GatewayEvent) -> Result<Response, GatewayUnavailable> {
         let id = self.inner.next.fetch_add(1, Ordering::Relaxed);
         let (sender, receiver) = oneshot::channel();
         self.calls().insert(id, sender);
@@ -212,7 +222,7 @@ impl Drop for Call<'_> {
                 .handle
                 .inner
                 .events
-                .try_send(DoorEvent::Cancel { call: self.id });
+                .try_send(GatewayEvent::Cancel { call: self.id });
         }
     }
 }

@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 use tally_model::{RequestId, SetRecord};
 use tally_roles::gateway::Response;
 
+use crate::handle::App;
 use crate::metrics;
 use crate::problem::Problem;
-use crate::routes::App;
 
 /// Timeout of the readiness check of gateway and store.
 const PATIENCE: Duration = Duration::from_secs(1);

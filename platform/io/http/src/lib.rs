@@ -43,6 +43,7 @@
 //!
 //! Observations of the other roles go to [`GatewayHandle::observe`], so that `/v1/observations` shows the whole platform.
 
+mod counters;
 mod handle;
 mod health;
 mod input;
@@ -59,7 +60,7 @@ mod submit;
 mod subscribers;
 mod unread;
 
-pub use handle::{DoorEvent, GatewayHandle, Now};
+pub use handle::{GatewayHandle, Now};
 pub use health::{Readiness, serve_health};
 pub use serve::serve;
 pub use status::{LayerStatus, PlatformStatus, StatusSource};

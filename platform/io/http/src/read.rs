@@ -11,10 +11,10 @@ use serde_json::{Value, json};
 use tally_model::{AnswerMessage, Outcome, RequestId};
 use tally_roles::gateway::Response;
 
+use crate::handle::App;
 use crate::handle::GatewayHandle;
 use crate::input;
 use crate::problem::{Problem, visible};
-use crate::routes::App;
 
 /// `GET /v1/expressions/{id}?wait=5s&certificate=true`.
 ///

@@ -8,19 +8,10 @@ use axum::http::StatusCode;
 use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get, post};
-use tokio_util::sync::CancellationToken;
 
-use crate::handle::GatewayHandle;
+use crate::handle::{App, GatewayHandle};
 use crate::problem::Problem;
 use crate::{inspect, read, streams, submit, unread};
-
-/// What handlers share.
-#[derive(Clone, Debug)]
-pub(crate) struct App {
-    pub(crate) handle: GatewayHandle,
-    /// Cancelled when the server shuts down; streams end with it.
-    pub(crate) stop: CancellationToken,
-}
 
 /// Path, method in lower case, handler.
 pub(crate) fn table() -> Vec<(&'static str, &'static str, MethodRouter<App>)> {

@@ -9,9 +9,9 @@ use tally_listen::Listen;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use crate::handle::GatewayHandle;
+use crate::handle::{App, GatewayHandle};
 use crate::problem::Problem;
-use crate::routes::{App, router};
+use crate::routes::router;
 
 /// The response to a connection above the cap.
 const REFUSAL: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\ncontent-type: application/json\r\nretry-after: 1\r\n\

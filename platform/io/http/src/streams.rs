@@ -13,9 +13,9 @@ use serde_json::json;
 use tally_roles::gateway::Response;
 use tokio_util::sync::CancellationToken;
 
+use crate::handle::App;
 use crate::problem::Problem;
 use crate::read;
-use crate::routes::App;
 use crate::submit::MOST_TAG;
 use crate::subscribers::Item;
 

@@ -10,10 +10,10 @@ use tally_expression::Operand;
 use tally_model::{Diagnostic, Failure};
 use tally_roles::gateway::Response;
 
+use crate::handle::App;
 use crate::input;
 use crate::problem::Problem;
 use crate::read;
-use crate::routes::App;
 
 const KEY: HeaderName = HeaderName::from_static("idempotency-key");
 const TAG: HeaderName = HeaderName::from_static("tally-tag");

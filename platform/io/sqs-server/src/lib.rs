@@ -11,6 +11,7 @@ mod act;
 mod attributes;
 mod batch;
 mod config;
+mod counters;
 mod digest;
 mod envelope;
 mod fault;

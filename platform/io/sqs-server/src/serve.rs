@@ -9,9 +9,9 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::ServerConfig;
+use crate::counters::Metrics;
 use crate::first::FirstReceives;
 use crate::http::{App, ambiguous};
-use crate::metrics::Metrics;
 use crate::registry::Registry;
 use crate::service::Service;
 

@@ -1,19 +1,15 @@
-//! The actions by name, and what they share.
+//! The state that all actions share.
 
 use std::collections::BTreeMap;
-use std::future::Future;
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use tally_embedded::Embedded;
 use tokio_util::sync::CancellationToken;
 
-use crate::act::{messages, queues, receipts};
 use crate::config::ServerConfig;
-use crate::fault::{Fault, Kind};
+use crate::counters::Metrics;
+use crate::fault::Fault;
 use crate::first::FirstReceives;
-use crate::input::{self, required};
-use crate::metrics::Metrics;
+use crate::input::required;
 use crate::registry::{ACCOUNT, Entry, Registry};
 
 /// What every action works on.
@@ -36,51 +32,7 @@ pub(crate) struct Call<'a> {
     pub(crate) host: &'a str,
 }
 
-/// The actions of standard queues, in the order of the API reference.
-pub(crate) const ACTIONS: &[&str] = &[
-    "ChangeMessageVisibility",
-    "ChangeMessageVisibilityBatch",
-    "CreateQueue",
-    "DeleteMessage",
-    "DeleteMessageBatch",
-    "DeleteQueue",
-    "GetQueueAttributes",
-    "GetQueueUrl",
-    "ListDeadLetterSourceQueues",
-    "ListQueues",
-    "PurgeQueue",
-    "ReceiveMessage",
-    "SendMessage",
-    "SendMessageBatch",
-    "SetQueueAttributes",
-];
-
 impl Call<'_> {
-    /// Does one action; the answer is JSON.
-    pub(crate) async fn perform(self, action: &str, body: &[u8]) -> Result<String, Fault> {
-        match action {
-            "ChangeMessageVisibility" => at_once(body, |input| receipts::change_one(self, input)),
-            "ChangeMessageVisibilityBatch" => at_once(body, |input| receipts::change_batch(self, input)),
-            "CreateQueue" => run(body, |input| queues::create(self, input)).await,
-            "DeleteMessage" => at_once(body, |input| receipts::delete_one(self, input)),
-            "DeleteMessageBatch" => at_once(body, |input| receipts::delete_batch(self, input)),
-            "DeleteQueue" => run(body, |input| queues::delete(self, input)).await,
-            "GetQueueAttributes" => at_once(body, |input| queues::attributes(self, input)),
-            "GetQueueUrl" => at_once(body, |input| queues::url(self, input)),
-            "ListDeadLetterSourceQueues" => at_once(body, |input| queues::sources(self, input)),
-            "ListQueues" => at_once(body, |input| queues::list(self, input)),
-            "PurgeQueue" => at_once(body, |input| queues::purge(self, input)),
-            "ReceiveMessage" => run(body, |input| messages::receive(self, input)).await,
-            "SendMessage" => run(body, |input| messages::send_one(self, input)).await,
-            "SendMessageBatch" => run(body, |input| messages::send_batch(self, input)).await,
-            "SetQueueAttributes" => run(body, |input| queues::set(self, input)).await,
-            other => Err(Fault::new(
-                Kind::NoAction,
-                format!("The action {other} is unknown, or not offered by this server."),
-            )),
-        }
-    }
-
     /// The queue that a URL names: its last part is the name. Hosts differ by how a client reached the server.
     pub(crate) fn queue(self, url: Option<&str>) -> Result<(String, Entry), Fault> {
         let url = required("QueueUrl", url)?;
@@ -97,28 +49,6 @@ impl Call<'_> {
     pub(crate) fn arn_of(self, name: &str) -> String {
         format!("arn:aws:sqs:{}:{ACCOUNT}:{name}", self.service.config.region)
     }
-}
-
-/// An action that waits for nothing.
-fn at_once<I, O>(body: &[u8], act: impl FnOnce(I) -> Result<O, Fault>) -> Result<String, Fault>
-where
-    I: DeserializeOwned,
-    O: Serialize,
-{
-    write(&act(input::read(body)?)?)
-}
-
-async fn run<I, O, F>(body: &[u8], act: impl FnOnce(I) -> F) -> Result<String, Fault>
-where
-    I: DeserializeOwned,
-    O: Serialize,
-    F: Future<Output = Result<O, Fault>>,
-{
-    write(&act(input::read(body)?).await?)
-}
-
-fn write(output: &impl Serialize) -> Result<String, Fault> {
-    serde_json::to_string(output).map_err(|error| Fault::new(Kind::Internal, error.to_string()))
 }
 
 /// A map of texts, as attributes travel.

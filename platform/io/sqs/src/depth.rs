@@ -1,15 +1,10 @@
-//! How full a queue is, as far as SQS knows.
+//! Caches the depths of queues.
 
-use std::collections::HashMap;
 use std::time::Duration;
 
-use aws_sdk_sqs::types::QueueAttributeName;
 use tally_model::{Depth, QueueName};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
-
-use crate::sqs::Inner;
-use crate::{Error, setup};
 
 /// How long a depth from Amazon is cached: each query is billed, and the counters take up to a minute to settle.
 pub(crate) const AGE: Duration = Duration::from_secs(10);
@@ -36,32 +31,6 @@ impl Depths {
         *known = Some((Instant::now(), depth));
         Ok(depth)
     }
-}
-
-/// Amazon counts over many servers: the two numbers are of no common moment, and they "become consistent at least 1 minute
-/// after producers stop sending" (API reference, `GetQueueAttributes`). `tally serve queue` counts exactly.
-pub(crate) async fn depth(sqs: &Inner, queue: QueueName) -> Result<Depth, Error> {
-    let name = sqs.name(queue);
-    let asked = sqs
-        .client
-        .get_queue_attributes()
-        .queue_url(sqs.url(queue))
-        .attribute_names(QueueAttributeName::ApproximateNumberOfMessages)
-        .attribute_names(QueueAttributeName::ApproximateNumberOfMessagesNotVisible)
-        .send()
-        .await;
-    let asked = asked.map_err(|error| sqs.failed("GetQueueAttributes", queue, &error))?;
-    let empty = HashMap::new();
-    let attributes = asked.attributes().unwrap_or(&empty);
-    let count = |attribute: QueueAttributeName| {
-        let text = attributes.get(&attribute);
-        text.and_then(|text| text.parse().ok())
-            .ok_or_else(|| setup::unanswered("GetQueueAttributes", name, attribute.as_str()))
-    };
-    Ok(Depth {
-        visible: count(QueueAttributeName::ApproximateNumberOfMessages)?,
-        in_flight: count(QueueAttributeName::ApproximateNumberOfMessagesNotVisible)?,
-    })
 }
 
 #[cfg(test)]

@@ -1,18 +1,46 @@
 //! [`Sqs`] as a queue.
 
+use std::collections::HashMap;
 use std::time::Duration;
 
 use aws_sdk_sqs::Config;
-use aws_sdk_sqs::types::{Message, MessageSystemAttributeName};
+use aws_sdk_sqs::types::{Message, MessageSystemAttributeName, QueueAttributeName};
 use tally_model::{Delivery, Depth, QueueName, Receipt};
 use tally_ports::Queue;
 
 use crate::batch::ENTRIES;
 use crate::receipts::{ReceiptAction, apply};
-use crate::{Error, Sqs, connect, depth, sending};
+use crate::sqs::Inner;
+use crate::{Error, Sqs, connect, depth, sending, setup};
 
 /// The longest wait of one receive.
 const LONG_POLL: Duration = Duration::from_secs(20);
+
+/// Amazon counts over many servers: the two numbers are of no common moment, and they "become consistent at least 1 minute
+/// after producers stop sending" (API reference, `GetQueueAttributes`). `tally serve queue` counts exactly.
+async fn fetch_depth(sqs: &Inner, queue: QueueName) -> Result<Depth, Error> {
+    let name = sqs.name(queue);
+    let asked = sqs
+        .client
+        .get_queue_attributes()
+        .queue_url(sqs.url(queue))
+        .attribute_names(QueueAttributeName::ApproximateNumberOfMessages)
+        .attribute_names(QueueAttributeName::ApproximateNumberOfMessagesNotVisible)
+        .send()
+        .await;
+    let asked = asked.map_err(|error| sqs.failed("GetQueueAttributes", queue, &error))?;
+    let empty = HashMap::new();
+    let attributes = asked.attributes().unwrap_or(&empty);
+    let count = |attribute: QueueAttributeName| {
+        let text = attributes.get(&attribute);
+        text.and_then(|text| text.parse().ok())
+            .ok_or_else(|| setup::unanswered("GetQueueAttributes", name, attribute.as_str()))
+    };
+    Ok(Depth {
+        visible: count(QueueAttributeName::ApproximateNumberOfMessages)?,
+        in_flight: count(QueueAttributeName::ApproximateNumberOfMessagesNotVisible)?,
+    })
+}
 
 impl Queue for Sqs {
     type Error = Error;
@@ -74,7 +102,7 @@ impl Queue for Sqs {
         } else {
             Duration::ZERO
         };
-        let ask = depth::depth(&self.0, queue);
+        let ask = fetch_depth(&self.0, queue);
         self.0.depths.get(queue, age, ask).await
     }
 }

@@ -1,13 +1,11 @@
 //! The interface of a worker to its replicas, whatever protocol they run.
 
-use tally_model::{Deadline, Epoch, FaultType, Instant, Job, NodeId, Outcome, Protocol, SetRecord};
+use tally_model::{Deadline, Epoch, FaultType, Instant, Job, NodeId, Outcome, SetRecord};
 
 use crate::certificate::Flaw;
-use crate::collect::CollectClient;
 use crate::membership::MembershipError;
-
 use crate::message::{Item, Message};
-use crate::replica::{Effort, MemberIdentity, Outgoing, Refusals, Unsupported};
+use crate::replica::{Effort, Outgoing, Refusals};
 
 /// The output of a client: a message to send, or a report.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -89,16 +87,4 @@ pub trait Client: std::fmt::Debug + Send {
     fn effort(&self) -> Effort;
     /// Messages dropped so far.
     fn refused(&self) -> &Refusals;
-}
-
-/// Makes the client of the configured protocol.
-///
-/// # Errors
-/// [`Unsupported`] if the protocol has no replicas.
-pub fn client(identity: MemberIdentity) -> Result<Box<dyn Client>, Unsupported> {
-    match identity.config.protocol {
-        Protocol::Collect => Ok(Box::new(CollectClient::new(identity))),
-        Protocol::Pbft | Protocol::Vote => Ok(Box::new(crate::pbft::Client::new(identity))),
-        other @ Protocol::None => Err(Unsupported(other)),
-    }
 }

@@ -16,6 +16,7 @@ mod digest;
 mod membership;
 mod merkle;
 mod message;
+mod protocol;
 mod proven;
 mod replica;
 mod simulation;
@@ -36,13 +37,14 @@ pub use authenticator::{KeyError, Keys, PublicKey, Signature, verify};
 pub use certificate::{
     Certificate, DecodeError, Flaw, MAX_OUTCOME, MAX_SIGNATURE, NO_COLLECTOR, Verified, Vote,
 };
-pub use client::{Client, ClientEvent, client};
+pub use client::{Client, ClientEvent};
 pub use digest::{Digest, job_digest};
 pub use membership::{Membership, MembershipError, Peer};
 pub use merkle::{MAX_PATH, Path};
 pub use message::{Body, Commit, Health, Item, MAX_BATCH, Message, NoQuorum, PrePrepare, Propose, Reply};
+pub use protocol::{Unsupported, client, replica};
 pub use proven::SharedProofs;
-pub use replica::{Effort, MemberIdentity, Outgoing, Refusal, Refusals, Replica, Unsupported, replica};
+pub use replica::{Effort, MemberIdentity, Outgoing, Refusal, Refusals, Replica};
 pub use statement::{ClusterId, PROTOCOL_VERSION, Scope};
 pub use verifier::Verifier;
 

@@ -9,13 +9,14 @@
 //! | (d) "R_L informs" when 2f+1 are not reached | [`NoQuorum`] | leader, worker |
 //! | (none) who stopped voting, so that a masked fault is repaired | [`Health`] | leader, worker |
 
-use tally_model::{Epoch, Job, Outcome, SetId};
+pub(crate) mod pbft;
+
+use tally_model::{Epoch, Job, NodeId, Outcome, SetId, Suite};
 
 use crate::Signature;
 use crate::certificate::Vote;
 use crate::digest::{Digest, Domain, digest, job_digest};
 use crate::statement::{Kind, Scope, Statement};
-use tally_model::{NodeId, Suite};
 
 /// Most jobs in one batch.
 pub const MAX_BATCH: usize = 64;
@@ -49,7 +50,7 @@ pub enum Body {
     /// See [`Health`].
     Health(Health),
     /// Any message of `pbft` or `vote`.
-    Pbft(Box<crate::pbft::Body>),
+    Pbft(Box<pbft::Body>),
 }
 
 /// One job of a batch.

@@ -46,7 +46,6 @@ mod execution;
 mod flight;
 mod future_votes;
 mod log;
-mod message;
 mod normal;
 mod quorum;
 mod reconfiguration;
@@ -65,14 +64,14 @@ mod view;
 mod view_change;
 mod waiting;
 
+pub use crate::message::pbft::{
+    Batch, Body, Checkpoint, CheckpointProof, Commit, NewView, Order, PrePrepare, Prepare, PreparedProof,
+    Reconfig, Reply, Request, State, Status, ViewChange,
+};
 pub use client::Client;
 pub use client_table::ClientId;
 pub use epochs::Standing;
 pub use execution::Executed;
-pub use message::{
-    Batch, Body, Checkpoint, CheckpointProof, Commit, NewView, Order, PrePrepare, Prepare, PreparedProof,
-    Reconfig, Reply, Request, State, Status, ViewChange,
-};
 pub use replica::Replica;
 pub use settings::Settings;
 pub use signer::Macs;

@@ -2,16 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use tally_model::{Deadline, Epoch, Instant, NodeId, PlatformConfig, Protocol, SetRecord};
+use tally_model::{Deadline, Epoch, Instant, NodeId, PlatformConfig, SetRecord};
 
 use crate::authenticator::Keys;
-use crate::collect::CollectReplica;
-use crate::corrupt::Corruptible;
 use crate::membership::MembershipError;
-
 use crate::message::Message;
 use crate::statement::ClusterId;
-use crate::vote::VoteReplica;
 
 /// A member's identity, keys and configuration.
 #[derive(Clone, Debug)]
@@ -119,38 +115,4 @@ pub trait Replica: std::fmt::Debug + Send {
     fn effort(&self) -> Effort;
     /// Messages dropped so far.
     fn refused(&self) -> &Refusals;
-}
-
-/// A protocol without replicas.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Unsupported(pub Protocol);
-
-impl std::fmt::Display for Unsupported {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(
-            f,
-            "protocol `{}` has no replicas here; use `pbft`, `collect`, `vote` or `none`",
-            self.0
-        )
-    }
-}
-
-impl std::error::Error for Unsupported {}
-
-/// Makes the replica of the configured protocol.
-///
-/// # Errors
-/// [`Unsupported`] if the protocol has no replicas.
-pub fn replica(identity: MemberIdentity) -> Result<Box<dyn Replica>, Unsupported> {
-    let corruptible = identity.config.corruptible.then(|| identity.clone());
-    let made: Box<dyn Replica> = match identity.config.protocol {
-        Protocol::Collect => Box::new(CollectReplica::new(identity)),
-        Protocol::Pbft => Box::new(crate::pbft::Replica::new(identity)),
-        Protocol::Vote => Box::new(VoteReplica::new(identity)),
-        other @ Protocol::None => return Err(Unsupported(other)),
-    };
-    Ok(match corruptible {
-        Some(identity) => Box::new(Corruptible::new(identity, made)),
-        None => made,
-    })
 }

@@ -14,7 +14,6 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
 use tally_consensus::mutant::{self, Mutant};
 use tally_model::{
     Change, Deadline, Instant, Machine, Observation, Operation, PlatformConfig, Put, QueueName, Scaler,
@@ -22,32 +21,13 @@ use tally_model::{
 };
 use tally_scaling::{Adviser, NoAdviser, Panel, ProgramPolicy, Rules};
 
+use crate::fleet::{SCALE_PREFIX, SETS_PREFIX, ScaleTarget, scale_key};
 use crate::load::{LOAD_KEY, LOAD_PREFIX, LoadReport};
 use crate::port::{PortCommand, PortError, PortEvent, Token};
 use layer::Layer;
 
-/// Where decisions are written, one key per operation.
-pub const SCALE_PREFIX: &str = "scale/";
-
 /// The shortest time between two depth queries of one layer.
 const SHORTEST_LOOK: Duration = Duration::from_millis(10);
-
-/// The key of an operation's decision.
-pub fn scale_key(operation: Operation) -> String {
-    format!("{SCALE_PREFIX}{operation}")
-}
-
-/// The value of a `scale/` key, as JSON.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ScaleTarget {
-    /// How many sets there should be, starting ones included.
-    pub wanted: u32,
-    /// The policy's reason, human-readable.
-    #[serde(default)]
-    pub why: String,
-    /// When it was decided.
-    pub at: Instant,
-}
 
 /// The events that an [`Autoscaler`] handles.
 #[derive(Clone, Debug, PartialEq)]
@@ -156,7 +136,7 @@ impl Autoscaler {
 
     fn start(&mut self, out: &mut Vec<Command>) {
         if !std::mem::replace(&mut self.started, true) {
-            for prefix in [SCALE_PREFIX, crate::fleet::SETS_PREFIX, LOAD_PREFIX] {
+            for prefix in [SCALE_PREFIX, SETS_PREFIX, LOAD_PREFIX] {
                 out.push(Command::Port(PortCommand::Watch {
                     prefix: prefix.to_owned(),
                 }));
@@ -187,7 +167,7 @@ impl Autoscaler {
     fn sets_changed(&mut self, changes: Vec<Change>) {
         let sets = self.sets.get_or_insert_default();
         for change in changes {
-            let name = change.key.strip_prefix(crate::fleet::SETS_PREFIX);
+            let name = change.key.strip_prefix(SETS_PREFIX);
             let Some(id) = name.and_then(|name| name.parse::<SetId>().ok()) else {
                 continue;
             };
@@ -260,7 +240,7 @@ impl Autoscaler {
                 self.scale_changed(&changes);
                 self.begin(now, out);
             }
-            PortEvent::Changed(prefix, changes) if prefix == crate::fleet::SETS_PREFIX => {
+            PortEvent::Changed(prefix, changes) if prefix == SETS_PREFIX => {
                 self.sets_changed(changes);
                 self.begin(now, out);
             }

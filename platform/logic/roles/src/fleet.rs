@@ -8,13 +8,13 @@
 mod backoff;
 mod election;
 mod keys;
-mod ledger;
 mod pass;
 mod place;
 mod pods;
 mod reconcile;
 mod set;
 mod snapshot;
+mod store_writer;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,19 +25,18 @@ use tally_model::{
     Protocol, Service, SetId, Step,
 };
 
-use crate::autoscaler::{SCALE_PREFIX, ScaleTarget};
 use crate::port::{PortCommand, PortEvent};
+use backoff::Alarm;
 pub use election::draw_leader;
 pub use keys::{
-    DRAINED_PREFIX, FLEET_PREFIX, LEADER_PREFIX, Led, REPAIR_PREFIX, SETS_PREFIX, drained_key, leader_key,
-    lock_holder, lock_key, lock_of, record_key, repair_key,
+    DRAINED_PREFIX, FLEET_PREFIX, LEADER_PREFIX, Led, REPAIR_PREFIX, SCALE_PREFIX, SETS_PREFIX, ScaleTarget,
+    drained_key, leader_key, lock_holder, lock_key, lock_of, record_key, repair_key, scale_key,
 };
 use keys::{incarnation_in, next_key, places_key};
-use ledger::StoreWriter;
-use pass::Alarm;
 use pods::{PodBook, Turn};
 use set::Set;
 use snapshot::Snapshot;
+use store_writer::StoreWriter;
 
 /// The events that a [`Fleet`] handles.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -115,7 +114,7 @@ pub struct Fleet {
     repairs: BTreeMap<NodeId, ReplaceRequest>,
     drained: BTreeMap<SetId, u64>,
     leaders: BTreeMap<SetId, (u64, Led)>,
-    ledger: StoreWriter,
+    store: StoreWriter,
     pods: PodBook,
     alarm: Alarm,
 }
@@ -155,7 +154,7 @@ impl Fleet {
             repairs: BTreeMap::new(),
             drained: BTreeMap::new(),
             leaders: BTreeMap::new(),
-            ledger: StoreWriter::default(),
+            store: StoreWriter::default(),
             pods: PodBook::default(),
             alarm: Alarm::default(),
         }
@@ -216,7 +215,7 @@ impl Fleet {
             }
             PortEvent::PodDeleted(name, answer) => self.pods.deleted(now, &name, answer),
             event => {
-                if let Some((key, version)) = self.ledger.answered(now, &event) {
+                if let Some((key, version)) = self.store.answered(now, &event) {
                     self.erased(&key, version);
                 }
             }
@@ -233,7 +232,7 @@ impl Fleet {
             _ => {}
         }
         if let Some(snapshot) = &mut self.snapshot {
-            snapshot.read(prefix, changes, &mut self.ledger);
+            snapshot.read(prefix, changes, &mut self.store);
         }
     }
 
@@ -261,13 +260,13 @@ impl Fleet {
                     Some(incarnation) => {
                         self.repairs.insert(node, ReplaceRequest { version, incarnation });
                     }
-                    None => self.ledger.erase(change.key.clone(), version),
+                    None => self.store.erase(change.key.clone(), version),
                 }
             }
             (Some(node), None) => {
                 self.repairs.remove(&node);
             }
-            (None, Some(value)) => self.ledger.erase(change.key.clone(), value.version),
+            (None, Some(value)) => self.store.erase(change.key.clone(), value.version),
             (None, None) => {}
         }
     }
@@ -284,7 +283,7 @@ impl Fleet {
             (Some(id), None) => {
                 self.drained.remove(&id);
             }
-            (None, Some(value)) => self.ledger.erase(change.key.clone(), value.version),
+            (None, Some(value)) => self.store.erase(change.key.clone(), value.version),
             (None, None) => {}
         }
     }
@@ -302,7 +301,7 @@ impl Fleet {
             (Some(id), Ok(led)) => {
                 self.leaders.insert(id, (value.version, led));
             }
-            _ => self.ledger.erase(change.key.clone(), value.version),
+            _ => self.store.erase(change.key.clone(), value.version),
         }
     }
 

@@ -7,11 +7,8 @@ use std::time::Duration;
 use tally_platform_kubernetes::{COMPONENT, PodFact, Template};
 use tally_process::Error;
 
-use crate::operator::{Operator, ours};
-use crate::platform::SYSTEM;
+use crate::operator::{LOAD, Operator, SYSTEM, ours};
 
-/// The namespace of load agents.
-pub const LOAD: &str = "tally-load";
 /// The config map with their pod template (deploy/base/load/pod.json).
 const POD: &str = "agent-pod";
 /// How long their pods may take to start.

@@ -4,8 +4,6 @@
 //! inside pods (`tally serve ROLE`) needs the feature `roles`, because the SDKs of SQS and etcd take minutes to build.
 
 mod agents;
-mod deployments;
-mod live;
 mod operator;
 mod platform;
 mod role;
@@ -13,12 +11,25 @@ mod role;
 mod roles;
 mod timing;
 
-pub use agents::{Agents, LOAD};
-pub use live::LiveFact;
-pub use operator::Operator;
-pub use platform::{Options, Platform, SYSTEM, Sets, WORKERS};
-pub use role::{Role, serve};
+pub use agents::Agents;
+pub use operator::{LOAD, LiveFact, Operator, SYSTEM, WORKERS};
+pub use platform::{Options, Platform, Sets};
+pub use role::Role;
+#[cfg(feature = "roles")]
+pub use roles::serve;
 pub use tally_kubernetes::NodeInfo;
 pub use tally_platform_kubernetes::{AutoscalerFact, DeploymentFact, PodFact};
 pub use tally_process::Error;
 pub use timing::waits_of_pods;
+
+/// Explains how to build an executable that can run roles as pods.
+///
+/// # Errors
+/// Always.
+#[cfg(not(feature = "roles"))]
+pub fn serve(role: Role) -> Result<(), Error> {
+    Err(Error::Config(format!(
+        "this tally cannot run as the {} pod: make the image from one that was built with `--features cluster`",
+        role.name()
+    )))
+}

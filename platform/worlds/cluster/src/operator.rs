@@ -3,6 +3,8 @@
 //! A background thread watches the platform's pods and follows their logs from the moment it connects. So calls are
 //! answered from events, and the log of a pod outlives it.
 
+mod live;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -13,10 +15,15 @@ use tally_platform_kubernetes::{AutoscalerFact, Autoscalers, Operate, PART_OF, P
 use tally_process::Error;
 use tokio::runtime::Runtime;
 
-use crate::agents::LOAD;
-use crate::live::{Heard, LiveFact, watch_autoscalers, watch_deployments};
-use crate::platform::WORKERS;
+pub use live::LiveFact;
+use live::{Heard, watch_autoscalers, watch_deployments};
 
+/// The namespace of the control plane.
+pub const SYSTEM: &str = "tally-system";
+/// The namespace of workers and replicas.
+pub const WORKERS: &str = "tally-workers";
+/// The namespace of load agents.
+pub const LOAD: &str = "tally-load";
 /// Observations kept; a trial has far fewer.
 const OBSERVATIONS_MAX: usize = 4_000_000;
 /// Pause before a log that could not be read is tried again.

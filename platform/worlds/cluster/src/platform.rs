@@ -1,5 +1,7 @@
 //! A platform on a cluster: configured, started and stopped by an operator. Its objects come from deploy/.
 
+mod deployments;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -10,13 +12,9 @@ use tally_model::PlatformConfig;
 use tally_platform_kubernetes::{COMPONENT, PodFact};
 use tally_process::Error;
 
-use crate::deployments::{await_autoscalers, deploy};
-use crate::operator::{Operator, ours};
+use crate::operator::{Operator, SYSTEM, WORKERS, ours};
+use deployments::{await_autoscalers, deploy};
 
-/// The namespace of the control plane.
-pub const SYSTEM: &str = "tally-system";
-/// The namespace of workers and replicas.
-pub const WORKERS: &str = "tally-workers";
 /// The config map that pods read (in both namespaces).
 const CONFIG: &str = "tally-config";
 /// The gateway's port on every machine of the cluster (deploy/kind/base/gateway-port.yaml).

@@ -1,7 +1,5 @@
 //! The roles that run as pods.
 
-use tally_process::Error;
-
 /// Roles that have a pod of their own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
@@ -42,25 +40,4 @@ impl Role {
     pub(crate) const fn is_node(self) -> bool {
         matches!(self, Self::Worker | Self::Replica)
     }
-}
-
-/// Runs one role until SIGTERM.
-///
-/// # Errors
-/// A bad environment (every problem at once), or anything that keeps the role from starting.
-#[cfg(feature = "roles")]
-pub fn serve(role: Role) -> Result<(), Error> {
-    crate::roles::serve(role)
-}
-
-/// Says how to build a program that can run roles as pods.
-///
-/// # Errors
-/// Always.
-#[cfg(not(feature = "roles"))]
-pub fn serve(role: Role) -> Result<(), Error> {
-    Err(Error::Config(format!(
-        "this tally cannot run as the {} pod: make the image from one that was built with `--features cluster`",
-        role.name()
-    )))
 }

@@ -25,7 +25,7 @@ use config::Config;
 ///
 /// # Errors
 /// A bad environment (every problem at once), or anything that keeps the role from starting.
-pub(crate) fn serve(role: Role) -> Result<(), Error> {
+pub fn serve(role: Role) -> Result<(), Error> {
     tally_process::end_with_a_panic();
     let config = Config::from_env(role, &|name| std::env::var(name).ok()).map_err(Error::Config)?;
     let processors = rustix::thread::sched_getaffinity(None).map_or(1, |set| set.count());

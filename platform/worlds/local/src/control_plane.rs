@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use tally_embedded::{Disk, Embedded, Error as StoreError, Settings};
 use tally_grpc::{ClusterClient, ClusterServer, SchedulerServer, Streams};
-use tally_http::{DoorEvent, GatewayHandle};
+use tally_http::GatewayHandle;
 use tally_model::{Instant, NodeId, Observation, Step};
 use tally_ports::Clock;
 use tally_process::scheduler::Hints;
 use tally_process::status::Status;
 use tally_process::{Error, History, RoleContext, World, end_with_a_panic, keep, until_the_end};
 use tally_process::{admin, autoscaler, fleet, gateway, scheduler, status};
+use tally_roles::gateway::GatewayEvent;
 use tally_runtime::{Inbox, ObservationLog, Ports, SystemClock};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
@@ -49,7 +50,7 @@ impl World for Local {
 /// The servers of the control plane.
 struct Servers {
     handle: GatewayHandle,
-    events: mpsc::Receiver<DoorEvent>,
+    events: mpsc::Receiver<GatewayEvent>,
     status: Arc<Status>,
 }
 

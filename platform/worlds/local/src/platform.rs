@@ -1,5 +1,7 @@
 //! Starts a platform as a child process, and stops it with everything it started.
 
+mod stored_settings;
+
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::Child;
@@ -13,7 +15,7 @@ use crate::announce::Announcement;
 use crate::config::SupervisorConfig;
 use crate::private::{SUPERVISOR_LOG, append_to, create_folder, take_folder};
 use crate::state::State;
-use crate::stored_settings::MadeWith;
+pub use stored_settings::MadeWith;
 
 /// How long a stopped supervisor may take.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);

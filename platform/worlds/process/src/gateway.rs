@@ -1,6 +1,6 @@
 //! Runs the gateway between the HTTP server and the ports.
 
-use tally_http::{DoorEvent, GatewayHandle};
+use tally_http::GatewayHandle;
 use tally_roles::gateway::{Gateway, GatewayCommand, GatewayEvent};
 use tally_runtime::inbox;
 use tokio::sync::mpsc;
@@ -11,7 +11,7 @@ use crate::{RoleContext, World};
 pub fn start<W: World>(
     context: &RoleContext<W>,
     handle: GatewayHandle,
-    mut handle_events: mpsc::Receiver<DoorEvent>,
+    mut handle_events: mpsc::Receiver<GatewayEvent>,
 ) {
     let (sender, receiver) = inbox();
     let mut machine = Gateway::new(context.platform.limits, context.platform.timing);

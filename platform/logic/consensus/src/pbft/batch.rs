@@ -6,10 +6,10 @@ use std::sync::Arc;
 use tally_model::Suite;
 
 use super::client_table::ClientId;
-use super::message::{Batch, Request};
 use super::statement::Content;
 use super::{BATCH_BYTES, EAGER, SLOTS, SMALL_BYTES};
 use crate::digest::{Digest, Domain, digest_each};
+use crate::message::pbft::{Batch, Request};
 use crate::message::{Item, MAX_BATCH};
 use crate::replica::Refusal;
 use crate::statement::Scope;

@@ -6,7 +6,6 @@
 use tally_model::{Instant, NodeId};
 
 use super::epochs::Standing;
-use super::message::{Batch, Body, PrePrepare, Prepare, State, Status};
 use super::quorum::primary;
 use super::replica::Replica;
 use super::statement::{self, scope};
@@ -14,6 +13,7 @@ use super::{MISSING, RESENT};
 use crate::Signature;
 use crate::digest::Digest;
 use crate::membership::Membership;
+use crate::message::pbft::{Batch, Body, PrePrepare, Prepare, State, Status};
 use crate::replica::{Outgoing, Refusal};
 
 impl Replica {

@@ -3,7 +3,6 @@
 use tally_model::NodeId;
 
 use super::epochs::Standing;
-use super::message::{Batch, Body, NewView, Order, PreparedProof, ViewChange};
 use super::quorum::primary;
 use super::replica::Replica;
 use super::statement::{self, scope};
@@ -12,6 +11,7 @@ use super::view_change::Choice;
 use crate::Signature;
 use crate::digest::Digest;
 use crate::membership::Membership;
+use crate::message::pbft::{Batch, Body, NewView, Order, PreparedProof, ViewChange};
 use crate::replica::{Outgoing, Refusal};
 
 impl Replica {

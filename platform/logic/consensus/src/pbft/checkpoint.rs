@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use tally_model::Epoch;
 
-use super::message::{Checkpoint, CheckpointProof};
 use crate::Signature;
 use crate::certificate::Vote;
 use crate::digest::Digest;
+use crate::message::pbft::{Checkpoint, CheckpointProof};
 
 /// Checkpoints remembered per member; more than fit between the watermarks, twice over.
 const KEPT: usize = 8;

@@ -8,7 +8,6 @@ use tally_model::{Deadline, Epoch, Instant, NodeId, Protocol, SetRecord};
 
 use super::broken_connections::BrokenConnections;
 use super::flight::Flight;
-use super::message::{Body, Request};
 use super::quorum::primary;
 use super::reply_monitor::ReplyMonitor;
 use super::settings::Settings;
@@ -18,6 +17,7 @@ use crate::Signature;
 use crate::client::ClientEvent;
 use crate::collect::{EarlyMessages, is_news};
 use crate::membership::{Membership, MembershipError};
+use crate::message::pbft::{Body, Request};
 use crate::message::{Item, MAX_BATCH, Message};
 use crate::replica::{Effort, MemberIdentity, Outgoing, Refusal, Refusals};
 

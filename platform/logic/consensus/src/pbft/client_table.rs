@@ -9,9 +9,9 @@ use std::sync::Arc;
 use tally_model::Outcome;
 
 use super::codec::{Reader, Writer};
-use super::message::Request;
 use crate::digest::Digest;
 use crate::membership::{Membership, Peer};
+use crate::message::pbft::Request;
 use crate::mutant::{self, Mutant};
 use crate::replica::Refusal;
 

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use tally_model::Epoch;
 
-use super::message::{Reconfig, State};
 use super::quorum::primary;
 use crate::membership::Membership;
+use crate::message::pbft::{Reconfig, State};
 
 /// Announced memberships that are remembered; only the newest are of use.
 const ANNOUNCED: usize = 8;

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use tally_model::{Instant, Outcome};
 
 use super::by_member::ByMember;
-use super::message::{Reply, Request};
 use crate::certificate::{Ballot, Certificate, NO_COLLECTOR, Vote};
 use crate::collect::leaves;
 use crate::digest::Digest;
 use crate::membership::Membership;
 use crate::merkle::Tree;
+use crate::message::pbft::{Reply, Request};
 use crate::mutant::{self, Mutant};
 use crate::replica::Refusal;
 

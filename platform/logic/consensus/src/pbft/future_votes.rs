@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use tally_model::NodeId;
 
 use super::BATCH_BYTES;
-use super::message::Body;
 use super::settings::Settings;
 use crate::membership::Membership;
+use crate::message::pbft::Body;
 use crate::replica::Refusal;
 
 /// Messages kept per sender, so that a faulty one cannot crowd out the others.

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use tally_model::Epoch;
 
 use super::by_member::ByMember;
-use super::message::{Order, PreparedProof};
 use crate::Signature;
 use crate::certificate::Vote;
 use crate::digest::Digest;
+use crate::message::pbft::{Order, PreparedProof};
 
 /// The state of one sequence number.
 #[derive(Debug, Default)]

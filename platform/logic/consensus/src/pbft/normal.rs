@@ -1,11 +1,11 @@
 //! The normal case: PRE-PREPARE, PREPARE, COMMIT and execution (OSDI'99, section 4.2).
 
 use super::client_table::Freshness;
-use super::message::{Batch, Body, Commit, Order, PrePrepare, Prepare, Request};
 use super::quorum::{commits_needed, prepares_needed, primary};
 use super::replica::Replica;
 use super::statement::{self, scope};
 use crate::membership::Membership;
+use crate::message::pbft::{Batch, Body, Commit, Order, PrePrepare, Prepare, Request};
 use crate::replica::{Outgoing, Refusal};
 
 impl Replica {

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use super::message::{CheckpointProof, PreparedProof};
 use super::signer::Signer;
 use super::statement::{checkpoint, pre_prepare, prepare, scope};
 use crate::certificate::Vote;
 use crate::membership::Membership;
+use crate::message::pbft::{CheckpointProof, PreparedProof};
 use crate::mutant::{self, Mutant};
 use crate::replica::Refusal;
 use crate::statement::Statement;

@@ -15,7 +15,6 @@ use tally_model::{Instant, NodeId};
 
 use super::epochs::{EpochEnd, Standing};
 use super::future_votes::FutureVotes;
-use super::message::{Body, State, Status};
 use super::replica::Replica;
 use super::statement::{self, scope};
 use super::status_limiter::StatusLimiter;
@@ -23,6 +22,7 @@ use super::timer::Timer;
 use super::view::View;
 use crate::membership::Membership;
 use crate::message::Message;
+use crate::message::pbft::{Body, State, Status};
 use crate::replica::{Outgoing, Refusal};
 
 impl Replica {

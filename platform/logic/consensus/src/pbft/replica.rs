@@ -16,7 +16,6 @@ use super::epochs::{Epochs, Standing};
 use super::execution::{Executed, Execution, state_digest};
 use super::future_votes::FutureVotes;
 use super::log::Log;
-use super::message::{Body, PreparedProof};
 use super::quorum::primary;
 use super::replies::Replies;
 use super::settings::Settings;
@@ -30,6 +29,7 @@ use crate::collect::EarlyMessages;
 use crate::digest::Digest;
 use crate::membership::{Membership, MembershipError};
 use crate::message::Message;
+use crate::message::pbft::{Body, PreparedProof};
 use crate::replica::{Effort, MemberIdentity, Outgoing, Refusal, Refusals};
 
 /// A replica of a `pbft` set. Each part of its state has a type of its own; the handlers of messages are in one file per subprotocol.

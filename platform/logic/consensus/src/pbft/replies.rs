@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::client_table::ClientId;
-use super::message::Reply;
+use crate::message::pbft::Reply;
 
 /// The last signed reply to every client. Not part of the replicated state: each member has its own signatures.
 #[derive(Debug, Default)]

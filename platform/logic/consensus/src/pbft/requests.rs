@@ -3,13 +3,13 @@
 use tally_model::NodeId;
 
 use super::client_table::{ClientId, Freshness};
-use super::message::{Body, Reply, Request};
 use super::quorum::primary;
 use super::replica::Replica;
 use super::statement::{self, Content};
 use crate::Signature;
 use crate::certificate::Ballot;
 use crate::membership::Membership;
+use crate::message::pbft::{Body, Reply, Request};
 use crate::replica::{Outgoing, Refusal};
 
 impl Replica {

@@ -3,11 +3,11 @@
 use super::client_table::ClientId;
 use super::epochs::Standing;
 use super::execution::{Execution, state_digest};
-use super::message::{Body, Checkpoint, CheckpointProof, State};
 use super::replica::Replica;
 use super::statement;
 use crate::Signature;
 use crate::membership::Membership;
+use crate::message::pbft::{Body, Checkpoint, CheckpointProof, State};
 use crate::replica::{Outgoing, Refusal};
 
 impl Replica {

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use tally_model::{NodeId, Suite};
 
-use super::message::{CheckpointProof, NewView, Order, PreparedProof, Request, Status, ViewChange};
 use crate::certificate::Vote;
 use crate::digest::{Digest, Domain, digest, digest_each, job_digest};
 use crate::membership::Membership;
+use crate::message::pbft::{CheckpointProof, NewView, Order, PreparedProof, Request, Status, ViewChange};
 use crate::statement::{Kind, Scope, Statement};
 
 /// The scope of one view of an epoch.

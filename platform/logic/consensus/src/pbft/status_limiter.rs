@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use tally_model::Instant;
 
-use super::message::Status;
 use crate::Signature;
+use crate::message::pbft::Status;
 
 /// The last STATUS of each member that was answered, with its view, and when that was.
 #[derive(Debug, Default)]

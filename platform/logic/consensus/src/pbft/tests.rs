@@ -6,13 +6,13 @@ use tally_model::{
     SetState, Suite, TaskId,
 };
 
-use super::message::{Batch, Body, NewView, Order, PrePrepare, PreparedProof, Request, ViewChange};
 use super::statement::{self, scope};
 use super::view_change::Choice;
 use super::{BATCH_BYTES, Replica};
 use crate::Signature;
 use crate::digest::Digest;
 use crate::membership::Membership;
+use crate::message::pbft::{Batch, Body, NewView, Order, PrePrepare, PreparedProof, Request, ViewChange};
 use crate::{Item, Keys, MAX_BATCH, MemberIdentity, Message, Refusal, Replica as _, Vote};
 
 mod bounds;

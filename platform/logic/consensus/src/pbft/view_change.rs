@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::message::{CheckpointProof, NewView, PreparedProof, ViewChange};
 use super::signer::Signer;
 use super::statement::view_change;
 use crate::digest::Digest;
 use crate::membership::Membership;
+use crate::message::pbft::{CheckpointProof, NewView, PreparedProof, ViewChange};
 use crate::mutant::{self, Mutant};
 use crate::replica::Refusal;
 

@@ -43,10 +43,7 @@ impl Bench {
         bench.autoscaler.wake(at(0), &mut bench.out);
         let changes = change.into_iter().collect();
         bench.tell(0, PortEvent::Changed(SCALE_PREFIX.to_owned(), changes));
-        bench.tell(
-            0,
-            PortEvent::Changed(crate::fleet::SETS_PREFIX.to_owned(), Vec::new()),
-        );
+        bench.tell(0, PortEvent::Changed(SETS_PREFIX.to_owned(), Vec::new()));
         bench
     }
 

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use tally_model::Instant;
+use tally_model::{Deadline, Instant};
+
+use crate::port::PortError;
 
 const SHORTEST: Duration = Duration::from_millis(50);
 const LONGEST: Duration = Duration::from_secs(5);
@@ -31,6 +33,34 @@ impl Backoff {
     /// When the next attempt may be made.
     pub(super) const fn until(&self) -> Instant {
         self.until
+    }
+}
+
+/// Delays the next attempt, depending on the error.
+pub(super) fn postpone(backoff: &mut Backoff, now: Instant, trouble: &PortError) {
+    if trouble.transient {
+        backoff.fail(now);
+    } else {
+        backoff.give_up(now);
+    }
+}
+
+/// The earliest time at which another pass has something to do.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Alarm(Option<Deadline>);
+
+impl Alarm {
+    /// True if `at` has come; otherwise remembers to wake then.
+    pub(super) fn due(&mut self, now: Instant, at: Instant, reason: &'static str) -> bool {
+        if now >= at {
+            return true;
+        }
+        self.0 = Deadline::earlier(self.0, Some(Deadline { at, reason }));
+        false
+    }
+
+    pub(super) const fn deadline(self) -> Option<Deadline> {
+        self.0
     }
 }
 

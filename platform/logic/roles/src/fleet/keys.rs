@@ -1,10 +1,12 @@
 //! The keys that the fleet shares with other roles.
 
 use serde::{Deserialize, Serialize};
-use tally_model::{Epoch, Member, NodeId, Operation, SetId};
+use tally_model::{Epoch, Instant, Member, NodeId, Operation, SetId};
 
 /// Records of sets ([`tally_model::SetRecord`] as JSON), written by the fleet alone.
 pub const SETS_PREFIX: &str = "sets/";
+/// The autoscaler's decisions, one key per operation.
+pub const SCALE_PREFIX: &str = "scale/";
 /// Requests to replace a member (JSON with its `incarnation`), written by the scheduler, deleted by the fleet.
 pub const REPAIR_PREFIX: &str = "repair/";
 /// Marks a draining set that has no tasks left (any value); written by the scheduler, deleted by the fleet.
@@ -14,6 +16,23 @@ pub const DRAINED_PREFIX: &str = "drained/";
 pub const LEADER_PREFIX: &str = "leader/";
 /// The fleet's own keys: the next set number of every operation, the incarnations of every set.
 pub const FLEET_PREFIX: &str = "fleet/";
+
+/// The key of an operation's decision.
+pub fn scale_key(operation: Operation) -> String {
+    format!("{SCALE_PREFIX}{operation}")
+}
+
+/// The value of a `scale/` key, as JSON.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScaleTarget {
+    /// How many sets there should be, starting ones included.
+    pub wanted: u32,
+    /// The policy's reason, human-readable.
+    #[serde(default)]
+    pub why: String,
+    /// When it was decided.
+    pub at: Instant,
+}
 
 /// The key of a set's record.
 pub fn record_key(set: SetId) -> String {

@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 
 use tally_model::{Instant, NodeId, Pod, PodPhase, PodSpec, SetId};
 
-use super::backoff::Backoff;
-use super::ledger::postpone;
-use super::pass::Alarm;
+use super::backoff::{Alarm, Backoff, postpone};
 use crate::port::{PortCommand, PortError};
 
 /// A call that is retried until it succeeds.

@@ -2,8 +2,9 @@
 
 use tally_model::{Instant, NodeId, Observation, Operation, SetId, SetState, Step};
 
+use super::backoff::Alarm;
 use super::keys::{drained_key, leader_key, lock_key, next_key, places_key, repair_key};
-use super::pass::{Alarm, Pass};
+use super::pass::Pass;
 use super::set::Set;
 use super::{Command, Fleet};
 
@@ -27,7 +28,7 @@ impl Fleet {
     fn lend<'a>(&'a mut self, now: Instant, out: &'a mut Vec<Command>) -> (Pass<'a>, Parts<'a>) {
         let pass = Pass {
             now,
-            ledger: &mut self.ledger,
+            store: &mut self.store,
             pods: &mut self.pods,
             alarm: &mut self.alarm,
             out,
@@ -58,7 +59,7 @@ impl Fleet {
             .iter()
             .filter(|id| !snapshot.records.contains_key(id))
         {
-            pass.ledger.write(lock_key(id), None);
+            pass.store.write(lock_key(id), None);
         }
         for (id, record) in snapshot.records {
             let incarnations = snapshot.incarnations.remove(&id);
@@ -66,13 +67,13 @@ impl Fleet {
             parts.sets.insert(id, set);
         }
         for id in snapshot.incarnations.into_keys() {
-            pass.ledger.write(places_key(id), None);
+            pass.store.write(places_key(id), None);
         }
     }
 
     fn note_next(&mut self, operation: Operation) {
         let number = self.next[operation.index()].to_string();
-        self.ledger.write(next_key(operation), Some(number));
+        self.store.write(next_key(operation), Some(number));
     }
 
     /// Creates sets that are wanted, drains the newest that are not.
@@ -119,20 +120,20 @@ impl Fleet {
         for (&node, asked) in &self.repairs {
             let set = node.set().and_then(|id| self.sets.get_mut(&id));
             if set.is_none_or(|set| set.repair(node, asked.incarnation, self.plan.masked)) {
-                self.ledger.erase(repair_key(node), asked.version);
+                self.store.erase(repair_key(node), asked.version);
             }
         }
         for (&id, &version) in &self.drained {
             let set = self.sets.get(&id);
             if set.is_none_or(|set| set.state() != SetState::Draining) {
-                self.ledger.erase(drained_key(id), version);
+                self.store.erase(drained_key(id), version);
             }
         }
         for (&id, &(version, led)) in &self.leaders {
             if let Some(set) = self.sets.get_mut(&id) {
                 set.led_by(led);
             }
-            self.ledger.erase(leader_key(id), version);
+            self.store.erase(leader_key(id), version);
         }
     }
 
@@ -144,7 +145,7 @@ impl Fleet {
         parts.sets.retain(|&id, set| {
             let over = set.is_over(&pass);
             if over {
-                pass.ledger.write(places_key(id), None);
+                pass.store.write(places_key(id), None);
                 pass.observe(Observation::new(now, Step::SetDeleted).with_set(id));
             }
             !over
@@ -160,7 +161,7 @@ impl Fleet {
         };
         let mut commands = Vec::new();
         self.pods.sweep(now, kept, &mut self.alarm, &mut commands);
-        self.ledger.pump(now, &mut self.alarm, &mut commands);
+        self.store.pump(now, &mut self.alarm, &mut commands);
         out.extend(commands.into_iter().map(Command::Port));
     }
 

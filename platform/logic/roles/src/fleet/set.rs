@@ -113,8 +113,8 @@ impl Set {
     pub(super) fn is_over(&self, pass: &Pass<'_>) -> bool {
         let id = self.record.id;
         self.going == DeletionStage::Record
-            && pass.ledger.settled(&record_key(id))
-            && pass.ledger.settled(&lock_key(id))
+            && pass.store.settled(&record_key(id))
+            && pass.store.settled(&lock_key(id))
     }
 
     fn member(&self, node: NodeId) -> Option<&Member> {
@@ -255,8 +255,8 @@ impl Set {
             Some(leader) => {
                 let (key, holder) = (lock_key(id), lock_holder(leader));
                 // A write of the record that names the current leader may still be under way.
-                let may_change = pass.ledger.settled(&record_key(id));
-                (may_change || pass.ledger.wants(&key, &holder)) && pass.ledger.lock(key, holder)
+                let may_change = pass.store.settled(&record_key(id));
+                (may_change || pass.store.wants(&key, &holder)) && pass.store.lock(key, holder)
             }
             None => true,
         }
@@ -268,9 +268,9 @@ impl Set {
         // A pod is created only when its number, record and incarnation are stored, so that a restarted fleet knows of it.
         let may_create = lacks
             && !self.dirty
-            && pass.ledger.exists(&record_key(id))
-            && pass.ledger.settled(&places_key(id))
-            && pass.ledger.settled(&next_key(id.operation));
+            && pass.store.exists(&record_key(id))
+            && pass.store.settled(&places_key(id))
+            && pass.store.settled(&next_key(id.operation));
         for index in 0..self.places.len() {
             let (up, place) = (self.is_up(index), &mut self.places[index]);
             if !up {
@@ -317,11 +317,11 @@ impl Set {
             }
         }
         // The record is deleted only once the next number is stored, so that no number is used twice.
-        let may_forget = !pass.pods.any_of(id) && pass.ledger.settled(&next_key(id.operation));
+        let may_forget = !pass.pods.any_of(id) && pass.store.settled(&next_key(id.operation));
         if self.going == DeletionStage::Pods && may_forget {
             self.going = DeletionStage::Record;
-            pass.ledger.write(record_key(id), None);
-            pass.ledger.write(lock_key(id), None);
+            pass.store.write(record_key(id), None);
+            pass.store.write(lock_key(id), None);
         }
     }
 
@@ -334,8 +334,8 @@ impl Set {
             serde_json::to_string(&Incarnations::of(&self.places)),
         );
         if let (Ok(record), Ok(places)) = (record, places) {
-            pass.ledger.write(record_key(self.record.id), Some(record));
-            pass.ledger.write(places_key(self.record.id), Some(places));
+            pass.store.write(record_key(self.record.id), Some(record));
+            pass.store.write(places_key(self.record.id), Some(places));
         }
     }
 
@@ -344,7 +344,7 @@ impl Set {
         let current = (self.record.epoch, self.record.state);
         if self.going == DeletionStage::Record
             || self.announced == current
-            || !pass.ledger.settled(&record_key(self.record.id))
+            || !pass.store.settled(&record_key(self.record.id))
         {
             return;
         }

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use tally_model::{Change, Operation, SetId, SetRecord};
 
 use super::keys::{
-    DRAINED_PREFIX, FLEET_PREFIX, LEADER_PREFIX, REPAIR_PREFIX, SETS_PREFIX, lock_of, next_of, places_of,
+    DRAINED_PREFIX, FLEET_PREFIX, LEADER_PREFIX, REPAIR_PREFIX, SCALE_PREFIX, SETS_PREFIX, lock_of, next_of,
+    places_of,
 };
-use super::ledger::StoreWriter;
 use super::place::Incarnations;
-use crate::autoscaler::SCALE_PREFIX;
+use super::store_writer::StoreWriter;
 
 /// The keys and pods read so far.
 #[derive(Debug)]
@@ -58,16 +58,16 @@ impl Snapshot {
 
     /// Reads the keys that a watch reports. Unreadable ones are deleted: only the fleet writes here, and a set without a
     /// record is useless.
-    pub(super) fn read(&mut self, prefix: &str, changes: Vec<Change>, ledger: &mut StoreWriter) {
+    pub(super) fn read(&mut self, prefix: &str, changes: Vec<Change>, store: &mut StoreWriter) {
         self.missing.remove(prefix);
         if prefix != SETS_PREFIX && prefix != FLEET_PREFIX {
             return;
         }
         for change in changes {
             let Some(value) = change.value else { continue };
-            ledger.load(&change.key, &value.value);
+            store.load(&change.key, &value.value);
             if !self.understood(&change.key, &value.value) {
-                ledger.write(change.key, None);
+                store.write(change.key, None);
             }
         }
     }

@@ -5,8 +5,8 @@ use tally_model::{FaultType, Instant, NodeId};
 use super::Client;
 use crate::client::ClientEvent;
 use crate::membership::Membership;
+use crate::message::pbft::Reply;
 use crate::pbft::flight::ReplyQuorum;
-use crate::pbft::message::Reply;
 use crate::pbft::quorum::primary;
 use crate::replica::Refusal;
 

@@ -8,9 +8,9 @@ use super::said::{STABLE, checkpoint, commit, is_untouched, order, prepare, requ
 use super::{listener, replicas};
 use crate::Signature;
 use crate::digest::Digest;
+use crate::message::pbft::{Body, PrePrepare, Reconfig, State, Status};
 use crate::pbft::batch::StoredBatch;
 use crate::pbft::execution::{Execution, state_digest};
-use crate::pbft::message::{Body, PrePrepare, Reconfig, State, Status};
 use crate::pbft::{MISSING, SLOTS};
 use crate::{MAX_BATCH, Refusal};
 

@@ -6,8 +6,8 @@ use super::epochs::{founded, with_replaced};
 use super::said::{STABLE, TO, message, request, said, sealed, spoilt, stable, take};
 use super::{CLUSTER, SET, membership, replicas};
 use crate::digest::Digest;
+use crate::message::pbft::{Batch, Body};
 use crate::pbft::Replica;
-use crate::pbft::message::{Batch, Body};
 use crate::{Outgoing, Refusal};
 
 /// Which batches are ordered.

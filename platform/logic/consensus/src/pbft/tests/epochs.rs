@@ -8,10 +8,10 @@ use super::said::{STABLE, TO, is_untouched, message, order, request, said, seale
 use super::{CLUSTER, SET, identity, member, membership, record, replicas, replicas_of};
 use crate::Signature;
 use crate::digest::Digest;
-use crate::pbft::execution::state_digest;
-use crate::pbft::message::{
+use crate::message::pbft::{
     Batch, Body, Checkpoint, CheckpointProof, PrePrepare, PreparedProof, Reconfig, State,
 };
+use crate::pbft::execution::state_digest;
 use crate::pbft::view::View;
 use crate::pbft::{Replica, Standing};
 use crate::{Message, Outgoing, Refusal, Refusals, Replica as _};

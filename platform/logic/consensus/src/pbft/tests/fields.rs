@@ -9,7 +9,7 @@ use super::{CLUSTER, SET, WORKER, config, identity, keys, listener, record, repl
 use crate::certificate::Ballot;
 use crate::collect::{execute, leaves};
 use crate::membership::Membership;
-use crate::pbft::message::{Body, NewView, Reply};
+use crate::message::pbft::{Body, NewView, Reply};
 use crate::pbft::statement::Content;
 use crate::pbft::{Client, Signer};
 use crate::{Client as _, ClientEvent, Keys, MemberIdentity, Refusal, Refusals, merkle};

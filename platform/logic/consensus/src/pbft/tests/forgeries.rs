@@ -5,7 +5,7 @@ use super::said::{
 };
 use super::{keys, listener, proof, replicas};
 use crate::digest::Digest;
-use crate::pbft::message::Body;
+use crate::message::pbft::Body;
 use crate::pbft::statement;
 use crate::{Refusal, Vote};
 

@@ -8,9 +8,9 @@ use tally_model::{Epoch, SetRecord, Suite};
 use super::said::request;
 use super::{SET, keys, membership, record};
 use crate::digest::Digest;
+use crate::message::pbft::{Batch, Reconfig, Request};
 use crate::pbft::batch::StoredBatch;
 use crate::pbft::execution::Execution;
-use crate::pbft::message::{Batch, Reconfig, Request};
 use crate::pbft::statement::Content;
 
 /// Claim: a request is named by all that is asked, by whom and when; its signature is left out.

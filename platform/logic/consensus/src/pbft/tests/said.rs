@@ -8,11 +8,11 @@ use tally_model::{Instant, Job, NodeId, Operation, RequestId, Suite, TaskId};
 use super::{WORKER, keys, proof};
 use crate::Signature;
 use crate::digest::Digest;
-use crate::pbft::Replica;
-use crate::pbft::message::{
+use crate::message::pbft::{
     Batch, Body, Checkpoint, CheckpointProof, Commit, NewView, Order, PrePrepare, Prepare, PreparedProof,
     Request, State, Status, ViewChange,
 };
+use crate::pbft::Replica;
 use crate::pbft::statement::{self, Content, scope};
 use crate::{Item, Message, Outgoing, Refusal, Vote};
 

@@ -4,7 +4,7 @@ use tally_model::{Epoch, Instant, NodeId};
 
 use super::said::{item, order, request, sealed, take};
 use super::{CLUSTER, SET, WORKER, identity, listener, record, replicas};
-use crate::pbft::message::{Body as Said, Request};
+use crate::message::pbft::{Body as Said, Request};
 use crate::pbft::{Client, EAGER, SLOTS, SMALL_BYTES};
 use crate::{Body, Client as _, ClientEvent, Item, MAX_BATCH, Refusal};
 

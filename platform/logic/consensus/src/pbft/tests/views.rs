@@ -5,9 +5,9 @@ use super::{listener, proof, replicas};
 use crate::Refusal;
 use crate::Signature;
 use crate::digest::Digest;
+use crate::message::pbft::{Body, NewView, Order, PreparedProof, ViewChange};
 use crate::pbft::Replica;
 use crate::pbft::log::Log;
-use crate::pbft::message::{Body, NewView, Order, PreparedProof, ViewChange};
 use crate::pbft::view::View;
 
 /// The changes and openings among what is said, each without certificates first.

@@ -10,8 +10,7 @@ use tally_platform_kubernetes::{AutoscalerFact, Autoscalers, DeploymentFact, Ope
 use tally_ports::Clock;
 use tally_runtime::SystemClock;
 
-use crate::operator::{Shared, ours};
-use crate::platform::WORKERS;
+use super::{Shared, WORKERS, ours};
 
 /// Most facts kept: enough for days of four autoscalers that decide every 15 s.
 const FACTS_MAX: usize = 200_000;

@@ -11,8 +11,7 @@ use tally_wire::services::HarmCount;
 use tokio::sync::mpsc;
 use tonic::Status;
 
-use crate::Streams;
-use crate::streams::Shared;
+use super::{Shared, Streams};
 
 /// Most messages that are delayed at the same time; further ones are dropped, as the port allows.
 const LATE_MAX: usize = 8_192;

@@ -1,4 +1,4 @@
-//! The messages of a `pbft` set (OSDI'99, sections 4.2 to 4.4). The table in `pbft.rs` says who sends which to whom.
+//! The messages of a `pbft` set (OSDI'99, sections 4.2 to 4.4). The table in [`crate::pbft`] shows who sends which to whom.
 //!
 //! [`crate::Message::view`] is the view a message belongs to, and 0 if it belongs to none.
 
@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use tally_model::{Epoch, Outcome};
 
+use super::Item;
 use crate::Signature;
 use crate::certificate::Vote;
 use crate::digest::Digest;
-use crate::message::Item;
 
 /// A message.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,7 +44,7 @@ pub enum Body {
 pub struct Request {
     /// Tells the worker from those that it replaced, because a new worker's timestamps begin at 1 again.
     pub incarnation: u32,
-    /// Which client of the worker, below [`super::SLOTS`].
+    /// Which client of the worker, below [`crate::pbft::SLOTS`].
     pub slot: u8,
     /// Grows with every request of the slot.
     pub timestamp: u64,
@@ -224,7 +224,7 @@ pub struct Status {
     pub changing: bool,
     /// Whether the receiver should answer with its own status.
     pub asks: bool,
-    /// Batches of which it has only the digest, at most [`super::MISSING`].
+    /// Batches of which it has only the digest, at most [`crate::pbft::MISSING`].
     pub missing: Vec<Digest>,
     /// As in [`Commit`].
     pub tag: Signature,

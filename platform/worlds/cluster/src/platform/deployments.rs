@@ -7,8 +7,8 @@ use tally_model::Operation;
 use tally_platform_kubernetes::{Autoscaler, Metric};
 use tally_process::Error;
 
-use crate::operator::{Operator, ours};
-use crate::platform::{Options, Sets, WORKERS};
+use super::{Options, Sets};
+use crate::operator::{Operator, WORKERS, ours};
 
 /// How long an autoscaler may take until it reads its metric. It syncs every 15 s, an API that did not answer is tried again
 /// after up to 30 s, and metrics of new pods come after a minute.

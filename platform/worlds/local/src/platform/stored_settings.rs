@@ -10,7 +10,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use tally_model::{PlatformConfig, Protocol, Suite};
 
-use crate::platform::{Error, system};
+use super::{Error, system};
 use crate::private::{append_to, create_folder};
 
 /// Name of the file in a data directory.

@@ -7,8 +7,7 @@ use std::collections::BTreeMap;
 
 use tally_model::{Instant, Precondition, Put, Versioned};
 
-use super::backoff::Backoff;
-use super::pass::Alarm;
+use super::backoff::{Alarm, Backoff, postpone};
 use crate::port::{PortCommand, PortError, PortEvent, Token};
 
 /// The desired and the stored state of one key.
@@ -206,14 +205,5 @@ impl StoreWriter {
                 postpone(&mut entry.backoff, now, trouble);
             }
         }
-    }
-}
-
-/// Delays the next attempt, depending on the error.
-pub(super) fn postpone(backoff: &mut Backoff, now: Instant, trouble: &PortError) {
-    if trouble.transient {
-        backoff.fail(now);
-    } else {
-        backoff.give_up(now);
     }
 }

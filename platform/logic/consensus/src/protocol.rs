@@ -1,0 +1,55 @@
+//! Creates the replica or the client of the configured protocol.
+
+use tally_model::Protocol;
+
+use crate::client::Client;
+use crate::collect::{CollectClient, CollectReplica};
+use crate::corrupt::Corruptible;
+use crate::replica::{MemberIdentity, Replica};
+use crate::vote::VoteReplica;
+
+/// A protocol without replicas.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Unsupported(pub Protocol);
+
+impl std::fmt::Display for Unsupported {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(
+            f,
+            "protocol `{}` has no replicas here; use `pbft`, `collect`, `vote` or `none`",
+            self.0
+        )
+    }
+}
+
+impl std::error::Error for Unsupported {}
+
+/// Makes the replica of the configured protocol.
+///
+/// # Errors
+/// [`Unsupported`] if the protocol has no replicas.
+pub fn replica(identity: MemberIdentity) -> Result<Box<dyn Replica>, Unsupported> {
+    let corruptible = identity.config.corruptible.then(|| identity.clone());
+    let made: Box<dyn Replica> = match identity.config.protocol {
+        Protocol::Collect => Box::new(CollectReplica::new(identity)),
+        Protocol::Pbft => Box::new(crate::pbft::Replica::new(identity)),
+        Protocol::Vote => Box::new(VoteReplica::new(identity)),
+        other @ Protocol::None => return Err(Unsupported(other)),
+    };
+    Ok(match corruptible {
+        Some(identity) => Box::new(Corruptible::new(identity, made)),
+        None => made,
+    })
+}
+
+/// Makes the client of the configured protocol.
+///
+/// # Errors
+/// [`Unsupported`] if the protocol has no replicas.
+pub fn client(identity: MemberIdentity) -> Result<Box<dyn Client>, Unsupported> {
+    match identity.config.protocol {
+        Protocol::Collect => Ok(Box::new(CollectClient::new(identity))),
+        Protocol::Pbft | Protocol::Vote => Ok(Box::new(crate::pbft::Client::new(identity))),
+        other @ Protocol::None => Err(Unsupported(other)),
+    }
+}
