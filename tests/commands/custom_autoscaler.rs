@@ -57,7 +57,7 @@ fn a_failing_autoscaler_is_reported() {
         .tally(&["run", &file, "--set", "platform.scaler=./mine.py"])
         .expect_of_run(0);
     assert!(
-        done.out.contains("answered `lots`, which is no number"),
+        done.out.contains("answered `lots`, which is not a number"),
         "{}",
         done.out
     );

@@ -47,7 +47,7 @@ fn values<'a>(words: &'a [String], flags: &'a [&str]) -> impl Iterator<Item = &'
 }
 
 /// The words as this build takes them. `--gateway` looks its placeholder up as a host name, and `--mutant` exists only in builds with
-/// planted bugs, whose commands the test `museum` runs.
+/// planted bugs, whose commands the test `mutants` runs.
 fn typed(words: &[String]) -> Vec<String> {
     let mut words = words.to_vec();
     if let Some(flag) = words.iter().position(|word| word == "--gateway") {

@@ -4,7 +4,7 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rustix::process::Signal;
-use tally_local::{MachineStatus, Operator, State};
+use tally_local::{LocalStatus, Operator, State};
 use tally_model::{MemberRole, NodeId, Operation, PodPhase, SetId, SetRecord, SetState};
 
 use super::program::{Sandbox, send, until};
@@ -35,7 +35,7 @@ impl Killer {
         }
     }
 
-    fn status(&mut self) -> MachineStatus {
+    fn status(&mut self) -> LocalStatus {
         let operator = &mut self.operator;
         until("the supervisor's answer", || operator.status().ok())
     }

@@ -17,7 +17,7 @@ use tally_model::{
     Suite,
 };
 use tally_reports::{Interval, median, median_interval};
-use tally_simulated::{Options, Shot, Timeline, World};
+use tally_simulated::{Options, Timeline, TimelineRequest, World};
 
 /// Requests per seed, and the time between two of them, which is the resolution of a gap.
 const REQUESTS: u64 = 2_500;
@@ -133,19 +133,19 @@ fn views(world: &mut World) -> usize {
 
 fn play(way: Way, loss: Loss, replicas: u8, seed: u64) -> Seed {
     let mut world = world(way, replicas, seed);
-    let shots = (0..REQUESTS).map(|n| Shot {
+    let shots = (0..REQUESTS).map(|n| TimelineRequest {
         n,
         due: EVERY * n as u32,
         expression: format!("{n}+1"),
         work_key: n,
     });
     world.play(Timeline {
-        shots: Box::new(shots),
+        schedule: Box::new(shots),
         users: Vec::new(),
         closed_end: Duration::ZERO,
         drain: EVERY * REQUESTS as u32,
         tag: "leaders".to_owned(),
-        patience: Duration::from_secs(30),
+        timeout: Duration::from_secs(30),
     });
     let before = world.work().packets;
     let at = ChaCha8Rng::seed_from_u64(seed).random_range(FALLS);

@@ -14,15 +14,15 @@ pub enum Exit {
     Fail,
     /// Bad flag, file or expression, or nothing selected.
     BadInput,
-    /// No verdict possible: a fault without effect, a late generator, too little data.
+    /// No verdict possible: a fault without effect, a lagging load generator, too little data.
     Inconclusive,
-    /// An answer was lost, wrong, doubled or in conflict.
+    /// A safety violation: a result was lost, wrong, duplicated or conflicting.
     Unsafe,
     /// A required tool, permission or service is missing.
     Environment,
-    /// The platform did not become healthy, or was not well when the first fault was due.
+    /// The target did not become ready, or was not healthy when the first fault was due.
     Setup,
-    /// Something could not be healed or removed.
+    /// A fault could not be reverted, or a resource could not be removed.
     Cleanup,
     /// A bug in Tally.
     Bug,
@@ -103,39 +103,37 @@ impl Exit {
         match self {
             Self::Pass => "all expectations held",
             Self::Fail => "an expectation failed",
-            Self::BadInput => "a flag, file or expression is wrong, or nothing was selected",
+            Self::BadInput => "a flag, file or expression is invalid, or nothing was selected",
             Self::Inconclusive => {
-                "a fault had no effect, the generator was late, or there is too little data"
+                "a fault had no effect, the load generator lagged, or there is too little data"
             }
-            Self::Unsafe => "an answer was lost, wrong, doubled or in conflict",
+            Self::Unsafe => "a safety violation: a result was lost, wrong, duplicated or conflicting",
             Self::Environment => "a required tool, permission or service is missing (see `tally doctor`)",
-            Self::Setup => {
-                "the platform did not become healthy, or what must hold before the first fault did not"
-            }
-            Self::Cleanup => "something could not be healed or removed",
+            Self::Setup => "the target did not become ready, or was not healthy before the first fault",
+            Self::Cleanup => "a fault could not be reverted, or a resource could not be removed",
             Self::Bug => "an internal error",
-            Self::Interrupted => "by Ctrl-C (143: by SIGTERM or SIGHUP); what was recorded is kept",
-            Self::Terminated => "by SIGTERM or SIGHUP (130: by Ctrl-C); what was recorded is kept",
+            Self::Interrupted => "by Ctrl-C (143: by SIGTERM or SIGHUP); the partial run is kept",
+            Self::Terminated => "by SIGTERM or SIGHUP (130: by Ctrl-C); the partial run is kept",
         }
     }
 
     /// Advice for the user after this exit code.
     pub const fn advice(self) -> &'static str {
         match self {
-            Self::Pass => "`tally report latest` shows what it rests on.",
-            Self::Fail => "`tally report latest` shows which one, and what was measured.",
+            Self::Pass => "`tally report latest` shows the measurements.",
+            Self::Fail => "`tally report latest` shows the expectation and the measured value.",
             Self::BadInput => {
-                "The error names the place and the remedy; `tally validate` reads a file without running it."
+                "The error shows the location and a fix; `tally validate` checks a file without running it."
             }
-            Self::Inconclusive => "The warnings of `tally report latest` say why, and what to do about it.",
-            Self::Unsafe => "`tally check latest` names the requests.",
-            Self::Environment => "`tally doctor` says how to get it.",
+            Self::Inconclusive => "The warnings in `tally report latest` explain why, and how to fix it.",
+            Self::Unsafe => "`tally check latest` lists the affected requests.",
+            Self::Environment => "`tally doctor` explains how to get it.",
             Self::Setup => {
-                "The report has the reason; what the programs wrote is in the folder of the run, in `logs`."
+                "The report gives the reason; the programs' output is in `logs` in the run folder."
             }
             Self::Cleanup => "`tally status --leaks` shows what is left.",
-            Self::Bug => "Please report it, with the folder of the run.",
-            Self::Interrupted | Self::Terminated => "`tally report latest` shows what there is.",
+            Self::Bug => "Please report it, and attach the run folder.",
+            Self::Interrupted | Self::Terminated => "`tally report latest` shows the partial results.",
         }
     }
 
@@ -170,14 +168,17 @@ impl From<Exit> for ExitCode {
 
 /// The help text on the precedence of exit codes.
 const ORDER: &str = "\
-When several apply, the first of 70, 4, 130/143, 1, 2, 6, 5, 3, 7, 0 is used; the report and --json tell
-the others in words, as warnings and errors.";
+When several apply, the first of 70, 4, 130/143, 1, 2, 6, 5, 3, 7, 0 is used; the report and --json list
+the others as warnings and errors.";
 
 /// All exit codes with their meanings, for `--help`.
 pub fn table() -> String {
-    let told = Exit::ALL.into_iter().filter(|exit| *exit != Exit::Terminated);
+    let printed_so_far = Exit::ALL.into_iter().filter(|exit| *exit != Exit::Terminated);
     let line = |exit: Exit| format!("{:>5}  {:<12}  {}\n", exit.code(), exit.name(), exit.meaning());
-    format!("Exit codes:\n{}{ORDER}", told.map(line).collect::<String>())
+    format!(
+        "Exit codes:\n{}{ORDER}",
+        printed_so_far.map(line).collect::<String>()
+    )
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! What people and programs read: results on standard output, progress and errors on standard error, and the exit code.
+//! Prints results on standard output, progress and errors on standard error, and the exit code.
 
 mod diagnostics;
 mod exit;
@@ -29,7 +29,7 @@ pub struct Output {
     quiet: bool,
     colors: Colors,
     progress: ProgressForm,
-    told: Arc<Mutex<Printed>>,
+    printed_so_far: Arc<Mutex<Printed>>,
 }
 
 /// Which streams take colour: each for itself, because one may be a terminal and the other a file.
@@ -96,7 +96,7 @@ impl Output {
             quiet: style.quiet,
             colors,
             progress: style.progress,
-            told: Arc::default(),
+            printed_so_far: Arc::default(),
         }
     }
 
@@ -127,23 +127,30 @@ impl Output {
         if !self.json {
             return;
         }
-        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut printed_so_far = self.printed_so_far.lock().unwrap_or_else(PoisonError::into_inner);
         let mut value = serde_json::to_value(value).unwrap_or_default();
-        if let Some(fields) = value.as_object_mut().filter(|_| !told.errors.is_empty()) {
+        if let Some(fields) = value
+            .as_object_mut()
+            .filter(|_| !printed_so_far.errors.is_empty())
+        {
             fields.insert(
                 "errors".to_owned(),
-                Value::Array(std::mem::take(&mut told.errors)),
+                Value::Array(std::mem::take(&mut printed_so_far.errors)),
             );
         }
         if let Ok(text) = serde_json::to_string_pretty(&value) {
-            told.printed = true;
+            printed_so_far.printed = true;
             write_out(&mask_json(&text));
         }
     }
 
     /// Ends a command. With `--json`, prints a document with the exit code and errors if no result was printed.
     pub fn finish(&self, exit: Exit) {
-        let printed = self.told.lock().unwrap_or_else(PoisonError::into_inner).printed;
+        let printed = self
+            .printed_so_far
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .printed;
         if !printed {
             self.document(&json!({ "exit_code": exit.code(), "verdict": exit.word() }));
         }
@@ -151,13 +158,16 @@ impl Output {
 
     /// Text that is the result whatever the format (a schema, a script).
     pub fn raw(&self, text: &str) {
-        self.told.lock().unwrap_or_else(PoisonError::into_inner).printed = true;
+        self.printed_so_far
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .printed = true;
         write_out(text);
     }
 
     fn note_errors(&self, errors: impl IntoIterator<Item = Value>) {
         if self.json {
-            self.told
+            self.printed_so_far
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
                 .errors
@@ -168,42 +178,42 @@ impl Output {
     /// A remark on standard error.
     pub fn note(&self, text: &str) {
         if !self.quiet {
-            self.tell("note", text, None);
+            self.emit("note", text, None);
         }
     }
 
     /// Prints a remark only the first time that it occurs.
     pub fn note_once(&self, text: &str) {
-        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
-        if told.notes.iter().any(|note| note == text) {
+        let mut printed_so_far = self.printed_so_far.lock().unwrap_or_else(PoisonError::into_inner);
+        if printed_so_far.notes.iter().any(|note| note == text) {
             return;
         }
-        told.notes.push(text.to_owned());
-        drop(told);
+        printed_so_far.notes.push(text.to_owned());
+        drop(printed_so_far);
         self.note(text);
     }
 
     /// Prints a line on standard error: text, or a JSON object with `--progress json`.
-    fn tell(&self, event: &str, text: &str, help: Option<&str>) {
+    fn emit(&self, event: &str, text: &str, help: Option<&str>) {
         if self.progress == ProgressForm::Json {
             write_err(&mask_json(
                 &json!({ "event": event, "text": text, "help": help }).to_string(),
             ));
             return;
         }
-        let mut told = sanitize(text, false);
+        let mut printed_so_far = sanitize(text, false);
         if event == "error" {
-            told.insert_str(0, "error: ");
+            printed_so_far.insert_str(0, "error: ");
         }
         if let Some(help) = help {
-            told.push_str(&format!("\n  help: {}", sanitize(help, false)));
+            printed_so_far.push_str(&format!("\n  help: {}", sanitize(help, false)));
         }
-        write_err(&told);
+        write_err(&printed_so_far);
     }
 
     /// A problem without a place in a file.
     pub fn error(&self, message: &str, help: Option<&str>) {
-        self.tell("error", message, help);
+        self.emit("error", message, help);
         self.note_errors([json!({ "message": message, "help": help })]);
     }
 

@@ -69,7 +69,7 @@ pub fn text(bytes: &[u8]) -> Result<String, TableError> {
     Ok(if is_old { text.replace('\r', "\n") } else { text })
 }
 
-/// The text that a file begins with, as far as it can be told from its first bytes; what cannot be read is replaced.
+/// The text that a file begins with, as far as it can be decoded from its first bytes; what cannot be read is replaced.
 pub fn beginning(bytes: &[u8]) -> String {
     match detect(bytes) {
         Ok(Coding::Wide { mark, encoding }) => encoding.decode_without_bom_handling(&bytes[mark..]).0.into(),
@@ -92,7 +92,7 @@ fn decode(bytes: &[u8]) -> Result<String, TableError> {
 /// Which encoding a file is in that begins with `start`.
 pub(crate) fn detect(start: &[u8]) -> Result<Coding, TableError> {
     if let Some((_, what, help)) = NOT_TEXT.iter().find(|(magic, ..)| start.starts_with(magic)) {
-        return Err(TableError::new(format!("this is no text but {what}"), *help));
+        return Err(TableError::new(format!("this is {what}, not text"), *help));
     }
     if start.starts_with(b"\xff\xfe\0\0") || start.starts_with(b"\0\0\xfe\xff") {
         return Err(TableError::new(
@@ -112,7 +112,7 @@ pub(crate) fn detect(start: &[u8]) -> Result<Coding, TableError> {
     }
     if start.contains(&0) {
         return Err(TableError::new(
-            "this is no text: it has bytes of 0",
+            "this is not text: it contains NUL bytes",
             SAVE_AS_UTF_8,
         ));
     }
@@ -161,7 +161,7 @@ fn declared(start: &[u8]) -> Result<Option<&'static Encoding>, TableError> {
     Ok(None)
 }
 
-/// Code pages that Windows, spreadsheets and editors write where nobody chose UTF-8.
+/// Code pages that Windows, spreadsheets and editors write by default.
 const CODE_PAGES: [&Encoding; 14] = [
     encoding_rs::WINDOWS_1252,
     encoding_rs::WINDOWS_1250,

@@ -111,10 +111,10 @@ impl<R: BufRead> Objects<R> {
             )
             .at(self.line);
         }
-        let told = error.to_string();
-        let told = told.split(" at line ").next().unwrap_or("no JSON").to_owned();
+        let reason = error.to_string();
+        let reason = reason.split(" at line ").next().unwrap_or("no JSON").to_owned();
         let message = format!(
-            "this is no object of JSON: {told} at character {}",
+            "this is not a JSON object: {reason} at character {}",
             error.column()
         );
         TableError::new(message, "each line is one object, `{\"column\": \"value\"}`").at(self.line)

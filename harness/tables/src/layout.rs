@@ -35,7 +35,7 @@ impl SampledRow {
 
 /// The layout of a file that begins with `start` and goes on after it if `more`.
 pub(crate) fn layout(start: &[u8], more: bool) -> Result<Layout, TableError> {
-    let (separator, rows) = match told(start) {
+    let (separator, rows) = match declared_separator(start) {
         Some(separator) => (separator, rows(start, separator, more)?.split_off(1)),
         None => separated(start, more)?,
     };
@@ -71,7 +71,7 @@ pub(crate) fn layout(start: &[u8], more: bool) -> Result<Layout, TableError> {
 }
 
 /// The separator that a first line `sep=;` names, as Excel reads it.
-fn told(start: &[u8]) -> Option<u8> {
+fn declared_separator(start: &[u8]) -> Option<u8> {
     let line = start.split(|byte| matches!(byte, b'\n' | b'\r')).next()?;
     let line = line.strip_prefix(b"\"").unwrap_or(line);
     let (name, value) = line.split_at_checked(4)?;

@@ -1,4 +1,4 @@
-//! Reads text and tables as people save them, or says what is wrong, where, and what helps.
+//! Reads text and tables as editors and spreadsheets save them. Errors have a location and a fix.
 //!
 //! [`text`] decodes a file that is read as a whole. A [`Table`] streams the rows of a file of columns (separated by commas,
 //! semicolons, tabs or `|`) or of JSON Lines, in memory for one row at a time.

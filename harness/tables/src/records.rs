@@ -7,7 +7,7 @@ use csv::ByteRecord;
 use crate::decoded::unreadable;
 use crate::error::TableError;
 
-/// The longest record, in bytes: a day of minutes is 10 KB, and a quote that nobody closed has no end.
+/// The longest record, in bytes: a day of minutes is 10 KB, and an unclosed quote has no end.
 const MAX_RECORD: usize = 16 << 20;
 
 /// A sentinel appended to the input. It becomes a record of its own unless a quote is still open.

@@ -17,7 +17,7 @@ fn open(bytes: impl AsRef<[u8]>) -> Result<Table, TableError> {
     Table::read(Cursor::new(bytes.as_ref().to_vec()), Some("t.csv"))
 }
 
-fn told(bytes: impl AsRef<[u8]>) -> String {
+fn error_of(bytes: impl AsRef<[u8]>) -> String {
     read(bytes).unwrap_err().to_string()
 }
 
@@ -107,21 +107,24 @@ fn numbers_are_read_as_the_table_writes_them() {
         (Ok(1.5), Ok(363), Ok(1234))
     );
     let row = table.advance().unwrap().unwrap();
-    let told = [
+    let error_of = [
         row.number(0).unwrap_err(),
         row.number(1).unwrap_err(),
         row.count(2).unwrap_err(),
     ];
-    let told = told.map(|problem| problem.to_string());
+    let error_of = error_of.map(|problem| problem.to_string());
     assert!(
-        told[0].starts_with("t.csv: line 4, column `a`: this is empty"),
-        "{told:?}"
+        error_of[0].starts_with("t.csv: line 4, column `a`: this is empty"),
+        "{error_of:?}"
     );
     assert!(
-        told[1].starts_with("t.csv: line 4, column `b`: `x` is not a number"),
-        "{told:?}"
+        error_of[1].starts_with("t.csv: line 4, column `b`: `x` is not a number"),
+        "{error_of:?}"
     );
-    assert!(told[2].contains("`1,5` is not a whole number"), "{told:?}");
+    assert!(
+        error_of[2].contains("`1,5` is not a whole number"),
+        "{error_of:?}"
+    );
     // Beside semicolons a comma stands before decimals, so this is less than 2.
     let mut table = open("a;;c\n1,234;x;y\n").unwrap();
     let row = table.advance().unwrap().unwrap();
@@ -181,14 +184,14 @@ fn json_lines_are_a_table() {
     let types: Vec<_> = table.map(|row| row.unwrap().types).collect();
     let (null, string, other) = (JsonType::Null, JsonType::String, JsonType::Other);
     assert_eq!(types, [[other, string, null], [other, null, other]]);
-    assert!(told("[\n{\"a\": 1}\n]").contains("not one object a line"));
-    assert!(told("{\n\"a\": 1}\n").contains("not one object a line"));
-    assert!(told("{\"a\": 1}\n{\"a\": x}\n").starts_with("t.csv: line 2: this is no object of JSON"));
-    assert!(told("{\"a\": 1, \"a\": 2}\n").contains("the key `a` is there twice"));
+    assert!(error_of("[\n{\"a\": 1}\n]").contains("not one object a line"));
+    assert!(error_of("{\n\"a\": 1}\n").contains("not one object a line"));
+    assert!(error_of("{\"a\": 1}\n{\"a\": x}\n").starts_with("t.csv: line 2: this is not a JSON object"));
+    assert!(error_of("{\"a\": 1, \"a\": 2}\n").contains("the key `a` is there twice"));
 }
 
 #[test]
-fn what_cannot_be_read_is_told_with_its_place() {
+fn what_cannot_be_read_is_reported_with_its_place() {
     let cases: [(&[u8], &str); 9] = [
         (b"", "t.csv: the file is empty"),
         (
@@ -219,8 +222,8 @@ fn what_cannot_be_read_is_told_with_its_place() {
         ),
     ];
     for (bytes, message) in cases {
-        let told = told(bytes).replace('\u{fc}', "\\u{fc}");
-        assert!(told.contains(message), "{message}\n{told}");
+        let error_of = error_of(bytes).replace('\u{fc}', "\\u{fc}");
+        assert!(error_of.contains(message), "{message}\n{error_of}");
     }
 }
 
@@ -261,5 +264,5 @@ fn a_file_is_named_by_its_path() {
 fn a_quote_without_end_is_refused_early() {
     let mut long = b"a,b\n1,2\n3,\"".to_vec();
     long.resize(20 << 20, b'x');
-    assert!(told(long).contains("line 3: the row that begins here has a quote that is not closed"));
+    assert!(error_of(long).contains("line 3: the row that begins here has a quote that is not closed"));
 }

@@ -1,4 +1,4 @@
-//! Notices that sets which start take processor time from those that work.
+//! Notices that sets which start take CPU time from those that work.
 //!
 //! Tasks then take longer, which looks like a need for even more sets. Asking for them would slow tasks down further.
 
@@ -30,7 +30,7 @@ pub(crate) struct Contention {
 impl Contention {
     /// Tasks count as slowed down if they take this many times as long, beyond the uncertainty of both estimates.
     const SLOWER: f64 = 1.25;
-    /// That uncertainty, in standard deviations. With less, chance alone makes machines look full.
+    /// That uncertainty, in standard deviations. With less, chance alone makes hosts look saturated.
     const DOUBT: f64 = 1.5;
     /// Tasks also count as slowed down if sets that have work answer less than this share of what they did before,
     const PACE: f64 = 0.6;
@@ -38,7 +38,7 @@ impl Contention {
     const ENOUGH: f64 = 20.0;
     /// How long reports after a start still have tasks that it slowed down.
     const SETTLE: Duration = Duration::from_secs(3);
-    /// How long the machine is taken to be full after a slowdown.
+    /// How long the host counts as saturated after a slowdown.
     const MEMORY: Duration = Duration::from_mins(1);
 
     pub(crate) fn observe(
@@ -109,7 +109,7 @@ impl Contention {
         }
     }
 
-    /// Whether sets have only just begun to start, so that nobody knows yet what that costs the others.
+    /// Whether sets have only just begun to start, so that their effect on the others is still unknown.
     pub(crate) fn is_unknown(&self, signal: &Signal) -> bool {
         let half = signal.start_delay.unwrap_or_default() / 2;
         self.first_start
@@ -125,7 +125,7 @@ impl Contention {
         self.starting.is_some_and(|last| now.since(last) < Self::SETTLE)
     }
 
-    /// If the machine is full: the newest estimate of service times that no start has disturbed.
+    /// If the host is saturated: the newest estimate of service times that no start has disturbed.
     pub(crate) fn undisturbed(&self, now: Instant) -> Option<&ServiceFilter> {
         self.slowed
             .filter(|last| now.since(*last) < Self::MEMORY)

@@ -77,7 +77,7 @@ impl Observed {
     pub(crate) fn rate(&self, steps: u32, deviations: f64) -> f64 {
         let peak = self.peaks.largest().unwrap_or(0.0);
         if peak == 0.0 {
-            // Nothing came for a minute. The filter works with logarithms, so it cannot say zero itself.
+            // Nothing came for a minute. The filter works with logarithms, so it cannot estimate zero.
             return 0.0;
         }
         let most = (Self::PEAK_FACTOR * peak).max(1.0);

@@ -1,4 +1,4 @@
-//! Tells whether tasks wait for sets, or for something that more sets would not mend: a machine whose processors are all busy,
+//! Detects whether tasks wait for sets, or for something that more sets would not fix: a host whose CPUs are all busy,
 //! a slow store.
 
 use crate::Interval;

@@ -61,7 +61,7 @@ scalers!(
     ThresholdReport = "threshold-report",
     /// The model of the HorizontalPodAutoscaler, with the parameters of `hpa`; by default on the depth of the layer every 15 s.
     Hpa = "hpa",
-    /// The model on CPU at 80 % of the request every 15 s: what a Deployment gets that says nothing.
+    /// The model on CPU at 80 % of the request every 15 s: the default for a Deployment.
     HpaCpu80 = "hpa-cpu80",
     /// The model on CPU at 50 % every 15 s, with a window of 0 s for the way up and 60 s for the way down.
     HpaCpu50 = "hpa-cpu50",

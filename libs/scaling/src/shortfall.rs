@@ -1,4 +1,4 @@
-//! Finds out by trying whether one more set helps, where the queueing model cannot tell: on a full machine, and when sets are idle
+//! Finds out by trying whether one more set helps, where the queueing model cannot tell: on a saturated host, and when sets are idle
 //! beside waiting tasks.
 
 use std::time::Duration;

@@ -28,7 +28,7 @@ fn rules(max: u32) -> Rules {
     Rules::new(Bounds { min: 1, max }, 4, after, stale)
 }
 
-/// 80 % of a threefold step of the rate is believed in the same interval, for every seed; before it, the rate of 60/s is
+/// 80 % of a threefold step of the rate is believed in the same interval, forevery seed; before it, the rate of 60/s is
 /// off by a few percent on average.
 #[test]
 fn a_step_of_the_rate_is_followed_in_the_same_interval() {
@@ -191,7 +191,7 @@ fn sets_that_would_be_idle_are_not_asked_for() {
     }
 }
 
-/// Claim: what is learned is taken to be worse than it looks. 1.86 of two sets, the same in every interval, are within the bound of 95 %
+/// What is learned is taken to be worse than it looks. 1.86 of two sets, the same in every interval, are within the bound of 95 %
 /// if they are known, and they never are: a third set.
 #[test]
 fn two_sets_that_would_only_just_do_are_three() {
@@ -229,7 +229,7 @@ fn two_sets_that_would_only_just_do_are_three() {
 
 /// Silence, contradiction and a lost queue: the last decision stands and says why.
 #[test]
-fn a_signal_that_is_of_no_use_is_held_and_said() {
+fn a_signal_that_is_unusable_holds_with_a_reason() {
     let mut policy = Kalman::new(rules(8));
     policy.start(Some(5));
     let at = |seconds: u64| Instant::ZERO + Duration::from_secs(seconds);

@@ -1,5 +1,5 @@
 //! Network faults of a program or of a member of Tally's own platform: their keys, help texts and types. `harness/targets/proxy` injects
-//! them for programs; members inject them themselves (`tally_substrate::Harm`).
+//! them for programs; members inject them themselves (`tally_substrate::NodeNetworkFault`).
 
 use std::time::Duration;
 

@@ -6,10 +6,10 @@ use std::path::PathBuf;
 /// Characters of a line at most; the rest is cut off.
 const LINE: usize = 300;
 
-/// A program that ended without being told to.
+/// A program that exited unexpectedly.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Crash {
-    /// The instance, as [`crate::State::label`] says it.
+    /// The instance, as in [`crate::State::label`].
     pub program: String,
     /// `exit code 1`, `signal 11`, or why it could not be started again.
     pub ended: String,

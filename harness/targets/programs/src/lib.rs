@@ -1,7 +1,7 @@
 //! Starts the user's programs, kills and pauses them with proof, starts them again, and leaves no process behind.
 //!
 //! Each instance has a supervisor, a process of the same binary (`tally serve keeper`). It is the parent of everything that the program starts,
-//! also of processes that lose their own parent. It ends all of them when it is told to, and also when Tally is gone, even by `kill -9`.
+//! also of processes that lose their own parent. It stops all of them on request, and also when Tally is gone, even by `kill -9`.
 
 mod command;
 mod crash;

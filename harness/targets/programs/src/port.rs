@@ -1,4 +1,4 @@
-//! Reserves a port, so that nobody else gets it before the program that it is for.
+//! Reserves a port, so that no other process takes it before the program starts.
 
 use std::collections::VecDeque;
 use std::hash::{BuildHasher as _, RandomState};

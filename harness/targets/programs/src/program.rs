@@ -23,7 +23,7 @@ pub struct Program {
     pub data: Option<PathBuf>,
     /// Whether faults of the disk can hit `data`, which must be an empty folder then.
     pub breakable_disk: bool,
-    /// The port it listens on, as [`crate::reserve_port`] gave it; after a kill nobody must answer there.
+    /// The port it listens on, as [`crate::reserve_port`] gave it; it must be closed after a kill.
     pub port: Option<u16>,
 }
 
@@ -127,7 +127,7 @@ impl Program {
             .as_ref()
             .map_or(here.clone(), |folder| here.join(folder));
         if !folder.is_dir() {
-            return Err(missing(format!("{}, which is no folder", folder.display())));
+            return Err(missing(format!("{}, which is not a directory", folder.display())));
         }
         if command.contains('/') {
             let file = folder.join(command);
@@ -172,9 +172,9 @@ impl Program {
 /// What keeps a file from being executed.
 fn trouble(file: &Path) -> Option<&'static str> {
     if !file.is_file() {
-        return Some("is no file");
+        return Some("is not a file");
     }
     access(file, Access::EXEC_OK)
         .err()
-        .map(|_| "is not executable: `chmod +x` makes it so")
+        .map(|_| "is not executable: run `chmod +x` on it")
 }

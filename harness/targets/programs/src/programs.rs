@@ -172,7 +172,7 @@ impl Programs {
             .collect()
     }
 
-    /// Polls every instance until it is ready. `ready` says why an instance is not; it may block, but not for ever.
+    /// Polls every instance until it is ready. `ready` returns why an instance is not; it may block, but not forever.
     ///
     /// # Errors
     /// If an instance is not ready within `limit` or before `called_off` returns true, or if it exits, which is reported at once.

@@ -65,8 +65,8 @@ fn main() {
             faults::a_paused_server_is_silent_until_it_is_resumed,
         ),
         with_python(
-            "a_server_that_outlives_its_program_is_told",
-            faults::a_server_that_outlives_its_program_is_told,
+            "a_server_that_outlives_its_program_is_reported",
+            faults::a_server_that_outlives_its_program_is_reported,
         ),
         with_python(
             "a_greedy_program_is_killed_for_its_memory",
@@ -91,12 +91,12 @@ fn main() {
             faults::a_fault_that_is_called_off_ends_at_once,
         ),
         plain(
-            "who_does_not_come_back_is_told",
-            faults::who_does_not_come_back_is_told,
+            "who_does_not_come_back_is_reported",
+            faults::who_does_not_come_back_is_reported,
         ),
         plain(
-            "a_crash_is_told_with_its_last_lines",
-            starts::a_crash_is_told_with_its_last_lines,
+            "a_crash_is_reported_with_its_last_lines",
+            starts::a_crash_is_reported_with_its_last_lines,
         ),
         plain(
             "what_cannot_be_started_is_refused",
@@ -123,7 +123,10 @@ fn main() {
             "a_command_may_go_on_as_long_as_its_fault",
             commands::a_command_may_go_on_as_long_as_its_fault,
         ),
-        plain("what_is_not_proven_is_told", commands::what_is_not_proven_is_told),
+        plain(
+            "what_is_not_proven_is_reported",
+            commands::what_is_not_proven_is_reported,
+        ),
         plain(
             "a_killed_starter_leaves_no_fault",
             commands::a_killed_starter_leaves_no_fault,

@@ -43,11 +43,11 @@ impl fmt::Display for CaseError {
 /// A field in which a row and the model disagree.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Difference {
-    /// The field of the row that says what is expected.
+    /// The field of the row with the expectation.
     pub field: &'static str,
-    /// What the row says.
+    /// The expected value.
     pub expected: String,
-    /// What the model says.
+    /// The model's value.
     pub got: String,
 }
 

@@ -37,7 +37,7 @@ impl Compat {
         }
     }
 
-    /// 1.20 looked at the stabilisation window of the current direction only, and at scale events of it only.
+    /// 1.20 used the stabilisation window of the current direction only, and at scale events of it only.
     pub(super) const fn looks_both_ways(self) -> bool {
         !matches!(self, Self::V1_20)
     }

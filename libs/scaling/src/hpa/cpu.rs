@@ -44,7 +44,7 @@ impl Cpu {
     }
 
     pub(super) fn record(&mut self, signal: &Signal) {
-        // An unusable report is ignored: without new ones the sample grows old, and the controller says so.
+        // An unusable report is ignored: without new ones the sample grows old, and the controller reports that.
         let Ok(Some(interval)) = signal.usable_interval() else {
             return;
         };

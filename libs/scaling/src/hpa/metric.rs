@@ -116,7 +116,7 @@ impl Metric {
     /// How many replicas this metric asks for.
     ///
     /// # Errors
-    /// Says why it asks for none: no reading, no pods, no requests, an unknown type.
+    /// Why there is no proposal: no reading, no pods, no requests, an unknown type.
     pub fn propose(&self, scale: &Scale, by: &Calculation) -> Result<Proposal, MetricError> {
         let error = |message: String| MetricError {
             reason: self.failure(),

@@ -20,7 +20,7 @@ pub struct ExternalObject {
     pub wanted: TotalTarget,
 }
 
-/// An autoscaler on averages over pods, such as their use of the processor.
+/// An autoscaler on averages over pods, such as their CPU use.
 #[derive(Clone, Debug, PartialEq)]
 pub struct AverageObject {
     /// Bounds and behavior.
@@ -77,7 +77,7 @@ impl AverageObject {
             let target = match (amount.average_utilization, &amount.average_value) {
                 (Some(percent), _) => PodTarget::Utilization(percent),
                 (None, Some(value)) => PodTarget::AverageValue(milli(value)?),
-                (None, None) => return Err(format!("the target of `{name}` is no average over pods")),
+                (None, None) => return Err(format!("the target of `{name}` is not an average over pods")),
             };
             Ok((name, target))
         };

@@ -114,8 +114,8 @@ impl HpaPolicy {
     fn explain(&self, seen: &str, outcome: &Outcome) -> String {
         let asked = match &outcome.proposals {
             Some(Ok(proposals)) => format!("asks for {}", proposals.replicas),
-            Some(Err(error)) => format!("is of no use ({error})"),
-            None => "is not looked at".to_owned(),
+            Some(Err(error)) => format!("is unusable ({error})"),
+            None => "is not evaluated".to_owned(),
         };
         let limited = self.state.conditions.get(ConditionType::ScalingLimited);
         let reason = limited.map_or(Reason::DesiredWithinRange, |Condition { reason, .. }| reason);

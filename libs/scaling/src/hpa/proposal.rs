@@ -24,7 +24,7 @@ pub fn propose(metrics: &[Metric], scale: &Scale, by: &Calculation) -> Result<Pr
     match (largest, invalid) {
         (None, None) => Err(MetricError {
             reason: Reason::InvalidMetricSourceType,
-            message: "there is no metric to decide by".to_owned(),
+            message: "no metric is configured".to_owned(),
         }),
         (None, Some(first)) => Err(first.clone()),
         (Some(replicas), Some(first)) if replicas < scale.spec && by.compat.holds_on_any_invalid() => {
@@ -36,7 +36,7 @@ pub fn propose(metrics: &[Metric], scale: &Scale, by: &Calculation) -> Result<Pr
 
 fn check(selector: Selector, by: &Calculation) -> Result<(), MetricError> {
     let (reason, message) = match selector {
-        Selector::Invalid => (Reason::InvalidSelector, "the selector of the target is of no use"),
+        Selector::Invalid => (Reason::InvalidSelector, "the selector of the target is invalid"),
         Selector::Ambiguous if by.compat.detects_ambiguity() => (
             Reason::AmbiguousSelector,
             "pods by this selector are controlled by several autoscalers",

@@ -25,7 +25,7 @@ pub struct Outcome {
     pub desired: i32,
     /// `spec.replicas` before this reconcile.
     pub current: i32,
-    /// What the metrics said, if they were read.
+    /// The proposals of the metrics, if they were read.
     pub proposals: Option<Result<Proposals, MetricError>>,
     /// True if this scales the target to zero, and the autoscaler may scale it up again.
     empties: bool,
@@ -92,7 +92,7 @@ pub fn reconcile(
     Some(outcome)
 }
 
-/// Whether a target without replicas is scaled at all; if not, somebody has paused it.
+/// Whether a target without replicas is scaled at all; if not, it has been paused.
 const fn leaves_zero(spec: &Spec, emptied: bool, without_pods: bool) -> bool {
     if spec.compat.remembers_zero() {
         emptied && (spec.min != 0 || without_pods)

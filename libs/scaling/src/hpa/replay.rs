@@ -40,9 +40,9 @@ pub struct Live {
 pub struct Mismatch {
     /// `desiredReplicas`, `currentMetrics[0]`, or a condition.
     pub field: String,
-    /// What the live controller says.
+    /// The live controller's value.
     pub live: String,
-    /// What the model says.
+    /// The model's value.
     pub model: String,
 }
 

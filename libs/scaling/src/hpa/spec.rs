@@ -32,7 +32,7 @@ pub struct Spec {
 }
 
 impl Spec {
-    /// The flag `horizontal-pod-autoscaler-downscale-stabilization` if nobody sets it.
+    /// The default of the flag `horizontal-pod-autoscaler-downscale-stabilization`.
     pub const DOWNSCALE_STABILIZATION: Duration = Duration::from_mins(5);
 
     /// With these bounds and the controller's defaults.
@@ -55,7 +55,7 @@ impl Spec {
         }
     }
 
-    /// A message for everything that Kubernetes would refuse; empty if it would accept the spec.
+    /// A message foreverything that Kubernetes would refuse; empty if it would accept the spec.
     pub fn problems(&self) -> Vec<String> {
         let mut problems = Vec::new();
         if self.min < 0 {

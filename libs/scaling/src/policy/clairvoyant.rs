@@ -1,4 +1,4 @@
-//! `clairvoyant` and `static-optimum` know the plan in advance. They show what is possible; nobody can run them.
+//! `clairvoyant` and `static-optimum` know the plan in advance. They are bounds, not deployable policies.
 
 use std::time::Duration;
 
@@ -132,14 +132,14 @@ impl Policy for Clairvoyant {
         );
         self.wanted = self.rules.clamp(u64::from(previous.unwrap_or(0).max(first)));
         if self.needs.is_empty() {
-            return Decision::hold(self.wanted, "there is no plan to know");
+            return Decision::hold(self.wanted, "there is no load forecast");
         }
         Decision::new(self.wanted, format!("the plan begins with {first} sets"))
     }
 
     fn decide(&mut self, signal: &Signal) -> Decision {
         let Some(first) = self.first() else {
-            return Decision::hold(self.wanted, "there is no plan to know");
+            return Decision::hold(self.wanted, "there is no load forecast");
         };
         if self.origin.is_none() && signal.arrivals > 0 {
             self.origin = Some(signal.now - self.forecast.bucket * first as u32);
@@ -194,7 +194,7 @@ impl StaticOptimum {
                 self.rules.clamp(u64::from(sets)),
                 format!("the plan needs {sets} at most"),
             ),
-            None => Decision::hold(self.rules.min(), "there is no plan to know"),
+            None => Decision::hold(self.rules.min(), "there is no load forecast"),
         }
     }
 }

@@ -130,7 +130,7 @@ impl Kalman {
         (needed, fewest.is_some())
     }
 
-    /// The most sets on a machine where each start costs those that work: enough for the present rate at the undisturbed service time, with
+    /// The most sets on a host where each start costs those that work: enough for the present rate at the undisturbed service time, with
     /// none for a trend or a backlog.
     fn most_when_full(&self, signal: &Signal) -> Option<u32> {
         let service = self.contention.undisturbed(signal.now)?.service(0.0);
@@ -138,7 +138,7 @@ impl Kalman {
         Some(busy.max(signal.ready).max(self.wanted))
     }
 
-    /// Where trying ends. On a noisy machine every further set seems to help sooner or later. A layer that falls short keeps at least
+    /// Where trying ends. On a noisy host every further set seems to help sooner or later. A layer that falls short keeps at least
     /// one set busy, however short its tasks once were.
     fn most_on_trial(&self, signal: &Signal) -> u32 {
         let service = self

@@ -128,7 +128,7 @@ impl ProgramPolicy {
         let wrong = || {
             let start: String = answer.trim().chars().take(40).collect();
             format!(
-                "the program answered `{}`, which is no number",
+                "the program answered `{}`, which is not a number",
                 start.escape_debug()
             )
         };
@@ -186,7 +186,7 @@ mod tests {
         }
     }
 
-    /// Claim: numbers decide within the bounds; silence, nonsense and death keep the last decision.
+    /// Numbers decide within the bounds; silence, nonsense and death keep the last decision.
     #[test]
     fn the_program_decides_and_its_nonsense_does_not() {
         let second = Duration::from_secs(1);

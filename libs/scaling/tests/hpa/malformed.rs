@@ -46,9 +46,9 @@ const FILES: &[Malformed<'_>] = &[
     ),
 ];
 
-/// Every problem of a file is told at once, by row and field, and nothing is evaluated.
+/// Every problem of a file is reported at once, by row and field, and nothing is evaluated.
 #[test]
-fn every_problem_is_told_by_row_and_field() {
+fn every_problem_is_reported_by_row_and_field() {
     for (text, expected) in FILES {
         let problems = evaluate(text).unwrap_err();
         let mut found: Vec<(&str, &str)> = problems

@@ -42,7 +42,7 @@ fn windows_end_where_kubernetes_ends_them() {
     assert_eq!(numbers(&history), [2, 6, 5]);
 }
 
-/// Both windows clamp the current size; 1.20 looked at the one of the direction only.
+/// Both windows clamp the current size; 1.20 used the one of the direction only.
 #[test]
 fn both_windows_count_except_in_1_20() {
     let mut behavior = Behavior::defaults(Duration::from_mins(5));

@@ -48,7 +48,7 @@ fn changes(wanted: &[u32]) -> Vec<(usize, u32)> {
 
 /// A burst of 40: to 4 at the first look, to double and then to 10 at the next ones; down after the window.
 #[test]
-fn an_hpa_looks_every_15_seconds_and_at_most_doubles() {
+fn an_hpa_syncs_every_15_seconds_and_at_most_doubles() {
     let mut hpa = HpaPolicy::new(rules(1, 20));
     let _ = hpa.start(None);
     assert_eq!(

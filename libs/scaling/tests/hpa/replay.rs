@@ -75,16 +75,16 @@ fn a_recording_that_the_model_agrees_with() {
     }
 }
 
-/// Whatever the live one says differently is told with both values, and only for the look in which it said so.
+/// Whatever the live one says differently is reported with both values, and only for that reconcile.
 #[test]
-fn a_recording_that_differs_is_told() {
+fn a_recording_that_differs_is_reported() {
     let mut reconciles = surge();
     let live = reconciles[1].live.as_mut().unwrap();
     live.desired = 4;
     live.averages = vec![Some(9_001)];
     live.conditions.remove(&ConditionType::ScalingLimited);
     let decided = replay(&spec(), &reconciles);
-    let compared: Vec<Vec<String>> = decided
+    let differences: Vec<Vec<String>> = decided
         .into_iter()
         .map(|one| {
             let found = one.mismatches.unwrap().into_iter();
@@ -99,14 +99,14 @@ fn a_recording_that_differs_is_told() {
         "ScalingLimited not set False/DesiredWithinRange",
     ];
     assert_eq!(
-        compared,
+        differences,
         [vec![], second.map(str::to_owned).to_vec(), vec![], vec![]]
     );
 }
 
 /// A metric that could not be read decides nothing, so the number in the status is an old one and is not compared; the reason is.
 #[test]
-fn a_look_without_a_metric_compares_the_reason() {
+fn a_sync_without_a_metric_compares_the_reason() {
     let mut reconciles = surge();
     reconciles[1].metrics = vec![Metric::External {
         target: TotalTarget::AverageValue(4_000),

@@ -1,4 +1,4 @@
-//! `kalman` on a machine where each start takes processor time from the sets that work.
+//! `kalman` on a machine where each start takes CPU time from the sets that work.
 
 use std::time::Duration;
 

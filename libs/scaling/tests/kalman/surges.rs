@@ -8,7 +8,7 @@ use crate::layer::{Layer, Run};
 use crate::{SEEDS, rules};
 
 /// 30 tasks a second, and 220 during the given seconds, which keep 4.4 sets busy.
-fn play(seed: u64, surges: &[std::ops::Range<f64>]) -> Run {
+fn simulate(seed: u64, surges: &[std::ops::Range<f64>]) -> Run {
     let rate = |at: f64| {
         let is_high = surges.iter().any(|surge| surge.contains(&at));
         if is_high { 220.0 } else { 30.0 }
@@ -20,7 +20,7 @@ fn play(seed: u64, surges: &[std::ops::Range<f64>]) -> Run {
 #[test]
 fn sets_are_kept_for_a_surge_that_comes_again() {
     for seed in SEEDS {
-        let run = play(seed, &[30.0..50.0, 90.0..110.0]);
+        let run = simulate(seed, &[30.0..50.0, 90.0..110.0]);
         assert!(run.late(30.0, 35.0, 0.5) > 0.2, "seed {seed}");
         assert!(run.late(90.0, 95.0, 0.5) < 0.05, "seed {seed}: {:?}", run.wanted);
         assert!(run.wanted[199] <= 2, "seed {seed}: {:?}", run.wanted);
@@ -32,7 +32,7 @@ fn sets_are_kept_for_a_surge_that_comes_again() {
 fn sets_for_a_backlog_go_when_it_is_gone() {
     let (mut most, mut later) = (0, 0);
     for seed in SEEDS {
-        let run = play(seed, std::slice::from_ref(&(30.0..200.0)));
+        let run = simulate(seed, std::slice::from_ref(&(30.0..200.0)));
         most += run.wanted[30..36].iter().max().unwrap();
         later += run.wanted[41];
     }

@@ -36,7 +36,7 @@ struct State {
 }
 
 impl State {
-    fn tell(&self, queue: QueueId) {
+    fn notify(&self, queue: QueueId) {
         if let Some(arrival) = self.arrivals.get(&queue) {
             arrival.notify_waiters();
         }
@@ -100,7 +100,7 @@ impl Broker {
             }
         }
         for queue in touched {
-            state.tell(queue);
+            state.notify(queue);
         }
     }
 
@@ -146,12 +146,12 @@ impl Broker {
         let stale = self.change(queue, |queues, now| queues.extend(now, queue, receipts, lease));
         if lease.is_zero() {
             let state = self.lock();
-            state.tell(queue);
+            state.notify(queue);
             state
                 .queues
                 .redrive_of(queue)
                 .into_iter()
-                .for_each(|dead| state.tell(dead));
+                .for_each(|dead| state.notify(dead));
         }
         stale
     }
@@ -215,7 +215,7 @@ impl Broker {
         for ((queue, before), after) in watched.into_iter().zip(before).zip(after) {
             let earlier = after.is_some_and(|after| before.is_none_or(|before| after < before));
             if let Some(queue) = queue.filter(|_| earlier) {
-                state.tell(queue);
+                state.notify(queue);
             }
         }
         result

@@ -41,7 +41,7 @@ pub(crate) enum Work {
     Send {
         queue: QueueId,
         messages: Vec<(MessageId, String)>,
-        /// Whether nobody waits for them, so that they can be delayed until another write.
+        /// Whether no caller waits for them, so that they can be delayed until another write.
         patient: bool,
         done: oneshot::Sender<()>,
     },

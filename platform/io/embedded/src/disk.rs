@@ -1,4 +1,4 @@
-//! The files under the store, on a disk that can be told to fail for a while.
+//! The files under the store, on a disk that can be made to fail for a while.
 
 mod held;
 
@@ -45,7 +45,7 @@ pub enum DiskFault {
 /// An effect of a fault, reported when it happens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum DiskSign {
+pub enum DiskEvent {
     /// A write was refused.
     Refused,
     /// A sync failed.
@@ -56,7 +56,7 @@ pub enum DiskSign {
     Outage(u64),
 }
 
-type Tell = dyn Fn(DiskSign) + Send + Sync;
+type Listener = dyn Fn(DiskEvent) + Send + Sync;
 
 /// The handle on a disk that can fail. Clones are the same disk.
 #[derive(Clone)]
@@ -67,7 +67,7 @@ struct Shared {
     is_faulty: AtomicBool,
     fault: Mutex<Option<(DiskFault, Instant)>>,
     pages: Mutex<Pages>,
-    tell: Box<Tell>,
+    notify: Box<Listener>,
 }
 
 /// One of the store's files.
@@ -118,13 +118,13 @@ impl Default for Disk {
 }
 
 impl Disk {
-    /// A disk that works. `tell` is called for everything that a fault does; it should not block.
-    pub fn new(tell: impl Fn(DiskSign) + Send + Sync + 'static) -> Self {
+    /// A disk that works. `notify` is called foreverything that a fault does; it should not block.
+    pub fn new(notify: impl Fn(DiskEvent) + Send + Sync + 'static) -> Self {
         Self(Arc::new(Shared {
             is_faulty: AtomicBool::new(false),
             fault: Mutex::default(),
             pages: Mutex::default(),
-            tell: Box::new(tell),
+            notify: Box::new(notify),
         }))
     }
 
@@ -144,7 +144,7 @@ impl Disk {
         };
         *pages = Pages::Off;
         self.0.is_faulty.store(true, Ordering::Release);
-        (self.0.tell)(DiskSign::Outage(lost));
+        (self.0.notify)(DiskEvent::Outage(lost));
     }
 
     fn pages(&self) -> MutexGuard<'_, Pages> {
@@ -209,7 +209,7 @@ impl OnDisk {
                     lost -= held.of(self)?.survive(&self.file, seed)?;
                 }
                 *pages = Pages::Off;
-                (self.disk.0.tell)(DiskSign::Outage(lost));
+                (self.disk.0.notify)(DiskEvent::Outage(lost));
                 Err(off())
             }
         }
@@ -262,12 +262,12 @@ impl StorageBackend for OnDisk {
         match self.disk.fault() {
             None | Some(DiskFault::Full) => self.file.sync_data(),
             Some(DiskFault::Slow(delay)) => {
-                (self.disk.0.tell)(DiskSign::Delayed);
+                (self.disk.0.notify)(DiskEvent::Delayed);
                 std::thread::sleep(delay);
                 self.file.sync_data()
             }
             Some(DiskFault::Fail) => {
-                (self.disk.0.tell)(DiskSign::Failed);
+                (self.disk.0.notify)(DiskEvent::Failed);
                 Err(IoError::from_raw_os_error(IO))
             }
             Some(DiskFault::PowerLoss { cache, seed }) => self.sync_before_outage(cache, seed),
@@ -278,7 +278,7 @@ impl StorageBackend for OnDisk {
         self.disk.check_power()?;
         match self.disk.fault() {
             Some(DiskFault::Full) => {
-                (self.disk.0.tell)(DiskSign::Refused);
+                (self.disk.0.notify)(DiskEvent::Refused);
                 return Err(IoError::from_raw_os_error(NO_SPACE));
             }
             Some(DiskFault::PowerLoss { cache, .. }) => {

@@ -35,7 +35,7 @@ impl Embedded {
         Self::open_on(&Disk::default(), path, settings)
     }
 
-    /// The same on a disk that can be told to fail.
+    /// The same on a disk that can be made to fail.
     ///
     /// # Errors
     /// See [`Embedded::open`].

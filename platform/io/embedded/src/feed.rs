@@ -52,9 +52,9 @@ impl Feed {
         }
     }
 
-    fn tell(&self, changes: &[Committed]) {
+    fn notify(&self, changes: &[Committed]) {
         let mut pending = self.lock();
-        let mut told = false;
+        let mut reported = false;
         for change in changes
             .iter()
             .filter(|change| change.key.starts_with(&self.prefix))
@@ -66,13 +66,13 @@ impl Feed {
                 version: change.revision,
             });
             known.insert(change.key.clone(), (change.revision, value));
-            told = true;
+            reported = true;
             if known.len() > FEED {
                 *pending = None;
             }
         }
         drop(pending);
-        if told {
+        if reported {
             self.changed.notify_waiters();
         }
     }
@@ -102,9 +102,9 @@ impl Feeds {
     }
 
     /// Passes durable changes to the feeds, in commit order.
-    pub(crate) fn tell(&self, changes: &[Committed]) {
+    pub(crate) fn notify(&self, changes: &[Committed]) {
         for feed in self.lock().iter() {
-            feed.tell(changes);
+            feed.notify(changes);
         }
     }
 }

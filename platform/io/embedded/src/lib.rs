@@ -6,12 +6,12 @@
 //! checkpoints in the background move it into the tables of redb. [`Memory`] is the same without the file.
 
 mod appender;
-#[cfg(test)]
-mod broken;
 mod broker;
 mod changes;
 mod commit;
 mod disk;
+#[cfg(test)]
+mod disk_fault_tests;
 mod embedded;
 mod error;
 mod feed;
@@ -27,7 +27,7 @@ mod storage;
 mod tables;
 mod writer;
 
-pub use disk::{Disk, DiskFault, DiskSign};
+pub use disk::{Disk, DiskEvent, DiskFault};
 pub use embedded::Embedded;
 pub use error::Error;
 pub use limits::{BODY_LIMIT, CACHE, KEY_LIMIT, VALUE_LIMIT};

@@ -18,14 +18,14 @@ pub const CACHE: usize = 32 << 20;
 /// Bytes of each half of the write-ahead log, about 700 small requests. Part of the layout.
 pub(crate) const SEGMENT: usize = 2 << 20;
 
-/// Bytes of durable messages held in memory. Beyond that they are read from the file when somebody receives them.
+/// Bytes of durable messages held in memory. Beyond that they are read from the file when they are received.
 pub(crate) const HELD: usize = 64 << 20;
 
 /// Writes waiting for the disk are counted in units of this many bytes, at least one each.
 pub(crate) const UNIT: usize = 4096;
 /// Units that may wait (64 MiB); more writers wait for their turn.
 pub(crate) const UNITS: usize = 16 * 1024;
-/// How long writes that nobody waits for (deletes, receive counts, some sends) are delayed, so that they share a commit
+/// How long unawaited writes (deletes, receive counts, some sends) are delayed, so that they share a commit
 /// with another write. Much less than a lease, because what is lost in a crash is received once more. The delay also keeps
 /// the writer free for answers: three operations on two levels take 1.4 ms instead of 1.9 ms.
 pub(crate) const LINGER: Duration = Duration::from_millis(3);

@@ -69,7 +69,7 @@ impl MetadataStore for Embedded {
             store: self.clone(),
             started: false,
             listed: None,
-            told: BTreeMap::new(),
+            reported: BTreeMap::new(),
         })
     }
 }
@@ -85,7 +85,7 @@ pub struct EmbeddedWatch {
     /// The revision of the last list, which has all changes up to it; `None` if keys have to be listed.
     listed: Option<u64>,
     /// The version of each key that was reported, to find deleted keys in a new list.
-    told: BTreeMap<String, u64>,
+    reported: BTreeMap<String, u64>,
 }
 
 impl EmbeddedWatch {
@@ -93,10 +93,10 @@ impl EmbeddedWatch {
     async fn list(&mut self) -> Result<Vec<Change>, Error> {
         let (revision, listed) = self.store.snapshot(&self.prefix, usize::MAX).await?;
         self.listed = Some(revision);
-        let mut gone = std::mem::take(&mut self.told);
+        let mut gone = std::mem::take(&mut self.reported);
         let mut changes = Vec::new();
         for (key, value) in listed {
-            self.told.insert(key.clone(), value.version);
+            self.reported.insert(key.clone(), value.version);
             if gone.remove(&key) != Some(value.version) {
                 changes.push(Change {
                     key,
@@ -131,7 +131,7 @@ impl Watch for EmbeddedWatch {
                 self.listed = None;
                 continue;
             };
-            let changes = self.tell(pending, listed);
+            let changes = self.notify(pending, listed);
             if !changes.is_empty() {
                 return Ok(changes);
             }
@@ -141,15 +141,15 @@ impl Watch for EmbeddedWatch {
 
 impl EmbeddedWatch {
     /// The changes that are newer than the last list.
-    fn tell(&mut self, pending: crate::feed::Pending, listed: u64) -> Vec<Change> {
+    fn notify(&mut self, pending: crate::feed::Pending, listed: u64) -> Vec<Change> {
         let mut changes = Vec::with_capacity(pending.len());
         for (key, (revision, value)) in pending {
             if revision <= listed {
                 continue;
             }
             match &value {
-                Some(value) => drop(self.told.insert(key.clone(), value.version)),
-                None => drop(self.told.remove(&key)),
+                Some(value) => drop(self.reported.insert(key.clone(), value.version)),
+                None => drop(self.reported.remove(&key)),
             }
             changes.push(Change { key, value });
         }

@@ -170,7 +170,7 @@ impl Thread {
         match commit(&self.parts.storage, &mut self.appender, batch, moved, admit) {
             Ok(outcome) => {
                 self.parts.broker.written(&outcome.sent);
-                self.parts.feeds.tell(&outcome.changes);
+                self.parts.feeds.notify(&outcome.changes);
                 outcome.reply();
                 drop(permits);
                 true

@@ -41,7 +41,7 @@ mod on_embedded {
     tally_ports::queue_conformance!(embedded());
     tally_ports::metadata_conformance!(embedded());
 
-    /// Claim: the suite leaves a service as it found it, so that it can run on a service that is already in use.
+    /// The suite leaves a service as it found it, so that it can run on a service that is already in use.
     #[tokio::test]
     async fn the_whole_suite_runs_twice_on_one_service() {
         let (embedded, mut settings, _directory) = embedded().await;

@@ -23,7 +23,7 @@ const SETTINGS: Settings = Settings {
 const CHILD: &str = "TALLY_KILL_TEST_FILE";
 const ROUNDS: u64 = 10;
 
-fn say(line: &str) {
+fn print_line(line: &str) {
     // One write per line, so that a kill does not tear a line.
     std::io::stdout()
         .write_all(format!("{line}\n").as_bytes())
@@ -43,13 +43,13 @@ async fn write_forever(file: &Path, round: &str) {
                     .send(QueueName::Inbound, vec![body.clone()])
                     .await
                     .unwrap();
-                say(&format!("ack sent {body}"));
+                print_line(&format!("ack sent {body}"));
                 let key = format!("answer/{}", index % 50);
                 let put = embedded.put(&key, body.clone(), Precondition::Any).await.unwrap();
                 let Put::Written(version) = put else {
                     panic!("{put:?}")
                 };
-                say(&format!("ack put {key} {version} {body}"));
+                print_line(&format!("ack put {key} {version} {body}"));
                 // The key of the entry is its message.
                 let entry = format!("entry-{body}");
                 let put = embedded.put_and_send(Entry {
@@ -61,13 +61,13 @@ async fn write_forever(file: &Path, round: &str) {
                 let Put::Written(_) = put.await.unwrap() else {
                     panic!("{entry} is new")
                 };
-                say(&format!("ack entered {entry}"));
+                print_line(&format!("ack entered {entry}"));
                 for delivery in embedded
                     .receive(QueueName::Inbound, 1, Duration::ZERO)
                     .await
                     .unwrap()
                 {
-                    say(&format!("ask delete {}", delivery.body));
+                    print_line(&format!("ask delete {}", delivery.body));
                     Queue::delete(&embedded, QueueName::Inbound, vec![delivery.receipt])
                         .await
                         .unwrap();
@@ -82,7 +82,7 @@ async fn write_forever(file: &Path, round: &str) {
 
 /// The acknowledgements that the children printed.
 #[derive(Default)]
-struct Said {
+struct Acknowledged {
     /// Acknowledged and nobody asked to delete it.
     kept: BTreeSet<String>,
     /// A delete may have been requested, so these may or may not be there.
@@ -93,8 +93,8 @@ struct Said {
     put: BTreeMap<String, Versioned>,
 }
 
-impl Said {
-    fn hear(&mut self, line: &str) {
+impl Acknowledged {
+    fn on_line(&mut self, line: &str) {
         let words: Vec<&str> = line.split(' ').collect();
         match words.as_slice() {
             // Output of the test harness precedes the child's first line.
@@ -136,7 +136,7 @@ impl Said {
         let mut heard = 0;
         while heard < acks && output.read_line(&mut line).unwrap() > 0 {
             heard += u64::from(line.contains("ack "));
-            self.hear(line.trim_end());
+            self.on_line(line.trim_end());
             line.clear();
         }
         child.kill().unwrap();
@@ -147,7 +147,7 @@ impl Said {
         // The last line may have been cut off.
         rest.lines()
             .filter(|_| rest.ends_with('\n'))
-            .for_each(|line| self.hear(line));
+            .for_each(|line| self.on_line(line));
     }
 
     async fn compare(&self, file: &Path) {
@@ -187,7 +187,7 @@ impl Said {
     }
 }
 
-/// Claim: after each of ten kills, everything acknowledged and not deleted is there, and no key is older than its newest
+/// After each of ten kills, everything acknowledged and not deleted is there, and no key is older than its newest
 /// acknowledged value; a key and a message that were one write are both there or both not.
 #[test]
 fn acknowledged_writes_survive_kill_9() {
@@ -203,7 +203,7 @@ fn acknowledged_writes_survive_kill_9() {
     }
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("tally.redb");
-    let mut said = Said::default();
+    let mut said = Acknowledged::default();
     for round in 0..ROUNDS {
         // Anywhere between the first commit and some thousand writes; the OS scheduler decides the exact moment.
         said.run_child(&file, round, 1 + round * round * 37);

@@ -12,7 +12,7 @@ const SETTINGS: Settings = Settings {
     receives: 3,
 };
 
-/// Claim: a reopened store has what it had: undeleted messages visible with the number of their receives, values with
+/// A reopened store has what it had: undeleted messages visible with the number of their receives, values with
 /// their versions; deleted ones are gone, and versions go on growing.
 #[tokio::test]
 async fn a_reopened_store_has_what_it_had() {
@@ -71,7 +71,7 @@ async fn a_reopened_store_has_what_it_had() {
     assert!(second > first);
 }
 
-/// Claim: a message can be received and deleted while its sender still waits for the disk, and then it is gone for good,
+/// A message can be received and deleted while its sender still waits for the disk, and then it is gone permanently,
 /// whatever order the sender's commit and the delete reach the disk in.
 #[tokio::test]
 async fn what_is_deleted_before_its_commit_stays_deleted() {
@@ -101,7 +101,7 @@ async fn what_is_deleted_before_its_commit_stays_deleted() {
     );
 }
 
-/// Claim: receives count across restarts, so that a message which kills its receiver every time is dead-lettered.
+/// Receives count across restarts, so that a message which kills its receiver every time is dead-lettered.
 #[tokio::test]
 async fn a_message_that_kills_its_receivers_is_dead_lettered() {
     let directory = tempfile::tempdir().unwrap();
@@ -137,7 +137,7 @@ async fn a_message_that_kills_its_receivers_is_dead_lettered() {
     );
 }
 
-/// Claim: a file can be open only once; a second opener gets an error with the file and the remedy. (redb locks the file, so it
+/// A file can be open only once; a second opener gets an error with the file and the remedy. (redb locks the file, so it
 /// makes no difference whether the second opener is another process.)
 #[test]
 fn a_second_opener_is_refused() {
@@ -155,7 +155,7 @@ fn a_second_opener_is_refused() {
     Embedded::open(directory.path(), SETTINGS).unwrap();
 }
 
-/// Claim: a damaged file never causes a panic; opening gives an error that names the file, or the store works.
+/// A damaged file never causes a panic; opening gives an error that names the file, or the store works.
 #[tokio::test]
 async fn a_damaged_file_is_an_error() {
     let directory = tempfile::tempdir().unwrap();
@@ -206,7 +206,7 @@ async fn a_damaged_file_is_an_error() {
     assert!(refused >= 10, "{refused}");
 }
 
-/// Claim: a path that cannot be a file is an error about the file system, not about the store.
+/// A path that cannot be a file is an error about the file system, not about the store.
 #[test]
 fn an_impossible_place_is_an_error() {
     let directory = tempfile::tempdir().unwrap();
@@ -215,7 +215,7 @@ fn an_impossible_place_is_an_error() {
     assert!(matches!(error, Error::Io { .. }), "{error:?}");
 }
 
-/// Claim: oversized data is refused with its limit, and data of exactly the limit is stored.
+/// Oversized data is refused with its limit, and data of exactly the limit is stored.
 #[tokio::test]
 async fn sizes_are_bounded() {
     let directory = tempfile::tempdir().unwrap();
@@ -243,7 +243,7 @@ async fn sizes_are_bounded() {
     assert_eq!(embedded.depth(QueueName::Inbound).await.unwrap().visible, 5);
 }
 
-/// Claim: the receive of a message from an earlier process is durable before the message is delivered, so it is counted even if
+/// The receive of a message from an earlier process is durable before the message is delivered, so it is counted even if
 /// the message crashes its receiver at once. The body is unchanged.
 #[tokio::test]
 async fn a_receive_of_an_earlier_lifes_message_is_counted_first() {
@@ -272,7 +272,7 @@ async fn a_receive_of_an_earlier_lifes_message_is_counted_first() {
     assert_eq!(dead[0].body, "poison");
 }
 
-/// Claim: large queued bodies are not held in memory, neither once they are durable nor after opening, and are received
+/// Large queued bodies are not held in memory, neither once they are durable nor after opening, and are received
 /// unchanged.
 #[tokio::test]
 async fn large_bodies_wait_in_the_file() {

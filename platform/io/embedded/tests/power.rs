@@ -5,7 +5,7 @@
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
-use tally_embedded::{Disk, DiskFault, DiskSign, Embedded, Error, Settings};
+use tally_embedded::{Disk, DiskEvent, DiskFault, Embedded, Error, Settings};
 use tally_model::{Entry, QueueName};
 use tally_ports::{Joint, MetadataStore, Queue};
 
@@ -14,7 +14,7 @@ const SETTINGS: Settings = Settings {
     receives: 1000,
 };
 
-fn disk() -> (Disk, Receiver<DiskSign>) {
+fn disk() -> (Disk, Receiver<DiskEvent>) {
     let (sender, signs) = channel();
     (Disk::new(move |sign| sender.send(sign).unwrap()), signs)
 }
@@ -56,7 +56,7 @@ async fn is_there(store: &Embedded, key: &str) -> bool {
     store.get(key).await.unwrap().is_some()
 }
 
-/// Claim: whatever part of the last writes reaches the disk, the file opens and has everything that was acknowledged.
+/// Whatever part of the last writes reaches the disk, the file opens and has everything that was acknowledged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn acknowledged_writes_survive_a_loss_of_power() {
     let folder = tempfile::tempdir().unwrap();
@@ -76,12 +76,12 @@ async fn acknowledged_writes_survive_a_loss_of_power() {
         };
         disk.suffer(fault, Instant::now());
         said.extend(running.await.unwrap());
-        assert!(matches!(signs.recv().unwrap(), DiskSign::Outage(lost) if lost > 0));
+        assert!(matches!(signs.recv().unwrap(), DiskEvent::Outage(lost) if lost > 0));
     }
     assert!(said.len() > 100, "{} writes show nothing", said.len());
 }
 
-/// Claim: a disk that confirms syncs too early loses acknowledged writes, and leaves an older file that opens.
+/// A disk that confirms syncs too early loses acknowledged writes, and leaves an older file that opens.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_disk_that_lies_loses_acknowledged_writes() {
     let folder = tempfile::tempdir().unwrap();
@@ -94,7 +94,7 @@ async fn a_disk_that_lies_loses_acknowledged_writes() {
     };
     disk.suffer(fault, Instant::now());
     let said = write_until_broken(&store, 0).await;
-    assert!(matches!(signs.recv().unwrap(), DiskSign::Outage(lost) if lost > 0));
+    assert!(matches!(signs.recv().unwrap(), DiskEvent::Outage(lost) if lost > 0));
     drop(store);
     let store = Embedded::open(folder.path(), SETTINGS).unwrap();
     let mut lost = 0;
@@ -104,13 +104,13 @@ async fn a_disk_that_lies_loses_acknowledged_writes() {
     assert!(lost > 0, "nothing of {} is lost", said.len());
 }
 
-/// Claim: a full or failing disk breaks the store, which opens again, complete, once the fault is over; a slow one only delays.
+/// A full or failing disk breaks the store, which opens again, complete, once the fault is over; a slow one only delays.
 #[tokio::test]
 async fn a_store_opens_again_after_a_fault_of_the_disk() {
     let folder = tempfile::tempdir().unwrap();
     for (fault, expected) in [
-        (DiskFault::Full, DiskSign::Refused),
-        (DiskFault::Fail, DiskSign::Failed),
+        (DiskFault::Full, DiskEvent::Refused),
+        (DiskFault::Fail, DiskEvent::Failed),
     ] {
         let (disk, signs) = disk();
         let store = Embedded::open_on(&disk, folder.path(), SETTINGS).unwrap();
@@ -131,5 +131,5 @@ async fn a_store_opens_again_after_a_fault_of_the_disk() {
     let begun = Instant::now();
     store.prove().await.unwrap();
     assert!(begun.elapsed() >= delay);
-    assert_eq!(signs.recv().unwrap(), DiskSign::Delayed);
+    assert_eq!(signs.recv().unwrap(), DiskEvent::Delayed);
 }

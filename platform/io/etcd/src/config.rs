@@ -17,7 +17,7 @@ pub struct EtcdConfig {
 }
 
 impl Default for EtcdConfig {
-    /// One member on this machine, at the default port.
+    /// One member on this host, at the default port.
     fn default() -> Self {
         Self {
             endpoints: vec!["http://127.0.0.1:2379".to_owned()],

@@ -15,7 +15,7 @@ use crate::{Error, EtcdConfig};
 /// Interval of keep-alive pings on an idle connection, and their timeout.
 const KEEP_ALIVE: Duration = Duration::from_secs(5);
 /// Most concurrent calls of one process to etcd. etcd also carries out writes that nobody waits for any more, so without a
-/// limit the retries after a slow moment keep it overloaded for good.
+/// limit the retries after a slow moment keep it overloaded permanently.
 const CALLS: usize = 128;
 
 /// The metadata of one platform in etcd. Clones share the connection, which reconnects by itself.
@@ -126,7 +126,7 @@ pub(crate) fn held<T>(request: T) -> (mpsc::Sender<T>, ReceiverStream<T>) {
 mod tests {
     use super::*;
 
-    /// Claim: addresses are accepted as `host:port` and with http; an unusable one is named in an error before anything is
+    /// Addresses are accepted as `host:port` and with http; an unusable one is named in an error before anything is
     /// sent.
     #[test]
     fn addresses_are_judged() {

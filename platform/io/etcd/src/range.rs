@@ -85,7 +85,7 @@ pub(crate) fn after_prefix(prefix: &[u8]) -> Vec<u8> {
 mod tests {
     use super::*;
 
-    /// Claim: the end of a range is above every key with the prefix, and at most the first key without it.
+    /// The end of a range is above every key with the prefix, and at most the first key without it.
     #[test]
     fn ends_follow_their_prefix() {
         for (prefix, end) in [

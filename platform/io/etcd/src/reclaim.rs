@@ -79,8 +79,8 @@ impl Etcd {
 
     /// The members that have raised the alarm.
     async fn full_members(&self) -> Result<Vec<u64>, Error> {
-        let told = self.alarm(AlarmAction::Get, AlarmType::None, 0).await?;
-        let full = told
+        let reported = self.alarm(AlarmAction::Get, AlarmType::None, 0).await?;
+        let full = reported
             .alarms
             .iter()
             .filter(|alarm| alarm.alarm() == AlarmType::Nospace);
@@ -108,7 +108,7 @@ impl Etcd {
             self.alarm(AlarmAction::Deactivate, AlarmType::Nospace, member)
                 .await?;
         }
-        tracing::warn!("etcd had reached its quota and has room again");
+        tracing::warn!("etcd had reached its quota and has free space again");
         Ok(())
     }
 

@@ -48,7 +48,7 @@ pub struct EtcdWatch {
     started: bool,
     pause: Duration,
     /// The version of each key that was reported, to find deleted keys in a new list.
-    told: BTreeMap<String, u64>,
+    reported: BTreeMap<String, u64>,
 }
 
 impl std::fmt::Debug for EtcdWatch {
@@ -94,7 +94,7 @@ impl EtcdWatch {
             state: State::List,
             started: false,
             pause: PAUSE,
-            told: BTreeMap::new(),
+            reported: BTreeMap::new(),
         }
     }
 
@@ -118,7 +118,7 @@ impl EtcdWatch {
                 let Some(message) = message else {
                     return Err(lost());
                 };
-                self.hear(&message)
+                self.on_response(&message)
             }
         }
     }
@@ -127,10 +127,10 @@ impl EtcdWatch {
     async fn list(&mut self) -> Result<Vec<Change>, Error> {
         let snapshot = self.store.snapshot(&self.prefix, usize::MAX).await?;
         self.state = State::Lost(snapshot.revision + 1);
-        let mut gone = std::mem::take(&mut self.told);
+        let mut gone = std::mem::take(&mut self.reported);
         let mut changes = Vec::new();
         for (key, value) in snapshot.keys {
-            self.told.insert(key.clone(), value.version);
+            self.reported.insert(key.clone(), value.version);
             if gone.remove(&key) != Some(value.version) {
                 changes.push(Change {
                     key,
@@ -158,7 +158,7 @@ impl EtcdWatch {
     }
 
     /// Takes one message of the stream.
-    fn hear(&mut self, message: &WatchResponse) -> Result<Option<Vec<Change>>, Error> {
+    fn on_response(&mut self, message: &WatchResponse) -> Result<Option<Vec<Change>>, Error> {
         let State::Open(from, _) = &mut self.state else {
             return Ok(None);
         };
@@ -196,8 +196,8 @@ impl EtcdWatch {
         }
         for (key, value) in &newest {
             match value {
-                Some(value) => drop(self.told.insert(key.clone(), value.version)),
-                None => drop(self.told.remove(key)),
+                Some(value) => drop(self.reported.insert(key.clone(), value.version)),
+                None => drop(self.reported.remove(key)),
             }
         }
         let changes: Vec<Change> = newest

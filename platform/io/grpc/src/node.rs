@@ -24,7 +24,7 @@ const HARM_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct Identity {
     /// Its place.
     pub node: NodeId,
-    /// Tells it from earlier members in the same place.
+    /// Distinguishes it from earlier members in the same place.
     pub incarnation: u32,
     /// Its public key, hexadecimal.
     pub public_key: String,
@@ -85,7 +85,7 @@ impl Node for NodeServer {
     ) -> Result<Response<Self::ExchangeStream>, Status> {
         if !self.streams.is_authorized(request.metadata()) {
             return Err(Status::unauthenticated(
-                "only members of this platform are heard here",
+                "only members of this platform may connect",
             ));
         }
         Ok(Response::new(Box::pin(self.streams.accept(request.into_inner()))))
@@ -102,7 +102,7 @@ impl Node for NodeServer {
             match &harm.what {
                 Some(What::Network(what)) => {
                     let what = serde_json::from_str(what).map_err(|error| {
-                        Status::invalid_argument(format!("harm `{}`: {error}", harm.name))
+                        Status::invalid_argument(format!("fault `{}`: {error}", harm.name))
                     })?;
                     self.streams.hurt(&harm.name, what, length, harm.seed)?;
                 }
@@ -112,7 +112,7 @@ impl Node for NodeServer {
                     })?;
                     deceit.begin(&harm, what)?;
                 }
-                None => return Err(Status::invalid_argument("this harm is not known here")),
+                None => return Err(Status::invalid_argument("unknown kind of fault")),
             }
         }
         let lies = self.deceit.iter().flat_map(|deceit| deceit.counts());
@@ -127,7 +127,7 @@ impl Node for NodeServer {
 ///
 /// # Errors
 /// If the member refuses, or there is no connection.
-pub async fn order_harm(
+pub async fn send_faults(
     address: &str,
     secret: Option<&str>,
     request: HarmRequest,

@@ -1,4 +1,4 @@
-//! Accepts only connections of the user's own processes. Every user of a machine can connect to its loopback address, but
+//! Accepts only connections of the user's own processes. Every user of a host can connect to its loopback address, but
 //! the kernel knows who owns a connection.
 
 use std::fmt::Write;
@@ -31,12 +31,12 @@ pub fn incoming_of_owner(listener: TcpListener) -> impl Stream<Item = Result<Tcp
         if owner.is_some_and(|owner| owner == geteuid() || owner == Uid::ROOT) {
             return Some(Ok(stream));
         }
-        tracing::warn!(%peer, owner = owner.map(Uid::as_raw), "a connection of somebody else was closed");
+        tracing::warn!(%peer, owner = owner.map(Uid::as_raw), "closed a connection from another user");
         None
     })
 }
 
-/// The user who owns the socket at `peer` that is connected to `here`; none if that socket is not on this machine.
+/// The user who owns the socket at `peer` that is connected to `here`; none if that socket is not on this host.
 fn owner(peer: SocketAddr, here: SocketAddr) -> Option<Uid> {
     TABLES
         .iter()
@@ -87,7 +87,7 @@ mod tests {
 
     use super::*;
 
-    /// Claim: the table is parsed in the kernel's format, and a closed connection has no owner.
+    /// The table is parsed in the kernel's format, and a closed connection has no owner.
     #[cfg(target_endian = "little")]
     #[test]
     fn owners_are_found_in_the_kernels_table() {
@@ -104,7 +104,7 @@ mod tests {
         );
     }
 
-    /// Claim: a connection of the same user is accepted, and one of another user is closed. Only root can switch users to test
+    /// A connection of the same user is accepted, and one of another user is closed. Only root can switch users to test
     /// that.
     #[tokio::test]
     async fn only_the_owner_comes_in() {

@@ -22,7 +22,7 @@ const CHANNELS_MAX: usize = 1_024;
 pub struct Description {
     /// Its place.
     pub node: NodeId,
-    /// Tells it from earlier members in the same place.
+    /// Distinguishes it from earlier members in the same place.
     pub incarnation: u32,
     /// Its public key, hexadecimal.
     pub public_key: String,
@@ -33,9 +33,9 @@ pub struct Description {
 /// What a probe found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Health {
-    /// It says that it serves.
+    /// It reports SERVING.
     Well,
-    /// There is no connection, or it says that it does not serve.
+    /// There is no connection, or it reports NOT_SERVING.
     Refused,
     /// Nothing came back in time.
     Silent,

@@ -13,7 +13,7 @@ pub struct TriggerParsing {
     pub reply: oneshot::Sender<u64>,
 }
 
-/// Hands trigger-parsing calls to whoever drives the scheduler.
+/// Hands trigger-parsing calls to the scheduler's driver.
 #[derive(Debug)]
 pub struct SchedulerServer {
     calls: mpsc::Sender<TriggerParsing>,

@@ -21,7 +21,7 @@ use tonic::transport::Endpoint;
 use tonic::{Request, Streaming};
 
 use crate::peers::{Outgoing, Peers, line};
-use faults::{Disturbance, Message};
+use faults::{FaultInjector, Message};
 
 /// Packets in one frame at most.
 const FRAME_MAX: usize = 256;
@@ -58,7 +58,7 @@ pub(crate) struct Shared {
     /// The secret that is needed to open a stream, if there is one.
     secret: OnceLock<AsciiMetadataValue>,
     /// The injector of network faults, if the experiment has any.
-    pub(crate) disturbance: OnceLock<Disturbance>,
+    pub(crate) injector: OnceLock<FaultInjector>,
     pub(crate) tasks: TaskTracker,
     pub(crate) shutdown: CancellationToken,
 }
@@ -84,7 +84,7 @@ impl Streams {
             events,
             numbers,
             secret: OnceLock::new(),
-            disturbance: OnceLock::new(),
+            injector: OnceLock::new(),
             tasks,
             shutdown,
         };
@@ -103,11 +103,12 @@ impl Streams {
     }
 
     /// Whether the caller may open a stream: it has the secret, or none is set.
-    pub(crate) fn is_authorized(&self, told: &MetadataMap) -> bool {
-        self.shared
-            .secret
-            .get()
-            .is_none_or(|secret| told.get(SECRET).is_some_and(|told| is_same(told, secret)))
+    pub(crate) fn is_authorized(&self, presented: &MetadataMap) -> bool {
+        self.shared.secret.get().is_none_or(|secret| {
+            presented
+                .get(SECRET)
+                .is_some_and(|presented| is_same(presented, secret))
+        })
     }
 
     /// Serves a stream that a peer opened: returns the frames for it.
@@ -202,8 +203,8 @@ impl Transport for Streams {
 impl Shared {
     /// Returns the message, unless a fault of the experiment delays or drops it.
     fn passes(&self, message: Message) -> Option<Message> {
-        match self.disturbance.get() {
-            Some(disturbance) => disturbance.pass(message),
+        match self.injector.get() {
+            Some(injector) => injector.pass(message),
             None => Some(message),
         }
     }
@@ -217,7 +218,7 @@ impl Shared {
     }
 
     /// Reports a received packet; false if the receiver of events is gone.
-    pub(crate) async fn tell(&self, message: Message) -> bool {
+    pub(crate) async fn forward(&self, message: Message) -> bool {
         let packet = StreamEvent::Packet {
             from: message.other,
             payload: message.payload,
@@ -243,13 +244,13 @@ pub(crate) fn request_of_member<T>(message: T, secret: Option<&str>) -> Request<
 }
 
 /// Compares in constant time.
-fn is_same(told: &AsciiMetadataValue, secret: &AsciiMetadataValue) -> bool {
-    let (told, secret) = (told.as_encoded_bytes(), secret.as_encoded_bytes());
-    let differing = told.iter().zip(secret).fold(0, |all, (a, b)| all | (a ^ b));
-    told.len() == secret.len() && differing == 0
+fn is_same(presented: &AsciiMetadataValue, secret: &AsciiMetadataValue) -> bool {
+    let (presented, secret) = (presented.as_encoded_bytes(), secret.as_encoded_bytes());
+    let differing = presented.iter().zip(secret).fold(0, |all, (a, b)| all | (a ^ b));
+    presented.len() == secret.len() && differing == 0
 }
 
-/// Waits for the first frame, which says who the peer is.
+/// Waits for the first frame, which identifies the peer.
 async fn introduce(
     incoming: &mut Streaming<Frame>,
     shared: &Shared,
@@ -294,7 +295,7 @@ async fn deliver(frame: Frame, from: NodeId, shared: &Shared) -> bool {
             payload,
         };
         if let Some(message) = shared.passes(message)
-            && !shared.tell(message).await
+            && !shared.forward(message).await
         {
             return false;
         }

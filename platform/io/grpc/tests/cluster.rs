@@ -175,7 +175,7 @@ async fn services_are_created_found_listed_and_deleted() {
 
 /// A watcher gets the creation and the deletion of pods.
 #[tokio::test]
-async fn changes_of_pods_are_told() {
+async fn changes_of_pods_are_reported() {
     let client = served().await;
     let mut watch = client.watch_pods().await.unwrap();
     let pod = client.create_pod(&spec(1)).await.unwrap();

@@ -1,4 +1,4 @@
-//! The report's trigger-parsing call, over a real connection, to whoever drives the scheduler.
+//! The report's trigger-parsing call, over a real connection, to the scheduler's driver.
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 

@@ -9,12 +9,12 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use tally_grpc::{Health, Identity, NodeServer, Probe, StreamEvent, Streams, health, order_harm};
+use tally_grpc::{Health, Identity, NodeServer, Probe, StreamEvent, Streams, health, send_faults};
 use tally_model::{NodeId, Operation, SetId};
 use tally_ports::Transport;
-use tally_substrate::{Flow, Harm, LinkConditions, NetworkFailure};
+use tally_substrate::{Flow, LinkConditions, NetworkFailure, NodeNetworkFault};
 use tally_wire::services::harm::What;
-use tally_wire::services::{Harm as SentPacket, HarmCount, HarmRequest};
+use tally_wire::services::{Harm, HarmCount, HarmRequest};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::TcpListenerStream;
@@ -163,7 +163,7 @@ async fn health_and_identity_are_asked_of_the_node_itself() {
 
 /// If members share a secret, only packets from nodes that know it are delivered.
 #[tokio::test]
-async fn strangers_are_not_heard() {
+async fn strangers_are_refused() {
     let mut worker = Node::start(WORKER, anywhere()).await;
     worker.streams = worker.streams.among("0123");
     for (told, is_heard) in [(None, false), (Some("0124"), false), (Some("0123"), true)] {
@@ -188,13 +188,13 @@ async fn strangers_are_not_heard() {
 
 /// A fault that lasts ten minutes.
 fn long(does: NetworkFailure, flow: Flow) -> HarmRequest {
-    let harm = Harm {
+    let harm = NodeNetworkFault {
         flow,
         does,
         spared: [].into(),
     };
     HarmRequest {
-        harms: vec![SentPacket {
+        harms: vec![Harm {
             name: "f".into(),
             for_millis: 600_000,
             seed: 1,
@@ -213,7 +213,7 @@ async fn a_node_can_be_cut_off_in_one_direction() {
         probe.health(&address, Duration::from_secs(30)).await,
         Health::Well
     );
-    let begun = order_harm(&address, None, long(NetworkFailure::Held, Flow::Inward)).await;
+    let begun = send_faults(&address, None, long(NetworkFailure::Held, Flow::Inward)).await;
     assert_eq!(begun.unwrap().counts.len(), 1);
     control.streams.send(WORKER, b"unheard".to_vec());
     worker.streams.send(NodeId::Control, b"heard".to_vec());
@@ -221,7 +221,7 @@ async fn a_node_can_be_cut_off_in_one_direction() {
     let shortly = Duration::from_millis(100);
     assert_eq!(probe.health(&address, shortly).await, Health::Silent);
     let told = loop {
-        let told = order_harm(&address, None, HarmRequest::default()).await.unwrap();
+        let told = send_faults(&address, None, HarmRequest::default()).await.unwrap();
         if told.counts[0].hurt == 2 {
             break told.counts;
         }
@@ -248,7 +248,7 @@ async fn late_messages_keep_their_order() {
         ..LinkConditions::calm(Duration::from_millis(1))
     };
     let request = long(NetworkFailure::Rough(rough), Flow::Outward);
-    order_harm(&worker.address.to_string(), None, request)
+    send_faults(&worker.address.to_string(), None, request)
         .await
         .unwrap();
     for n in 0..100_u8 {
@@ -262,12 +262,12 @@ async fn late_messages_keep_their_order() {
 
 /// A node accepts network faults only in an experiment, and only from a caller that knows the secret of its platform.
 #[tokio::test]
-async fn a_node_is_not_hurt_unless_it_is_there_for_that() {
+async fn a_node_accepts_faults_only_if_breakable() {
     let worker = Node::start(WORKER, anywhere()).await;
     let address = worker.address.to_string();
     let hurt = async |secret| {
         let request = long(NetworkFailure::Held, Flow::Both);
-        order_harm(&address, secret, request)
+        send_faults(&address, secret, request)
             .await
             .map_err(|status| status.code())
     };

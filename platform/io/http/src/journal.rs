@@ -1,7 +1,7 @@
 //! The last observations, numbered, for any number of readers at their own pace.
 //!
 //! Readers have a position and no buffer, so any number of slow ones costs nothing. A reader that falls behind the oldest
-//! entry is told how many it missed.
+//! entry learns how many it missed.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -6,7 +6,7 @@
 //!
 //! # The glue
 //!
-//! A [`GatewayHandle`] is shared by the handlers and by whoever drives the gateway machine. The driver does this:
+//! A [`GatewayHandle`] is shared by the handlers and by the gateway's driver. The driver does this:
 //!
 //! ```no_run
 //! use std::sync::Arc;

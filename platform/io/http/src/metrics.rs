@@ -124,7 +124,7 @@ fn levels(text: &mut String, handle: &GatewayHandle) -> std::fmt::Result {
     count(
         text,
         "tally_unreadable_messages",
-        "Outbound messages that are no answers.",
+        "Outbound messages that are not answers.",
         gauge.unreadable,
     )?;
     count(

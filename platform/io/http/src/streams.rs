@@ -82,7 +82,7 @@ pub(crate) async fn answers(State(app): State<App>, uri: Uri) -> Result<HttpResp
             _ => return Err(read::unknown(&name, "`tag=NAME`, visible ASCII, required")),
         }
     }
-    let tag = tag.ok_or_else(|| Problem::bad("say whose answers you want: `?tag=NAME`"))?;
+    let tag = tag.ok_or_else(|| Problem::bad("a tag is required: `?tag=NAME`"))?;
     let subscription = app.handle.inner.audience.subscribe(tag);
     let items = stream::unfold((subscription, app.stop), |(mut subscription, stop)| async move {
         let item = tokio::select! {

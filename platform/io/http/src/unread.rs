@@ -12,7 +12,7 @@ use axum::middleware::Next;
 use axum::response::Response;
 use futures::StreamExt;
 
-/// Answers a request and says `connection: close` if its body was not read to the end.
+/// Responds with `connection: close` if its body was not read to the end.
 pub(crate) async fn close(request: Request, next: Next) -> Response {
     if request.body().is_end_stream() {
         return next.run(request).await;

@@ -178,7 +178,7 @@ impl Cluster for Kubernetes {
         drop(turn);
         let made = self.create("pod", &spec.name(), &wanted).await?;
         self.until_started(spec.name(), place);
-        // An admission plugin may have removed the labels, or the pod may be somebody else's.
+        // An admission plugin may have removed the labels, or the pod may be another owner's.
         Ok(read_pod(&made, self.settings.port).unwrap_or_else(|| {
             tracing::warn!(
                 pod = spec.name(),

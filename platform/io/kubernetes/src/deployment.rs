@@ -12,7 +12,7 @@ pub struct DeploymentFact {
     pub name: String,
     /// What its pods compute: `add`.
     pub operation: Option<String>,
-    /// Pods asked for (`spec.replicas`; one, if it does not say).
+    /// Pods asked for (`spec.replicas`; 1 if unset).
     pub wanted: u32,
     /// Existing pods (`status.replicas`), as the scale subresource reports them to an autoscaler.
     pub there: u32,

@@ -22,11 +22,11 @@ pub struct PodFact {
     pub operation: Option<String>,
     /// Its address in the cluster's network, once it has one.
     pub ip: Option<String>,
-    /// The machine it is on, once it is scheduled.
+    /// The node it is on, once it is scheduled.
     pub host: Option<String>,
     /// It passes its readiness probe.
     pub ready: bool,
-    /// It is being deleted, or all of its containers have ended for good.
+    /// It is being deleted, or all of its containers have ended permanently.
     pub gone: bool,
     /// Its container's id at the container runtime, once it was started.
     pub container: Option<String>,

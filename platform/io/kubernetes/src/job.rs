@@ -11,9 +11,9 @@ use kube::Api;
 use kube::api::{DeleteParams, ListParams, PostParams};
 use tally_kubernetes::{Error, in_time};
 
-use crate::{Operate, Template};
+use crate::{ApiClient, Template};
 
-/// How long an ended Job stays if nobody removes it, in seconds; servers before 1.21 leave it.
+/// How long an ended Job stays unless it is deleted, in seconds; servers before 1.21 leave it.
 const KEPT: i32 = 60;
 
 impl Template {
@@ -44,7 +44,7 @@ impl Template {
     }
 }
 
-impl Operate {
+impl ApiClient {
     /// Starts a Job that runs one pod of `template` to completion, for at most `longest`.
     ///
     /// # Errors

@@ -1,20 +1,20 @@
 //! The platform on Kubernetes: the cluster port, and what an operator needs: autoscalers, jobs, logs and pod states.
 
+mod api_client;
 mod autoscaler;
 mod cluster;
 mod deployment;
 mod fact;
 mod job;
 mod labels;
-mod operate;
 mod pod;
 mod service;
 mod watch;
 
+pub use api_client::{ApiClient, PodFacts};
 pub use autoscaler::{Autoscaler, AutoscalerFact, AutoscalerFacts, Autoscalers, ConditionFact, Live, Metric};
 pub use cluster::{Kubernetes, PortError, Settings};
 pub use deployment::{DeploymentFact, DeploymentFacts};
 pub use fact::PodFact;
 pub use labels::{COMPONENT, INCARNATION, NODE, OPERATION, PART_OF, PLATFORM, SET};
-pub use operate::{Operate, PodFacts};
 pub use pod::{Template, TemplateError, read_pod, with_port};

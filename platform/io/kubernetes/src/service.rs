@@ -44,7 +44,7 @@ pub(crate) fn to_kube(service: &Service, port: u16, owner: Option<OwnerReference
     }
 }
 
-/// A service of ours, without endpoints; none if it is somebody else's.
+/// A service of ours, without endpoints; none if it is another owner's.
 pub(crate) fn from_kube(service: &KubeService) -> Option<Service> {
     let operation = service.metadata.labels.as_ref()?.get(OPERATION)?;
     Some(Service {

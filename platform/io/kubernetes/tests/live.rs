@@ -130,8 +130,12 @@ fn spec(incarnation: u32) -> PodSpec {
 }
 
 /// Reads the watch until it reports `phase` for the pod.
-async fn told(watch: &mut tally_ports::BoxSource<tally_model::PodEvent>, name: &str, phase: PodPhase) -> Pod {
-    let look = async {
+async fn await_phase(
+    watch: &mut tally_ports::BoxSource<tally_model::PodEvent>,
+    name: &str,
+    phase: PodPhase,
+) -> Pod {
+    let wait = async {
         loop {
             let events = Source::next(watch.as_mut()).await.expect("the watch goes on");
             if let Some(event) = events
@@ -142,7 +146,7 @@ async fn told(watch: &mut tally_ports::BoxSource<tally_model::PodEvent>, name: &
             }
         }
     };
-    tokio::time::timeout(CALL, look)
+    tokio::time::timeout(CALL, wait)
         .await
         .expect("the watch tells what happened")
 }
@@ -158,7 +162,7 @@ async fn the_eight_calls_and_the_watch() {
     let again = cluster.create_pod(&spec(0)).await.unwrap();
     assert_eq!((made.name.as_str(), made.node), ("add-1-worker-0", spec(0).node));
     assert_eq!(again.name, made.name);
-    told(&mut watch, "add-1-worker-0", PodPhase::Starting).await;
+    await_phase(&mut watch, "add-1-worker-0", PodPhase::Starting).await;
     cluster.create_pod(&spec(1)).await.unwrap();
     let names = |pods: Vec<Pod>| pods.into_iter().map(|pod| pod.name).collect::<Vec<_>>();
     assert_eq!(
@@ -168,7 +172,7 @@ async fn the_eight_calls_and_the_watch() {
     assert_eq!(cluster.get_pod("nobody").await.unwrap(), None);
     cluster.delete_pod("add-1-worker-0").await.unwrap();
     cluster.delete_pod("add-1-worker-0").await.unwrap();
-    told(&mut watch, "add-1-worker-0", PodPhase::Gone).await;
+    await_phase(&mut watch, "add-1-worker-0", PodPhase::Gone).await;
     let service = Service {
         name: "add".into(),
         operation: Operation::Add,
@@ -199,7 +203,7 @@ async fn pods_go_with_their_owner() {
     cluster.create_pod(&spec(7)).await.unwrap();
     let configs: Api<ConfigMap> = Api::namespaced(ground.client.clone(), &ground.name);
     configs.delete("owner", &DeleteParams::default()).await.unwrap();
-    told(&mut watch, "add-1-worker-7", PodPhase::Gone).await;
+    await_phase(&mut watch, "add-1-worker-7", PodPhase::Gone).await;
 }
 
 /// A live autoscaler on an external metric is stored by the newest version that the server has, and reads back as it was sent.

@@ -23,7 +23,7 @@ pub struct Settings {
     /// The configured number of receives before a message is dead-lettered.
     pub receives: u32,
     /// How long "eventually" may take before it counts as never.
-    pub patience: Duration,
+    pub time_limit: Duration,
     /// What the service does with stale receipts.
     pub stale: Stale,
 }
@@ -31,9 +31,9 @@ pub struct Settings {
 /// What a service does with a delete by a stale receipt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stale {
-    /// It deletes nothing and says so, as the port promises.
+    /// It deletes nothing and reports that, as the port promises.
     Counted,
-    /// It deletes nothing and says nothing, as SQS does ("otherwise, the request succeeds, but the message will not be
+    /// It silently deletes nothing, as SQS does ("otherwise, the request succeeds, but the message will not be
     /// deleted", API reference, `DeleteMessage`).
     Silent,
     /// It deletes by any receipt it ever gave, as moto 5.2 does. The test of stale receipts is skipped then.
@@ -47,7 +47,7 @@ impl Settings {
             run: run.into(),
             visibility,
             receives,
-            patience: Duration::from_secs(30) + visibility * 4,
+            time_limit: Duration::from_secs(30) + visibility * 4,
             stale: Stale::Counted,
         }
     }
@@ -84,7 +84,7 @@ macro_rules! metadata_conformance {
         $crate::promises! { $open, metadata:
             absent_writes_once, a_version_writes_until_it_is_old, any_always_writes, versions_are_never_used_twice,
             one_of_many_writers_wins, values_are_kept_unchanged, lists_are_ordered_and_limited,
-            deletes_follow_their_precondition, a_watch_starts_with_what_exists, a_watch_tells_changes,
+            deletes_follow_their_precondition, a_watch_starts_with_what_exists, a_watch_reports_changes,
             a_watch_ends_at_the_newest_value, watches_are_independent,
         }
     };

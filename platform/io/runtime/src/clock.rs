@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use tally_model::Instant;
 use tally_ports::Clock;
 
-/// The machine's time. Cheap to copy; all copies agree.
+/// The system clock. Cheap to copy; all copies agree.
 #[derive(Clone, Copy, Debug)]
 pub struct SystemClock {
     origin: std::time::Instant,

@@ -1,4 +1,4 @@
-//! Where observations go: one JSON line each, in a file of this machine or on the standard output of a process.
+//! Where observations go: one JSON line each, in a file of this host or on the standard output of a process.
 
 use std::io::{Result, Write};
 use std::path::PathBuf;
@@ -70,7 +70,7 @@ impl ObservationLog {
         if let Err(error) = written
             && !known
         {
-            tracing::warn!(%error, "observations are lost until there is room again");
+            tracing::warn!(%error, "observations are lost until disk space is available");
         }
     }
 }

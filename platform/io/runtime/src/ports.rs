@@ -208,7 +208,7 @@ impl<Q: Queue, M: MetadataStore, C: Cluster, E: Send + 'static> PortRunner<Q, M,
         }
     }
 
-    /// Keeps a watch open for ever; after reopening it, reports the keys that were deleted meanwhile.
+    /// Keeps a watch open forever; after reopening it, reports the keys that were deleted meanwhile.
     fn watch(&self, prefix: String) {
         let store = Arc::clone(&self.ports.metadata);
         let (inbox, wrap) = (self.inbox.clone(), self.wrap);

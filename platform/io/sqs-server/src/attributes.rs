@@ -149,7 +149,7 @@ mod tests {
         Attributes::read(BTreeMap::from([(name.to_owned(), value.to_owned())]), LARGEST)
     }
 
-    /// Claim: the count of a redrive policy may be a number or a string, as at Amazon; the other cases are refused.
+    /// The count of a redrive policy may be a number or a string, as at Amazon; the other cases are refused.
     #[test]
     fn redrive_policies_are_read_as_amazon_does() {
         for (count, expected) in [
@@ -170,7 +170,7 @@ mod tests {
         assert_eq!(read("RedrivePolicy", "").map(|read| read.redrive()), Ok(None));
     }
 
-    /// Claim: numbers keep to their ranges, unknown names are refused, defaults are those of SQS.
+    /// Numbers keep to their ranges, unknown names are refused, defaults are those of SQS.
     #[test]
     fn numbers_keep_to_their_ranges() {
         for (name, value, good) in [
@@ -191,7 +191,7 @@ mod tests {
         assert_eq!(defaults.number("MaximumMessageSize", LARGEST), 1 << 20);
     }
 
-    /// Claim: only given attributes are compared, a default equals the same value set explicitly, and a missing policy equals
+    /// Only given attributes are compared, a default equals the same value set explicitly, and a missing policy equals
     /// an empty one.
     #[test]
     fn comparison_is_of_what_is_given() {

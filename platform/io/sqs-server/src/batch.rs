@@ -118,7 +118,7 @@ mod tests {
     #[derive(Debug, Deserialize)]
     struct Empty {}
 
-    /// Claim: the rules of a batch, each with its own error.
+    /// The rules of a batch, each with its own error.
     #[test]
     fn batches_keep_their_rules() {
         let batch = |ids: &[&str]| Batch::<Empty> {

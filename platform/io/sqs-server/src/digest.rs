@@ -60,7 +60,7 @@ fn hex(bytes: &[u8]) -> String {
 mod tests {
     use super::*;
 
-    /// Claim: the digests are those that boto3's own tests of SQS have for the same input (moto, `test_sqs.py`).
+    /// The digests are those that boto3's own tests of SQS have for the same input (moto, `test_sqs.py`).
     #[test]
     fn digests_are_those_of_sqs() {
         assert_eq!(of_text("derp"), "58fd9edd83341c29f1aebba81c31e257");

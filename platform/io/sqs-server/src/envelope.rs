@@ -92,7 +92,7 @@ pub(crate) fn uuid(bits: u128) -> String {
 mod tests {
     use super::*;
 
-    /// Claim: any body survives the round trip through the stored form.
+    /// Any body survives the round trip through the stored form.
     #[test]
     fn envelopes_open_to_what_was_sent() {
         let attribute = Attribute {
@@ -108,7 +108,7 @@ mod tests {
         assert_eq!(Envelope::open("no line"), None);
     }
 
-    /// Claim: version and variant are those of a random UUID.
+    /// Version and variant are those of a random UUID.
     #[test]
     fn ids_are_random_uuids() {
         assert_eq!(uuid(0), "00000000-0000-4000-8000-000000000000");

@@ -47,7 +47,7 @@ fn message_of(receipt: &Receipt) -> Option<u64> {
 mod tests {
     use super::*;
 
-    /// Claim: the time of the first receive stays until the message is deleted, whichever receipt names it.
+    /// The time of the first receive stays until the message is deleted, whichever receipt names it.
     #[test]
     fn the_first_time_stays() {
         let (first, receipt) = (FirstReceives::default(), |text: &str| Receipt(text.to_owned()));
@@ -58,7 +58,7 @@ mod tests {
         assert_eq!(first.note(&receipt("1.a.4"), 400), 400);
     }
 
-    /// Claim: the number of messages that are remembered is bounded.
+    /// The number of messages that are remembered is bounded.
     #[test]
     fn the_oldest_are_forgotten() {
         let first = FirstReceives::default();

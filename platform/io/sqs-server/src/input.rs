@@ -59,7 +59,7 @@ impl<'de> Deserialize<'de> for Whole {
 mod tests {
     use super::*;
 
-    /// Claim: an integer is accepted as a JSON number or a string, and nothing else is.
+    /// An integer is accepted as a JSON number or a string, and nothing else is.
     #[test]
     fn numbers_come_in_two_forms() {
         for (text, expected) in [

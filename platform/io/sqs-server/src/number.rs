@@ -34,9 +34,9 @@ pub(crate) fn is_number(text: &str) -> bool {
 mod tests {
     use super::is_number;
 
-    /// Claim: numbers are those that SQS takes, by form, digits and size.
+    /// Numbers are those that SQS takes, by form, digits and size.
     #[test]
-    fn numbers_are_told_from_texts() {
+    fn numbers_are_distinguished_from_texts() {
         let nines = "9".repeat(38);
         for (text, good) in [
             ("0", true),

@@ -6,7 +6,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::{Error, Server, ServerConfig};
 
-/// Serves until SIGTERM or SIGINT. Says where it listens with one line of JSON on standard output: `{"http":"127.0.0.1:9324"}`.
+/// Serves until SIGTERM or SIGINT. Prints its address with one line of JSON on standard output: `{"http":"127.0.0.1:9324"}`.
 /// Must not be called inside a runtime.
 ///
 /// # Errors
@@ -25,7 +25,7 @@ pub fn serve(config: ServerConfig) -> Result<(), Error> {
         let mut out = std::io::stdout();
         out.write_all(line.as_bytes())
             .and_then(|()| out.flush())
-            .map_err(system("cannot say where this process listens"))?;
+            .map_err(system("cannot report the address of this process"))?;
         server
             .run(async {
                 tokio::select! { _ = terminate.recv() => {}, _ = interrupt.recv() => {} }

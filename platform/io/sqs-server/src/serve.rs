@@ -1,4 +1,4 @@
-//! Opening the store and serving until told to stop.
+//! Opening the store and serving until stopped.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

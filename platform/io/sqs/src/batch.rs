@@ -127,7 +127,7 @@ where
     Ok(refused)
 }
 
-/// The error of entries that failed for good, or too often; there is at least one.
+/// The error of entries that failed permanently, or too often; there is at least one.
 pub(crate) fn entries(call: &'static str, queue: &str, failed: &[Failed], transient: bool) -> Error {
     let (code, detail) = failed
         .first()
@@ -161,7 +161,7 @@ mod tests {
         }
     }
 
-    /// Claim: only transient failures are retried, and permanent ones are reported.
+    /// Only transient failures are retried, and permanent ones are reported.
     #[tokio::test]
     async fn failed_entries_are_tried_again_alone() {
         let mut asked = Vec::new();
@@ -177,7 +177,7 @@ mod tests {
         assert_eq!(asked, [vec![0, 1, 2, 3], vec![1, 3], vec![3]]);
     }
 
-    /// Claim: entries that go on failing end as a transient error after a bounded number of rounds.
+    /// Entries that go on failing end as a transient error after a bounded number of rounds.
     #[tokio::test]
     async fn rounds_are_bounded() {
         let mut rounds = 0;
@@ -190,7 +190,7 @@ mod tests {
         assert_eq!(rounds, ROUNDS);
     }
 
-    /// Claim: entries missing from the response and faults of the service are transient failures; faults of the sender are
+    /// Entries missing from the response and faults of the service are transient failures; faults of the sender are
     /// permanent.
     #[test]
     fn failures_are_what_did_not_succeed() {
@@ -220,7 +220,7 @@ mod tests {
         );
     }
 
-    /// Claim: no batch has more than ten entries or exceeds the size limit, unless a single entry does.
+    /// No batch has more than ten entries or exceeds the size limit, unless a single entry does.
     #[test]
     fn batches_follow_both_limits() {
         for (sizes, limit, expected) in [

@@ -138,9 +138,9 @@ impl SqsConfig {
 mod tests {
     use super::*;
 
-    /// Claim: every mistake is named, all at once.
+    /// Every mistake is named, all at once.
     #[test]
-    fn all_mistakes_are_told_at_once() {
+    fn all_mistakes_are_reported_at_once() {
         let wrong = SqsConfig {
             endpoint: Some("queue:9324".into()),
             region: String::new(),

@@ -39,7 +39,7 @@ mod tests {
 
     use super::*;
 
-    /// Claim: a depth is cached for its maximum age, separately for each queue, and a failure is not cached.
+    /// A depth is cached for its maximum age, separately for each queue, and a failure is not cached.
     #[tokio::test(start_paused = true)]
     async fn a_depth_is_asked_for_once_in_its_age() {
         let (depths, asked) = (Depths::default(), Cell::new(0));

@@ -90,7 +90,7 @@ impl Error {
         }
     }
 
-    /// Whether the service says that there is no such queue.
+    /// Whether the service reports that the queue does not exist.
     pub(crate) fn is_missing_queue(&self) -> bool {
         let code = self.code().map(short);
         code.is_some_and(|code| ["NonExistentQueue", "QueueDoesNotExist"].contains(&code))
@@ -146,7 +146,7 @@ pub(crate) fn short(code: &str) -> &str {
 mod tests {
     use super::*;
 
-    /// Claim: throttling is transient under each of its names, and what the caller did wrong is not.
+    /// Throttling is transient under each of its names, and what the caller did wrong is not.
     #[test]
     fn only_later_is_later() {
         for (code, later) in [

@@ -14,7 +14,7 @@ use crate::batch::Failed;
 /// The time between two calls while callers overlap. A caller that is alone never waits.
 const GAP: Duration = Duration::from_millis(20);
 
-/// The entries that failed for good, by their position among those of the caller.
+/// The entries that failed permanently, by their position among those of the caller.
 type Outcome = Result<Vec<Failed>, Error>;
 
 /// The calls of one kind to one queue.

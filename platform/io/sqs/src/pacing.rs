@@ -21,7 +21,7 @@ pub(crate) fn pause(round: u32) -> Duration {
 mod tests {
     use super::*;
 
-    /// Claim: a pause is never longer than its round allows.
+    /// A pause is never longer than its round allows.
     #[test]
     fn pauses_are_bounded() {
         for round in 0..20 {

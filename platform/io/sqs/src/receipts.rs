@@ -66,7 +66,7 @@ pub(crate) async fn apply(
     }
 }
 
-/// Returns the receipts that SQS refused for good.
+/// Returns the receipts that SQS refused permanently.
 async fn call(
     sqs: Arc<Inner>,
     queue: QueueName,
@@ -139,7 +139,7 @@ async fn extend(
 mod tests {
     use super::*;
 
-    /// Claim: a lease is never shorter than asked for, zero gives back, and the longest is what SQS takes.
+    /// A lease is never shorter than asked for, zero gives back, and the longest is what SQS takes.
     #[test]
     fn leases_round_up() {
         for (lease, expected) in [

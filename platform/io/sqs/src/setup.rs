@@ -38,7 +38,7 @@ pub(crate) async fn urls(client: &Client, config: &SqsConfig) -> Result<Vec<Stri
     try_join_all(create).await
 }
 
-/// Asks again, for a minute, while a queue that was just made is said to be missing.
+/// Asks again, for a minute, while a new queue is reported as missing.
 async fn patiently<T>(mut ask: impl AsyncFnMut() -> Result<T, Error>) -> Result<T, Error> {
     let end = tokio::time::Instant::now() + SETTLED;
     loop {
@@ -174,7 +174,7 @@ mod tests {
         }
     }
 
-    /// Claim: a new queue may be missing for a while, but not for ever; every other failure is returned at once.
+    /// A new queue may be missing for a while, but not forever; every other failure is returned at once.
     #[tokio::test(start_paused = true)]
     async fn a_new_queue_is_given_time() {
         for (missing_for, fails) in [(0, false), (3, false), (1000, true)] {

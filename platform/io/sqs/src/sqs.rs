@@ -53,7 +53,7 @@ impl Sqs {
         })))
     }
 
-    /// Deletes the queues with everything in them. Amazon lets nobody create queues of the same names for a minute.
+    /// Deletes the queues with everything in them. Amazon refuses to create queues of the same names for a minute.
     ///
     /// # Errors
     /// The first queue that could not be deleted; a queue that is not there is no failure.

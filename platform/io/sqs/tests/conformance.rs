@@ -49,7 +49,7 @@ mod on_tally {
 
     tally_ports::queue_conformance!(open());
 
-    /// Claim: connecting again finds the queues with what is in them, with other settings too, and removing deletes them.
+    /// Connecting again finds the queues with what is in them, with other settings too, and removing deletes them.
     #[tokio::test]
     async fn connecting_is_idempotent() {
         use tally_model::QueueName;
@@ -73,7 +73,7 @@ mod on_tally {
         assert!(!gone.is_transient(), "{gone}");
     }
 
-    /// Claim: a list of bodies above the size limit of one call arrives whole, split into calls that the server accepts; it
+    /// A list of bodies above the size limit of one call arrives whole, split into calls that the server accepts; it
     /// refuses larger ones.
     #[tokio::test]
     async fn a_list_above_the_limit_of_a_call_arrives_whole() {
@@ -114,7 +114,7 @@ mod on_tally {
         assert!(found == bodies, "a body has changed");
     }
 
-    /// Claim: a server that is not there is transient, and a body above the limit is refused before anything is sent.
+    /// A server that is not there is transient, and a body above the limit is refused before anything is sent.
     #[tokio::test]
     async fn failures_say_whether_trying_again_helps() {
         use tally_model::QueueName;
@@ -137,7 +137,7 @@ mod on_tally {
     }
 }
 
-/// Claim: without a web identity the error names the missing variable, and is not transient.
+/// Without a web identity the error names the missing variable, and is not transient.
 #[tokio::test]
 async fn missing_credentials_are_named() {
     use tally_ports::Failure;
@@ -162,7 +162,7 @@ async fn missing_credentials_are_named() {
     }
 }
 
-/// Claim: moto keeps every promise of the suite but one, which it breaks against the API reference of SQS.
+/// Moto keeps every promise of the suite but one, which it breaks against the API reference of SQS.
 #[tokio::test]
 async fn moto_passes_the_suite() {
     skip::skip("a_stale_receipt_deletes_nothing is left out: moto deletes by any receipt it ever gave");
@@ -173,7 +173,7 @@ async fn moto_passes_the_suite() {
     on_emulator(emulator::Kind::Moto, &settings).await;
 }
 
-/// Claim: MiniStack keeps every promise of the suite.
+/// MiniStack keeps every promise of the suite.
 #[tokio::test]
 async fn ministack_passes_the_suite() {
     on_emulator(emulator::Kind::MiniStack, &suite()).await;

@@ -13,7 +13,7 @@ const SCHEMAS: &[(&str, &[&str], bool)] = &[
     ("etcd", &["etcd.proto"], false),
 ];
 
-/// Claim: each file under `generated/` is what its schema gives now, and there is no other.
+/// Each file under `generated/` is what its schema gives now, and there is no other.
 #[test]
 fn generated_code_is_what_the_schemas_say() {
     for (name, files, serves) in SCHEMAS {

@@ -69,7 +69,7 @@ impl PublicKey {
     /// Reads the text form.
     ///
     /// # Errors
-    /// [`KeyError::Malformed`] if it is not a key of `suite`, [`KeyError::Weak`] if it is one nobody should use.
+    /// [`KeyError::Malformed`] if it is not a key of `suite`, [`KeyError::Weak`] if it is insecure.
     pub fn parse(suite: Suite, text: &str) -> Result<Self, KeyError> {
         let malformed = KeyError::Malformed(suite);
         let bytes = hexadecimal::decode(text).ok_or(malformed)?;

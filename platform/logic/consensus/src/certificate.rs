@@ -54,7 +54,7 @@ pub struct Certificate {
 
 /// What is wrong with a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Flaw {
+pub enum CertificateError {
     /// Not the bytes of a certificate.
     Malformed,
     /// Names a set that is unknown here.
@@ -71,7 +71,7 @@ pub enum Flaw {
     OtherOutcome,
     /// Its path does not fit its index.
     Path,
-    /// Signed by somebody who is no member.
+    /// Signed by a non-member.
     NotAMember(u8),
     /// One member counted twice.
     DuplicateVote(u8),
@@ -86,7 +86,7 @@ pub enum Flaw {
     },
 }
 
-impl std::fmt::Display for Flaw {
+impl std::fmt::Display for CertificateError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Malformed => f.write_str("not the bytes of a certificate"),
@@ -97,7 +97,7 @@ impl std::fmt::Display for Flaw {
             Self::OtherJob => f.write_str("certificate of another job"),
             Self::OtherOutcome => f.write_str("certificate of another outcome"),
             Self::Path => f.write_str("certificate whose path does not fit"),
-            Self::NotAMember(member) => write!(f, "vote of {member}, who is no member"),
+            Self::NotAMember(member) => write!(f, "vote of {member}, which is not a member"),
             Self::DuplicateVote(member) => write!(f, "replica {member} counted twice"),
             Self::Signature(member) => write!(f, "signature of replica {member} does not hold"),
             Self::TooFewVotes { have, need } => write!(f, "{have} votes where {need} are needed"),
@@ -105,7 +105,7 @@ impl std::fmt::Display for Flaw {
     }
 }
 
-impl std::error::Error for Flaw {}
+impl std::error::Error for CertificateError {}
 
 /// What a valid certificate proves.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -123,8 +123,8 @@ impl Certificate {
     /// ([`Membership::certifying`]).
     ///
     /// # Errors
-    /// The first [`Flaw`].
-    pub fn verify(&self, job: &Job, membership: &Membership) -> Result<Verified, Flaw> {
+    /// The first [`CertificateError`].
+    pub fn verify(&self, job: &Job, membership: &Membership) -> Result<Verified, CertificateError> {
         self.verify_with(job, membership, |statement, vote, key| {
             key.verify(statement, &vote.signature)
         })
@@ -136,25 +136,25 @@ impl Certificate {
         job: &Job,
         membership: &Membership,
         check: impl FnMut(&[u8], &Vote, &crate::PublicKey) -> bool,
-    ) -> Result<Verified, Flaw> {
+    ) -> Result<Verified, CertificateError> {
         let scope = membership.scope;
         if self.set != scope.set {
-            return Err(Flaw::OtherSet);
+            return Err(CertificateError::OtherSet);
         }
         if self.epoch != scope.epoch {
-            return Err(Flaw::OtherEpoch);
+            return Err(CertificateError::OtherEpoch);
         }
         let collector = match membership.protocol() {
             Protocol::Pbft | Protocol::Vote => NO_COLLECTOR,
             Protocol::Collect | Protocol::None => membership.leader(),
         };
         if self.view != scope.view || self.leader != collector {
-            return Err(Flaw::OtherLeader);
+            return Err(CertificateError::OtherLeader);
         }
         if self.job != job_digest(scope.suite, job) {
-            return Err(Flaw::OtherJob);
+            return Err(CertificateError::OtherJob);
         }
-        let root = self.root(scope.suite).ok_or(Flaw::Path)?;
+        let root = self.root(scope.suite).ok_or(CertificateError::Path)?;
         let votes = Ballot {
             sequence: self.sequence,
             leaves: self.path.leaves,
@@ -205,27 +205,27 @@ impl Ballot {
         votes: &[Vote],
         membership: &Membership,
         mut check: impl FnMut(&[u8], &Vote, &crate::PublicKey) -> bool,
-    ) -> Result<u8, Flaw> {
+    ) -> Result<u8, CertificateError> {
         let mut seen = BTreeSet::new();
         for vote in votes {
             if membership.replica(vote.member).is_none() {
-                return Err(Flaw::NotAMember(vote.member));
+                return Err(CertificateError::NotAMember(vote.member));
             }
             if !seen.insert(vote.member) {
-                return Err(Flaw::DuplicateVote(vote.member));
+                return Err(CertificateError::DuplicateVote(vote.member));
             }
         }
         let need = membership.certifying();
         let have = seen.iter().filter(|member| membership.counts(**member)).count() as u8;
         if have < need {
-            return Err(Flaw::TooFewVotes { have, need });
+            return Err(CertificateError::TooFewVotes { have, need });
         }
         for vote in votes {
             let holds = membership
                 .replica(vote.member)
                 .is_some_and(|peer| check(&self.statement_in(membership, vote.member), vote, &peer.key));
             if !holds {
-                return Err(Flaw::Signature(vote.member));
+                return Err(CertificateError::Signature(vote.member));
             }
         }
         Ok(have)

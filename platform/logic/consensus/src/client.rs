@@ -2,7 +2,7 @@
 
 use tally_model::{Deadline, Epoch, FaultType, Instant, Job, NodeId, Outcome, SetRecord};
 
-use crate::certificate::Flaw;
+use crate::certificate::CertificateError;
 use crate::membership::MembershipError;
 use crate::message::{Item, Message};
 use crate::replica::{Effort, Outgoing, Refusals};
@@ -37,7 +37,7 @@ pub enum ClientEvent {
         reason: String,
     },
     /// The leader sent an invalid certificate (C7).
-    Refused(Flaw),
+    Refused(CertificateError),
     /// f+1 replicas are in a view with this primary (`pbft`).
     Led {
         /// In which epoch.

@@ -21,7 +21,7 @@ mod early;
 mod flight;
 mod follower;
 mod leader;
-mod patience;
+mod quorum_timeout;
 mod round;
 mod vote_monitor;
 

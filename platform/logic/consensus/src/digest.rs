@@ -108,13 +108,13 @@ pub(crate) fn digest(suite: Suite, domain: Domain, parts: &[&[u8]]) -> Digest {
     })
 }
 
-/// As [`digest`], of the parts that `tell` passes one after the other, so that the caller need not collect them.
-pub(crate) fn digest_each(suite: Suite, domain: Domain, tell: impl FnOnce(&mut dyn FnMut(&[u8]))) -> Digest {
+/// As [`digest`], of the parts that `feed` passes one after the other, so that the caller need not collect them.
+pub(crate) fn digest_each(suite: Suite, domain: Domain, feed: impl FnOnce(&mut dyn FnMut(&[u8]))) -> Digest {
     match suite {
         Suite::Modern => {
             let mut hasher = blake3::Hasher::new_from_context_key(&CONTEXTS[domain as usize]);
             let mut gathered = SmallVec::<[u8; GATHERED]>::new();
-            tell(&mut |part| {
+            feed(&mut |part| {
                 if gathered.len() + LENGTH + part.len() > GATHERED {
                     hasher.update(&gathered);
                     gathered.clear();
@@ -130,12 +130,12 @@ pub(crate) fn digest_each(suite: Suite, domain: Domain, tell: impl FnOnce(&mut d
             hasher.update(&gathered);
             Digest(*hasher.finalize().as_bytes())
         }
-        Suite::Simulation => Digest(crate::simulation::digest(domain as u64, tell)),
+        Suite::Simulation => Digest(crate::simulation::digest(domain as u64, feed)),
         Suite::Report => {
             use md5::Digest as _;
             let mut hasher = md5::Md5::new();
             hasher.update(domain.context());
-            tell(&mut |part| {
+            feed(&mut |part| {
                 hasher.update((part.len() as u32).to_be_bytes());
                 hasher.update(part);
             });
@@ -172,7 +172,7 @@ pub(crate) fn leaf(suite: Suite, job: Digest, outcome: &Outcome) -> Digest {
 mod tests {
     use super::*;
 
-    /// Claim: digests have the order of their bytes.
+    /// Digests have the order of their bytes.
     #[test]
     fn digests_have_the_order_of_their_bytes() {
         let digests = [0, 15, 16, 31].map(|place| {
@@ -199,7 +199,7 @@ mod tests {
         }
     }
 
-    /// Claim: the digest does not depend on how parts are gathered, whatever their lengths.
+    /// The digest does not depend on how parts are gathered, whatever their lengths.
     #[test]
     fn parts_are_digested_in_their_order_whatever_their_lengths() {
         let near = GATHERED - 2 * LENGTH;

@@ -35,7 +35,7 @@ pub mod hexadecimal;
 
 pub use authenticator::{KeyError, Keys, PublicKey, Signature, verify};
 pub use certificate::{
-    Certificate, DecodeError, Flaw, MAX_OUTCOME, MAX_SIGNATURE, NO_COLLECTOR, Verified, Vote,
+    Certificate, CertificateError, DecodeError, MAX_OUTCOME, MAX_SIGNATURE, NO_COLLECTOR, Verified, Vote,
 };
 pub use client::{Client, ClientEvent};
 pub use digest::{Digest, job_digest};

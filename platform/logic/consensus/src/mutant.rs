@@ -66,7 +66,7 @@ mutants! {
     IgnoreSilence = "ignore-silence",
     /// Tasks of a worker that is gone are not given to another.
     NoReroute = "no-reroute",
-    /// Messages stay in the dead-letter queue, and their clients wait for ever.
+    /// Messages stay in the dead-letter queue, and their clients wait forever.
     DropDeadLetters = "drop-dead-letters",
 }
 

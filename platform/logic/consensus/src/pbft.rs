@@ -36,7 +36,6 @@ mod batch;
 mod broken_connections;
 mod by_member;
 mod catch_up;
-mod changing;
 mod checkpoint;
 mod client;
 mod client_table;
@@ -62,6 +61,7 @@ mod status_timer;
 mod timer;
 mod view;
 mod view_change;
+mod view_transition;
 mod waiting;
 
 pub use crate::message::pbft::{
@@ -70,7 +70,7 @@ pub use crate::message::pbft::{
 };
 pub use client::Client;
 pub use client_table::ClientId;
-pub use epochs::Standing;
+pub use epochs::ReplicaStatus;
 pub use execution::Executed;
 pub use replica::Replica;
 pub use settings::Settings;

@@ -50,7 +50,7 @@ thread_local! {
 }
 
 /// While this value lives, the state machines on this thread share a cache of valid Ed25519 signatures. It is meant for
-/// simulations, in which one thread plays all members of all sets. Results and counters are the same as without it, because
+/// simulations, in which one thread runs all members of all sets. Results and counters are the same as without it, because
 /// a signature is valid or not whoever checks. The cache holds the last 16,384 valid signatures, by a BLAKE3 digest of key,
 /// bytes and signature; invalid ones are checked each time.
 #[derive(Debug)]

@@ -59,7 +59,7 @@ pub enum Refusal {
     OutOfBounds,
     /// A job of another operation than the set's.
     OtherOperation,
-    /// From or about somebody who is no member.
+    /// From or about a non-member.
     NotAMember,
     /// An invalid signature.
     Signature,
@@ -92,7 +92,7 @@ pub trait Replica: std::fmt::Debug + Send {
         record: &SetRecord,
         out: &mut Vec<Outgoing>,
     ) -> Result<(), MembershipError>;
-    /// Takes one message. `from` is what the transport says; only signatures are trusted.
+    /// Takes one message. `from` comes from the transport; only signatures are trusted.
     fn handle(&mut self, now: Instant, from: NodeId, message: Message, out: &mut Vec<Outgoing>);
     /// Called at or after the deadline.
     fn wake(&mut self, now: Instant, out: &mut Vec<Outgoing>);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use tally_model::{Job, Outcome, PlatformConfig, SetId, SetRecord, Suite};
 
-use crate::certificate::{Certificate, Flaw, Verified};
+use crate::certificate::{Certificate, CertificateError, Verified};
 use crate::digest::{Domain, digest};
 use crate::membership::{Membership, MembershipError};
 use crate::proven::Proven;
@@ -68,26 +68,26 @@ impl Verifier {
     /// Whether `bytes` prove that `set` computed `outcome` for `job`, in an epoch that is remembered.
     ///
     /// # Errors
-    /// The first [`Flaw`].
+    /// The first [`CertificateError`].
     pub fn verify(
         &mut self,
         set: SetId,
         job: &Job,
         outcome: &Outcome,
         bytes: &[u8],
-    ) -> Result<Verified, Flaw> {
-        let certificate = Certificate::decode(bytes).map_err(|_| Flaw::Malformed)?;
+    ) -> Result<Verified, CertificateError> {
+        let certificate = Certificate::decode(bytes).map_err(|_| CertificateError::Malformed)?;
         if certificate.set != set {
-            return Err(Flaw::OtherSet);
+            return Err(CertificateError::OtherSet);
         }
         if certificate.outcome != *outcome {
-            return Err(Flaw::OtherOutcome);
+            return Err(CertificateError::OtherOutcome);
         }
-        let known = self.sets.get(&set).ok_or(Flaw::UnknownSet)?;
+        let known = self.sets.get(&set).ok_or(CertificateError::UnknownSet)?;
         let membership = known
             .iter()
             .find(|membership| membership.epoch() == certificate.epoch)
-            .ok_or(Flaw::OtherEpoch)?;
+            .ok_or(CertificateError::OtherEpoch)?;
         let (proven, verified, mut fresh) = (&self.proven, &mut self.verified, Vec::new());
         // The remembered proof must not be weaker than the signature, so it is never MD5.
         let suite = match membership.suite() {

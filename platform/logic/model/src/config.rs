@@ -229,7 +229,7 @@ pub struct PlatformConfig {
     pub leader: Option<LeaderChange>,
     /// `collect`: whether a replica may lead only while it holds its set's lock in the metadata store (M77, C20).
     pub leader_lock: bool,
-    /// Whether members can be told to answer wrongly: only for an experiment that has such a fault.
+    /// Whether members can be made to answer wrongly: only for an experiment that has such a fault.
     #[serde(default)]
     pub corruptible: bool,
     /// Whether the network of members can be broken: only for an experiment that has such a fault.

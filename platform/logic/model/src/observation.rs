@@ -29,7 +29,7 @@ pub enum Step {
     FirstAnswer,
     /// A layer's depth fell back to 0.
     BacklogDrained,
-    /// A set was told to take no new tasks, so that it can be deleted.
+    /// A set was instructed to take no new tasks, so that it can be deleted.
     DrainStarted,
     /// A drained set was deleted.
     SetDeleted,
@@ -73,7 +73,7 @@ pub enum Step {
     ShadowDecision,
     /// The metrics adapter answered a live autoscaler about a `metric` (`value`; none if it could not, `note` = why).
     MetricServed,
-    /// How old the oldest sample was that a live autoscaler looked at when it acted (`value` in seconds).
+    /// How old the oldest sample was that a live autoscaler read when it acted (`value` in seconds).
     MetricSampled,
 }
 

@@ -122,7 +122,7 @@ pub struct Pod {
     pub phase: PodPhase,
     /// Host and port of its gRPC server, once it runs.
     pub address: Option<String>,
-    /// Process id on this machine, if it is a process of this machine.
+    /// Process id on this host, if it is a process of this host.
     pub process: Option<u32>,
 }
 

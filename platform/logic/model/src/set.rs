@@ -67,7 +67,7 @@ pub struct SetRecord {
     /// Its state.
     pub state: SetState,
     /// Index of the leading replica: drawn by seed and epoch in `collect` (the report's randomised election), the primary that
-    /// the worker last heard f+1 replicas name in `pbft`.
+    /// f+1 replicas last named to the worker in `pbft`.
     pub leader: u8,
     /// The worker, once it is up.
     pub worker: Option<Member>,

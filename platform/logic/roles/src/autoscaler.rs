@@ -27,7 +27,7 @@ use crate::port::{PortCommand, PortError, PortEvent, Token};
 use layer::Layer;
 
 /// The shortest time between two depth queries of one layer.
-const SHORTEST_LOOK: Duration = Duration::from_millis(10);
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The events that an [`Autoscaler`] handles.
 #[derive(Clone, Debug, PartialEq)]

@@ -33,7 +33,7 @@ pub enum Lie {
     Forge,
     /// Sends messages in the name of another member.
     Impersonate,
-    /// Says nothing.
+    /// Sends nothing.
     Mute,
     /// Sends everything late, by this many milliseconds.
     Slow(u32),
@@ -211,7 +211,7 @@ impl Liar {
         let told = self.told(now, word, truth.clone(), of_twin, around);
         let lies = match self.lie {
             Lie::Wrong => has_outcomes(&truth.packet),
-            // Half of the set hears the second machine instead of the first, or nothing if the second sends nothing.
+            // Half of the set receives from the second machine instead of the first, or nothing if the second sends nothing.
             Lie::Twin(_) => of_twin != told.is_empty(),
             Lie::Impersonate => told.iter().any(|told| told.from != truth.from),
             Lie::Forge | Lie::Flood => told.iter().any(|told| told.packet != truth.packet),
@@ -230,7 +230,7 @@ impl Liar {
     }
 
     /// Passes a packet on unchanged after the lie has ended, and counts it.
-    pub const fn tell_truly(&mut self, truth: SentPacket) -> SentPacket {
+    pub const fn send_unchanged(&mut self, truth: SentPacket) -> SentPacket {
         self.count.said += 1;
         truth
     }

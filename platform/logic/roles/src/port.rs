@@ -112,7 +112,7 @@ pub enum PortCommand {
         /// The precondition of the delete.
         when: Precondition,
     },
-    /// Watch all keys with a prefix for ever; answered by [`PortEvent::Changed`] again and again, all existing keys first. The
+    /// Watch all keys with a prefix forever; answered by [`PortEvent::Changed`] again and again, all existing keys first. The
     /// driver reopens a lost watch, after which all existing keys come again (deletions that were missed come as `None`).
     Watch {
         /// The prefix.
@@ -122,7 +122,7 @@ pub enum PortCommand {
     CreatePod(PodSpec),
     /// Delete a pod by name; answered by [`PortEvent::PodDeleted`].
     DeletePod(String),
-    /// Watch pods for ever; answered by [`PortEvent::Pods`] again and again.
+    /// Watch pods forever; answered by [`PortEvent::Pods`] again and again.
     WatchPods,
     /// Create a service; not answered.
     CreateService(Service),

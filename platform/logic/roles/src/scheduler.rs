@@ -152,11 +152,11 @@ impl Scheduler {
         for operation in Operation::ALL {
             self.dispatch(now, operation, out);
         }
-        self.look(now, out);
+        self.poll_ready(now, out);
     }
 
     /// Receives from every queue, including the layers.
-    fn look(&mut self, now: Instant, out: &mut Vec<Command>) {
+    fn poll_ready(&mut self, now: Instant, out: &mut Vec<Command>) {
         self.receive_all(now, out);
         for operation in Operation::ALL {
             self.look_at(now, operation, out);
@@ -181,7 +181,7 @@ impl Machine for Scheduler {
             Event::PeerUp(node) => self.peer_up(now, node, out),
             Event::PeerLost(node) => self.peer_lost(now, node, out),
             Event::Trigger { call } => {
-                self.look(now, out);
+                self.poll_ready(now, out);
                 out.push(Command::Triggered {
                     call,
                     pending: self.requests.len() as u64,

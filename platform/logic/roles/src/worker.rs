@@ -52,9 +52,9 @@ struct Current {
     task: TaskMessage,
     waited: Duration,
     started: Instant,
-    /// When the delay ends; none while the task uses the processor.
+    /// When the delay ends; none while the task uses the CPU.
     until: Option<Instant>,
-    /// The delay that follows the use of the processor.
+    /// The delay that follows the use of the CPU.
     delay: Duration,
 }
 
@@ -105,7 +105,7 @@ pub enum WorkerCommand {
         /// The packet.
         packet: Packet,
     },
-    /// Use the processor for a time, then send [`WorkerEvent::SpinDone`]. At most one at a time.
+    /// Use the CPU for a time, then send [`WorkerEvent::SpinDone`]. At most one at a time.
     Spin {
         /// Which task.
         task: TaskId,
@@ -169,7 +169,7 @@ impl WorkerRole {
     fn assign(&mut self, now: Instant, task: TaskMessage, out: &mut Vec<WorkerCommand>) {
         let id = task.job.task;
         if let Some(done) = self.done.get(&id).filter(|done| done.job == task.job) {
-            out.push(self.tell(done.clone()));
+            out.push(self.report_done(done.clone()));
             return;
         }
         if self.known.contains(&id) {
@@ -219,7 +219,7 @@ impl WorkerRole {
         }
     }
 
-    /// The driver has used the processor for as long as a task asked.
+    /// The driver has used the CPU for as long as a task asked.
     fn spun(&mut self, now: Instant, task: TaskId, out: &mut Vec<WorkerCommand>) {
         let spinning = |current: &&mut Current| current.until.is_none() && current.task.job.task == task;
         let Some(current) = self.current.as_mut().filter(spinning) else {
@@ -272,7 +272,7 @@ impl WorkerRole {
         }
     }
 
-    fn tell(&self, mut done: Box<TaskDone>) -> WorkerCommand {
+    fn report_done(&self, mut done: Box<TaskDone>) -> WorkerCommand {
         if self.lies {
             done.outcome = Outcome::Value("-1/7".into());
         }
@@ -290,7 +290,7 @@ impl WorkerRole {
                 self.done.remove(&old);
             }
         }
-        out.push(self.tell(done));
+        out.push(self.report_done(done));
     }
 
     fn configure(&mut self, now: Instant, record: &SetRecord, out: &mut Vec<WorkerCommand>) {

@@ -6,10 +6,10 @@
 
 mod agenda;
 mod cluster;
-mod harm;
 mod lane;
 mod link;
 mod message;
+mod network_fault;
 mod policy;
 mod precondition;
 mod queues;
@@ -19,10 +19,10 @@ mod store;
 
 pub use agenda::Agenda;
 pub use cluster::{Cluster, PodIndex};
-pub use harm::{Count, Flow, Harm, Harms, NetworkFailure};
 pub use lane::Census;
 pub use link::{Link, LinkConditions, PER_MILLION, Transit};
 pub use message::{MessageId, Placement};
+pub use network_fault::{Count, Flow, NetworkFailure, NodeNetworkFault, NodeNetworkFaults};
 pub use policy::{Policy, QueueId, Redrive};
 pub use precondition::{holds, may_delete};
 pub use queues::Queues;

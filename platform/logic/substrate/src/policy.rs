@@ -25,7 +25,7 @@ impl From<QueueName> for QueueId {
 pub struct Policy {
     /// How long a received message stays invisible unless its lease is extended.
     pub visibility: Duration,
-    /// Where messages go that nobody deletes; `None` keeps them for ever.
+    /// Where messages go that nobody deletes; `None` keeps them forever.
     pub redrive: Option<Redrive>,
 }
 

@@ -21,7 +21,7 @@ pub fn may_delete(when: Precondition, version: Option<u64>) -> bool {
 mod tests {
     use super::*;
 
-    /// Claim: the table of `MetadataStore::put` and `MetadataStore::delete`.
+    /// The table of `MetadataStore::put` and `MetadataStore::delete`.
     #[test]
     fn preconditions_follow_the_table() {
         for (when, version, holds_, deletes) in [

@@ -4,7 +4,7 @@ use tally_model::Receipt;
 
 use crate::MessageId;
 
-/// What a [`Receipt`] says. A receipt of an earlier generation is stale, because leases do not survive a restart.
+/// The content of a [`Receipt`]. A receipt of an earlier generation is stale, because leases do not survive a restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ReceiptParts {
     pub(crate) generation: u64,
@@ -39,7 +39,7 @@ impl ReceiptParts {
 mod tests {
     use super::*;
 
-    /// Claim: what is written is read back, and no other text is a receipt.
+    /// What is written is read back, and no other text is a receipt.
     #[test]
     fn receipts_have_one_text_form() {
         let parts = ReceiptParts {

@@ -84,7 +84,7 @@ impl Store {
         self.revision += 1;
         let version = self.revision;
         let written = entry.insert_entry(Versioned { value, version });
-        tell(&mut self.feeds, key, Some(written.get()));
+        notify(&mut self.feeds, key, Some(written.get()));
         Put::Written(version)
     }
 
@@ -94,7 +94,7 @@ impl Store {
         if may_delete(when, version) {
             self.revision += 1;
             self.entries.remove(&Key::of(key));
-            tell(&mut self.feeds, key, None);
+            notify(&mut self.feeds, key, None);
         }
         holds(when, version)
     }
@@ -153,7 +153,7 @@ impl Store {
     }
 }
 
-fn tell(feeds: &mut BTreeMap<WatchId, Feed>, key: &str, value: Option<&Versioned>) {
+fn notify(feeds: &mut BTreeMap<WatchId, Feed>, key: &str, value: Option<&Versioned>) {
     for feed in feeds.values_mut().filter(|feed| key.starts_with(&feed.prefix)) {
         // A key that was created and deleted before the first call is not reported.
         if !feed.opened && value.is_none() {
@@ -168,7 +168,7 @@ fn tell(feeds: &mut BTreeMap<WatchId, Feed>, key: &str, value: Option<&Versioned
 mod tests {
     use super::*;
 
-    /// Claim: keys have the order of their texts, wherever two texts begin to differ or one of them ends.
+    /// Keys have the order of their texts, wherever two texts begin to differ or one of them ends.
     #[test]
     fn keys_have_the_order_of_their_texts() {
         let long = "request/0123456789abcdef0123456789abcdef";

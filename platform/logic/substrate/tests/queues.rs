@@ -169,7 +169,7 @@ impl Ledger {
 }
 
 proptest! {
-    /// Claim: nothing sent and not deleted is ever lost, nothing deleted comes back, a stale receipt does nothing, and no
+    /// Nothing sent and not deleted is ever lost, nothing deleted comes back, a stale receipt does nothing, and no
     /// two leases of one message overlap; also across restarts from what was persisted.
     #[test]
     fn histories_keep_every_promise(steps in prop::collection::vec(step(), 1..120)) {
@@ -190,7 +190,7 @@ proptest! {
         prop_assert_eq!(found, ledger.alive);
     }
 
-    /// Claim: the same history gives the same deliveries, receipts included.
+    /// The same history gives the same deliveries, receipts included.
     #[test]
     fn histories_are_deterministic(steps in prop::collection::vec(step(), 1..60)) {
         let run = |steps: Vec<Step>| {
@@ -209,7 +209,7 @@ fn second(seconds: u64) -> Instant {
     Instant::ZERO + Duration::from_secs(seconds)
 }
 
-/// Claim: the deadline is the first lease to end, and nothing appears before it.
+/// The deadline is the first lease to end, and nothing appears before it.
 #[test]
 fn the_deadline_is_the_first_lease_that_ends() {
     let mut queues = Queues::new(SETTINGS);
@@ -242,7 +242,7 @@ fn the_deadline_is_the_first_lease_that_ends() {
     assert_eq!(queues.receive(second(11), QueueName::Inbound, 9)[0].body, "a");
 }
 
-/// Claim: after the configured number of receives a message is in the dead-letter queue with the body that was sent, and
+/// After the configured number of receives a message is in the dead-letter queue with the body that was sent, and
 /// stays there however often it is received.
 #[test]
 fn a_message_received_too_often_is_dead() {
@@ -260,7 +260,7 @@ fn a_message_received_too_often_is_dead() {
     }
 }
 
-/// Claim: a receipt outlives its lease until somebody else receives the message; its queue must match.
+/// A receipt outlives its lease until somebody else receives the message; its queue must match.
 #[test]
 fn a_late_delete_counts_unless_there_is_a_newer_owner() {
     let mut queues = Queues::new(SETTINGS);
@@ -291,7 +291,7 @@ fn extra(receives: u32) -> Queues {
     queues
 }
 
-/// Claim: a queue that was configured beside the platform's has a lease, a dead-letter queue and a purge of its own.
+/// A queue that was configured beside the platform's has a lease, a dead-letter queue and a purge of its own.
 #[test]
 fn a_configured_queue_follows_its_own_policy() {
     let mut queues = extra(1);
@@ -304,7 +304,7 @@ fn a_configured_queue_follows_its_own_policy() {
     assert_eq!(queues.len(), 1, "the other queue keeps its message");
 }
 
-/// Claim: a delayed message is invisible until its moment, and is counted apart.
+/// A delayed message is invisible until its moment, and is counted apart.
 #[test]
 fn a_delayed_message_waits_for_its_moment() {
     let mut queues = extra(3);
@@ -317,7 +317,7 @@ fn a_delayed_message_waits_for_its_moment() {
     assert_eq!(queues.receive(second(5), EXTRA, 1)[0].received, 1);
 }
 
-/// Claim: a message that was received too often before its queue had a dead-letter queue moves there at the next receive.
+/// A message that was received too often before its queue had a dead-letter queue moves there at the next receive.
 #[test]
 fn a_later_policy_holds_for_earlier_messages() {
     let mut queues = extra(9);
@@ -347,7 +347,7 @@ fn a_later_policy_holds_for_earlier_messages() {
     );
 }
 
-/// Claim: a receive with a lease of zero gives each message once and leaves it visible, counted as a receive.
+/// A receive with a lease of zero gives each message once and leaves it visible, counted as a receive.
 #[test]
 fn a_lease_of_zero_only_looks() {
     let mut queues = extra(9);
@@ -361,7 +361,7 @@ fn a_lease_of_zero_only_looks() {
     }
 }
 
-/// Claim: a body that is kept elsewhere takes no memory, and its delivery says so; otherwise the message behaves like any other.
+/// A body that is kept elsewhere takes no memory, and its delivery says so; otherwise the message behaves like any other.
 #[test]
 fn a_body_may_be_kept_elsewhere() {
     let mut queues = Queues::persisted(SETTINGS, 1);
@@ -380,7 +380,7 @@ fn a_body_may_be_kept_elsewhere() {
     assert_eq!((queues.bytes(), queues.held_bytes()), (0, 0));
 }
 
-/// Claim: a receive is bounded by bytes as well as by number, and always brings something.
+/// A receive is bounded by bytes as well as by number, and always brings something.
 #[test]
 fn a_receive_is_bounded_by_bytes() {
     let mut queues = Queues::new(SETTINGS);

@@ -51,7 +51,7 @@ fn apply(view: &mut BTreeMap<String, Versioned>, changes: Vec<Change>) {
 }
 
 proptest! {
-    /// Claim: writes follow their preconditions, versions grow and are never used twice, and applying the changes from a watch
+    /// Writes follow their preconditions, versions grow and are never used twice, and applying the changes from a watch
     /// reproduces the store, however seldom the watch is read.
     #[test]
     fn histories_keep_every_promise(steps in prop::collection::vec(step(), 1..80)) {
@@ -97,7 +97,7 @@ proptest! {
     }
 }
 
-/// Claim: the first call returns what exists, even if that is nothing; later calls only changes; an ended watch is silent.
+/// The first call returns what exists, even if that is nothing; later calls only changes; an ended watch is silent.
 #[test]
 fn a_watch_starts_with_what_exists() {
     let mut store = Store::new();

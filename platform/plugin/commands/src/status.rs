@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use serde_json::{Value, json};
-use tally_local::{MachineStatus, Operator, State, StateFile};
+use tally_local::{LocalStatus, Operator, State, StateFile};
 use tally_model::PodPhase;
 use tally_platform_target::gateway::Client;
 
@@ -66,7 +66,7 @@ pub(super) fn remedy(error: &std::io::Error) -> &'static str {
     }
 }
 
-fn show(state: &State, machine: &MachineStatus, output: &Output) {
+fn show(state: &State, machine: &LocalStatus, output: &Output) {
     let platform: Value = Client::new(state.http, ASK)
         .status()
         .ok()

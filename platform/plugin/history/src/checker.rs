@@ -26,7 +26,7 @@
 //! # Audit of certificates
 //!
 //! Answers are audited whole. Up to 5,000 certificates (`DEFAULT_AUDIT`) that is every answer; beyond, whole answers drawn by the seed. Flaws:
-//! those of `tally_consensus::Flaw` by name (`signature`, `too_few_votes`, `duplicate_vote`, `not_a_member`, `other_job`,
+//! those of `tally_consensus::CertificateError` by name (`signature`, `too_few_votes`, `duplicate_vote`, `not_a_member`, `other_job`,
 //! `other_outcome`, `other_set`, `other_epoch`, `other_leader`, `unknown_set`, `path`, `malformed`); `missing` (a task or a value
 //! without a certificate on a platform that certifies); `other_task` (not an operation of this request's expression, with these
 //! operands, at this place), `repeated_task`, `other_result` (the arithmetic gives something else), `incomplete` (a task that

@@ -33,11 +33,11 @@ impl Agents {
     /// If the objects of deploy/ are missing, or a pod does not start.
     pub fn start(operator: &Arc<Operator>, agents: u32, longest: Duration) -> Result<Self, Error> {
         clear(operator)?;
-        let (pod, image, gateway) = operator.call(async |operate| {
+        let (pod, image, gateway) = operator.call(async |api| {
             Ok((
-                operate.setting(LOAD, POD, "pod.json").await?,
-                operate.image(SYSTEM, "gateway").await?,
-                operate.service(SYSTEM, "gateway", "http").await?,
+                api.setting(LOAD, POD, "pod.json").await?,
+                api.image(SYSTEM, "gateway").await?,
+                api.service(SYSTEM, "gateway", "http").await?,
             ))
         })?;
         let pod = pod.ok_or_else(|| Error::Start(format!("config map {LOAD}/{POD} has no pod.json")))?;
@@ -53,7 +53,7 @@ impl Agents {
         };
         for index in 0..agents {
             let name = format!("agent-{index}");
-            operator.call(async |operate| operate.run_job(LOAD, &name, &template, longest).await)?;
+            operator.call(async |api| api.run_job(LOAD, &name, &template, longest).await)?;
         }
         let seen = operator.wait(START, "a running pod of every agent", |pods| {
             standing(pods, agents)
@@ -112,9 +112,9 @@ fn standing(pods: &[PodFact], agents: u32) -> Option<Result<Vec<String>, String>
 
 fn clear(operator: &Operator) -> Result<(), Error> {
     let labels = format!("{},{COMPONENT}=agent", ours());
-    operator.call(async |operate| {
-        operate.delete_jobs(LOAD, &labels).await?;
-        operate.delete_pods(LOAD, &labels).await
+    operator.call(async |api| {
+        api.delete_jobs(LOAD, &labels).await?;
+        api.delete_pods(LOAD, &labels).await
     })?;
     operator.wait(GONE, "the end of every load agent", |pods| {
         (!pods.iter().any(|pod| pod.namespace == LOAD)).then_some(())

@@ -11,12 +11,12 @@ use std::time::{Duration, Instant};
 
 use tally_kubernetes::{Access, Change, NodeInfo, connect};
 use tally_model::Observation;
-use tally_platform_kubernetes::{AutoscalerFact, Autoscalers, Operate, PART_OF, PLATFORM, PodFact};
+use tally_platform_kubernetes::{ApiClient, AutoscalerFact, Autoscalers, PART_OF, PLATFORM, PodFact};
 use tally_process::Error;
 use tokio::runtime::Runtime;
 
 pub use live::LiveFact;
-use live::{Heard, watch_autoscalers, watch_deployments};
+use live::{Observed, watch_autoscalers, watch_deployments};
 
 /// The namespace of the control plane.
 pub const SYSTEM: &str = "tally-system";
@@ -43,7 +43,7 @@ pub(crate) struct View {
     followed: BTreeSet<Life>,
     pub(crate) observations: Vec<Observation>,
     pub(crate) autoscalers: BTreeMap<String, AutoscalerFact>,
-    pub(crate) heard: Heard,
+    pub(crate) observed_facts: Observed,
 }
 
 /// State shared by the watching tasks and the callers.
@@ -93,7 +93,7 @@ impl Shared {
         self.changed.notify_all();
     }
 
-    /// The containers whose logs nobody follows yet.
+    /// The containers whose logs are not followed yet.
     fn unfollowed(&self) -> Vec<PodFact> {
         self.with(|view| {
             let fresh = view.pods.values().filter(|pod| pod.running);
@@ -125,7 +125,7 @@ impl Shared {
 pub struct Operator {
     context: String,
     runtime: Runtime,
-    operate: Operate,
+    api: ApiClient,
     autoscalers: Autoscalers,
     shared: Arc<Shared>,
 }
@@ -149,15 +149,15 @@ impl Operator {
             context: context.to_owned(),
             runtime,
             autoscalers,
-            operate: Operate::new(client),
+            api: ApiClient::new(client),
             shared: Arc::default(),
         };
-        let (operate, shared) = (operator.operate.clone(), Arc::clone(&operator.shared));
-        operator.runtime.spawn(watch(operate, shared));
+        let (api, shared) = (operator.api.clone(), Arc::clone(&operator.shared));
+        operator.runtime.spawn(watch(api, shared));
         let (autoscalers, shared) = (operator.autoscalers.clone(), Arc::clone(&operator.shared));
         operator.runtime.spawn(watch_autoscalers(autoscalers, shared));
-        let (operate, shared) = (operator.operate.clone(), Arc::clone(&operator.shared));
-        operator.runtime.spawn(watch_deployments(operate, shared));
+        let (api, shared) = (operator.api.clone(), Arc::clone(&operator.shared));
+        operator.runtime.spawn(watch_deployments(api, shared));
         operator.wait_for(Duration::from_secs(10), "the list of pods", |_, listed| {
             listed.then_some(())
         })?;
@@ -221,7 +221,7 @@ impl Operator {
 
     /// The observed changes of the existing live autoscalers and their Deployments, ordered by wall-clock time.
     pub fn live(&self) -> Vec<(tally_model::Instant, LiveFact)> {
-        self.shared.with(|view| view.heard.all())
+        self.shared.with(|view| view.observed_facts.all())
     }
 
     /// The version of the API server: `v1.20.2`.
@@ -229,23 +229,23 @@ impl Operator {
     /// # Errors
     /// If the API call fails.
     pub fn version(&self) -> Result<String, Error> {
-        self.runtime.block_on(self.operate.version()).map_err(failed)
+        self.runtime.block_on(self.api.version()).map_err(failed)
     }
 
-    /// The machines of the cluster.
+    /// The nodes of the cluster.
     ///
     /// # Errors
     /// If the API call fails.
     pub fn nodes(&self) -> Result<Vec<NodeInfo>, Error> {
-        self.runtime.block_on(self.operate.nodes()).map_err(failed)
+        self.runtime.block_on(self.api.nodes()).map_err(failed)
     }
 
-    /// Deletes a pod; see [`Operate::delete_pod`].
+    /// Deletes a pod; see [`ApiClient::delete_pod`].
     ///
     /// # Errors
     /// If the API call fails.
     pub fn delete(&self, pod: &PodFact, grace: Option<u32>) -> Result<(), Error> {
-        let work = self.operate.delete_pod(&pod.namespace, &pod.name, grace);
+        let work = self.api.delete_pod(&pod.namespace, &pod.name, grace);
         self.runtime.block_on(work).map_err(failed)
     }
 
@@ -260,9 +260,9 @@ impl Operator {
     /// Runs a few calls.
     pub(crate) fn call<T>(
         &self,
-        work: impl AsyncFnOnce(&Operate) -> Result<T, tally_kubernetes::Error>,
+        work: impl AsyncFnOnce(&ApiClient) -> Result<T, tally_kubernetes::Error>,
     ) -> Result<T, Error> {
-        self.runtime.block_on(work(&self.operate)).map_err(failed)
+        self.runtime.block_on(work(&self.api)).map_err(failed)
     }
 }
 
@@ -275,21 +275,21 @@ pub(crate) fn ours() -> String {
     format!("{PART_OF}={PLATFORM}")
 }
 
-async fn watch(operate: Operate, shared: Arc<Shared>) {
-    let mut pods = operate.watch_pods(&ours());
+async fn watch(api: ApiClient, shared: Arc<Shared>) {
+    let mut pods = api.watch_pods(&ours());
     while let Some(changes) = pods.next().await {
         shared.take(changes);
         for pod in shared.unfollowed() {
-            tokio::spawn(follow(operate.clone(), Arc::clone(&shared), pod));
+            tokio::spawn(follow(api.clone(), Arc::clone(&shared), pod));
         }
     }
 }
 
 /// Reads a container's log to its end. Only the start is retried; a log that broke in the middle would be read twice.
-async fn follow(operate: Operate, shared: Arc<Shared>, pod: PodFact) {
+async fn follow(api: ApiClient, shared: Arc<Shared>, pod: PodFact) {
     for _ in 0..LOG_TRIES {
         let mut lines = 0_u64;
-        let read = operate.follow_log(&pod.namespace, &pod.name, |line| {
+        let read = api.follow_log(&pod.namespace, &pod.name, |line| {
             lines += 1;
             shared.line(line);
         });

@@ -17,7 +17,7 @@ use deployments::{await_autoscalers, deploy};
 
 /// The config map that pods read (in both namespaces).
 const CONFIG: &str = "tally-config";
-/// The gateway's port on every machine of the cluster (deploy/kind/base/gateway-port.yaml).
+/// The gateway's port on every node of the cluster (deploy/kind/base/gateway-port.yaml).
 const NODE_PORT: u16 = 30_080;
 /// How long the roles may take to end by themselves; more than the grace period in deploy/.
 const ENDED: Duration = Duration::from_secs(15);
@@ -50,7 +50,7 @@ pub struct Options {
     pub platform: PlatformConfig,
     /// Who creates its workers. All but [`Sets::Made`] need an overlay with Deployments.
     pub sets: Sets,
-    /// Where its gateway answers; none to look for it on the cluster's machines.
+    /// Where its gateway answers; none to look for it on the cluster's nodes.
     pub http: Option<SocketAddr>,
     /// How long the control plane may take to start.
     pub timeout: Duration,
@@ -128,7 +128,7 @@ impl Platform {
 
 fn scale(operator: &Operator, pods: u32) -> Result<Vec<String>, Error> {
     let roles = format!("{},{COMPONENT} in ({ROLES})", ours());
-    operator.call(async |operate| operate.scale(SYSTEM, &roles, pods).await)
+    operator.call(async |api| api.scale(SYSTEM, &roles, pods).await)
 }
 
 fn halt(operator: &Operator) -> Result<(), Error> {
@@ -137,13 +137,13 @@ fn halt(operator: &Operator) -> Result<(), Error> {
         format!("{},{COMPONENT} in (worker,replica)", ours()),
     );
     scale(operator, 0)?;
-    operator.call(async |operate| operate.scale(WORKERS, &ours(), 0).await)?;
+    operator.call(async |api| api.scale(WORKERS, &ours(), 0).await)?;
     let is_over = |pods: &[PodFact]| (!pods.iter().any(is_role_at_work)).then_some(());
     let what = "the end of an earlier control plane";
     // A pod that is deleted by force disappears before its processes end, so this is only for those that do not end by
     // themselves.
     if operator.wait(ENDED, what, is_over).is_err() {
-        operator.call(async |operate| operate.delete_pods(SYSTEM, &roles).await)?;
+        operator.call(async |api| api.delete_pods(SYSTEM, &roles).await)?;
         operator.wait(GONE, what, is_over)?;
     }
     clear(operator, &members)
@@ -161,7 +161,7 @@ fn is_role_at_work(pod: &PodFact) -> bool {
 fn clear(operator: &Operator, members: &str) -> Result<(), Error> {
     for _ in 0..CLEARED_MAX {
         let doomed: BTreeSet<String> = of_workers(&operator.pods()).map(|pod| pod.uid.clone()).collect();
-        operator.call(async |operate| operate.delete_pods(WORKERS, members).await)?;
+        operator.call(async |api| api.delete_pods(WORKERS, members).await)?;
         match operator.wait(GONE, "the end of an earlier platform", |pods| left(pods, &doomed))? {
             Left::Nothing => return Ok(()),
             Left::MadeSince => {}
@@ -198,20 +198,20 @@ fn of_workers(pods: &[PodFact]) -> impl Iterator<Item = &PodFact> {
 fn configure(operator: &Operator, platform: &PlatformConfig, cluster: &str) -> Result<(), Error> {
     let text = serde_json::to_string(platform).map_err(|error| Error::Start(error.to_string()))?;
     let data = BTreeMap::from([("platform.json", text), ("cluster", cluster.to_owned())]);
-    operator.call(async |operate| {
-        operate.configure(SYSTEM, CONFIG, &data).await?;
-        operate.configure(WORKERS, CONFIG, &data).await
+    operator.call(async |api| {
+        api.configure(SYSTEM, CONFIG, &data).await?;
+        api.configure(WORKERS, CONFIG, &data).await
     })
 }
 
-/// The address of the gateway's port on a machine of the cluster, if possible on one that runs Kubernetes' control plane,
+/// The address of the gateway's port on a node of the cluster, if possible on one that runs Kubernetes' control plane,
 /// because no experiment breaks that one.
 fn gateway(nodes: &[NodeInfo]) -> Result<SocketAddr, Error> {
     let steady = nodes.iter().find(|node| node.name.contains("control-plane"));
     let chosen = steady.or_else(|| nodes.iter().find(|node| node.ready));
     let address = chosen.and_then(|node| node.address.as_ref()?.parse::<IpAddr>().ok());
     address.map(|ip| SocketAddr::new(ip, NODE_PORT)).ok_or_else(|| {
-        Error::Start("no machine of the cluster has an address; give the gateway's with --gateway".into())
+        Error::Start("no node of the cluster has an address; give the gateway's with --gateway".into())
     })
 }
 

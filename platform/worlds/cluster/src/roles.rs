@@ -28,8 +28,8 @@ use config::Config;
 pub fn serve(role: Role) -> Result<(), Error> {
     tally_process::end_with_a_panic();
     let config = Config::from_env(role, &|name| std::env::var(name).ok()).map_err(Error::Config)?;
-    let processors = rustix::thread::sched_getaffinity(None).map_or(1, |set| set.count());
-    let runtime = runtime_for(role, processors)
+    let cpus = rustix::thread::sched_getaffinity(None).map_or(1, |set| set.count());
+    let runtime = runtime_for(role, cpus)
         .enable_all()
         .build()
         .map_err(Error::system("cannot start a runtime"))?;
@@ -46,10 +46,10 @@ pub fn serve(role: Role) -> Result<(), Error> {
     })
 }
 
-/// Handing work from one thread to another costs processor time, so a role gets a second thread only if it can use one, and if the
-/// machine has `processors` to spare.
-fn runtime_for(role: Role, processors: u32) -> Builder {
-    if matches!(role, Role::Worker | Role::Replica) || processors <= 2 {
+/// Handing work from one thread to another costs CPU time, so a role gets a second thread only if it can use one, and if the
+/// node has `cpus` to spare.
+fn runtime_for(role: Role, cpus: u32) -> Builder {
+    if matches!(role, Role::Worker | Role::Replica) || cpus <= 2 {
         return Builder::new_current_thread();
     }
     let mut builder = Builder::new_multi_thread();
@@ -63,8 +63,8 @@ mod tests {
 
     #[test]
     fn only_the_control_plane_of_a_large_machine_has_two_threads() {
-        let threads = |role, processors| {
-            let runtime = runtime_for(role, processors).build().unwrap();
+        let threads = |role, cpus| {
+            let runtime = runtime_for(role, cpus).build().unwrap();
             runtime.metrics().num_workers()
         };
         assert_eq!(threads(Role::Gateway, 2), 1);

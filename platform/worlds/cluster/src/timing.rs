@@ -1,6 +1,6 @@
 //! The platform's timeouts where its members are pods.
 //!
-//! The defaults suit processes on one machine with processor time to spare. Pods share processors with whatever starts
+//! The defaults suit processes on one machine with CPU time to spare. Pods share CPUs with whatever starts
 //! beside them: on two cores that start twenty pods, a healthy replica may be silent for seconds. Replacing it starts yet
 //! another pod, and everything gets slower; in one run 27 healthy members were replaced and 132 views entered within 30 s.
 //! Members that are really gone are noticed as quickly as before, because their connections break and their address

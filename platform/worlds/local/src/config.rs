@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use tally_model::{NodeId, PlatformConfig};
 use tally_process::Error;
 
-use crate::disk_and_clock::DiskOrder;
+use crate::disk_and_clock::DiskFaultSpec;
 
 /// A secret that only the members of a platform know, and that they need to open streams to each other. Every supervisor
 /// makes a new one. It is passed on through pipes and stored nowhere.
@@ -20,7 +20,7 @@ impl Secret {
         Self(format!("{:032x}", rand::random::<u128>()))
     }
 
-    pub(crate) fn tell(&self) -> &str {
+    pub(crate) fn expose(&self) -> &str {
         &self.0
     }
 }
@@ -69,7 +69,7 @@ pub struct ControlPlaneConfig {
     pub parent: u32,
     /// A disk fault that is active when it starts.
     #[serde(default)]
-    pub(crate) disk: Option<DiskOrder>,
+    pub(crate) disk: Option<DiskFaultSpec>,
     /// How many milliseconds its wall clock is ahead; behind, if negative.
     #[serde(default)]
     pub(crate) clock: i64,
@@ -95,7 +95,7 @@ pub struct PodConfig {
 pub struct NodeConfig {
     /// Its place.
     pub node: NodeId,
-    /// Tells it from earlier members in the same place.
+    /// Distinguishes it from earlier members in the same place.
     pub incarnation: u32,
     /// The configuration that all pods share.
     pub pod: PodConfig,

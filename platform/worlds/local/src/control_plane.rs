@@ -54,7 +54,7 @@ struct Servers {
     status: Arc<Status>,
 }
 
-/// Runs the control plane until it is told to stop or its parent ends.
+/// Runs the control plane until it is stopped or its parent ends.
 ///
 /// # Errors
 /// Anything that keeps it from starting, and a store that broke.
@@ -87,7 +87,7 @@ async fn run(config: ControlPlaneConfig) -> Result<(), Error> {
         context.tasks.clone(),
         context.shutdown.clone(),
     )
-    .among(config.secret.tell());
+    .among(config.secret.expose());
     let (trigger_sender, triggers) = mpsc::channel(TRIGGERS);
     let hints = hints(autoscaler::start(&context), admin::start(&context));
     scheduler::start(&context, streams, stream_events, triggers, hints);
@@ -121,7 +121,7 @@ fn context(
 ) -> Result<RoleContext<Local>, Error> {
     let events = config.data.join("events");
     if let Err(error) = std::fs::create_dir_all(&events) {
-        tracing::warn!(%error, "there is no place for observations");
+        tracing::warn!(%error, "cannot store observations");
     }
     let log = ObservationLog::in_file(events.join("control.jsonl"));
     let cluster = ClusterClient::new(&config.supervisor.to_string())
@@ -286,7 +286,7 @@ async fn listen(
 }
 
 /// Waits for SIGTERM, for the end of a role, or for a broken store. With a broken store nothing may be acknowledged any
-/// more, so the process ends, and whoever waits for an answer is told why.
+/// more, so the process ends, and whoever waits for an answer is notified why.
 async fn until_over(
     store: &Embedded,
     shutdown: &CancellationToken,

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use rustix::process::{Signal, getpid, kill_process};
 use serde::{Deserialize, Serialize};
-use tally_embedded::{Disk, DiskFault, DiskSign, Embedded};
+use tally_embedded::{Disk, DiskEvent, DiskFault, Embedded};
 use tally_process::Error;
 use tokio::sync::mpsc;
 
@@ -30,12 +30,12 @@ pub enum DiskOrClockFault {
 
 /// A fault of the disk, and its remaining duration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct DiskOrder {
+pub(crate) struct DiskFaultSpec {
     pub(crate) fault: DiskFault,
     pub(crate) for_millis: u64,
 }
 
-impl DiskOrder {
+impl DiskFaultSpec {
     /// The order for a fault that lasts until `until`; none if that has passed.
     pub(crate) fn until(fault: DiskFault, until: Instant) -> Option<Self> {
         let left = until.saturating_duration_since(Instant::now());
@@ -51,20 +51,20 @@ impl DiskOrder {
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum FaultNotice {
     /// A disk fault had an effect.
-    Disk(DiskSign),
+    Disk(DiskEvent),
     /// A disk fault has ended, and a commit has become durable since.
     Durable,
     /// The time that its wall clock shows, in nanoseconds since 1970.
     Clock(u64),
 }
 
-/// Nanoseconds since 1970 by the clock of this machine.
+/// Nanoseconds since 1970 by the clock of this host.
 pub(crate) fn wall_clock() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     since.map_or(0, |since| since.as_nanos() as u64)
 }
 
-/// The disk, which fails when it is told to by the lines of standard input.
+/// The disk, which fails as the lines on standard input instruct it.
 #[derive(Debug)]
 pub(crate) struct FaultyDisk {
     pub(crate) disk: Disk,
@@ -73,10 +73,10 @@ pub(crate) struct FaultyDisk {
 
 impl FaultyDisk {
     /// Starts to read orders; `order` is a fault that is already active.
-    pub(crate) fn listen(order: Option<DiskOrder>) -> Result<Self, Error> {
-        let disk = Disk::new(tell);
+    pub(crate) fn listen(order: Option<DiskFaultSpec>) -> Result<Self, Error> {
+        let disk = Disk::new(on_disk_event);
         let (sender, ends) = mpsc::channel(ENDS);
-        let orders = Orders {
+        let orders = DiskFaultReader {
             disk: disk.clone(),
             ends: sender,
         };
@@ -85,7 +85,7 @@ impl FaultyDisk {
         }
         std::thread::Builder::new()
             .name("orders".to_owned())
-            .spawn(move || orders.hear())
+            .spawn(move || orders.read_faults())
             .map_err(Error::system("cannot start a thread"))?;
         Ok(Self { disk, ends })
     }
@@ -102,13 +102,13 @@ impl FaultyDisk {
 }
 
 /// Receives the supervisor's orders.
-struct Orders {
+struct DiskFaultReader {
     disk: Disk,
     ends: mpsc::Sender<Instant>,
 }
 
-impl Orders {
-    fn hear(&self) {
+impl DiskFaultReader {
+    fn read_faults(&self) {
         for line in std::io::stdin().lock().lines().map_while(Result::ok) {
             match serde_json::from_str(&line) {
                 Ok(order) => self.obey(order),
@@ -117,7 +117,7 @@ impl Orders {
         }
     }
 
-    fn obey(&self, DiskOrder { fault, for_millis }: DiskOrder) {
+    fn obey(&self, DiskFaultSpec { fault, for_millis }: DiskFaultSpec) {
         tracing::info!(?fault, for_millis, "a fault of the disk begins");
         let until = Instant::now() + Duration::from_millis(for_millis);
         self.disk.suffer(fault, until);
@@ -134,9 +134,9 @@ impl Orders {
 }
 
 /// Reports an effect of a fault. After a loss of power this process ends at once.
-fn tell(sign: DiskSign) {
+fn on_disk_event(sign: DiskEvent) {
     report(&FaultNotice::Disk(sign));
-    if matches!(sign, DiskSign::Outage(_))
+    if matches!(sign, DiskEvent::Outage(_))
         && let Err(error) = kill_process(getpid(), Signal::KILL)
     {
         tracing::error!(%error, "this process goes on without power");

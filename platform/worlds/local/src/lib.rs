@@ -1,7 +1,7 @@
 //! The local world: a supervisor with real processes on loopback, so that a kill is a real kill.
 //!
 //! ```text
-//! whoever starts it --> supervisor --> control plane      (restarted by the supervisor)
+//! `tally` ------------> supervisor --> control plane      (restarted by the supervisor)
 //!                                 |--> workers, replicas  (asked for by the control plane, outlive it)
 //! ```
 //!
@@ -25,7 +25,7 @@ pub use config::{ControlPlaneConfig, NodeConfig, PodConfig, Secret, SupervisorCo
 pub use control_plane::serve as serve_control_plane;
 pub use disk_and_clock::DiskOrClockFault;
 pub use node::serve as serve_node;
-pub use operator::{MachineStatus, Occupant, Operator, OperatorError, harm_member};
+pub use operator::{LocalStatus, Operator, OperatorError, PodStatus, inject_into_member};
 pub use platform::{Error, MadeWith, Options, Platform};
 pub use private::create_folder;
 pub use state::{State, StateFile};

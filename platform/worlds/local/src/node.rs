@@ -12,7 +12,7 @@ use crate::announce::{Announcement, announce, read_config};
 use crate::config::{NodeConfig, cluster_bytes};
 use crate::private::MEMBERS_LOG;
 
-/// Runs a worker or a replica until it is told to stop or its parent ends.
+/// Runs a worker or a replica until it is stopped or its parent ends.
 ///
 /// # Errors
 /// Anything that keeps it from starting.
@@ -39,7 +39,7 @@ async fn start(config: NodeConfig) -> Result<(), Error> {
         incarnation: config.incarnation,
         cluster: cluster_bytes(&config.pod.cluster)?,
         platform: config.pod.platform,
-        secret: Some(config.pod.secret.tell().to_owned()),
+        secret: Some(config.pod.secret.expose().to_owned()),
         observer: Arc::new(move |observation| log.record(observation)),
     };
     // The platform counts it as starting until it is announced.

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use tally_grpc::{order_harm, pod_from_wire};
+use tally_grpc::{pod_from_wire, send_faults};
 use tally_model::Pod;
 use tally_wire::services::supervisor_client::SupervisorClient;
 use tally_wire::services::{
@@ -34,20 +34,20 @@ pub enum OperatorError {
 
 /// A pod, and how its process ended if it did.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Occupant {
+pub struct PodStatus {
     /// The pod.
     pub pod: Pod,
     /// `signal 9`, `exit code 1`; empty while it runs.
     pub ended: String,
 }
 
-/// What runs on the machine.
+/// The processes of a local platform.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MachineStatus {
+pub struct LocalStatus {
     /// Workers and replicas, those that ended and were not deleted included.
-    pub pods: Vec<Occupant>,
+    pub pods: Vec<PodStatus>,
     /// The control plane; its incarnation counts its starts.
-    pub control_plane: Occupant,
+    pub control_plane: PodStatus,
     /// Active faults, as `kind pod`.
     pub faults: Vec<String>,
     /// What the control plane has reported about its disk and clock.
@@ -59,12 +59,12 @@ pub struct MachineStatus {
 ///
 /// # Errors
 /// If it cannot be reached, or refuses.
-pub fn harm_member(address: &str, harms: Vec<Harm>) -> Result<Vec<HarmCount>, String> {
+pub fn inject_into_member(address: &str, harms: Vec<Harm>) -> Result<Vec<HarmCount>, String> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .map_err(|error| error.to_string())?;
-    let reply = runtime.block_on(order_harm(address, None, HarmRequest { harms }));
+    let reply = runtime.block_on(send_faults(address, None, HarmRequest { harms }));
     reply
         .map(|reply| reply.counts)
         .map_err(|status| status.message().to_owned())
@@ -125,7 +125,7 @@ impl Operator {
     }
 
     /// Makes the disk or the clock of the control plane fail for a time; returns the process as it was before. `kind` is what the
-    /// fault is called in [`MachineStatus::faults`].
+    /// fault is called in [`LocalStatus::faults`].
     ///
     /// # Errors
     /// As for [`Operator::inject`].
@@ -179,19 +179,19 @@ impl Operator {
     ///
     /// # Errors
     /// If the supervisor is gone, or its answer is invalid.
-    pub fn status(&mut self) -> Result<MachineStatus, OperatorError> {
+    pub fn status(&mut self) -> Result<LocalStatus, OperatorError> {
         let reply = self.runtime.block_on(self.client.status(ListRequest {}));
         let reply = reply.map_err(|status| self.refused(&status))?.into_inner();
         let occupant = |pod: tally_wire::services::Pod| {
             let ended = pod.ended.clone();
             pod_from_wire(pod)
-                .map(|pod| Occupant { pod, ended })
+                .map(|pod| PodStatus { pod, ended })
                 .map_err(OperatorError::Refused)
         };
         let control_plane = reply
             .control_plane
             .ok_or_else(|| OperatorError::Refused("no control plane was named".into()))?;
-        Ok(MachineStatus {
+        Ok(LocalStatus {
             pods: reply.pods.into_iter().map(occupant).collect::<Result<_, _>>()?,
             control_plane: occupant(control_plane)?,
             faults: reply

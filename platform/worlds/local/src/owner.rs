@@ -3,7 +3,7 @@
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-/// Names and numbers of the users of this machine (passwd(5)).
+/// Names and numbers of the users of this host (passwd(5)).
 const USERS: &str = "/etc/passwd";
 
 /// The owner of a file, or of the nearest accessible folder above it; none if that is this user.

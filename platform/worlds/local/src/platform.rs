@@ -74,7 +74,7 @@ pub enum Error {
 
 fn made_with(made: Option<&MadeWith>) -> String {
     made.map_or_else(
-        || "that does not say what it was made with".to_owned(),
+        || "whose settings are not recorded".to_owned(),
         |made| format!("that was made with {made}"),
     )
 }

@@ -28,7 +28,7 @@ use calls::Calls;
 use control_plane::ControlPlane;
 use processes::Processes;
 
-/// Runs the supervisor until it is told to stop. Must be called on the main thread: its children die with the calling thread.
+/// Runs the supervisor until it is stopped. Must be called on the main thread: its children die with the calling thread.
 ///
 /// # Errors
 /// Anything that keeps the platform from starting.
@@ -79,7 +79,7 @@ async fn supervise(config: SupervisorConfig) -> Result<(), Error> {
     until_shutdown(&shutdown).await?;
     control_plane.stop().await;
     processes.stop_all().await;
-    // Open watches would keep the server alive for ever, and nothing important is left.
+    // Open watches would keep the server alive forever, and nothing important is left.
     served.abort();
     Ok(())
 }

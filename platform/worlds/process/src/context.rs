@@ -121,7 +121,7 @@ pub async fn until_terminated() -> Result<(), Error> {
 pub async fn until_the_end(shutdown: &CancellationToken) -> Result<(), Error> {
     tokio::select! {
         told = until_terminated() => told,
-        () = shutdown.cancelled() => Err(Error::Start("a part of this process ended; its log says which".into())),
+        () = shutdown.cancelled() => Err(Error::Start("a task of this process exited; see its log".into())),
     }
 }
 

@@ -14,10 +14,10 @@ const RECORDS_MAX: usize = 16_384;
 
 /// The records, oldest first.
 #[derive(Debug)]
-pub struct History(Mutex<Kept>);
+pub struct History(Mutex<Records>);
 
 #[derive(Debug)]
-struct Kept {
+struct Records {
     records: VecDeque<SetRecord>,
     file: Option<Lines>,
 }
@@ -89,12 +89,12 @@ impl History {
             count,
             torn,
         });
-        Ok(Self(Mutex::new(Kept { records, file })))
+        Ok(Self(Mutex::new(Records { records, file })))
     }
 
     /// For records that are stored elsewhere; this one only collects them.
     pub fn elsewhere() -> Self {
-        Self(Mutex::new(Kept {
+        Self(Mutex::new(Records {
             records: VecDeque::new(),
             file: None,
         }))

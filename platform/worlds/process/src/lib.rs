@@ -7,8 +7,8 @@
 pub mod admin;
 pub mod autoscaler;
 mod context;
-mod ending;
 mod error;
+mod fail_fast;
 pub mod fleet;
 pub mod gateway;
 mod history;
@@ -18,6 +18,6 @@ pub mod scheduler;
 pub mod status;
 
 pub use context::{Observer, RoleContext, World, cluster_bytes, until_terminated, until_the_end};
-pub use ending::{end_with_a_panic, keep};
 pub use error::Error;
+pub use fail_fast::{end_with_a_panic, keep};
 pub use history::History;

@@ -4,7 +4,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tally_grpc::LieSwitch;
-use tally_roles::lies::replica::{Order, Report};
+use tally_roles::lies::replica::{LieSpec, Report};
 use tally_wire::services::{Harm, HarmCount};
 use tokio::sync::mpsc;
 use tonic::Status;
@@ -19,13 +19,13 @@ const REPORTS: usize = 64;
 /// The sender of orders to lie, and the reports about them.
 #[derive(Debug)]
 pub(crate) struct Lies {
-    orders: mpsc::Sender<Order>,
+    orders: mpsc::Sender<LieSpec>,
     reports: Mutex<Vec<Report>>,
 }
 
 impl Lies {
     /// Also returns the receiver from which the replica gets its orders.
-    pub(crate) fn new() -> (Self, mpsc::Receiver<Order>) {
+    pub(crate) fn new() -> (Self, mpsc::Receiver<LieSpec>) {
         let (orders, receiver) = mpsc::channel(ORDERS);
         let reports = Mutex::default();
         (Self { orders, reports }, receiver)
@@ -59,8 +59,8 @@ impl LieSwitch for Lies {
             ));
         }
         let lie = serde_json::from_str(what)
-            .map_err(|error| Status::invalid_argument(format!("harm `{}`: {error}", harm.name)))?;
-        let order = Order {
+            .map_err(|error| Status::invalid_argument(format!("fault `{}`: {error}", harm.name)))?;
+        let order = LieSpec {
             name: harm.name.clone(),
             lie,
             length,

@@ -7,7 +7,7 @@ use tally_consensus::{Keys, MemberIdentity};
 use tally_grpc::{Identity, LieSwitch, NodeServer, StreamEvent, Streams, health, incoming};
 use tally_model::{Machine, NodeId, Observation, PlatformConfig, SetRecord, TaskId};
 use tally_ports::{Clock, Transport};
-use tally_roles::lies::replica::{self, ByzantineReplica, Order};
+use tally_roles::lies::replica::{self, ByzantineReplica, LieSpec};
 use tally_roles::packet::Packet;
 use tally_roles::replica::{ReplicaCommand, ReplicaEvent};
 use tally_roles::worker::{WorkerCommand, WorkerEvent, WorkerRole};
@@ -22,7 +22,7 @@ use crate::lies::Lies;
 use crate::{Error, Observer, keep, until_the_end};
 use tally_supervisor::own_resident_bytes;
 
-/// The process name of a node that was told to answer wrongly.
+/// The process name of a node that was instructed to answer wrongly.
 pub const CORRUPT_NAME: &std::ffi::CStr = c"tally-corrupt";
 /// Stream events that may wait.
 const EVENTS: usize = 4_096;
@@ -31,7 +31,7 @@ const EVENTS: usize = 4_096;
 pub struct Settings {
     /// Its place.
     pub node: NodeId,
-    /// Tells it from earlier members in the same place.
+    /// Distinguishes it from earlier members in the same place.
     pub incarnation: u32,
     /// The platform.
     pub platform: PlatformConfig,
@@ -124,7 +124,7 @@ pub async fn run(settings: Settings, listener: TcpListener) -> Result<(), Error>
             let machine = ByzantineReplica::new(identity).map_err(unsupported)?;
             node.run_replica(machine, stream_events, lies, orders).await
         }
-        NodeId::Control => Err(Error::Config("the control plane is no pod".into())),
+        NodeId::Control => Err(Error::Config("the control plane is not a pod".into())),
     }
 }
 
@@ -236,7 +236,7 @@ impl Node {
         machine: ByzantineReplica,
         events: mpsc::Receiver<StreamEvent>,
         lies: Arc<Lies>,
-        mut orders: mpsc::Receiver<Order>,
+        mut orders: mpsc::Receiver<LieSpec>,
     ) -> Result<(), Error> {
         let (sender, receiver) = inbox();
         self.corrupt(sender.clone(), |lies| {

@@ -20,7 +20,7 @@ const LOOK: Duration = Duration::from_millis(50);
 const PAUSE: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Default)]
-struct Seen {
+struct Snapshot {
     current: BTreeMap<SetId, SetRecord>,
     depths: [Depth; 4],
     dead: u64,
@@ -32,7 +32,7 @@ struct Seen {
 pub struct Status {
     platform: PlatformConfig,
     history: History,
-    seen: Mutex<Seen>,
+    seen: Mutex<Snapshot>,
 }
 
 impl Status {
@@ -50,7 +50,7 @@ impl Status {
         self.history.keep(record);
     }
 
-    fn with<T>(&self, act: impl FnOnce(&mut Seen) -> T) -> T {
+    fn with<T>(&self, act: impl FnOnce(&mut Snapshot) -> T) -> T {
         act(&mut self.seen.lock().unwrap_or_else(PoisonError::into_inner))
     }
 

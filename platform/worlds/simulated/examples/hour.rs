@@ -14,7 +14,7 @@ use tally_model::{
     Bounds, Forecast, Operation, Outcome, PlatformConfig, Protocol, Scaler, Suite, Work, WorkDistribution,
     WorkKind,
 };
-use tally_simulated::{Options, Shot, Timeline, World};
+use tally_simulated::{Options, Timeline, TimelineRequest, World};
 
 /// The same allocator as in the `tally` program.
 #[global_allocator]
@@ -99,19 +99,19 @@ fn main() {
     let count = arrivals.len();
     let mut world = world(protocol, suite, forecast(&arrivals, seconds));
     let (began, used) = (world.now(), processor());
-    let shots = (0_u64..).zip(arrivals).map(|(n, due)| Shot {
+    let schedule = (0_u64..).zip(arrivals).map(|(n, due)| TimelineRequest {
         n,
         due,
         expression: format!("6{}2", Operation::ALL[n as usize % 4].symbol()),
         work_key: n,
     });
     world.play(Timeline {
-        shots: Box::new(shots),
+        schedule: Box::new(schedule),
         users: Vec::new(),
         closed_end: Duration::ZERO,
         drain: Duration::from_secs(seconds),
         tag: "hour".to_owned(),
-        patience: Duration::from_secs(30),
+        timeout: Duration::from_secs(30),
     });
     let (mut right, mut decisions) = (0, 0);
     while world.has_more_requests() || world.open_requests() > 0 {

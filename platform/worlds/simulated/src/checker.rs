@@ -5,9 +5,9 @@ use tally_roles::packet::Packet;
 use tally_substrate::PodIndex;
 
 use crate::coverage::Coverage;
-use crate::invariant::{Invariant, Last, Oracle, Sent, Verdict};
+use crate::invariant::{CheckResult, Invariant, Last, Oracle, Sent};
 use crate::invariants;
-use crate::timeline::{Request, Sight};
+use crate::timeline::{Request, Sighting};
 
 /// The first violation of an invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,7 +75,7 @@ impl Checker {
         }
     }
 
-    fn each(&mut self, at: Instant, mut ask: impl FnMut(&mut dyn Invariant) -> Verdict) {
+    fn each(&mut self, at: Instant, mut ask: impl FnMut(&mut dyn Invariant) -> CheckResult) {
         if self.violation.is_some() {
             return;
         }
@@ -145,7 +145,7 @@ impl Checker {
         self.each(at, |invariant| invariant.over(request));
     }
 
-    pub(crate) fn seen(&mut self, sight: &Sight) {
+    pub(crate) fn seen(&mut self, sight: &Sighting) {
         self.each(sight.at, |invariant| invariant.seen(sight));
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tally_roles::gateway::{CallId, GatewayEvent, Submission};
 
 use crate::state::clients::{Clients, Group, Open, Purpose};
-use crate::timeline::{Missing, Request, Shot, Timeline};
+use crate::timeline::{Missing, Request, Timeline, TimelineRequest};
 use crate::world::World;
 use crate::world_event::ClientEvent;
 use crate::world_event::{ClientCall, WorldEvent};
@@ -25,17 +25,17 @@ impl World {
     /// Begins a timeline now.
     pub fn play(&mut self, timeline: Timeline) {
         let Timeline {
-            mut shots,
+            mut schedule,
             users,
             closed_end,
             drain,
             tag,
-            patience,
+            timeout,
         } = timeline;
         let now = self.now;
-        let next = shots.next();
-        if let Some(shot) = &next {
-            self.client_in(shot.due, ClientEvent::Due);
+        let next = schedule.next();
+        if let Some(scheduled) = &next {
+            self.client_in(scheduled.due, ClientEvent::Due);
         }
         for (group, users) in users.iter().enumerate() {
             for _ in 0..users.users {
@@ -46,9 +46,9 @@ impl World {
         self.clients = Clients {
             origin: now,
             tag,
-            patience,
+            timeout,
             closed_end: now + closed_end,
-            shots,
+            schedule,
             next,
             groups: users
                 .into_iter()
@@ -64,7 +64,7 @@ impl World {
     /// Clients begin no more requests from now on; what is open goes on.
     pub fn stop_requests(&mut self) {
         self.clients.closed_end = self.clients.closed_end.min(self.now);
-        self.clients.shots = Box::new(std::iter::empty());
+        self.clients.schedule = Box::new(std::iter::empty());
         self.clients.next = None;
     }
 
@@ -85,16 +85,16 @@ impl World {
     }
 
     fn due(&mut self) {
-        let Some(shot) = self.clients.next.take() else {
+        let Some(scheduled) = self.clients.next.take() else {
             return;
         };
-        self.clients.next = self.clients.shots.next();
+        self.clients.next = self.clients.schedule.next();
         if let Some(next) = &self.clients.next {
             let at = self.clients.origin + next.due;
             self.agenda
                 .push(at.max(self.now), WorldEvent::Client(ClientEvent::Due));
         }
-        self.begin(shot, None);
+        self.begin(scheduled, None);
     }
 
     pub(crate) fn thought(&mut self, group: usize) {
@@ -102,14 +102,14 @@ impl World {
             return;
         }
         match self.clients.groups[group].requests.next() {
-            Some(shot) => self.begin(shot, Some(group)),
+            Some(scheduled) => self.begin(scheduled, Some(group)),
             None => self.clients.ran_dry = true,
         }
     }
 
-    pub(crate) fn begin(&mut self, shot: Shot, group: Option<usize>) {
+    pub(crate) fn begin(&mut self, scheduled: TimelineRequest, group: Option<usize>) {
         let request = Request {
-            n: shot.n,
+            n: scheduled.n,
             intended: self.now,
             sent: self.now,
             first_byte: None,
@@ -120,17 +120,17 @@ impl World {
             id: None,
             other_ids: Vec::new(),
             attempts: 0,
-            expression: shot.expression,
+            expression: scheduled.expression,
             answer: None,
         };
         let open = Open {
             request,
-            work_key: shot.work_key,
+            work_key: scheduled.work_key,
             group,
             reached: false,
         };
-        self.clients.open.insert(shot.n, open);
-        self.attempt(shot.n);
+        self.clients.open.insert(scheduled.n, open);
+        self.attempt(scheduled.n);
     }
 
     /// Sends a request, the first time or again: equal in every byte that the platform compares.
@@ -207,7 +207,7 @@ impl World {
         };
         open.reached |= reached;
         let request = &mut open.request;
-        let patient = self.now.since(request.sent) < self.clients.patience;
+        let patient = self.now.since(request.sent) < self.clients.timeout;
         if request.attempts < ATTEMPTS && patient {
             let doublings = request.attempts.saturating_sub(1).min(20);
             let pause = PAUSE.saturating_mul(1 << doublings).min(PAUSE_MAX);

@@ -96,7 +96,7 @@ impl From<autoscaler::Command> for RoleRequest {
 pub(crate) struct Route {
     pub(crate) pod: PodIndex,
     pub(crate) up: bool,
-    /// Tells this route from an earlier one to the same node.
+    /// Distinguishes this route from an earlier one to the same node.
     pub(crate) serial: u64,
     /// Dials in a row that failed.
     pub(crate) failed: u32,

@@ -31,15 +31,15 @@ pub struct Costs {
     pub verify: Duration,
     /// From the end of the control plane's process to the next one that serves.
     pub restart: Duration,
-    /// The machine whose processors all processes share; none if everybody has enough.
-    pub machine: Option<Machine>,
+    /// The host whose CPUs all processes share; none if CPUs are unlimited.
+    pub host: Option<Host>,
 }
 
-/// A machine that everything runs on, and what takes its processor time beside signatures and the operations themselves.
+/// A host that everything runs on, and what takes its CPU time beside signatures and the operations themselves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Machine {
-    /// How many processors, at least one.
-    pub processors: u32,
+pub struct Host {
+    /// How many CPUs, at least one.
+    pub cpus: u32,
     /// An event that reaches a process, with its part of the network, the queue and the store.
     pub event: Duration,
     /// The start of a pod, before the [time](Costs::pod_start) that it waits.
@@ -51,11 +51,11 @@ pub struct Machine {
     pub starting: usize,
 }
 
-impl Machine {
-    /// A machine with so many processors that runs a kind cluster.
-    pub const fn new(processors: u32) -> Self {
+impl Host {
+    /// A host with this many CPUs that runs a kind cluster.
+    pub const fn new(cpus: u32) -> Self {
         Self {
-            processors,
+            cpus,
             // These three are fitted to `burst` on two cores (docs/benchmarks.md).
             event: Duration::from_micros(240),
             pod_start: Duration::from_millis(800),
@@ -80,7 +80,7 @@ impl Default for Costs {
             sign: Duration::from_micros(25),
             verify: Duration::from_micros(55),
             restart: Duration::from_millis(150),
-            machine: None,
+            host: None,
         }
     }
 }

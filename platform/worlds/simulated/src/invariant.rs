@@ -4,7 +4,7 @@ use tally_model::{Instant, NodeId, Observation, PlatformConfig, SetId, SetRecord
 use tally_roles::packet::Packet;
 use tally_substrate::PodIndex;
 
-use crate::timeline::{Request, Sight};
+use crate::timeline::{Request, Sighting};
 
 /// A packet at the moment it is sent.
 #[derive(Debug)]
@@ -24,7 +24,7 @@ pub struct Sent<'a> {
 }
 
 /// The result of a check: fine, or what is wrong.
-pub type Verdict = Result<(), String>;
+pub type CheckResult = Result<(), String>;
 
 /// Something that must hold at all times. One per file, each with its source.
 pub trait Invariant: std::fmt::Debug + Send {
@@ -38,7 +38,7 @@ pub trait Invariant: std::fmt::Debug + Send {
     ///
     /// # Errors
     /// How the invariant is broken.
-    fn sent(&mut self, _sent: &Sent<'_>) -> Verdict {
+    fn sent(&mut self, _sent: &Sent<'_>) -> CheckResult {
         Ok(())
     }
 
@@ -49,7 +49,7 @@ pub trait Invariant: std::fmt::Debug + Send {
     ///
     /// # Errors
     /// How the invariant is broken.
-    fn record(&mut self, _record: &SetRecord) -> Verdict {
+    fn record(&mut self, _record: &SetRecord) -> CheckResult {
         Ok(())
     }
 
@@ -63,7 +63,7 @@ pub trait Invariant: std::fmt::Debug + Send {
     ///
     /// # Errors
     /// How the invariant is broken.
-    fn over(&mut self, _request: &Request) -> Verdict {
+    fn over(&mut self, _request: &Request) -> CheckResult {
         Ok(())
     }
 
@@ -71,7 +71,7 @@ pub trait Invariant: std::fmt::Debug + Send {
     ///
     /// # Errors
     /// How the invariant is broken.
-    fn seen(&mut self, _sight: &Sight) -> Verdict {
+    fn seen(&mut self, _sight: &Sighting) -> CheckResult {
         Ok(())
     }
 
@@ -79,7 +79,7 @@ pub trait Invariant: std::fmt::Debug + Send {
     ///
     /// # Errors
     /// How the invariant is broken.
-    fn observed(&mut self, _observation: &Observation) -> Verdict {
+    fn observed(&mut self, _observation: &Observation) -> CheckResult {
         Ok(())
     }
 
@@ -87,7 +87,7 @@ pub trait Invariant: std::fmt::Debug + Send {
     ///
     /// # Errors
     /// How the invariant is broken.
-    fn end(&mut self, _last: &Last<'_>) -> Verdict {
+    fn end(&mut self, _last: &Last<'_>) -> CheckResult {
         Ok(())
     }
 }

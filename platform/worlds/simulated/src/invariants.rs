@@ -12,8 +12,8 @@ mod lead;
 mod liveness;
 mod locked;
 mod monotone;
+mod no_equivocation;
 mod once;
-mod one_voice;
 mod outcomes;
 mod refusal;
 mod restraint;
@@ -39,7 +39,7 @@ pub(crate) fn all(config: &PlatformConfig, oracle: Oracle) -> Vec<Box<dyn Invari
         Box::new(liveness::Liveness::default()),
     ];
     if config.replicas_per_set() > 0 {
-        all.push(Box::new(one_voice::OneVoice::default()));
+        all.push(Box::new(no_equivocation::NoEquivocation::default()));
         all.push(Box::new(once::Once::default()));
         all.push(Box::new(validity::Validity::default()));
     }

@@ -8,24 +8,24 @@
 //!                   autoscaler  --+
 //! ```
 //!
-//! A [`World`] plays a [`Timeline`]. Time jumps from one event to the next, so an hour takes as long as computing its
+//! A [`World`] runs a [`Timeline`]. Time jumps from one event to the next, so an hour takes as long as computing its
 //! events. Equal options, timelines and faults give equal runs, to the last bit of [`World::trace_hash`].
 
-mod broken;
 mod checker;
 mod clients;
 mod control;
 mod costs;
 mod coverage;
+mod cpus;
 mod disk;
 mod faults;
 mod invariant;
 mod invariants;
 mod lies;
+mod network_faults;
 mod pods;
 mod port_faults;
 mod ports;
-mod processors;
 mod receivers;
 mod responses;
 mod sharing;
@@ -46,14 +46,14 @@ pub mod twins;
 pub mod swarm;
 
 pub use checker::Violation;
-pub use costs::{Costs, Machine};
+pub use costs::{Costs, Host};
 pub use coverage::{Coverage, Sometimes};
 pub use faults::Missed;
-pub use invariant::{Invariant, Last, Oracle, Sent, Verdict};
+pub use invariant::{CheckResult, Invariant, Last, Oracle, Sent};
 pub use state::faults::PortFaults;
 pub use state::totals::{Usage, Work};
 pub use tally_roles::lies::{Count, Lie};
 pub use tally_substrate::LinkConditions;
-pub use timeline::{Missing, Request, Shot, Shots, Sight, Stray, Timeline, Users};
+pub use timeline::{Missing, Request, Schedule, Sighting, Stray, Timeline, TimelineRequest, Users};
 pub use view::LayerView;
 pub use world::{NotReady, Options, World};

@@ -1,4 +1,4 @@
-//! Byzantine members. What they say is decided in `tally_roles::lies`, as for real processes. At most f members of a set may lie; the caller
+//! Byzantine members. What they send is decided in `tally_roles::lies`, as for real processes. At most f members of a set may lie; the caller
 //! has to see to that.
 
 use tally_model::NodeId;
@@ -49,9 +49,9 @@ impl World {
         Ok(index)
     }
 
-    /// Lets a pod tell the truth again, if it is still there.
+    /// Makes a pod correct again, if it is still there.
     pub fn make_honest(&mut self, pod: PodIndex) {
-        if self.pods[pod.0 as usize].tell_truly() == Some(Lie::Wrong) {
+        if self.pods[pod.0 as usize].send_unchanged() == Some(Lie::Wrong) {
             self.turn(pod, PodEvent::Corrupt(false));
         }
     }
@@ -90,7 +90,7 @@ impl World {
         lying.is_none_or(|lying| lying.liar.lie() == Lie::Tamper)
     }
 
-    /// Which machine of a pod gets a packet; both get what the control plane says.
+    /// Which machine of a pod gets a packet; both get the control plane's messages.
     pub(crate) fn is_for_twin(&self, pod: PodIndex, from: NodeId) -> (bool, bool) {
         match self.pods[pod.0 as usize].liar.as_deref() {
             Some(lying) if lying.twin.is_some() => lying.liar.hears(from),

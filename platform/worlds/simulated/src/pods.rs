@@ -185,7 +185,7 @@ pub(crate) struct PodLife {
     /// Events that came while it was paused.
     pub(crate) held: Vec<WorldEvent>,
     pub(crate) armed: Option<Instant>,
-    /// Until when its processor is busy with signatures.
+    /// Until when its CPU is busy with signatures.
     pub(crate) busy: Instant,
     /// Since when it exists, for replica-seconds.
     pub(crate) created: Instant,
@@ -209,8 +209,8 @@ impl PodLife {
         deadlines.min().map(|at| at - self.ahead)
     }
 
-    /// Ends its lies, if it tells any, and returns how it lied.
-    pub(crate) fn tell_truly(&mut self) -> Option<Lie> {
+    /// Ends its lies, if any, and returns how it lied.
+    pub(crate) fn send_unchanged(&mut self) -> Option<Lie> {
         let lying = self.liar.take()?;
         self.lied = lying.liar.count();
         Some(lying.liar.lie())

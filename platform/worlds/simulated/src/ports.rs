@@ -256,7 +256,7 @@ impl World {
         }
     }
 
-    /// Tells the fleet which pods changed.
+    /// Notifies the fleet which pods changed.
     pub(crate) fn pod_feed(&mut self, life: Life) {
         if life != self.control.life || !self.control.up {
             return;

@@ -7,7 +7,7 @@ use tally_roles::gateway::{CallId, GatewayEvent, Response};
 
 use crate::clients::REREAD;
 use crate::state::clients::Purpose;
-use crate::timeline::{Missing, Sight};
+use crate::timeline::{Missing, Sighting};
 use crate::world::World;
 use crate::world_event::ClientEvent;
 
@@ -71,7 +71,7 @@ impl World {
         };
         let now = self.now;
         let Some(open) = self.clients.open.get_mut(&n) else {
-            self.sight(Sight {
+            self.sight(Sighting {
                 n,
                 at: now,
                 delivered,
@@ -85,7 +85,7 @@ impl World {
         self.over(n);
     }
 
-    pub(crate) fn sight(&mut self, sight: Sight) {
+    pub(crate) fn sight(&mut self, sight: Sighting) {
         if let Some(checker) = &mut self.checker {
             checker.seen(&sight);
         }
@@ -163,7 +163,7 @@ impl World {
             Response::Answered { answer } => self.answer(answer, false),
             // An answer that was seen before is gone.
             Response::Pending { .. } | Response::Unknown { .. } if purpose == Purpose::Sample => {
-                self.sight(Sight {
+                self.sight(Sighting {
                     n,
                     at: self.now,
                     delivered: false,

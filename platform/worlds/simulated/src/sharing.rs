@@ -1,13 +1,13 @@
-//! All processes on one machine: threads with work compete for its processors.
+//! All processes on one host: threads with work compete for its CPUs.
 //!
-//! Only in a world with [`Costs::machine`](crate::Costs::machine); everywhere else state machines take no time.
+//! Only in a world with [`Costs::host`](crate::Costs::host); everywhere else state machines take no time.
 
 use std::time::Duration;
 
 use tally_substrate::PodIndex;
 
 use crate::pods::{PodEvent, PodRequest};
-use crate::state::machine::{Job, Thread};
+use crate::state::host::{Job, Thread};
 use crate::world::World;
 use crate::world_event::{Station, WorldEvent};
 
@@ -19,7 +19,7 @@ impl World {
     pub(crate) fn compute(&mut self, thread: Thread, job: Job) {
         let Some(shared) = &mut self.shared else { return };
         let takes = shared.costs.event;
-        shared.processors.add(self.now, thread, takes, job);
+        shared.cpus.add(self.now, thread, takes, job);
         self.arm_processors();
     }
 
@@ -75,9 +75,7 @@ impl World {
             } else {
                 Job::Nothing
             };
-            shared
-                .processors
-                .add(self.now, Thread::Starter(number), takes, job);
+            shared.cpus.add(self.now, Thread::Starter(number), takes, job);
         }
     }
 
@@ -90,9 +88,7 @@ impl World {
     pub(crate) fn sign(&mut self, pod: PodIndex, takes: Duration, wishes: Vec<PodRequest>, of_twin: bool) {
         let Some(shared) = &mut self.shared else { return };
         let job = Job::Say(pod, wishes, of_twin);
-        shared
-            .processors
-            .interject(self.now, Thread::Pod(pod), takes, job);
+        shared.cpus.interject(self.now, Thread::Pod(pod), takes, job);
         self.arm_processors();
     }
 
@@ -100,9 +96,9 @@ impl World {
     pub(crate) fn spins(&mut self, pod: PodIndex, spins: bool) {
         let Some(shared) = &mut self.shared else { return };
         if spins {
-            shared.processors.spin(self.now, Thread::Spin(pod));
+            shared.cpus.spin(self.now, Thread::Spin(pod));
         } else {
-            shared.processors.end(self.now, Thread::Spin(pod));
+            shared.cpus.end(self.now, Thread::Spin(pod));
         }
         self.arm_processors();
     }
@@ -111,19 +107,19 @@ impl World {
     pub(crate) fn threads_end(&mut self, threads: impl IntoIterator<Item = Thread>) {
         let Some(shared) = &mut self.shared else { return };
         for thread in threads {
-            shared.processors.end(self.now, thread);
+            shared.cpus.end(self.now, thread);
         }
         self.arm_processors();
     }
 
     fn arm_processors(&mut self) {
         let Some(shared) = &mut self.shared else { return };
-        let Some(at) = shared.processors.next() else {
+        let Some(at) = shared.cpus.next() else {
             return;
         };
         if shared.armed.is_none_or(|armed| at < armed) {
             shared.armed = Some(at);
-            self.agenda.push(at, WorldEvent::Wake(Station::Processors));
+            self.agenda.push(at, WorldEvent::Wake(Station::Cpus));
         }
     }
 
@@ -134,11 +130,7 @@ impl World {
             return;
         };
         shared.armed = None;
-        while let Some(job) = self
-            .shared
-            .as_mut()
-            .and_then(|shared| shared.processors.take(now))
-        {
+        while let Some(job) = self.shared.as_mut().and_then(|shared| shared.cpus.take(now)) {
             self.follow(job);
         }
         self.arm_processors();

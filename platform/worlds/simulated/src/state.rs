@@ -2,7 +2,7 @@
 
 pub(crate) mod clients;
 pub(crate) mod faults;
-pub(crate) mod machine;
+pub(crate) mod host;
 pub(crate) mod receivers;
 pub(crate) mod totals;
 pub(crate) mod unwritten;

@@ -7,7 +7,7 @@ use tally_model::{AnswerMessage, Instant, Outcome, RequestId};
 
 /// One request of a timeline.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Shot {
+pub struct TimelineRequest {
     /// Its number, which names it in everything that is recorded; never used twice.
     pub n: u64,
     /// When it is due, since the start of the timeline. Ignored for requests of [`Users`].
@@ -19,7 +19,7 @@ pub struct Shot {
 }
 
 /// Requests in the order they are due, or in the order in which users take them.
-pub type Shots = Box<dyn Iterator<Item = Shot> + Send>;
+pub type Schedule = Box<dyn Iterator<Item = TimelineRequest> + Send>;
 
 /// Users that think, ask, wait for their answer, and begin again.
 pub struct Users {
@@ -28,7 +28,7 @@ pub struct Users {
     /// From an answer to the next request of the same user, and before the first.
     pub think: Duration,
     /// Their requests; each user takes the next one when it is ready.
-    pub requests: Shots,
+    pub requests: Schedule,
 }
 
 impl std::fmt::Debug for Users {
@@ -42,7 +42,7 @@ impl std::fmt::Debug for Users {
 /// Everything that clients do.
 pub struct Timeline {
     /// Requests with due times, in their order.
-    pub shots: Shots,
+    pub schedule: Schedule,
     /// Users, if any.
     pub users: Vec<Users>,
     /// When users stop to begin new requests, since the start.
@@ -52,7 +52,7 @@ pub struct Timeline {
     /// Names the run on the platform; idempotency keys begin with it.
     pub tag: String,
     /// How long a request whose connection fails is tried again.
-    pub patience: Duration,
+    pub timeout: Duration,
 }
 
 impl std::fmt::Debug for Timeline {
@@ -76,7 +76,7 @@ pub enum Missing {
 /// One request from its due time to its end. Times are of the world's clock.
 #[derive(Clone, Debug)]
 pub struct Request {
-    /// See [`Shot::n`].
+    /// See [`TimelineRequest::n`].
     pub n: u64,
     /// When it was due.
     pub intended: Instant,
@@ -90,7 +90,7 @@ pub struct Request {
     pub status: u16,
     /// Why there is no status.
     pub missing: Option<Missing>,
-    /// Whether the client was told that it is accepted.
+    /// Whether the client was notified that it is accepted.
     pub accepted: bool,
     /// The id the platform gave it.
     pub id: Option<RequestId>,
@@ -117,7 +117,7 @@ pub struct Stray {
 
 /// A repeated observation of the outcome of an answered request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Sight {
+pub struct Sighting {
     /// Which request.
     pub n: u64,
     /// When it was seen.

@@ -90,7 +90,7 @@ fn kind(event: &WorldEvent) -> u64 {
         WorldEvent::Wake(Station::Role(role)) => 0x04 | (*role as u64) << 8,
         WorldEvent::Wake(Station::Queue(queue)) => 0x05 | (queue.index() as u64) << 8,
         WorldEvent::Wake(Station::Pod(pod)) => 0x06 | u64::from(pod.0) << 8,
-        WorldEvent::Wake(Station::Processors) => 25,
+        WorldEvent::Wake(Station::Cpus) => 25,
         WorldEvent::Port(life, role, _) => 0x07 | u64::from(*life) << 8 | (*role as u64) << 40,
         WorldEvent::Serve(queue) => 0x08 | (queue.index() as u64) << 8,
         WorldEvent::Feed(_, watch) => 0x09 | (*watch as u64) << 8,

@@ -162,7 +162,7 @@ impl World {
         !self.link.is_cut(NodeId::Control, node) && !self.link.is_cut(node, NodeId::Control)
     }
 
-    /// Tells the transport where a node is, or that it is gone.
+    /// Notifies the transport where a node is, or that it is gone.
     pub(crate) fn route(&mut self, node: NodeId, address: Option<&str>) {
         let Some(pod) = address.and_then(PodIndex::at) else {
             self.control.routes.remove(&node);
@@ -381,7 +381,7 @@ impl World {
         self.stops_computing(index);
         let life = &mut self.pods[index.0 as usize];
         life.tenant = None;
-        life.tell_truly();
+        life.send_unchanged();
         life.alive = false;
         life.held.clear();
         life.paused = false;

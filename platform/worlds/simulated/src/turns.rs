@@ -5,12 +5,12 @@ use tally_substrate::PodIndex;
 
 use crate::control::RoleRequest;
 use crate::pods::{PodEvent, PodMachine, PodRequest};
-use crate::state::machine::{Job, Thread};
+use crate::state::host::{Job, Thread};
 use crate::world::World;
 use crate::world_event::{Role, RoleEvent, Station, WorldEvent};
 
 impl World {
-    /// Hands an event to a role, now or as soon as the role gets a processor.
+    /// Hands an event to a role, now or as soon as the role gets a CPU.
     pub(crate) fn tell(&mut self, event: RoleEvent) {
         if self.shared.is_some() {
             self.compute(Thread::Role(event.role()), Job::Tell(event));
@@ -56,7 +56,7 @@ impl World {
                     self.wake_pod(pod);
                 }
             }
-            Station::Processors => self.computed(),
+            Station::Cpus => self.computed(),
         }
     }
 
@@ -179,7 +179,7 @@ impl World {
         }
     }
 
-    /// Passes an event to a pod's machine, now or as soon as that gets a processor.
+    /// Passes an event to a pod's machine, now or as soon as that gets a CPU.
     pub(crate) fn turn(&mut self, pod: PodIndex, event: PodEvent) {
         if self.shared.is_some() {
             self.compute(Thread::Pod(pod), Job::Turn(pod, event));
@@ -188,7 +188,7 @@ impl World {
         }
     }
 
-    /// The messages of the machine leave when its processor is done with the signatures.
+    /// The messages of the machine leave when its CPU is done with the signatures.
     pub(crate) fn turned(&mut self, pod: PodIndex, event: PodEvent) {
         let life = &mut self.pods[pod.0 as usize];
         if life.paused {

@@ -1,9 +1,9 @@
 //! Twins (Bano et al., OPODIS 2021) for n = 4: replica 0 is two machines with one identity, and every scenario of a number of
-//! rounds is played.
+//! rounds is run.
 //!
-//! In each round the five machines are split into at most two groups that cannot hear each other (16 ways: S(5,1) + S(5,2)), and 0
+//! In each round the five machines are split into at most two groups that cannot reach each other (16 ways: S(5,1) + S(5,2)), and 0
 //! to 3 timeouts pass, after each of which another primary may lead (the paper's choice of a leader, as far as PBFT leaves one: it
-//! follows from the view). That is 64 rounds, and 4,096 scenarios of two. A new request comes in each round. At the end all hear each
+//! follows from the view). That is 64 rounds, and 4,096 scenarios of two. A new request comes in each round. At the end all reach each
 //! other again, and what was asked has to be certified.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -37,7 +37,7 @@ const STORM: u64 = 200_000;
 
 /// The result of one scenario.
 #[derive(Clone, Debug)]
-pub struct Played {
+pub struct ScenarioResult {
     /// The violated invariant, if any.
     pub violation: Option<Violation>,
     /// Messages delivered.
@@ -51,12 +51,12 @@ pub const fn scenarios(rounds: u32) -> u64 {
     ROUNDS.pow(rounds)
 }
 
-/// Plays scenario `number` of `rounds` rounds: its digits to base 64 are the rounds.
+/// Runs scenario `number` of `rounds` rounds: its digits to base 64 are the rounds.
 ///
 /// # Errors
 /// [`Unsupported`] if the machines of PBFT cannot be created.
-pub fn play(number: u64, rounds: u32, oracle: Oracle) -> Result<Played, Unsupported> {
-    let mut scene = Scene::new(oracle)?;
+pub fn play(number: u64, rounds: u32, oracle: Oracle) -> Result<ScenarioResult, Unsupported> {
+    let mut scene = Scenario::new(oracle)?;
     let mut left = number;
     for round in 0..rounds {
         let (split, timeouts) = (left % 16, left / 16 % 4);
@@ -64,14 +64,14 @@ pub fn play(number: u64, rounds: u32, oracle: Oracle) -> Result<Played, Unsuppor
         scene.round(round, split as u8, timeouts as u32);
     }
     scene.heal();
-    Ok(Played {
+    Ok(ScenarioResult {
         violation: scene.checker.violation,
         messages: scene.messages,
         view_changes: scene.checker.coverage.count(crate::Sometimes::ViewChange),
     })
 }
 
-struct Scene {
+struct Scenario {
     now: Instant,
     machines: Vec<Box<dyn Replica>>,
     client: Box<dyn Client>,
@@ -87,7 +87,7 @@ struct Scene {
 
 #[derive(Clone, Copy)]
 enum To {
-    Machine(usize),
+    Host(usize),
     Client,
 }
 
@@ -151,7 +151,7 @@ fn record() -> SetRecord {
     }
 }
 
-impl Scene {
+impl Scenario {
     fn new(oracle: Oracle) -> Result<Self, Unsupported> {
         let machines: Result<Vec<_>, _> = (0..MACHINES)
             .map(|machine| replica(identity(place(machine))))
@@ -284,7 +284,7 @@ impl Scene {
                     let hears = |to: &usize| *to != machine && self.groups[*to] == self.groups[machine];
                     for to in [usize::from(index)].into_iter().chain(twin).filter(hears) {
                         self.line
-                            .push_back((To::Machine(to), from, outgoing.message.clone()));
+                            .push_back((To::Host(to), from, outgoing.message.clone()));
                     }
                 }
                 NodeId::Worker(_) => self.line.push_back((To::Client, from, outgoing.message)),
@@ -293,7 +293,7 @@ impl Scene {
         }
     }
 
-    /// The worker is heard by all, in both groups.
+    /// The worker reaches both groups.
     fn follow(&mut self, events: Vec<ClientEvent>) {
         let from = NodeId::Worker(SET);
         for event in events {
@@ -306,7 +306,7 @@ impl Scene {
                         let twin = (index == 0).then_some(TWIN);
                         for to in [usize::from(index)].into_iter().chain(twin) {
                             self.line
-                                .push_back((To::Machine(to), from, outgoing.message.clone()));
+                                .push_back((To::Host(to), from, outgoing.message.clone()));
                         }
                     }
                 }
@@ -339,7 +339,7 @@ impl Scene {
                 return;
             }
             match to {
-                To::Machine(machine) => {
+                To::Host(machine) => {
                     let mut out = Vec::new();
                     self.machines[machine].handle(self.now, from, message, &mut out);
                     self.said(machine, out);

@@ -1,7 +1,7 @@
 //! Messages that can be received although they are not on the disk yet.
 //!
 //! As in the embedded store (docs/internals/decisions/deliver-messages-before-they-are-durable.md), a message is delivered as soon
-//! as it is on its way to the disk, and its sender is told when it is durable. Inbound messages begin a commit, as every
+//! as it is on its way to the disk, and its sender is notified when it is durable. Inbound messages begin a commit, as every
 //! write of a key does. Tasks and answers, for which nobody waits, share the next commit, or begin one after
 //! [`Costs::linger`]. If a message is lost with the process, so is whoever received it, because both are one process.
 //!
@@ -18,7 +18,7 @@ use crate::world::World;
 use crate::world_event::{Role, WorldEvent};
 
 impl World {
-    /// A role sends: what it sends can be received at once. `sender` is told when it is durable.
+    /// A role sends: what it sends can be received at once. `sender` is notified when it is durable.
     pub(crate) fn hand_over(&mut self, sender: Option<(Role, Token)>, queue: QueueName, bodies: Vec<String>) {
         let messages = self.admit(queue, bodies);
         let serial = self.board(Sent {
@@ -121,7 +121,7 @@ impl World {
         self.tell(wrap(role, event));
     }
 
-    /// The process dies. Its unfinished writes become durable or are lost, and nobody is told.
+    /// The process dies. Its unfinished writes become durable or are lost, without notification.
     pub(crate) fn lose_unwritten(&mut self) {
         let sends = std::mem::take(&mut self.unwritten.sends);
         self.unwritten.riding.clear();

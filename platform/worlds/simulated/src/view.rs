@@ -5,7 +5,7 @@ use tally_model::{Instant, NodeId, Observation, Operation, PlatformConfig, SetRe
 use crate::checker::Violation;
 use crate::invariant::Last;
 use crate::state::totals::{Usage, Work};
-use crate::timeline::{Request, Sight, Stray};
+use crate::timeline::{Request, Sighting, Stray};
 use crate::world::World;
 
 /// A layer at one moment.
@@ -97,7 +97,7 @@ impl World {
     }
 
     /// Takes the repeated observations of outcomes since the last call.
-    pub fn take_sights(&mut self) -> Vec<Sight> {
+    pub fn take_sights(&mut self) -> Vec<Sighting> {
         std::mem::take(&mut self.clients.sights)
     }
 

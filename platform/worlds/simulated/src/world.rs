@@ -9,7 +9,9 @@ use rand_chacha::ChaCha8Rng;
 use tally_consensus::Unsupported;
 use tally_model::{Instant, Observation, PlatformConfig, Scaler, SetId, SetRecord, SetState};
 use tally_roles::autoscaler::Advisers;
-use tally_substrate::{Agenda, Cluster, Harms, Link, LinkConditions, PodIndex, Queues, Settings, Store};
+use tally_substrate::{
+    Agenda, Cluster, Link, LinkConditions, NodeNetworkFaults, PodIndex, Queues, Settings, Store,
+};
 
 use crate::checker::Checker;
 use crate::control::{Control, RoleRequest};
@@ -19,7 +21,7 @@ use crate::invariant::Oracle;
 use crate::pods::{Out, Places, PodEvent, PodLife, PodRequest};
 use crate::state::clients::Clients;
 use crate::state::faults::{HeldLinks, PortFaults};
-use crate::state::machine::Shared;
+use crate::state::host::Shared;
 use crate::state::receivers::Receivers;
 use crate::state::totals::{Usage, Work};
 use crate::state::unwritten::Unwritten;
@@ -97,7 +99,7 @@ pub struct World {
     pub(crate) cluster: Cluster,
     pub(crate) link: Link,
     /// The network faults of single pods.
-    pub(crate) broken: BTreeMap<PodIndex, Harms>,
+    pub(crate) broken: BTreeMap<PodIndex, NodeNetworkFaults>,
     pub(crate) pods: Vec<PodLife>,
     pub(crate) set_index: BTreeMap<SetId, usize>,
     pub(crate) places: Vec<Places>,
@@ -119,7 +121,7 @@ pub struct World {
     pub(crate) wishes: Vec<RoleRequest>,
     pub(crate) pod_wishes: Vec<PodRequest>,
     pub(crate) pod_out: Out,
-    /// The machine that all processes share, if they do.
+    /// The host that all processes share, if they do.
     pub(crate) shared: Option<Shared>,
 }
 
@@ -189,7 +191,7 @@ impl World {
             wishes: Vec::new(),
             pod_wishes: Vec::new(),
             pod_out: Out::default(),
-            shared: costs.machine.map(Shared::new),
+            shared: costs.host.map(Shared::new),
         };
         world.begin_control();
         Ok(world)
@@ -220,7 +222,7 @@ impl World {
         Ok(())
     }
 
-    /// Plays all events of the next `span`. Stops at a violated invariant, because some violations never end.
+    /// Runs all events of the next `span`. Stops at a violated invariant, because some violations never end.
     pub fn advance(&mut self, span: Duration) {
         let until = self.now + span;
         while self.step(until) && self.violation().is_none() {}

@@ -67,8 +67,8 @@ pub(crate) enum Station {
     Role(Role),
     Queue(QueueName),
     Pod(PodIndex),
-    /// The shared processors of one machine.
-    Processors,
+    /// The shared CPUs of one host.
+    Cpus,
 }
 
 /// Counts the starts of the control plane. Events for an earlier one are dropped.
@@ -97,7 +97,7 @@ pub(crate) enum WorldEvent {
     Written(Life, u64),
     /// A delayed send has waited long enough.
     Flush(Life, u64),
-    /// A queue has messages for somebody who waits.
+    /// A queue has messages for a waiting receiver.
     Serve(QueueName),
     /// A message becomes visible in its queue.
     Late(QueueName, String),

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use tally_model::{Outcome, PlatformConfig, Protocol, Work, WorkDistribution, WorkKind};
-use tally_simulated::{Options, Shot, Sometimes, Timeline, World};
+use tally_simulated::{Options, Sometimes, Timeline, TimelineRequest, World};
 
 const REQUESTS: u64 = 200;
 const EVERY: Duration = Duration::from_millis(10);
@@ -18,19 +18,19 @@ fn expected(text: &str) -> Outcome {
 }
 
 fn timeline() -> Timeline {
-    let shots = (0..REQUESTS).map(|n| Shot {
+    let schedule = (0..REQUESTS).map(|n| TimelineRequest {
         n,
         due: EVERY * n as u32,
         expression: format!("({n}+1)*(2-{n})/3"),
         work_key: n,
     });
     Timeline {
-        shots: Box::new(shots),
+        schedule: Box::new(schedule),
         users: Vec::new(),
         closed_end: Duration::ZERO,
         drain: EVERY * REQUESTS as u32,
         tag: "test".to_owned(),
-        patience: Duration::from_secs(30),
+        timeout: Duration::from_secs(30),
     }
 }
 

@@ -9,7 +9,7 @@ use tally_model::{
     Bounds, Observation, Operation, PlatformConfig, Protocol, Scaler, SetId, Step, Timing, Work,
     WorkDistribution, WorkKind,
 };
-use tally_simulated::{Options, Request, Shot, Timeline, World};
+use tally_simulated::{Options, Request, Timeline, TimelineRequest, World};
 
 /// What is asked, and its answer.
 const EXPRESSION: (&str, &str) = ("((3+5)*(4/2))-1", "15");
@@ -36,19 +36,19 @@ fn world(config: PlatformConfig, due: Vec<Duration>) -> World {
     let mut world = World::new(Options::new(config, 1)).unwrap();
     world.settle(Duration::from_secs(20)).unwrap();
     let last = due.last().copied().unwrap_or_default();
-    let shots = (0_u64..).zip(due).map(|(n, due)| Shot {
+    let schedule = (0_u64..).zip(due).map(|(n, due)| TimelineRequest {
         n,
         due,
         expression: EXPRESSION.0.to_owned(),
         work_key: n,
     });
     world.play(Timeline {
-        shots: Box::new(shots),
+        schedule: Box::new(schedule),
         users: Vec::new(),
         closed_end: Duration::ZERO,
         drain: last,
         tag: "scaling".to_owned(),
-        patience: Duration::from_mins(1),
+        timeout: Duration::from_mins(1),
     });
     world
 }

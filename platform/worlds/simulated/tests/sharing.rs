@@ -1,16 +1,16 @@
-//! Processes that share the processors of one machine are slower, but still correct.
+//! Processes that share the CPUs of one machine are slower, but still correct.
 
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 
 use std::time::Duration;
 
 use tally_model::{Bounds, PlatformConfig, Protocol, Scaler, Step, Suite, Work, WorkDistribution, WorkKind};
-use tally_simulated::{Costs, Machine, Options, Request, Shot, Timeline, World};
+use tally_simulated::{Costs, Host, Options, Request, Timeline, TimelineRequest, World};
 
 /// Sets of each of the four operations.
 const SETS: u32 = 3;
 
-fn world(processors: Option<u32>, protocol: Protocol) -> World {
+fn world(cpus: Option<u32>, protocol: Protocol) -> World {
     let work = Work {
         kind: WorkKind::Spin,
         mean: Duration::from_millis(5),
@@ -27,10 +27,10 @@ fn world(processors: Option<u32>, protocol: Protocol) -> World {
         ..PlatformConfig::default()
     };
     let costs = Costs {
-        // Cheaper than on kind, where one processor could not carry sixty members.
-        machine: processors.map(|count| Machine {
+        // Cheaper than on kind, where one CPU could not carry sixty members.
+        host: cpus.map(|count| Host {
             event: Duration::from_micros(100),
-            ..Machine::new(count)
+            ..Host::new(count)
         }),
         ..Costs::default()
     };
@@ -50,19 +50,19 @@ fn requests(world: &mut World) -> Vec<Request> {
 
 /// The same with another expression whose value is 15.
 fn requests_of(world: &mut World, expression: &'static str) -> Vec<Request> {
-    let shots = (0..400_u64).map(move |n| Shot {
+    let schedule = (0..400_u64).map(move |n| TimelineRequest {
         n,
         due: Duration::from_millis(5 * n),
         expression: expression.to_owned(),
         work_key: n,
     });
     world.play(Timeline {
-        shots: Box::new(shots),
+        schedule: Box::new(schedule),
         users: Vec::new(),
         closed_end: Duration::ZERO,
         drain: Duration::from_secs(2),
         tag: "sharing".to_owned(),
-        patience: Duration::from_mins(5),
+        timeout: Duration::from_mins(5),
     });
     for _ in 0..600 {
         if !world.has_more_requests() && world.open_requests() == 0 {
@@ -81,34 +81,34 @@ fn requests_of(world: &mut World, expression: &'static str) -> Vec<Request> {
 }
 
 /// From the creation of the platform to its last ready set.
-fn start(processors: Option<u32>) -> Duration {
-    let mut world = world(processors, Protocol::None);
+fn start(cpus: Option<u32>) -> Duration {
+    let mut world = world(cpus, Protocol::None);
     let observations = world.take_observations().into_iter();
     let ready = observations.filter(|observation| observation.step == Step::SetReady);
     let last = ready.map(|observation| observation.at).max();
     last.unwrap().since(tally_model::Instant::ZERO)
 }
 
-/// Pods that start together wait for each other where there are fewer processors than pods, and only there.
+/// Pods that start together wait for each other where there are fewer CPUs than pods, and only there.
 #[test]
-fn pods_that_start_together_share_the_processors() {
+fn pods_that_start_together_share_the_cpus() {
     let [none, many, two, one] = [None, Some(64), Some(2), Some(1)].map(start);
     assert!(none < many, "{none:?} {many:?}: a start costs processor time");
     assert!(many < two && two < one, "{many:?} {two:?} {one:?}");
-    let work = Machine::new(1).pod_start * 4 * SETS;
+    let work = Host::new(1).pod_start * 4 * SETS;
     assert!(
         one >= work && two >= work / 2,
         "{two:?} {one:?} for {work:?} of work"
     );
 }
 
-/// On a busy machine requests take longer but are answered once and correctly, also by replicas that wait for a processor to
+/// On a busy machine requests take longer but are answered once and correctly, also by replicas that wait for a CPU to
 /// sign.
 #[test]
 fn a_full_machine_answers_later_and_as_rightly() {
     for protocol in [Protocol::None, Protocol::Pbft, Protocol::Collect] {
-        let mean = |processors| {
-            let requests = requests(&mut world(processors, protocol));
+        let mean = |cpus| {
+            let requests = requests(&mut world(cpus, protocol));
             let times = requests
                 .iter()
                 .filter_map(|request| Some(request.done?.since(request.intended)));
@@ -140,7 +140,7 @@ fn one_start_halves_the_answers_of_a_busy_machine() {
             ..PlatformConfig::default()
         };
         let costs = Costs {
-            machine: Some(Machine::new(2)),
+            host: Some(Host::new(2)),
             ..Costs::default()
         };
         let mut world = World::new(Options {

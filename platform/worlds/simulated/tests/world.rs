@@ -8,7 +8,7 @@ use tally_expression::Frontier;
 use tally_model::{
     Bounds, Dispatch, Instant, LeaderChange, NodeId, Outcome, PlatformConfig, Protocol, Scaler, Step, Suite,
 };
-use tally_simulated::{Lie, Options, Request, Shot, Timeline, Users, World};
+use tally_simulated::{Lie, Options, Request, Timeline, TimelineRequest, Users, World};
 
 const EXPRESSIONS: [&str; 6] = [
     "((3+5)*(4/2))",
@@ -27,19 +27,19 @@ fn config(protocol: Protocol) -> PlatformConfig {
 }
 
 fn timeline(requests: u64, every: Duration) -> Timeline {
-    let shots = (0..requests).map(move |n| Shot {
+    let schedule = (0..requests).map(move |n| TimelineRequest {
         n,
         due: every * n as u32,
         expression: EXPRESSIONS[n as usize % EXPRESSIONS.len()].to_owned(),
         work_key: n,
     });
     Timeline {
-        shots: Box::new(shots),
+        schedule: Box::new(schedule),
         users: Vec::new(),
         closed_end: Duration::ZERO,
         drain: every * requests as u32,
         tag: "test".to_owned(),
-        patience: Duration::from_secs(30),
+        timeout: Duration::from_secs(30),
     }
 }
 
@@ -61,12 +61,12 @@ fn expected(text: &str) -> Outcome {
     }
 }
 
-/// Plays requests while `act` does something to the world every 100 ms; everything must be answered, and rightly.
-fn played(protocol: Protocol, seed: u64, act: impl Fn(&mut World, u32)) -> (World, Vec<Request>) {
-    played_on(config(protocol), seed, act)
+/// Runs requests while `act` does something to the world every 100 ms; everything must be answered, and rightly.
+fn simulated(protocol: Protocol, seed: u64, act: impl Fn(&mut World, u32)) -> (World, Vec<Request>) {
+    simulated_on(config(protocol), seed, act)
 }
 
-fn played_on(config: PlatformConfig, seed: u64, act: impl Fn(&mut World, u32)) -> (World, Vec<Request>) {
+fn simulated_on(config: PlatformConfig, seed: u64, act: impl Fn(&mut World, u32)) -> (World, Vec<Request>) {
     let protocol = config.protocol;
     let mut world = World::new(Options::new(config, seed)).unwrap();
     world.settle(Duration::from_secs(20)).unwrap();
@@ -104,7 +104,7 @@ const PROTOCOLS: [Protocol; 2] = [Protocol::None, Protocol::Collect];
 #[test]
 fn every_protocol_answers_everything() {
     for protocol in PROTOCOLS {
-        let (_, requests) = played(protocol, 1, |_, _| {});
+        let (_, requests) = simulated(protocol, 1, |_, _| {});
         let slow = requests
             .iter()
             .map(|request| request.done.unwrap().since(request.intended))
@@ -120,7 +120,7 @@ fn every_protocol_answers_everything() {
 fn equal_seeds_give_equal_traces() {
     for protocol in PROTOCOLS {
         let windy = |world: &mut World, _| world.link().conditions.jitter = Duration::from_millis(2);
-        let hash = |seed| played(protocol, seed, windy).0.trace_hash();
+        let hash = |seed| simulated(protocol, seed, windy).0.trace_hash();
         assert_eq!(hash(7), hash(7), "{protocol}");
         assert_ne!(hash(7), hash(8), "{protocol}");
     }
@@ -135,7 +135,7 @@ fn killed_members_are_replaced() {
         "mul-1-replica-1",
         "div-1-replica-2",
     ] {
-        let (mut world, _) = played(Protocol::Collect, 3, |world, tick| {
+        let (mut world, _) = simulated(Protocol::Collect, 3, |world, tick| {
             if tick == 5 {
                 let name = format!("{role}-0");
                 world.kill(&name).unwrap();
@@ -152,7 +152,7 @@ fn killed_members_are_replaced() {
 #[test]
 fn a_killed_control_plane_loses_nothing() {
     for protocol in PROTOCOLS {
-        let (world, requests) = played(protocol, 4, |world, tick| {
+        let (world, requests) = simulated(protocol, 4, |world, tick| {
             if tick == 4 || tick == 12 {
                 world.kill_control();
             }
@@ -170,7 +170,7 @@ fn whole_expressions_are_answered_whatever_dies() {
         dispatch: Dispatch::Whole,
         ..config(Protocol::None)
     };
-    let (mut world, requests) = played_on(whole, 12, |world, tick| match tick {
+    let (mut world, requests) = simulated_on(whole, 12, |world, tick| match tick {
         0 => world.link().conditions.jitter = Duration::from_millis(2),
         3 => world.kill("mul-1-worker-0").unwrap(),
         6 | 13 => world.kill_control(),
@@ -194,7 +194,7 @@ fn whole_expressions_are_answered_whatever_dies() {
 /// A process that is stopped and goes on finds what was sent to it meanwhile.
 #[test]
 fn pauses_are_survived() {
-    let (_, _) = played(Protocol::Collect, 5, |world, tick| match tick {
+    let (_, _) = simulated(Protocol::Collect, 5, |world, tick| match tick {
         4 => world.pause_control(),
         8 => world.resume_control(),
         10 => world.pause("add-1-replica-1-0").unwrap(),
@@ -217,7 +217,7 @@ fn quick(protocol: Protocol) -> PlatformConfig {
 fn members_that_answer_wrongly_are_outvoted_or_found_out() {
     for protocol in [Protocol::Pbft, Protocol::Vote, Protocol::Collect] {
         let pods = ["add-1-replica-1-0", "mul-1-worker-0"];
-        let (mut world, _) = played_on(quick(protocol), 6, |world, tick| match tick {
+        let (mut world, _) = simulated_on(quick(protocol), 6, |world, tick| match tick {
             3 | 12 => {
                 for pod in pods {
                     // The call fails for a pod that was replaced meanwhile.
@@ -243,7 +243,7 @@ fn members_that_answer_wrongly_are_outvoted_or_found_out() {
 #[test]
 fn a_primary_that_dies_is_left_at_once() {
     let entered = |kill: bool| {
-        let (mut world, _) = played_on(quick(Protocol::Pbft), 8, |world, tick| match (tick, kill) {
+        let (mut world, _) = simulated_on(quick(Protocol::Pbft), 8, |world, tick| match (tick, kill) {
             (5, true) => world.kill("add-1-replica-0-0").unwrap(),
             (5, false) => world.pause("add-1-replica-0-0").unwrap(),
             _ => {}
@@ -273,15 +273,15 @@ fn longest_gap(config: PlatformConfig, after: u8, kill: bool) -> Duration {
     })
     .unwrap();
     world.settle(Duration::from_secs(20)).unwrap();
-    let shots = (0..400).map(|n| Shot {
+    let schedule = (0..400).map(|n| TimelineRequest {
         n,
         due: Duration::from_millis(5) * n as u32,
         expression: format!("{n}+1"),
         work_key: n,
     });
-    let shots = Box::new(shots);
+    let schedule = Box::new(schedule);
     world.play(Timeline {
-        shots,
+        schedule,
         ..timeline(400, Duration::from_millis(5))
     });
     world.advance(Duration::from_millis(500));
@@ -361,11 +361,11 @@ fn two_colluding_replicas_are_found_out() {
 
 /// `ran_dry` is set if users run out of requests before their time is over, and not if their time ends first.
 #[test]
-fn users_without_requests_are_told() {
+fn users_without_requests_are_reported() {
     for (requests, dry) in [(5, true), (100_000, false)] {
         let mut world = World::new(Options::new(config(Protocol::None), 3)).unwrap();
         world.settle(Duration::from_secs(20)).unwrap();
-        let asked = (0..requests).map(|n| Shot {
+        let asked = (0..requests).map(|n| TimelineRequest {
             n,
             due: Duration::ZERO,
             expression: "1+2".to_owned(),

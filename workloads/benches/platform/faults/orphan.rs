@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
-use tally_local::{MachineStatus, Operator, State};
+use tally_local::{LocalStatus, Operator, State};
 
 use super::Figure;
 use super::claims::Scale;
@@ -43,7 +43,7 @@ fn tally(folder: &Path, arguments: &[&str]) -> Child {
 }
 
 /// Waits until `seen` is true of the machine's status; false on timeout.
-fn comes(operator: &mut Operator, seen: impl Fn(&MachineStatus) -> bool) -> bool {
+fn comes(operator: &mut Operator, seen: impl Fn(&LocalStatus) -> bool) -> bool {
     let end = Instant::now() + HEALED;
     while Instant::now() < end {
         if operator.status().is_ok_and(|status| seen(&status)) {

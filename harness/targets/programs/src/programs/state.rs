@@ -115,7 +115,7 @@ pub(crate) struct View {
     pub(crate) loss: Option<Result<Loss, String>>,
     /// Processes that the last pause stopped.
     pub(crate) stopped: usize,
-    /// Somebody still listened on its port after the last kill.
+    /// Its port was still open after the last kill.
     pub(crate) is_open: bool,
     pub(crate) left: Vec<(u32, String)>,
 }

@@ -104,12 +104,12 @@ impl Supervisor<'_> {
             Ok(status) => status.map_err(|error| error.to_string()),
             Err(_) => {
                 let _gone = child.kill().await;
-                Err(format!("it did not end within {COMMAND_TIMEOUT:?}"))
+                Err(format!("it did not exit within {COMMAND_TIMEOUT:?}"))
             }
         }
     }
 
-    /// Whether `proof` says that the fault is there; none without one.
+    /// Whether `proof` confirms the fault; none without one.
     async fn holds(&self) -> Option<bool> {
         let proof = self.job.proof.as_ref()?;
         Some(self.run(proof).await.is_ok_and(|status| status.success()))
@@ -200,7 +200,7 @@ impl Supervisor<'_> {
             }
         }
         match self.until_holds(false).await {
-            None => Ok("`undo` ended well".to_owned()),
+            None => Ok("`undo` succeeded".to_owned()),
             Some(true) => Ok("`proof` does not hold any more".to_owned()),
             Some(false) => Err(format!("{STILL_HELD} {PROOF_TIMEOUT:?} after `undo`")),
         }

@@ -348,10 +348,10 @@ impl Supervisor {
 fn explain(error: &io::Error) -> String {
     match error.raw_os_error().map(rustix::io::Errno::from_raw_os_error) {
         Some(rustix::io::Errno::NOEXEC) => {
-            "it is neither a program for this machine nor a script that begins with `#!`".to_owned()
+            "it is neither an executable for this host nor a script that begins with `#!`".to_owned()
         }
         // The file itself was found.
-        Some(rustix::io::Errno::NOENT) => "the interpreter or loader that it names is not there".to_owned(),
+        Some(rustix::io::Errno::NOENT) => "the interpreter or loader that it names is missing".to_owned(),
         _ => error.to_string(),
     }
 }

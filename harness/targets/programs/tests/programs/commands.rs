@@ -74,7 +74,7 @@ pub(crate) fn a_command_may_go_on_as_long_as_its_fault() {
 }
 
 /// Each of these faults is still run and undone, but is reported as unproven.
-pub(crate) fn what_is_not_proven_is_told() {
+pub(crate) fn what_is_not_proven_is_reported() {
     for (begin, undo, proof, told) in [
         ("echo x > full", "rm full", "", "it has no `proof`"),
         (

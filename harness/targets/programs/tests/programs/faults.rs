@@ -98,7 +98,7 @@ pub(crate) fn a_paused_server_is_silent_until_it_is_resumed() {
 }
 
 /// A program that only called a server elsewhere is killed without effect, and that is said.
-pub(crate) fn a_server_that_outlives_its_program_is_told() {
+pub(crate) fn a_server_that_outlives_its_program_is_reported() {
     let folder = tempdir().unwrap();
     let behind = wrapped(folder.path());
     let port = behind.port;
@@ -187,7 +187,7 @@ pub(crate) fn a_fault_that_is_called_off_ends_at_once() {
 }
 
 /// A program that fails to restart after a crash is reported with its output.
-pub(crate) fn who_does_not_come_back_is_told() {
+pub(crate) fn who_does_not_come_back_is_reported() {
     let folder = tempdir().unwrap();
     let script =
         "if [ -e ready ]; then echo the lock is still there; exit 7; fi; echo $$ > ready; exec sleep 1000";

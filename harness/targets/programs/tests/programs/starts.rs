@@ -11,7 +11,7 @@ use super::desk::{LONG, is_alive, numbers, shell, start, started};
 
 /// A crash's exit status and last lines are available as soon as the program is gone, to every waiter, and are safe for a
 /// terminal.
-pub(crate) fn a_crash_is_told_with_its_last_lines() {
+pub(crate) fn a_crash_is_reported_with_its_last_lines() {
     let folder = tempdir().unwrap();
     let script = "echo first; printf '\\033[2Jcannot open the store\\n' >&2; exit 3";
     let programs = start(&[shell("orders", script, folder.path())], folder.path());
@@ -59,7 +59,7 @@ pub(crate) fn what_cannot_be_started_is_refused() {
         ("a", &["no-such-program-anywhere"], here, "in the folders of PATH"),
         ("a", &["plain"], here, "write `./plain`"),
         ("a", &["./plain"], here, "chmod +x"),
-        ("a", &["./place"], here, "is no file"),
+        ("a", &["./place"], here, "is not a file"),
         ("a", &["./text"], here, "neither a program"),
         ("a", &["./lost"], here, "interpreter"),
         ("a", &[], here, "has no command"),

@@ -4,7 +4,7 @@ use super::Difference;
 use super::fields::Fields;
 use crate::hpa::{ConditionType, Conditions, Reason};
 
-/// What a row expects; what it does not say is not compared.
+/// What a row expects; what it omits is not compared.
 #[derive(Debug, Default)]
 pub(super) struct Expected {
     replicas: Option<i32>,

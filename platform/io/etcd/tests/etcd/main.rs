@@ -28,7 +28,7 @@ async fn connect(server: &Server) -> Etcd {
 }
 
 async fn write(store: &Etcd, key: &str, value: &str) {
-    // Retried while etcd is down; writing twice does no harm.
+    // Retried while etcd is down; writing twice is harmless.
     loop {
         match store.put(key, value.to_owned(), Precondition::Any).await {
             Ok(Put::Written(_)) => return,
@@ -54,7 +54,7 @@ async fn reach(watch: &mut EtcdWatch, known: &mut BTreeMap<String, String>, want
     }
 }
 
-/// Claim: etcd keeps every promise of the suite, twice in a row on one server.
+/// Etcd keeps every promise of the suite, twice in a row on one server.
 #[tokio::test]
 async fn etcd_passes_the_suite() {
     let Some(server) = Server::start().await else {
@@ -67,7 +67,7 @@ async fn etcd_passes_the_suite() {
     conformance::metadata::all(&store, &settings).await;
 }
 
-/// Claim: a list of more keys than one answer holds is whole, ordered, and limited.
+/// A list of more keys than one answer holds is whole, ordered, and limited.
 #[tokio::test]
 async fn long_lists_come_in_pages() {
     let Some(server) = Server::start().await else {
@@ -85,7 +85,7 @@ async fn long_lists_come_in_pages() {
     }
 }
 
-/// Claim: `kill -9` of etcd in the middle of a watch loses no change: the watch resumes by itself, and never fails.
+/// `kill -9` of etcd in the middle of a watch loses no change: the watch resumes by itself, and never fails.
 #[tokio::test]
 async fn a_watch_survives_kill_9() {
     let Some(mut server) = Server::start().await else {
@@ -109,9 +109,9 @@ async fn a_watch_survives_kill_9() {
         write(&store, "w/b", round).await;
         let (again, changes) = listening.await.unwrap();
         watch = again;
-        let told: Vec<_> = changes.iter().map(|change| change.key.as_str()).collect();
+        let reported: Vec<_> = changes.iter().map(|change| change.key.as_str()).collect();
         assert_eq!(
-            told,
+            reported,
             ["w/b"],
             "only what changed is told: it resumed and did not list"
         );
@@ -121,7 +121,7 @@ async fn a_watch_survives_kill_9() {
     }
 }
 
-/// Claim: a watch that lost its place to a compaction lists again, and reports keys that were deleted meanwhile.
+/// A watch that lost its place to a compaction lists again, and reports keys that were deleted meanwhile.
 #[tokio::test]
 async fn a_watch_survives_a_compaction() {
     let Some(mut server) = Server::start().await else {
@@ -147,7 +147,7 @@ async fn a_watch_survives_a_compaction() {
     reach(&mut watch, &mut known, &[("w/kept", "2"), ("w/new", "3")]).await;
 }
 
-/// Claim: if etcd comes back empty, the watch reports the lost keys as deleted.
+/// If etcd comes back empty, the watch reports the lost keys as deleted.
 #[tokio::test]
 async fn a_watch_notices_that_history_was_lost() {
     let Some(mut server) = Server::start().await else {
@@ -167,7 +167,7 @@ async fn a_watch_notices_that_history_was_lost() {
     reach(&mut watch, &mut known, &[("w/new", "1")]).await;
 }
 
-/// Claim: a leased key outlives its time to live while the lease is held, and is deleted when the lease ends.
+/// A leased key outlives its time to live while the lease is held, and is deleted when the lease ends.
 #[tokio::test]
 async fn a_leased_key_lives_with_its_lease() {
     let Some(mut server) = Server::start().await else {
@@ -213,7 +213,7 @@ async fn a_leased_key_lives_with_its_lease() {
     lease.lost().await;
 }
 
-/// Claim: an unreachable etcd gives a transient error.
+/// An unreachable etcd gives a transient error.
 #[tokio::test]
 async fn absence_is_transient() {
     let Some(mut server) = Server::start().await else {
@@ -225,7 +225,7 @@ async fn absence_is_transient() {
     assert!(error.is_transient(), "{error}");
 }
 
-/// Claim: an etcd that reached its quota gives a distinct error, and a starting platform frees space: keys of other platforms
+/// An etcd that reached its quota gives a distinct error, and a starting platform frees space: keys of other platforms
 /// are deleted, its own stay, and writes are accepted again.
 #[tokio::test]
 async fn a_full_etcd_is_given_room() {
@@ -262,7 +262,7 @@ async fn a_full_etcd_is_given_room() {
     }
 }
 
-/// Claim: keys of other platforms are deleted in pages, one revision each: one large deletion would slow down all later calls.
+/// Keys of other platforms are deleted in pages, one revision each: one large deletion would slow down all later calls.
 #[tokio::test]
 async fn leftovers_are_deleted_in_pages() {
     let Some(server) = Server::start().await else {

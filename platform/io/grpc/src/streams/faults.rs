@@ -6,7 +6,7 @@ use std::time::Duration;
 use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tally_model::{Instant, NodeId};
-use tally_substrate::{Agenda, Harm, Harms};
+use tally_substrate::{Agenda, NodeNetworkFault, NodeNetworkFaults};
 use tally_wire::services::HarmCount;
 use tokio::sync::mpsc;
 use tonic::Status;
@@ -30,7 +30,7 @@ pub(crate) struct Message {
 
 #[derive(Debug)]
 struct State {
-    harms: Harms,
+    harms: NodeNetworkFaults,
     random: ChaCha8Rng,
     /// Number of messages that are being delayed. Unaffected messages must not overtake them.
     waiting: usize,
@@ -38,14 +38,14 @@ struct State {
 
 /// The network faults of one node, and its delayed messages.
 #[derive(Debug)]
-pub(crate) struct Disturbance {
+pub(crate) struct FaultInjector {
     state: Mutex<State>,
     late: mpsc::Sender<(Instant, Message)>,
     /// Time 0 of `harms`.
     started: tokio::time::Instant,
 }
 
-impl Disturbance {
+impl FaultInjector {
     fn now(&self) -> Instant {
         Instant::ZERO + self.started.elapsed()
     }
@@ -72,14 +72,12 @@ impl Disturbance {
 
     /// Hands late messages over when they are due.
     async fn run(shared: Arc<Shared>, mut late: mpsc::Receiver<(Instant, Message)>) {
-        let Some(disturbance) = shared.disturbance.get() else {
+        let Some(injector) = shared.injector.get() else {
             return;
         };
         let mut agenda = Agenda::new();
         loop {
-            let due = agenda
-                .next()
-                .map(|at| disturbance.started + at.since(Instant::ZERO));
+            let due = agenda.next().map(|at| injector.started + at.since(Instant::ZERO));
             let next = async {
                 match due {
                     Some(due) => tokio::time::sleep_until(due).await,
@@ -91,13 +89,13 @@ impl Disturbance {
                 Some((at, message)) = late.recv(), if agenda.len() < LATE_MAX => agenda.push(at, message),
                 () = next => {}
             }
-            while let Some((_, message)) = agenda.pop(disturbance.now()) {
+            while let Some((_, message)) = agenda.pop(injector.now()) {
                 if !message.inward {
                     shared.hand_over(message);
-                } else if !shared.tell(message).await {
+                } else if !shared.forward(message).await {
                     return;
                 }
-                disturbance.with(|state| state.waiting -= 1);
+                injector.with(|state| state.waiting -= 1);
             }
         }
     }
@@ -114,69 +112,75 @@ impl Streams {
     /// Allows an experiment to inject faults into the messages of this node.
     pub fn breakable(self) -> Self {
         let (sender, late) = mpsc::channel(LATE_MAX);
-        let disturbance = Disturbance {
+        let injector = FaultInjector {
             state: Mutex::new(State {
-                harms: Harms::default(),
+                harms: NodeNetworkFaults::default(),
                 random: ChaCha8Rng::seed_from_u64(0),
                 waiting: 0,
             }),
             late: sender,
             started: tokio::time::Instant::now(),
         };
-        if self.shared.disturbance.set(disturbance).is_ok() {
+        if self.shared.injector.set(injector).is_ok() {
             self.shared
                 .tasks
-                .spawn(Disturbance::run(Arc::clone(&self.shared), late));
+                .spawn(FaultInjector::run(Arc::clone(&self.shared), late));
         }
         self
     }
 
     /// Starts a network fault that ends after `length`.
-    pub(crate) fn hurt(&self, name: &str, harm: Harm, length: Duration, seed: u64) -> Result<(), Status> {
-        let disturbance = self.shared.disturbance.get().ok_or_else(|| {
+    pub(crate) fn hurt(
+        &self,
+        name: &str,
+        harm: NodeNetworkFault,
+        length: Duration,
+        seed: u64,
+    ) -> Result<(), Status> {
+        let injector = self.shared.injector.get().ok_or_else(|| {
             Status::failed_precondition("it was not started as one whose network can be broken")
         })?;
         if length.is_zero() || length > LENGTH_MAX {
             return Err(Status::invalid_argument(
-                "a harm lasts more than 0 and at most 10 minutes",
+                "a fault must last more than 0 and at most 10 minutes",
             ));
         }
-        let now = disturbance.now();
-        let begun = disturbance.with(|state| {
+        let now = injector.now();
+        let begun = injector.with(|state| {
             state.random = ChaCha8Rng::seed_from_u64(seed);
             state.harms.begin(name, harm, now, now + length)
         });
         begun
             .then_some(())
-            .ok_or_else(|| Status::resource_exhausted("too many harms are on at once"))
+            .ok_or_else(|| Status::resource_exhausted("too many faults are active"))
     }
 
     /// The effects of each fault so far.
     pub(crate) fn harms(&self) -> Vec<HarmCount> {
-        let Some(disturbance) = self.shared.disturbance.get() else {
+        let Some(injector) = self.shared.injector.get() else {
             return Vec::new();
         };
-        let now = disturbance.now();
-        disturbance.with(|state| {
+        let now = injector.now();
+        injector.with(|state| {
             let counts = state.harms.counts(now);
-            let told = counts.map(|(name, count, is_over)| HarmCount {
+            let presented = counts.map(|(name, count, is_over)| HarmCount {
                 name: name.to_owned(),
                 seen: count.seen,
                 hurt: count.hurt,
                 is_over,
             });
-            told.collect()
+            presented.collect()
         })
     }
 
-    /// Waits for the delay that faults add to a call from the control plane and its response; for ever if either is lost.
+    /// Waits for the delay that faults add to a call from the control plane and its response; forever if either is lost.
     pub(crate) async fn question(&self) {
-        let Some(disturbance) = self.shared.disturbance.get() else {
+        let Some(injector) = self.shared.injector.get() else {
             return;
         };
         for inward in [true, false] {
-            let now = disturbance.now();
-            let copies = disturbance.with(|state| state.pass(inward, NodeId::Control, now));
+            let now = injector.now();
+            let copies = injector.with(|state| state.pass(inward, NodeId::Control, now));
             match copies.into_iter().min() {
                 Some(Duration::ZERO) => {}
                 Some(after) => tokio::time::sleep(after).await,

@@ -304,7 +304,7 @@ pub async fn a_watch_starts_with_what_exists<M: MetadataStore>(port: &M, setting
 }
 
 /// After the first call a watch reports writes and deletes under its prefix.
-pub async fn a_watch_tells_changes<M: MetadataStore>(port: &M, settings: &Settings) {
+pub async fn a_watch_reports_changes<M: MetadataStore>(port: &M, settings: &Settings) {
     let keys = Keys::new(port, settings, "watch-changes");
     keys.write("in/a", "1").await;
     let mut view = keys.watch("in/").await;
@@ -366,7 +366,7 @@ pub async fn all<M: MetadataStore>(port: &M, settings: &Settings) {
     lists_are_ordered_and_limited(port, settings).await;
     deletes_follow_their_precondition(port, settings).await;
     a_watch_starts_with_what_exists(port, settings).await;
-    a_watch_tells_changes(port, settings).await;
+    a_watch_reports_changes(port, settings).await;
     a_watch_ends_at_the_newest_value(port, settings).await;
     watches_are_independent(port, settings).await;
 }

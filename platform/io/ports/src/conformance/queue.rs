@@ -68,13 +68,20 @@ impl<'a, Q: Queue> Line<'a, Q> {
 
     /// Receives until a message of this test arrives.
     async fn take(&self) -> Delivery {
-        let end = Instant::now() + self.settings.patience;
+        let end = Instant::now() + self.settings.time_limit;
         while Instant::now() < end {
-            if let Some(delivery) = self.receive(1, LONG_POLL.min(self.settings.patience)).await.pop() {
+            if let Some(delivery) = self
+                .receive(1, LONG_POLL.min(self.settings.time_limit))
+                .await
+                .pop()
+            {
                 return delivery;
             }
         }
-        panic!("no message on {} after {:?}", self.queue, self.settings.patience);
+        panic!(
+            "no message on {} after {:?}",
+            self.queue, self.settings.time_limit
+        );
     }
 
     /// Receives and deletes until each of these bodies was seen.
@@ -216,7 +223,7 @@ pub async fn an_extended_lease_hides<Q: Queue>(port: &Q, settings: &Settings) {
     line.send(&[line.body("one")]).await;
     let mut delivery = line.take().await;
     // On a busy machine the lease may end before it is extended; then there is another receive.
-    while line.extend(&delivery, settings.patience * 10).await == 1 {
+    while line.extend(&delivery, settings.time_limit * 10).await == 1 {
         delivery = line.take().await;
     }
     line.stays_empty("its lease was extended").await;
@@ -229,7 +236,7 @@ pub async fn a_zero_lease_gives_back<Q: Queue>(port: &Q, settings: &Settings) {
     line.send(&[line.body("one")]).await;
     let first = line.take().await;
     // Extend the lease first, so that only giving the message back can redeliver it in time.
-    if line.extend(&first, settings.patience * 10).await == 0 {
+    if line.extend(&first, settings.time_limit * 10).await == 0 {
         assert_eq!(
             line.extend(&first, Duration::ZERO).await,
             0,
@@ -257,7 +264,7 @@ pub async fn too_many_receives_dead_letter<Q: Queue>(port: &Q, settings: &Settin
         line.extend(&delivery, Duration::ZERO).await;
     }
     // SQS moves a message only at the next receive.
-    let end = Instant::now() + settings.patience;
+    let end = Instant::now() + settings.time_limit;
     loop {
         let more = line.receive(1, Duration::ZERO).await;
         assert!(
@@ -274,7 +281,7 @@ pub async fn too_many_receives_dead_letter<Q: Queue>(port: &Q, settings: &Settin
         assert!(
             Instant::now() < end,
             "not dead-lettered after {:?}",
-            settings.patience
+            settings.time_limit
         );
     }
 }
@@ -285,7 +292,7 @@ pub async fn a_long_poll_ends_with_a_message<Q: Queue>(port: &Q, settings: &Sett
     let begin = Instant::now();
     let (delivery, ()) = join(line.take(), async { line.send(&[line.body("one")]).await }).await;
     assert!(
-        begin.elapsed() < LONG_POLL.min(settings.patience),
+        begin.elapsed() < LONG_POLL.min(settings.time_limit),
         "it returned only when the wait was over"
     );
     line.delete([&delivery]).await;
@@ -304,12 +311,12 @@ pub async fn receivers_share_a_queue<Q: Queue>(port: &Q, settings: &Settings) {
     line.send(&bodies).await;
     let seen = std::sync::Mutex::new(BTreeSet::new());
     let receiver = async || {
-        let end = Instant::now() + settings.patience;
+        let end = Instant::now() + settings.time_limit;
         while seen.lock().is_ok_and(|seen| seen.len() < bodies.len()) {
             assert!(
                 Instant::now() < end,
                 "not all messages after {:?}",
-                settings.patience
+                settings.time_limit
             );
             let deliveries = line.receive(3, settings.visibility).await;
             line.delete(&deliveries).await;
@@ -334,7 +341,7 @@ pub async fn depth_is_eventually_right<Q: Queue>(port: &Q, settings: &Settings) 
     )
     .await;
     let delivery = line.take().await;
-    if line.extend(&delivery, settings.patience * 10).await == 0 {
+    if line.extend(&delivery, settings.time_limit * 10).await == 0 {
         eventually(
             &line,
             |_, in_flight| in_flight > before.in_flight,
@@ -354,7 +361,7 @@ pub async fn depth_is_eventually_right<Q: Queue>(port: &Q, settings: &Settings) 
 }
 
 async fn eventually<Q: Queue>(line: &Line<'_, Q>, right: impl Fn(u64, u64) -> bool, what: &str) {
-    let end = Instant::now() + line.settings.patience;
+    let end = Instant::now() + line.settings.time_limit;
     // This queue is always empty here, so a long poll on it serves as a sleep that needs no runtime.
     let idle = line.at(QueueName::Dead);
     loop {

@@ -130,7 +130,7 @@ fn schedule(store: &Embedded, stop: CancellationToken) -> oneshot::Receiver<()> 
 }
 
 /// The largest legal expression with the longest allowed numbers has an answer that is too large for the queue. Its client
-/// still gets an outcome, and its message is deleted instead of being kept invisible for ever.
+/// still gets an outcome, and its message is deleted instead of being kept invisible forever.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_request_whose_answer_no_queue_takes_ends() {
     let directory = tempfile::tempdir().unwrap();

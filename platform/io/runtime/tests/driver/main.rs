@@ -75,13 +75,13 @@ async fn events_are_handled_in_order() {
 async fn a_deadline_is_kept_in_a_busy_inbox() {
     let clock = SystemClock::start();
     let (sender, receiver) = inbox();
-    let (told, mut heard) = mpsc::channel(100_000);
+    let (reported, mut heard) = mpsc::channel(100_000);
     let stop = CancellationToken::new();
     let machine = Echo {
         deadline: Some(clock.now() + Duration::from_millis(30)),
     };
     let obey = move |command| {
-        let _ = told.try_send(command);
+        let _ = reported.try_send(command);
     };
     let driven = tokio::spawn(drive(machine, Vec::new(), receiver, clock, obey, stop.clone()));
     loop {

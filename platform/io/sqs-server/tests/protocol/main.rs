@@ -24,7 +24,7 @@ async fn refuses(client: &Client, mistakes: Vec<Mistake>) {
     }
 }
 
-/// Claim: each error about a queue has the name that JSON clients expect and the code that command lines expect.
+/// Each error about a queue has the name that JSON clients expect and the code that command lines expect.
 #[tokio::test]
 async fn mistakes_about_queues_have_their_names() {
     let client = Client::start(|_| {}).await;
@@ -91,7 +91,7 @@ async fn mistakes_about_queues_have_their_names() {
     refuses(&client, mistakes).await;
 }
 
-/// Claim: errors in a single message have their name and code too.
+/// Errors in a single message have their name and code too.
 #[tokio::test]
 async fn mistakes_in_messages_have_their_names() {
     let client = Client::start(|_| {}).await;
@@ -190,7 +190,7 @@ async fn mistakes_in_messages_have_their_names() {
     refuses(&client, mistakes).await;
 }
 
-/// Claim: errors in a batch as a whole have their name and code too.
+/// Errors in a batch as a whole have their name and code too.
 #[tokio::test]
 async fn mistakes_in_batches_have_their_names() {
     let client = Client::start(|_| {}).await;
@@ -222,7 +222,7 @@ async fn mistakes_in_batches_have_their_names() {
     refuses(&client, mistakes).await;
 }
 
-/// Claim: digests, attributes, delays and batches are as the API reference has them.
+/// Digests, attributes, delays and batches are as the API reference has them.
 #[tokio::test]
 async fn messages_carry_what_was_sent() {
     let client = Client::start(|_| {}).await;
@@ -266,7 +266,7 @@ async fn messages_carry_what_was_sent() {
     assert_eq!(described["QueueArn"], "arn:aws:sqs:us-east-1:000000000000:work");
 }
 
-/// Claim: lists come in pages, deleted queues are gone with their messages, and a name can be used again at once.
+/// Lists come in pages, deleted queues are gone with their messages, and a name can be used again at once.
 #[tokio::test]
 async fn queues_come_and_go() {
     let client = Client::start(|_| {}).await;
@@ -300,7 +300,7 @@ async fn queues_come_and_go() {
     );
 }
 
-/// Claim: every bound is reached without harm: queues, stored bytes, length of a request, a request without a length.
+/// Every bound is reached safely: queues, stored bytes, length of a request, a request without a length.
 #[tokio::test]
 async fn bounds_refuse_and_recover() {
     let client = Client::start(|config: &mut ServerConfig| {

@@ -5,7 +5,7 @@ use tally_sqs_server::ServerConfig;
 
 use crate::client::Client;
 
-/// Claim: a dead-letter queue works with its count as a number or a string, and lists its source queues.
+/// A dead-letter queue works with its count as a number or a string, and lists its source queues.
 #[tokio::test]
 async fn dead_letters_follow_the_policy() {
     let client = Client::start(|_| {}).await;
@@ -37,7 +37,7 @@ async fn dead_letters_follow_the_policy() {
     assert_eq!(client.act("CreateQueue", &input).await.status, 400);
 }
 
-/// Claim: a dead letter keeps its count across queues and the time of its first receive, and names the queue it comes from.
+/// A dead letter keeps its count across queues and the time of its first receive, and names the queue it comes from.
 #[tokio::test]
 async fn a_dead_letter_keeps_its_past() {
     let client = Client::start(|_| {}).await;
@@ -71,7 +71,7 @@ async fn a_dead_letter_keeps_its_past() {
     }
 }
 
-/// Claim: at the limit of messages in flight, short polls get an error and long polls an empty answer.
+/// At the limit of messages in flight, short polls get an error and long polls an empty answer.
 #[tokio::test]
 async fn long_polls_get_no_error_of_the_limit() {
     let client = Client::start(|config: &mut ServerConfig| config.in_flight = 1).await;
@@ -88,7 +88,7 @@ async fn long_polls_get_no_error_of_the_limit() {
     assert_eq!(client.ok("ReceiveMessage", &long).await, json!({}));
 }
 
-/// Claim: the longest message is taken however JSON writes it.
+/// The longest message is taken however JSON writes it.
 #[tokio::test]
 async fn escapes_do_not_shorten_the_longest_message() {
     let client = Client::start(|config: &mut ServerConfig| config.message_bytes = 300 << 10).await;

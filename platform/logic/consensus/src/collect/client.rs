@@ -7,7 +7,7 @@ use tally_model::{Deadline, Instant, NodeId, SetRecord};
 
 use super::early::EarlyMessages;
 use super::flight::Flight;
-use super::patience::QuorumTimeout;
+use super::quorum_timeout::QuorumTimeout;
 use super::{SLOTS, Signer, is_news, resend_after, wrap};
 use crate::Signature;
 use crate::client::{Client, ClientEvent};
@@ -28,7 +28,7 @@ pub(crate) struct CollectClient {
     waiting: VecDeque<Item>,
     flights: BTreeMap<u8, Flight>,
     timestamp: u64,
-    patience: QuorumTimeout,
+    base_timeout: QuorumTimeout,
     suspected: BTreeMap<NodeId, (u32, Instant)>,
     /// Members that the leader reported as silent, and since when.
     silent: BTreeMap<u8, Instant>,
@@ -41,7 +41,7 @@ pub(crate) struct CollectClient {
 impl CollectClient {
     pub(crate) fn new(identity: MemberIdentity) -> Self {
         Self {
-            patience: QuorumTimeout::new(identity.config.timing.quorum_timeout),
+            base_timeout: QuorumTimeout::new(identity.config.timing.quorum_timeout),
             signer: Signer {
                 identity,
                 effort: Effort::default(),
@@ -88,8 +88,8 @@ impl CollectClient {
                     propose,
                     digests,
                     proposed: now,
-                    resend: now + resend_after(self.patience.timeout()),
-                    blame: Some(now + self.patience.timeout()),
+                    resend: now + resend_after(self.base_timeout.timeout()),
+                    blame: Some(now + self.base_timeout.timeout()),
                 },
             );
         }
@@ -116,7 +116,7 @@ impl CollectClient {
         match message.body {
             Body::Reply(reply) => self.reply(&membership, now, reply, out),
             Body::NoQuorum(report) => self.no_quorum(&membership, now, &report, out),
-            Body::Health(health) => self.hear_health(&membership, now, &health, out),
+            Body::Health(health) => self.on_health(&membership, now, &health, out),
             Body::Propose(_) | Body::PrePrepare(_) | Body::Commit(_) | Body::Pbft(_) => {
                 Err(Refusal::Misdirected)
             }
@@ -158,7 +158,7 @@ impl CollectClient {
         let Some(flight) = self.flights.remove(&slot) else {
             return Ok(());
         };
-        self.patience.answered(now.since(flight.proposed));
+        self.base_timeout.answered(now.since(flight.proposed));
         let certified = landed.outcomes.into_iter().zip(landed.certificates);
         for (item, (outcome, certificate)) in flight.propose.items.into_iter().zip(certified) {
             out.push(ClientEvent::Certified {
@@ -193,7 +193,7 @@ impl Client for CollectClient {
         self.membership = Some(Arc::new(fresh));
         self.health = (0, None);
         self.silent.clear();
-        self.patience.turn(!self.flights.is_empty());
+        self.base_timeout.turn(!self.flights.is_empty());
         // Proposes the batches under way to the new epoch, the oldest first (M30).
         let mut flights: Vec<Flight> = std::mem::take(&mut self.flights).into_values().collect();
         flights.sort_by_key(|flight| flight.propose.timestamp);
@@ -236,7 +236,7 @@ impl Client for CollectClient {
         let Some(membership) = self.membership.clone() else {
             return;
         };
-        let timeout = self.patience.timeout();
+        let timeout = self.base_timeout.timeout();
         let mut mute = false;
         for flight in self.flights.values_mut() {
             if flight.blame.is_some_and(|at| at <= now) {
@@ -256,7 +256,7 @@ impl Client for CollectClient {
             }
         }
         if mute {
-            self.patience.give_up();
+            self.base_timeout.give_up();
             self.suspect(
                 &membership,
                 now,

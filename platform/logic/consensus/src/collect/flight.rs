@@ -2,7 +2,7 @@
 
 use tally_model::{Instant, Outcome};
 
-use crate::certificate::{Ballot, Certificate, Flaw, Vote};
+use crate::certificate::{Ballot, Certificate, CertificateError, Vote};
 use crate::digest::Digest;
 use crate::membership::Membership;
 use crate::merkle::Tree;
@@ -37,9 +37,9 @@ impl Flight {
         reply: Reply,
         membership: &Membership,
         check: impl FnMut(&[u8], &Vote, &crate::PublicKey) -> bool,
-    ) -> Result<CertifiedBatch, Flaw> {
+    ) -> Result<CertifiedBatch, CertificateError> {
         if reply.outcomes.len() != self.digests.len() {
-            return Err(Flaw::Malformed);
+            return Err(CertificateError::Malformed);
         }
         let suite = membership.suite();
         let tree = Tree::over(suite, leaves(suite, &self.digests, &reply.outcomes));

@@ -46,7 +46,7 @@ impl Leader {
 
     /// How long votes are collected. It is less than the worker waits, so that the worker learns who is missing before it
     /// reports the leader.
-    fn patience(&self) -> Duration {
+    fn base_timeout(&self) -> Duration {
         collecting(self.quorum_timeout)
     }
 
@@ -113,7 +113,7 @@ impl Leader {
         let mut round = Round::new(ballot, order, digests);
         round.record(self.index, ballot.root, signature, Vec::new());
         round.phase = Phase::Collecting {
-            until: now + self.patience(),
+            until: now + self.base_timeout(),
         };
         round.resend = Some(now + resend_after(self.quorum_timeout));
         round
@@ -128,7 +128,7 @@ impl Leader {
         sequence: u64,
         out: &mut Vec<Outgoing>,
     ) -> Result<(), Refusal> {
-        let until = now + self.patience();
+        let until = now + self.base_timeout();
         let round = self.rounds.get_mut(&sequence).ok_or(Refusal::UnknownSequence)?;
         let order = round.order.as_ref().ok_or(Refusal::UnknownSequence)?;
         if order.propose.signature != propose.signature {
@@ -190,7 +190,7 @@ impl Leader {
         self.vote_monitor.voted(now, member, behind);
         self.settle(signer, membership, sequence, out);
         if unanimous && self.vote_monitor.agreed() {
-            self.tell_health(signer, membership, out);
+            self.report_health(signer, membership, out);
         }
         if unanimous && self.slots.values().all(|slot| slot.1 != sequence) {
             self.rounds.remove(&sequence);
@@ -261,11 +261,11 @@ impl Leader {
             out.push(to_worker(membership, Body::NoQuorum(report)));
         }
         if self.vote_monitor.check(now) {
-            self.tell_health(signer, membership, out);
+            self.report_health(signer, membership, out);
         }
     }
 
-    fn tell_health(&mut self, signer: &mut Signer, membership: &Membership, out: &mut Vec<Outgoing>) {
+    fn report_health(&mut self, signer: &mut Signer, membership: &Membership, out: &mut Vec<Outgoing>) {
         self.vote_monitor.number += 1;
         let mut health = Health {
             number: self.vote_monitor.number,

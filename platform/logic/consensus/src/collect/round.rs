@@ -20,7 +20,7 @@ pub(super) enum Phase {
     },
     /// Answered; late votes still show that a member is alive.
     Certified(Box<Reply>),
-    /// The worker was told that votes are missing. Votes are collected again if it asks again.
+    /// The worker was notified that votes are missing. Votes are collected again if it asks again.
     Failed,
 }
 

@@ -42,7 +42,7 @@ pub enum Body {
 /// under way: the paper allows each client one at a time, with growing timestamps.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
-    /// Tells the worker from those that it replaced, because a new worker's timestamps begin at 1 again.
+    /// Distinguishes the worker from those that it replaced, because a new worker's timestamps begin at 1 again.
     pub incarnation: u32,
     /// Which client of the worker, below [`crate::pbft::SLOTS`].
     pub slot: u8,

@@ -34,7 +34,7 @@ impl BrokenConnections {
     }
 
     /// A message of `from` was read.
-    pub(super) fn heard(&mut self, now: Instant, from: NodeId) {
+    pub(super) fn received(&mut self, now: Instant, from: NodeId) {
         if let NodeId::Replica(_, member) = from
             && self.0.get(&member).is_some_and(|loss| loss.counts_from <= now)
         {
@@ -75,15 +75,15 @@ mod tests {
             number: 1,
         };
         let at = |millis| Instant::ZERO + Duration::from_millis(millis);
-        let played = |heard| {
+        let played = |received| {
             let mut broken = BrokenConnections::default();
             assert!(broken.broke(at(100), 2, Duration::from_millis(16)));
             assert!(
                 !broken.broke(at(101), 2, Duration::from_millis(16)),
                 "recorded before"
             );
-            broken.heard(at(heard), NodeId::Replica(set, 1));
-            broken.heard(at(heard), NodeId::Replica(set, 2));
+            broken.received(at(received), NodeId::Replica(set, 1));
+            broken.received(at(received), NodeId::Replica(set, 2));
             (
                 broken.contains(2),
                 broken.expired(at(115), 2),

@@ -20,15 +20,15 @@ impl<T> ByMember<T> {
     }
 
     /// Replaces the member's earlier value.
-    pub(super) fn insert(&mut self, member: u8, said: T) {
+    pub(super) fn insert(&mut self, member: u8, claimed: T) {
         match self.place(member) {
-            Ok(place) => self.0[place].1 = said,
-            Err(place) => self.0.insert(place, (member, said)),
+            Ok(place) => self.0[place].1 = claimed,
+            Err(place) => self.0.insert(place, (member, claimed)),
         }
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (u8, &T)> {
-        self.0.iter().map(|(member, said)| (*member, said))
+        self.0.iter().map(|(member, claimed)| (*member, claimed))
     }
 
     pub(super) const fn is_empty(&self) -> bool {
@@ -47,14 +47,14 @@ mod tests {
     /// A second value of a member replaces its first, so that no member is counted twice.
     #[test]
     fn a_member_counts_once() {
-        let mut said = ByMember::default();
+        let mut claimed = ByMember::default();
         for (member, word) in [(2, 'a'), (0, 'b'), (2, 'c'), (3, 'd')] {
-            said.insert(member, word);
+            claimed.insert(member, word);
         }
-        let all: Vec<(u8, char)> = said.iter().map(|(member, word)| (member, *word)).collect();
+        let all: Vec<(u8, char)> = claimed.iter().map(|(member, word)| (member, *word)).collect();
         assert_eq!(all, [(0, 'b'), (2, 'c'), (3, 'd')]);
-        assert_eq!((said.get(2), said.get(1)), (Some(&'c'), None));
-        said.clear();
-        assert!(said.is_empty());
+        assert_eq!((claimed.get(2), claimed.get(1)), (Some(&'c'), None));
+        claimed.clear();
+        assert!(claimed.is_empty());
     }
 }

@@ -5,7 +5,7 @@
 
 use tally_model::{Instant, NodeId};
 
-use super::epochs::Standing;
+use super::epochs::ReplicaStatus;
 use super::quorum::primary;
 use super::replica::Replica;
 use super::statement::{self, scope};
@@ -26,10 +26,10 @@ impl Replica {
                 .after(self.executed())
                 .any(|(_, entry)| !entry.commits.is_empty())
         };
-        match self.standing() {
-            Standing::Outsider => false,
-            Standing::Learner => true,
-            Standing::Voter => {
+        match self.replica_status() {
+            ReplicaStatus::Outsider => false,
+            ReplicaStatus::Learner => true,
+            ReplicaStatus::Voter => {
                 self.is_changing()
                     || self.epochs.newest_announced().is_some()
                     || waits

@@ -21,7 +21,7 @@ use crate::message::pbft::{Body, Request};
 use crate::message::{Item, MAX_BATCH, Message};
 use crate::replica::{Effort, MemberIdentity, Outgoing, Refusal, Refusals};
 
-mod hearing;
+mod replies;
 
 /// Parts of the quorum timeout after which an unanswered request goes to all replicas.
 const RESENDS: u32 = 16;
@@ -38,13 +38,13 @@ pub struct Client {
     flights: BTreeMap<u8, Flight>,
     /// The last timestamp of any slot; each slot's timestamps grow.
     timestamp: u64,
-    /// The last view each replica said it is in.
+    /// The last view that each replica reported.
     views: BTreeMap<u8, u32>,
     /// Replicas whose connection broke and that sent nothing since.
     broken_connections: BrokenConnections,
     /// The epoch and leader that were reported last.
     led: Option<(Epoch, u8)>,
-    /// The view assumed until f+1 replicas have told theirs. A new epoch keeps the primary if it is still a member.
+    /// The view assumed until f+1 replicas have reported theirs. A new epoch keeps the primary if it is still a member.
     guess: u32,
     reply_monitor: ReplyMonitor,
     early: EarlyMessages,
@@ -77,7 +77,7 @@ impl Client {
         self.identity.config.timing.quorum_timeout / RESENDS
     }
 
-    /// The view in which at least one correct replica is: the (f+1)-th highest that was heard.
+    /// The view in which at least one correct replica is: the (f+1)-th highest reported.
     fn view(&self, membership: &Membership) -> u32 {
         let mut views: Vec<u32> = self.views.values().copied().collect();
         views.sort_unstable_by(|a, b| b.cmp(a));

@@ -18,7 +18,7 @@ use crate::replica::Refusal;
 /// One client of a worker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ClientId {
-    /// Tells the worker from those that it replaced.
+    /// Distinguishes the worker from those that it replaced.
     pub incarnation: u32,
     /// Which of the worker's slots.
     pub slot: u8,

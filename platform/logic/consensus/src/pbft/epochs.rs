@@ -14,7 +14,7 @@ const ANNOUNCED: usize = 8;
 
 /// What a member may do in an epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Standing {
+pub enum ReplicaStatus {
     /// Nothing: it was replaced.
     #[default]
     Outsider,
@@ -38,7 +38,7 @@ pub(super) struct Epochs {
     current: Option<Arc<Membership>>,
     /// Memberships that the control plane announced and that have not been ordered yet.
     announced: BTreeMap<Epoch, Arc<Membership>>,
-    standing: Standing,
+    replica_status: ReplicaStatus,
     base: u64,
 }
 
@@ -56,8 +56,8 @@ impl Epochs {
         self.current.as_ref().map(|members| members.epoch())
     }
 
-    pub(super) const fn standing(&self) -> Standing {
-        self.standing
+    pub(super) const fn replica_status(&self) -> ReplicaStatus {
+        self.replica_status
     }
 
     /// The sequence number at which the epoch began; nothing at or below it is voted on.
@@ -93,17 +93,17 @@ impl Epochs {
     pub(super) fn begin(
         &mut self,
         fresh: Arc<Membership>,
-        standing: Standing,
+        replica_status: ReplicaStatus,
         base: u64,
     ) -> Option<Arc<Membership>> {
         self.announced.retain(|epoch, _| *epoch > fresh.epoch());
-        (self.standing, self.base) = (standing, base);
+        (self.replica_status, self.base) = (replica_status, base);
         self.current.replace(fresh)
     }
 
     /// A learner has copied a certified state of an epoch that began at `base`, and votes from now on.
     pub(super) const fn promote(&mut self, base: u64) {
-        self.standing = Standing::Voter;
+        self.replica_status = ReplicaStatus::Voter;
         self.base = base;
     }
 

@@ -63,7 +63,7 @@ impl Flight {
     }
 
     /// Records a reply to this request. Of each member the first with a valid signature counts.
-    pub(super) fn hear(
+    pub(super) fn on_message(
         &mut self,
         membership: &Membership,
         reply: Reply,
@@ -96,9 +96,9 @@ impl Flight {
         ) {
             return Err(Refusal::Signature);
         }
-        let said = (reply.sequence, tree.root());
+        let claimed = (reply.sequence, tree.root());
         self.replies.insert(reply.member, (reply.sequence, tree, reply));
-        let alike = self.matching(said).count();
+        let alike = self.matching(claimed).count();
         Ok(if alike >= needed(membership) {
             ReplyQuorum::Enough
         } else {
@@ -106,24 +106,24 @@ impl Flight {
         })
     }
 
-    fn matching(&self, said: (u64, Digest)) -> impl Iterator<Item = (&Tree, &Reply)> {
+    fn matching(&self, claimed: (u64, Digest)) -> impl Iterator<Item = (&Tree, &Reply)> {
         self.replies
             .iter()
-            .filter(move |(_, (sequence, tree, _))| (*sequence, tree.root()) == said)
+            .filter(move |(_, (sequence, tree, _))| (*sequence, tree.root()) == claimed)
             .map(|(_, (_, tree, reply))| (&**tree, reply))
     }
 
     /// The answer of f+1 members, with one certificate per job; none if there is no such answer.
     pub(super) fn land(&self, membership: &Membership) -> Option<Completed> {
         let need = needed(membership);
-        let said = self
+        let claimed = self
             .replies
             .iter()
             .map(|(_, (sequence, tree, _))| (*sequence, tree.root()))
-            .find(|said| self.matching(*said).count() >= need)?;
-        let (tree, first) = self.matching(said).next()?;
+            .find(|claimed| self.matching(*claimed).count() >= need)?;
+        let (tree, first) = self.matching(claimed).next()?;
         let votes: Vec<Vote> = self
-            .matching(said)
+            .matching(claimed)
             .map(|(_, reply)| Vote {
                 member: reply.member,
                 signature: reply.signature.clone(),
@@ -138,7 +138,7 @@ impl Flight {
                     set: membership.set(),
                     epoch: membership.epoch(),
                     view: 0,
-                    sequence: said.0,
+                    sequence: claimed.0,
                     leader: NO_COLLECTOR,
                     job: *job,
                     outcome: outcome.clone(),

@@ -63,7 +63,7 @@ impl Replica {
             .any(|known| (known.client(), known.timestamp) == (request.client(), request.timestamp))
     }
 
-    /// PRE-PREPARE of the primary, possibly passed on by somebody else.
+    /// PRE-PREPARE of the primary, possibly forwarded by another member.
     pub(super) fn pre_prepare(
         &mut self,
         membership: &Membership,

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use tally_model::{Instant, NodeId};
 
-use super::epochs::{EpochEnd, Standing};
+use super::epochs::{EpochEnd, ReplicaStatus};
 use super::future_votes::FutureVotes;
 use super::replica::Replica;
 use super::statement::{self, scope};
@@ -47,17 +47,17 @@ impl Replica {
 
     /// Joins an epoch without having been in the last one: as a voter if the set is new, else as a learner.
     fn join(&mut self, fresh: Arc<Membership>) {
-        let standing = match (self.is_mine(&fresh), fresh.founded() == Some(fresh.epoch())) {
-            (false, _) => Standing::Outsider,
-            (true, true) => Standing::Voter,
-            (true, false) => Standing::Learner,
+        let replica_status = match (self.is_mine(&fresh), fresh.founded() == Some(fresh.epoch())) {
+            (false, _) => ReplicaStatus::Outsider,
+            (true, true) => ReplicaStatus::Voter,
+            (true, false) => ReplicaStatus::Learner,
         };
         if self.executed() == 0
             && let Some(founded) = fresh.founded()
         {
             self.execution.epoch = founded;
         }
-        self.begin(fresh, standing);
+        self.begin(fresh, replica_status);
     }
 
     fn is_mine(&self, fresh: &Membership) -> bool {
@@ -68,10 +68,10 @@ impl Replica {
     }
 
     /// Begins an epoch: drops the votes and timers of the last one.
-    fn begin(&mut self, fresh: Arc<Membership>, standing: Standing) {
+    fn begin(&mut self, fresh: Arc<Membership>, replica_status: ReplicaStatus) {
         let base = self.execution.base;
         self.signer.pair_up(&fresh, self.me);
-        if let Some(before) = self.epochs.begin(fresh.clone(), standing, base) {
+        if let Some(before) = self.epochs.begin(fresh.clone(), replica_status, base) {
             self.broken_connections
                 .retain(|member| before.keeps(&fresh, member));
         }
@@ -81,7 +81,7 @@ impl Replica {
         self.changes.clear();
         self.future_votes = FutureVotes::default();
         self.status_limiter = StatusLimiter::default();
-        self.timer = Timer::new(self.settings.patience);
+        self.timer = Timer::new(self.settings.base_timeout);
         self.view = View::entered(self.execution.first_view);
         self.log.restart(base);
         self.prune();
@@ -119,11 +119,11 @@ impl Replica {
             let snapshot = snapshot.clone();
             self.epochs.end(State { proof, snapshot });
         }
-        let standing = match (self.is_mine(&fresh), self.standing()) {
-            (false, _) => Standing::Outsider,
-            (true, standing) => standing,
+        let replica_status = match (self.is_mine(&fresh), self.replica_status()) {
+            (false, _) => ReplicaStatus::Outsider,
+            (true, replica_status) => replica_status,
         };
-        self.begin(fresh.clone(), standing);
+        self.begin(fresh.clone(), replica_status);
         // Signed with the new keys, so that new members can verify it.
         self.make_checkpoint(&fresh, out);
         true

@@ -12,7 +12,7 @@ use tally_model::{Deadline, Epoch, Instant, NodeId, SetRecord};
 use super::batch::{Batches, Pending};
 use super::broken_connections::BrokenConnections;
 use super::checkpoint::Checkpoints;
-use super::epochs::{Epochs, Standing};
+use super::epochs::{Epochs, ReplicaStatus};
 use super::execution::{Executed, Execution, state_digest};
 use super::future_votes::FutureVotes;
 use super::log::Log;
@@ -83,7 +83,7 @@ impl Replica {
             replies: Replies::default(),
             checkpoints: Checkpoints::default(),
             changes: Changes::default(),
-            timer: Timer::new(settings.patience),
+            timer: Timer::new(settings.base_timeout),
             status_timer: StatusTimer::default(),
             status_limiter: StatusLimiter::default(),
             future_votes: FutureVotes::default(),
@@ -110,8 +110,8 @@ impl Replica {
     }
 
     /// What it may do in this epoch.
-    pub const fn standing(&self) -> Standing {
-        self.epochs.standing()
+    pub const fn replica_status(&self) -> ReplicaStatus {
+        self.epochs.replica_status()
     }
 
     /// Last executed place in the order.
@@ -154,7 +154,7 @@ impl Replica {
     }
 
     pub(super) fn is_voter(&self) -> bool {
-        self.standing() == Standing::Voter
+        self.replica_status() == ReplicaStatus::Voter
     }
 
     pub(super) fn leads(&self, membership: &Membership) -> bool {
@@ -205,7 +205,7 @@ impl Replica {
         out: &mut Vec<Outgoing>,
     ) -> Result<(), Refusal> {
         let membership = self.membership()?;
-        if self.standing() == Standing::Outsider {
+        if self.replica_status() == ReplicaStatus::Outsider {
             return Err(Refusal::NotAMember);
         }
         let crate::Body::Pbft(body) = message.body else {
@@ -282,7 +282,7 @@ impl crate::Replica for Replica {
     }
 
     fn handle(&mut self, now: Instant, from: NodeId, message: Message, out: &mut Vec<Outgoing>) {
-        self.broken_connections.heard(now, from);
+        self.broken_connections.received(now, from);
         let known = self.epochs.number();
         let result = if Some(message.set) != self.signer.identity.node.set() {
             Err(Refusal::OtherSet)

@@ -14,7 +14,7 @@ const AGAIN: u32 = 10;
 pub(super) struct ReplyMonitor {
     timeout: Duration,
     owes: BTreeMap<u8, MissingReplies>,
-    heard: BTreeSet<u8>,
+    received: BTreeSet<u8>,
     members: u8,
     /// Whether all members reply, as it was reported last.
     full: Option<bool>,
@@ -32,7 +32,7 @@ impl ReplyMonitor {
         Self {
             timeout,
             owes: BTreeMap::new(),
-            heard: BTreeSet::new(),
+            received: BTreeSet::new(),
             members: u8::MAX,
             full: None,
         }
@@ -44,7 +44,7 @@ impl ReplyMonitor {
         let due = now + self.timeout;
         for member in 0..members {
             if replied.contains(&member) {
-                self.heard(member);
+                self.received(member);
             } else {
                 self.owes
                     .entry(member)
@@ -54,10 +54,10 @@ impl ReplyMonitor {
     }
 
     /// A reply came. Returns whether all members have replied and none owes another.
-    pub(super) fn heard(&mut self, member: u8) -> bool {
+    pub(super) fn received(&mut self, member: u8) -> bool {
         self.owes.remove(&member);
-        self.heard.insert(member);
-        self.owes.is_empty() && self.heard.len() >= usize::from(self.members)
+        self.received.insert(member);
+        self.owes.is_empty() && self.received.len() >= usize::from(self.members)
     }
 
     /// Members to report now.

@@ -14,7 +14,7 @@ pub struct Settings {
     /// Batches that may be ordered and not yet executed. At this number the primary waits, and its next batch grows.
     pub pipeline: u64,
     /// T: how long a backup waits for a request before it leaves the view.
-    pub patience: Duration,
+    pub base_timeout: Duration,
     /// How long after the connection to the primary broke a backup leaves the view.
     pub grace: Duration,
     /// After how long without progress a member that lacks something sends its STATUS.
@@ -31,7 +31,7 @@ impl Settings {
             interval: 32,
             window: 64,
             pipeline: 8,
-            patience: timeout / 8,
+            base_timeout: timeout / 8,
             grace: timeout / 128,
             status_after: timeout / 16,
         }

@@ -99,7 +99,7 @@ impl Signer {
         }
     }
 
-    /// Whether `from` authenticated the statement for this member. The comparison takes the same time for every wrong tag.
+    /// Whether `from` authenticated the statement for this member. The comparison takes the same time forevery wrong tag.
     pub(super) fn check_tag(
         &mut self,
         membership: &Membership,

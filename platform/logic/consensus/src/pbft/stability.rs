@@ -1,7 +1,7 @@
 //! Makes checkpoints, and installs states that others certified (OSDI'99, section 4.3).
 
 use super::client_table::ClientId;
-use super::epochs::Standing;
+use super::epochs::ReplicaStatus;
 use super::execution::{Execution, state_digest};
 use super::replica::Replica;
 use super::statement;
@@ -112,7 +112,7 @@ impl Replica {
         out: &mut Vec<Outgoing>,
     ) -> Result<(), Refusal> {
         let State { proof, snapshot } = state;
-        let learns = self.standing() == Standing::Learner && proof.epoch == membership.epoch();
+        let learns = self.replica_status() == ReplicaStatus::Learner && proof.epoch == membership.epoch();
         let lacks = self.executed() < proof.sequence || learns;
         if !lacks && !self.checkpoints.is_newer(&proof) {
             return Err(Refusal::Stale);

@@ -17,16 +17,16 @@ impl StatusLimiter {
     /// Whether to answer `status`, whose tag was checked. If so, the same one is ignored during the next `pause`.
     pub(super) fn admits(&mut self, now: Instant, view: u32, status: &Status, pause: Duration) -> bool {
         // Compares only what it says about the sender.
-        let said = Status {
+        let claimed = Status {
             asks: false,
             tag: Signature::new(),
             ..status.clone()
         };
         let last = self.0.get(&status.member);
-        if last.is_some_and(|(at, of, last)| *of == view && *last == said && now.since(*at) < pause) {
+        if last.is_some_and(|(at, of, last)| *of == view && *last == claimed && now.since(*at) < pause) {
             return false;
         }
-        self.0.insert(status.member, (now, view, said));
+        self.0.insert(status.member, (now, view, claimed));
         true
     }
 }

@@ -16,12 +16,12 @@ use crate::message::pbft::{Batch, Body, NewView, Order, PrePrepare, PreparedProo
 use crate::{Item, Keys, MAX_BATCH, MemberIdentity, Message, Refusal, Replica as _, Vote};
 
 mod bounds;
-mod endings;
+mod digests;
+mod epoch_end;
 mod epochs;
 mod fields;
 mod forgeries;
-mod names;
-mod said;
+mod samples;
 mod slots;
 mod views;
 
@@ -103,7 +103,7 @@ fn replicas() -> Vec<Replica> {
 
 /// The one that is told in most tests; nobody told it anything yet.
 fn listener() -> Replica {
-    replicas().remove(usize::from(said::TO))
+    replicas().remove(usize::from(samples::TO))
 }
 
 /// That `digest` was prepared at `sequence` in `view`, signed by whom it takes.
@@ -301,26 +301,26 @@ fn giant(sequence: u64, jobs: usize) -> Message {
 fn giants_are_kept_for_later_within_bounds() {
     let mut replica = replicas().remove(0);
     let now = Instant::ZERO;
-    let mut said = |from: NodeId, jobs| {
+    let mut claimed = |from: NodeId, jobs| {
         for sequence in 1..=40 {
             replica.handle(now, from, giant(sequence, jobs), &mut Vec::new());
         }
         replica.future_votes.bytes()
     };
     let share = BATCH_BYTES * 8;
-    assert_eq!(said(NodeId::Replica(SET, 1), MAX_BATCH + 1), 0);
+    assert_eq!(claimed(NodeId::Replica(SET, 1), MAX_BATCH + 1), 0);
     let other = SetId { number: 2, ..SET };
     for stranger in [
         NodeId::Replica(SET, 4),
         NodeId::Replica(other, 1),
         NodeId::Worker(SET),
     ] {
-        assert_eq!(said(stranger, 1), 0);
+        assert_eq!(claimed(stranger, 1), 0);
     }
-    let one = said(NodeId::Replica(SET, 1), MAX_BATCH);
+    let one = claimed(NodeId::Replica(SET, 1), MAX_BATCH);
     assert!(0 < one && one <= share, "{one}");
-    assert_eq!(said(NodeId::Replica(SET, 1), MAX_BATCH), one);
-    assert_eq!(said(NodeId::Replica(SET, 2), MAX_BATCH), 2 * one);
+    assert_eq!(claimed(NodeId::Replica(SET, 1), MAX_BATCH), one);
+    assert_eq!(claimed(NodeId::Replica(SET, 2), MAX_BATCH), 2 * one);
     let refused = crate::Replica::refused(&replica).get(&Refusal::NotAMember);
     assert_eq!(refused, Some(&120));
 }

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use tally_model::{Epoch, Job, Operation, Outcome, Suite};
 
 use super::network::{CLUSTER, Network, SET, config, job, keys};
-use crate::{Certificate, DecodeError, Flaw, Verifier, Vote};
+use crate::{Certificate, CertificateError, DecodeError, Verifier, Vote};
 
 /// A network that certified ten jobs in three batches, and the certificate of the last.
 fn sample(suite: Suite, count_leader_vote: bool) -> (Network, Job, Certificate) {
@@ -17,54 +17,74 @@ fn sample(suite: Suite, count_leader_vote: bool) -> (Network, Job, Certificate) 
 }
 
 /// A change to a valid certificate, and the flaw that it must cause.
-type Case = (&'static str, fn(&mut Certificate), Flaw);
+type Case = (&'static str, fn(&mut Certificate), CertificateError);
 
 const CASES: &[Case] = &[
-    ("another set", |c| c.set.number += 1, Flaw::OtherSet),
-    ("another epoch", |c| c.epoch = Epoch(2), Flaw::OtherEpoch),
-    ("another view", |c| c.view = 1, Flaw::OtherLeader),
-    ("another leader", |c| c.leader = 1, Flaw::OtherLeader),
-    ("another sequence", |c| c.sequence += 1, Flaw::Signature(0)),
-    ("another job digest", |c| c.job.0[0] ^= 1, Flaw::OtherJob),
+    ("another set", |c| c.set.number += 1, CertificateError::OtherSet),
+    (
+        "another epoch",
+        |c| c.epoch = Epoch(2),
+        CertificateError::OtherEpoch,
+    ),
+    ("another view", |c| c.view = 1, CertificateError::OtherLeader),
+    ("another leader", |c| c.leader = 1, CertificateError::OtherLeader),
+    (
+        "another sequence",
+        |c| c.sequence += 1,
+        CertificateError::Signature(0),
+    ),
+    (
+        "another job digest",
+        |c| c.job.0[0] ^= 1,
+        CertificateError::OtherJob,
+    ),
     (
         "another outcome",
         |c| c.outcome = Outcome::Value("1".into()),
-        Flaw::Signature(0),
+        CertificateError::Signature(0),
     ),
     (
         "another place in the batch",
         |c| c.path.index ^= 1,
-        Flaw::Signature(0),
+        CertificateError::Signature(0),
     ),
-    ("another size of batch", |c| c.path.leaves -= 1, Flaw::Path),
+    (
+        "another size of batch",
+        |c| c.path.leaves -= 1,
+        CertificateError::Path,
+    ),
     (
         "a path too long",
         |c| c.path.siblings.push(crate::Digest([0; 32])),
-        Flaw::Path,
+        CertificateError::Path,
     ),
     (
         "no votes",
         |c| c.votes.clear(),
-        Flaw::TooFewVotes { have: 0, need: 3 },
+        CertificateError::TooFewVotes { have: 0, need: 3 },
     ),
     (
         "one vote fewer",
         |c| {
             c.votes.pop();
         },
-        Flaw::TooFewVotes { have: 2, need: 3 },
+        CertificateError::TooFewVotes { have: 2, need: 3 },
     ),
     (
         "one vote twice",
         |c| c.votes[1] = c.votes[0].clone(),
-        Flaw::DuplicateVote(0),
+        CertificateError::DuplicateVote(0),
     ),
     (
         "one vote under two names",
         |c| c.votes[1].signature = c.votes[0].signature.clone(),
-        Flaw::Signature(1),
+        CertificateError::Signature(1),
     ),
-    ("a stranger", |c| c.votes[2].member = 4, Flaw::NotAMember(4)),
+    (
+        "a stranger",
+        |c| c.votes[2].member = 4,
+        CertificateError::NotAMember(4),
+    ),
     (
         "a fourth vote that is false",
         |c| {
@@ -73,12 +93,12 @@ const CASES: &[Case] = &[
                 signature: vec![0; 64].into(),
             });
         },
-        Flaw::Signature(3),
+        CertificateError::Signature(3),
     ),
     (
         "a signature too short",
         |c| c.votes[0].signature.truncate(63),
-        Flaw::Signature(0),
+        CertificateError::Signature(0),
     ),
 ];
 
@@ -101,7 +121,10 @@ fn a_certificate_does_not_serve_another_request() {
     for suite in [Suite::Modern, Suite::Report] {
         let (network, mut job, good) = sample(suite, true);
         job.task.index += 1;
-        assert_eq!(good.verify(&job, &network.membership()), Err(Flaw::OtherJob));
+        assert_eq!(
+            good.verify(&job, &network.membership()),
+            Err(CertificateError::OtherJob)
+        );
     }
 }
 
@@ -110,7 +133,7 @@ fn a_certificate_does_not_serve_another_request() {
 fn a_certificate_does_not_serve_another_cluster() {
     let (network, job, good) = sample(Suite::Modern, true);
     let other = crate::Membership::from_record(&network.record, [8; 16], &network.config).unwrap();
-    assert_eq!(good.verify(&job, &other), Err(Flaw::Signature(0)));
+    assert_eq!(good.verify(&job, &other), Err(CertificateError::Signature(0)));
 }
 
 /// The literal reading of C5 does not count the leader's vote, whoever made the certificate.
@@ -123,7 +146,7 @@ fn the_literal_reading_wants_three_followers() {
     let membership = crate::Membership::from_record(&network.record, CLUSTER, &literal).unwrap();
     assert_eq!(
         good.verify(&job, &membership),
-        Err(Flaw::TooFewVotes { have: 2, need: 3 })
+        Err(CertificateError::TooFewVotes { have: 2, need: 3 })
     );
     let (network, job, good) = sample(Suite::Modern, false);
     assert!(good.verify(&job, &network.membership()).is_ok());
@@ -140,7 +163,7 @@ fn a_verifier_accepts_recent_epochs_only() {
     let (job, outcome, bytes) = network.certificates().remove(0);
     assert_eq!(
         verifier.verify(SET, &job, &outcome, &bytes),
-        Err(Flaw::UnknownSet)
+        Err(CertificateError::UnknownSet)
     );
     verifier.learn(&network.record).unwrap();
     for round in 0..2 {
@@ -153,7 +176,7 @@ fn a_verifier_accepts_recent_epochs_only() {
     }
     assert_eq!(
         verifier.verify(SET, &job, &outcome, &bytes),
-        Err(Flaw::OtherEpoch)
+        Err(CertificateError::OtherEpoch)
     );
     let relabelled = Certificate {
         epoch: network.record.epoch,
@@ -167,7 +190,7 @@ fn a_verifier_accepts_recent_epochs_only() {
     verifier.forget(SET);
     assert_eq!(
         verifier.verify(SET, &job, &outcome, &bytes),
-        Err(Flaw::UnknownSet)
+        Err(CertificateError::UnknownSet)
     );
 }
 
@@ -183,23 +206,26 @@ fn a_verifier_compares_the_claim() {
     other_set.operation = Operation::Div;
     assert_eq!(
         verifier.verify(other_set, &job, &outcome, &bytes),
-        Err(Flaw::OtherSet)
+        Err(CertificateError::OtherSet)
     );
     let lie = Outcome::Value("1".into());
-    assert_eq!(verifier.verify(SET, &job, &lie, &bytes), Err(Flaw::OtherOutcome));
+    assert_eq!(
+        verifier.verify(SET, &job, &lie, &bytes),
+        Err(CertificateError::OtherOutcome)
+    );
     let mut bad = good;
     bad.outcome = lie.clone();
     assert_eq!(
         verifier.verify(SET, &job, &lie, &bad.encode()),
-        Err(Flaw::Signature(0))
+        Err(CertificateError::Signature(0))
     );
     assert_eq!(
         verifier.verify(SET, &job, &outcome, &bytes[1..]),
-        Err(Flaw::Malformed)
+        Err(CertificateError::Malformed)
     );
 }
 
-/// Claim: a verifier caches one signature under one key. The cache validates neither another signature over the same bytes,
+/// A verifier caches one signature under one key. The cache validates neither another signature over the same bytes,
 /// however often it is presented, nor the same signature after the key has changed.
 #[test]
 fn what_a_verifier_proved_helps_no_other_signature() {
@@ -217,14 +243,14 @@ fn what_a_verifier_proved_helps_no_other_signature() {
         let want = if *certificate == good {
             Ok(())
         } else {
-            Err(Flaw::Signature(0))
+            Err(CertificateError::Signature(0))
         };
         assert_eq!(verify(&mut verifier, certificate), want);
     }
     let mut record = network.record.clone();
     record.replicas[0].public_key = keys(Suite::Modern, 77).public_key().to_string();
     verifier.learn(&record).unwrap();
-    assert_eq!(verify(&mut verifier, &good), Err(Flaw::Signature(0)));
+    assert_eq!(verify(&mut verifier, &good), Err(CertificateError::Signature(0)));
 }
 
 /// No byte of a certificate can be changed, left out or added without its being refused.

@@ -18,7 +18,7 @@ fn heal(network: &mut Network) {
 
 fn healths(network: &Network) -> Vec<bool> {
     network
-        .told
+        .reported
         .iter()
         .filter_map(|event| match event {
             ClientEvent::Full { .. } => Some(true),
@@ -125,7 +125,7 @@ fn a_mute_leader_is_reported_and_another_goes_on() {
     assert!(network.suspects().is_empty());
     network.run(2_000);
     assert_eq!(network.suspects(), [replica_node(0)]);
-    let leader = network.told.iter().any(|event| {
+    let leader = network.reported.iter().any(|event| {
         matches!(
             event,
             ClientEvent::Suspect {

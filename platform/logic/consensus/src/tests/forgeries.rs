@@ -229,7 +229,7 @@ fn altered_and_displaced_messages_are_dropped_for_their_reason() {
         let (mut network, tape) = recorded(Suite::Modern);
         let (from, to, mut message) = find(&tape, *pick);
         alter(&mut message);
-        let told = network.told.len();
+        let reported = network.reported.len();
         network.deliver(from, to, message);
         network.run(0);
         assert_eq!(
@@ -237,7 +237,7 @@ fn altered_and_displaced_messages_are_dropped_for_their_reason() {
             Refusals::from([(*refusal, 1)]),
             "{name}"
         );
-        assert_eq!(network.told.len(), told, "{name}");
+        assert_eq!(network.reported.len(), reported, "{name}");
         network.submit([2]);
         network.run(0);
         network.assert_right(2);
@@ -249,14 +249,14 @@ fn altered_and_displaced_messages_are_dropped_for_their_reason() {
 fn replaying_everything_to_everybody_changes_nothing() {
     for suite in [Suite::Modern, Suite::Report] {
         let (mut network, tape) = recorded(suite);
-        let told = network.told.clone();
+        let reported = network.reported.clone();
         for (from, _, message) in &tape {
             for to in (0..4).map(replica_node).chain([WORKER]) {
                 network.deliver(*from, to, message.clone());
             }
         }
         network.run(0);
-        assert_eq!(network.told, told);
+        assert_eq!(network.reported, reported);
     }
 }
 
@@ -267,7 +267,7 @@ fn messages_of_one_epoch_are_worth_nothing_in_the_next() {
     let mut next = network.record.clone();
     next.epoch.0 += 1;
     network.configure(&next);
-    let told = network.told.clone();
+    let reported = network.reported.clone();
     for (from, to, message) in tape {
         let mut relabelled = message.clone();
         relabelled.epoch = next.epoch;
@@ -275,7 +275,7 @@ fn messages_of_one_epoch_are_worth_nothing_in_the_next() {
         network.deliver(from, to, relabelled);
     }
     network.run(0);
-    assert_eq!(network.told, told);
+    assert_eq!(network.reported, reported);
     let leader = network.replicas[0].refused();
     assert!(
         leader[&Refusal::OtherEpoch] > 0 && leader[&Refusal::Signature] > 0,

@@ -3,7 +3,7 @@
 use tally_model::{NodeId, Outcome, Suite};
 
 use super::network::{Network, config, item, keys, replica_node};
-use crate::certificate::{Ballot, Flaw};
+use crate::certificate::{Ballot, CertificateError};
 use crate::digest::leaf;
 use crate::message::Body;
 use crate::{ClientEvent, Membership, Vote, job_digest, merkle};
@@ -93,11 +93,11 @@ type Trick = fn(&Membership, &mut Vec<Outcome>, &mut Vec<Vote>);
 /// Each trick in a reply that the leader signs properly is caught by the worker, for its reason, and the leader is blamed.
 #[test]
 fn a_lying_leader_is_caught_by_the_worker() {
-    let tricks: [(&str, Trick, Flaw); 6] = [
+    let tricks: [(&str, Trick, CertificateError); 6] = [
         (
             "another outcome",
             |_, outcomes, _| outcomes[0] = lie(),
-            Flaw::Signature(0),
+            CertificateError::Signature(0),
         ),
         (
             "another outcome with its own vote for it",
@@ -106,29 +106,29 @@ fn a_lying_leader_is_caught_by_the_worker() {
                 let statement = ballot(membership, 1, 1, &lie()).statement(&membership.scope, 0);
                 votes[0].signature = keys(membership.suite(), 0).sign(&statement);
             },
-            Flaw::Signature(1),
+            CertificateError::Signature(1),
         ),
         (
             "its own vote three times",
             |_, _, votes| *votes = vec![votes[0].clone(); 3],
-            Flaw::DuplicateVote(0),
+            CertificateError::DuplicateVote(0),
         ),
         (
             "two votes only",
             |_, _, votes| {
                 votes.pop();
             },
-            Flaw::TooFewVotes { have: 2, need: 3 },
+            CertificateError::TooFewVotes { have: 2, need: 3 },
         ),
         (
             "a stranger's vote",
             |_, _, votes| votes[1].member = 9,
-            Flaw::NotAMember(9),
+            CertificateError::NotAMember(9),
         ),
         (
             "an outcome missing",
             |_, outcomes, _| outcomes.clear(),
-            Flaw::Malformed,
+            CertificateError::Malformed,
         ),
     ];
     for (name, trick, flaw) in tricks {
@@ -146,9 +146,9 @@ fn a_lying_leader_is_caught_by_the_worker() {
         network.run(0);
         assert!(network.certified().is_empty(), "{name}");
         assert!(
-            network.told.contains(&ClientEvent::Refused(flaw)),
+            network.reported.contains(&ClientEvent::Refused(flaw)),
             "{name}: {:?}",
-            network.told
+            network.reported
         );
         assert_eq!(network.suspects(), [replica_node(0)], "{name}");
         network.adversary = Box::new(|_, _, message| vec![message]);
@@ -181,9 +181,9 @@ fn a_leader_that_tells_everybody_something_else_certifies_only_the_truth() {
     let membership = network.membership();
     network.adversary = Box::new(move |_, to, mut message| {
         if let (NodeId::Replica(_, index), Body::PrePrepare(order)) = (to, &mut message.body) {
-            let told = Outcome::Value(index.to_string());
-            let ballot = ballot(&membership, order.sequence, 1, &told);
-            order.outcomes = vec![told];
+            let reported = Outcome::Value(index.to_string());
+            let ballot = ballot(&membership, order.sequence, 1, &reported);
+            order.outcomes = vec![reported];
             order.signature = keys(Suite::Modern, 0).sign(&ballot.statement(&membership.scope, 0));
         }
         vec![message]

@@ -82,7 +82,7 @@ pub(super) struct Network {
     pub(super) client: Box<dyn Client>,
     pub(super) replicas: Vec<Box<dyn Replica>>,
     pub(super) adversary: Adversary,
-    pub(super) told: Vec<ClientEvent>,
+    pub(super) reported: Vec<ClientEvent>,
     flying: VecDeque<(NodeId, NodeId, Message)>,
 }
 
@@ -117,7 +117,7 @@ impl Network {
                 .map(|index| replica(identity(replica_node(index), keys(suite, u32::from(index)))).unwrap())
                 .collect(),
             adversary: Box::new(|_, _, message| vec![message]),
-            told: Vec::new(),
+            reported: Vec::new(),
             flying: VecDeque::new(),
             record: record.clone(),
             config,
@@ -142,7 +142,7 @@ impl Network {
         }
         let mut events = Vec::new();
         self.client.configure(self.now, record, &mut events).unwrap();
-        self.hear(events);
+        self.on_message(events);
     }
 
     /// Replaces a replica by a new incarnation with a new key, in a new epoch led by `leader`.
@@ -168,7 +168,7 @@ impl Network {
         for number in numbers {
             let mut events = Vec::new();
             self.client.submit(self.now, item(number), &mut events);
-            self.hear(events);
+            self.on_message(events);
         }
     }
 
@@ -201,7 +201,7 @@ impl Network {
         if self.client.deadline().is_some_and(|deadline| deadline.at <= now) {
             self.client.wake(now, &mut events);
         }
-        self.hear(events);
+        self.on_message(events);
         for index in 0..self.replicas.len() {
             let mut sent = Vec::new();
             if self.replicas[index]
@@ -220,7 +220,7 @@ impl Network {
             NodeId::Worker(_) => {
                 let mut events = Vec::new();
                 self.client.handle(self.now, from, message, &mut events);
-                self.hear(events);
+                self.on_message(events);
             }
             NodeId::Replica(_, index) => {
                 let mut sent = Vec::new();
@@ -239,18 +239,18 @@ impl Network {
         }
     }
 
-    fn hear(&mut self, events: Vec<ClientEvent>) {
+    fn on_message(&mut self, events: Vec<ClientEvent>) {
         for event in events {
             match event {
                 ClientEvent::Send(outgoing) => self.carry(WORKER, vec![outgoing]),
-                other => self.told.push(other),
+                other => self.reported.push(other),
             }
         }
     }
 
     /// What was certified, by request number.
     pub(super) fn certified(&self) -> BTreeMap<u128, Outcome> {
-        self.told
+        self.reported
             .iter()
             .filter_map(|event| match event {
                 ClientEvent::Certified { job, outcome, .. } => Some((job.task.request.0, outcome.clone())),
@@ -261,7 +261,7 @@ impl Network {
 
     /// Certificates in the order they came.
     pub(super) fn certificates(&self) -> Vec<(Job, Outcome, Vec<u8>)> {
-        self.told
+        self.reported
             .iter()
             .filter_map(|event| match event {
                 ClientEvent::Certified {
@@ -277,7 +277,7 @@ impl Network {
 
     /// The suspected members, once per suspicion.
     pub(super) fn suspects(&self) -> Vec<NodeId> {
-        self.told
+        self.reported
             .iter()
             .filter_map(|event| match event {
                 ClientEvent::Suspect { node, .. } => Some(*node),

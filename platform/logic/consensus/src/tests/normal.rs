@@ -24,7 +24,7 @@ fn every_job_is_certified_in_every_suite_size_and_reading() {
                 }
                 assert_eq!(network.certificates().len(), jobs as usize);
                 let fulls = network
-                    .told
+                    .reported
                     .iter()
                     .filter(|event| matches!(event, ClientEvent::Full { .. }));
                 assert_eq!(fulls.count(), 1, "all members voted: said once");

@@ -14,8 +14,8 @@ mod bounds;
 mod certificates;
 mod checkpoints;
 mod monotone;
+mod no_equivocation;
 mod once;
-mod one_voice;
 mod order;
 mod recovery;
 mod validity;
@@ -33,7 +33,7 @@ pub trait Invariant {
         Ok(())
     }
     /// The client emitted an event.
-    fn told(&mut self, _event: &ClientEvent) -> Result<(), String> {
+    fn reported(&mut self, _event: &ClientEvent) -> Result<(), String> {
         Ok(())
     }
     /// The client sent a request.
@@ -57,7 +57,7 @@ impl Invariants {
             Box::new(order::Order::default()),
             Box::new(checkpoints::Checkpoints::default()),
             Box::new(monotone::Monotone::default()),
-            Box::new(one_voice::OneVoice::default()),
+            Box::new(no_equivocation::NoEquivocation::default()),
             Box::new(answers::Answers::new(config, record)),
             Box::new(recovery::Recovery::default()),
             Box::new(bounds::Bounds(settings)),
@@ -73,8 +73,10 @@ impl Invariants {
             .try_for_each(|invariant| invariant.step(facts, out))
     }
 
-    pub fn told(&mut self, event: &ClientEvent) -> Result<(), String> {
-        self.0.iter_mut().try_for_each(|invariant| invariant.told(event))
+    pub fn reported(&mut self, event: &ClientEvent) -> Result<(), String> {
+        self.0
+            .iter_mut()
+            .try_for_each(|invariant| invariant.reported(event))
     }
 
     pub fn asked(&mut self, message: &Message) {

@@ -10,10 +10,10 @@
     reason = "a test world: what goes wrong in it is a failed test"
 )]
 
-mod cast;
-mod ink;
+mod fixtures;
 mod invariants;
-mod outlook;
+mod new_view_encoding;
+mod queries;
 mod rng;
 mod scenarios;
 mod world;

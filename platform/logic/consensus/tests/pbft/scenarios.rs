@@ -6,6 +6,6 @@ mod costs;
 mod crashes;
 mod epochs;
 mod forgeries;
+mod new_views;
 mod normal;
-mod openings;
-mod weather;
+mod random_faults;

@@ -8,7 +8,7 @@ use tally_consensus::pbft::{Client, Replica, Settings};
 use tally_consensus::{Client as _, ClientEvent, Message, Outgoing, Replica as _};
 use tally_model::{Instant, NodeId, PlatformConfig, SetRecord};
 
-use crate::cast::{WORKER, config, first_record, identity, item, node, with_replaced};
+use crate::fixtures::{WORKER, config, first_record, identity, item, node, with_replaced};
 use crate::invariants::{Facts, Invariants};
 use crate::rng::Rng;
 
@@ -24,7 +24,7 @@ pub struct Copy {
 
 /// What the network does to messages.
 #[derive(Clone, Debug)]
-pub struct Weather {
+pub struct NetworkConditions {
     /// Shortest and longest delay, in microseconds.
     pub delay: (u64, u64),
     /// Messages lost, in a thousand.
@@ -35,7 +35,7 @@ pub struct Weather {
     pub late: u64,
 }
 
-impl Weather {
+impl NetworkConditions {
     pub const FAIR: Self = Self {
         delay: (100, 200),
         lost: 0,
@@ -55,9 +55,9 @@ pub struct World {
     pub record: SetRecord,
     pub copies: Vec<Copy>,
     pub client: Client,
-    pub told: Vec<ClientEvent>,
-    pub weather: Weather,
-    /// Pairs (from, to) that hear nothing.
+    pub reported: Vec<ClientEvent>,
+    pub conditions: NetworkConditions,
+    /// Pairs (from, to) whose messages are dropped.
     pub cut: BTreeSet<(NodeId, NodeId)>,
     pub adversary: Option<Adversary>,
     pub sent: u64,
@@ -87,8 +87,8 @@ impl World {
             now: Instant::ZERO,
             client: Client::new(identity(&config, WORKER, 0)),
             copies,
-            told: Vec::new(),
-            weather: Weather::FAIR,
+            reported: Vec::new(),
+            conditions: NetworkConditions::FAIR,
             cut: BTreeSet::new(),
             adversary: None,
             sent: 0,
@@ -115,7 +115,7 @@ impl World {
     /// n replicas in suite `modern`, with small sizes.
     pub fn small(n: u8, seed: u64) -> Self {
         let config = config(tally_model::Suite::Modern, n);
-        let settings = crate::cast::small(&config);
+        let settings = crate::fixtures::small(&config);
         Self::new(config, settings, seed)
     }
 
@@ -124,15 +124,15 @@ impl World {
         self.record = record.clone();
         self.invariants.learn(record);
         for number in 0..self.copies.len() {
-            self.tell(number, record);
+            self.feed(number, record);
         }
         let mut events = Vec::new();
         self.client.configure(self.now, record, &mut events).unwrap();
-        self.hear(events);
+        self.on_message(events);
     }
 
     /// Gives a set record to one copy, if it is up.
-    pub fn tell(&mut self, number: usize, record: &SetRecord) {
+    pub fn feed(&mut self, number: usize, record: &SetRecord) {
         self.invariants.learn(record);
         let (now, copy) = (self.now, &mut self.copies[number]);
         if copy.up {
@@ -211,7 +211,7 @@ impl World {
     pub fn heal(&mut self) {
         self.cut.clear();
         self.adversary = None;
-        self.weather = Weather::FAIR;
+        self.conditions = NetworkConditions::FAIR;
     }
 
     pub fn submit(&mut self, count: u128) {
@@ -219,7 +219,7 @@ impl World {
             self.submitted += 1;
             let mut events = Vec::new();
             self.client.submit(self.now, item(self.submitted), &mut events);
-            self.hear(events);
+            self.on_message(events);
         }
     }
 
@@ -269,7 +269,7 @@ impl World {
         if self.client.deadline().is_some_and(|deadline| deadline.at <= now) {
             let mut events = Vec::new();
             self.client.wake(now, &mut events);
-            self.hear(events);
+            self.on_message(events);
         }
     }
 
@@ -278,7 +278,7 @@ impl World {
         if to == CLIENT {
             let mut events = Vec::new();
             self.client.handle(self.now, from, message, &mut events);
-            self.hear(events);
+            self.on_message(events);
         } else if self.copies[to].up {
             let mut out = Vec::new();
             self.copies[to].replica.handle(self.now, from, message, &mut out);
@@ -312,12 +312,12 @@ impl World {
 
     fn post(&mut self, from: NodeId, to: NodeId, message: Message) {
         self.sent += 1;
-        let Weather {
+        let NetworkConditions {
             delay,
             lost,
             doubled,
             late,
-        } = self.weather;
+        } = self.conditions;
         if self.cut.contains(&(from, to)) || self.rng.chance(lost) {
             return;
         }
@@ -342,9 +342,9 @@ impl World {
         }
     }
 
-    fn hear(&mut self, events: Vec<ClientEvent>) {
+    fn on_message(&mut self, events: Vec<ClientEvent>) {
         for event in events {
-            if let Err(violation) = self.invariants.told(&event) {
+            if let Err(violation) = self.invariants.reported(&event) {
                 panic!("seed {}: {violation}", self.seed);
             }
             match event {
@@ -352,7 +352,7 @@ impl World {
                     self.invariants.asked(&message);
                     self.post(WORKER, to, message);
                 }
-                other => self.told.push(other),
+                other => self.reported.push(other),
             }
         }
     }

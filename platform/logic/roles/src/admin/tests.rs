@@ -81,11 +81,11 @@ impl Bench {
             faults: Vec::new(),
             steps: Vec::new(),
         };
-        bench.tell(change(Some(record)));
+        bench.deliver(change(Some(record)));
         bench
     }
 
-    fn tell(&mut self, event: Event) {
+    fn deliver(&mut self, event: Event) {
         let mut out = Vec::new();
         self.admin.handle(self.now, event, &mut out);
         self.obey(out);
@@ -108,7 +108,7 @@ impl Bench {
                     };
                     let (delay, event) = match self.slow.get(&node) {
                         None => {
-                            self.tell(answer);
+                            self.deliver(answer);
                             continue;
                         }
                         Some(&delay) if delay < timeout => (delay, answer),
@@ -125,7 +125,7 @@ impl Bench {
                         message: String::new(),
                     };
                     let answer = if self.bus { Ok(()) } else { Err(trouble) };
-                    self.tell(Event::Port(PortEvent::Sent(token, answer)));
+                    self.deliver(Event::Port(PortEvent::Sent(token, answer)));
                 }
                 Command::Port(_) => {}
                 Command::Observe(observation) => self.steps.push(observation.step),
@@ -145,7 +145,7 @@ impl Bench {
             self.now = next;
             if event == Some(next) {
                 let (_, event) = self.agenda.pop_first().unwrap();
-                self.tell(event);
+                self.deliver(event);
             } else {
                 let mut out = Vec::new();
                 self.admin.wake(self.now, &mut out);
@@ -199,7 +199,7 @@ fn a_dead_member_is_raised_by_role_once_and_again_after_ten_seconds() {
         );
         bench.run_until(at(12_000));
         assert_eq!(bench.faults.len(), 2);
-        bench.tell(change(Some(&record(SetState::Ready, 8))));
+        bench.deliver(change(Some(&record(SetState::Ready, 8))));
         bench.run_until(at(13_000));
         assert_eq!(
             bench.faults.last().map(|fault| fault.incarnation),
@@ -240,14 +240,14 @@ fn a_broken_stream_is_looked_into_at_once() {
     let before = bench.probes.len();
     bench.run_until(at(1_011));
     for _ in 0..100 {
-        bench.tell(Event::PeerLost { node });
+        bench.deliver(Event::PeerLost { node });
     }
     let asked: Vec<_> = bench.probes[before..]
         .iter()
         .filter(|(_, asked)| *asked == node)
         .collect();
     assert_eq!(asked.len(), 1);
-    bench.tell(Event::PeerLost {
+    bench.deliver(Event::PeerLost {
         node: NodeId::Control,
     });
 }
@@ -258,11 +258,11 @@ fn only_sets_that_work_are_probed() {
     let mut bench = Bench::new(&record(SetState::Starting, 0));
     bench.run_until(at(1_000));
     assert_eq!(bench.probes.len(), 0);
-    bench.tell(change(Some(&record(SetState::Draining, 0))));
+    bench.deliver(change(Some(&record(SetState::Draining, 0))));
     bench.run_until(at(2_000));
     let probes = bench.probes.len();
     assert!(probes > 0);
-    bench.tell(change(None));
+    bench.deliver(change(None));
     bench.run_until(at(3_000));
     assert_eq!(bench.probes.len(), probes);
     assert_eq!(bench.admin.deadline(), None);
@@ -297,7 +297,7 @@ fn silence_takes_longer_to_believe_than_refusal() {
         }
         (1..=12).find(|_| {
             bench.now = bench.now + Duration::from_millis(1);
-            bench.tell(Event::Silent {
+            bench.deliver(Event::Silent {
                 node: worker,
                 incarnation: 0,
             });
@@ -362,7 +362,7 @@ fn two_sets() -> (Bench, Vec<NodeId>) {
         ..first.clone()
     };
     let mut bench = Bench::new(&first);
-    bench.tell(change(Some(&second)));
+    bench.deliver(change(Some(&second)));
     let members = first.members().chain(second.members());
     let nodes = members.map(|member| member.node).collect();
     (bench, nodes)
@@ -375,7 +375,7 @@ fn the_silence_of_most_is_no_reason_to_replace_each() {
     assert_eq!(nodes.len(), 10);
     let raised = (1..=100).find(|_| {
         for &node in &nodes {
-            bench.tell(Event::Silent { node, incarnation: 0 });
+            bench.deliver(Event::Silent { node, incarnation: 0 });
         }
         !bench.faults.is_empty()
     });

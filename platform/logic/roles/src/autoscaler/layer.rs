@@ -6,7 +6,7 @@ use tally_model::{Depth, Instant, Observation, Operation, Precondition, QueueNam
 use tally_scaling::{Decision, Decisions, Interval, Panel, Reading, Rules, Signal};
 
 use super::starts::Starts;
-use super::{Command, SHORTEST_LOOK, ScaleTarget, scale_key};
+use super::{Command, MIN_POLL_INTERVAL, ScaleTarget, scale_key};
 use crate::port::{PortCommand, Token};
 
 /// An overload: from the first depth above the threshold, or the first decision for more sets, until the layer is empty.
@@ -152,7 +152,7 @@ impl Layer {
     /// When to query the depth because of an enqueue.
     pub(super) fn due(&self) -> Option<Instant> {
         let open = self.asked.is_some() || !self.kicked;
-        (!open).then(|| self.last_asked.map_or(Instant::ZERO, |at| at + SHORTEST_LOOK))
+        (!open).then(|| self.last_asked.map_or(Instant::ZERO, |at| at + MIN_POLL_INTERVAL))
     }
 
     pub(super) fn ask_if_due(&mut self, now: Instant, out: &mut Vec<Command>) {

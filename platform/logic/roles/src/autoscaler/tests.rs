@@ -42,12 +42,12 @@ impl Bench {
         });
         bench.autoscaler.wake(at(0), &mut bench.out);
         let changes = change.into_iter().collect();
-        bench.tell(0, PortEvent::Changed(SCALE_PREFIX.to_owned(), changes));
-        bench.tell(0, PortEvent::Changed(SETS_PREFIX.to_owned(), Vec::new()));
+        bench.deliver(0, PortEvent::Changed(SCALE_PREFIX.to_owned(), changes));
+        bench.deliver(0, PortEvent::Changed(SETS_PREFIX.to_owned(), Vec::new()));
         bench
     }
 
-    fn tell(&mut self, millis: u64, event: PortEvent) {
+    fn deliver(&mut self, millis: u64, event: PortEvent) {
         self.autoscaler
             .handle(at(millis), Event::Port(event), &mut self.out);
     }
@@ -57,7 +57,7 @@ impl Bench {
             visible,
             in_flight: 0,
         };
-        self.tell(
+        self.deliver(
             millis,
             PortEvent::Depth(QueueName::Layer(Operation::Add), Ok(depth)),
         );
@@ -91,7 +91,7 @@ impl Bench {
                 message: String::new(),
             };
             let answer = if works { Ok(Put::Written(1)) } else { Err(trouble) };
-            self.tell(0, PortEvent::PutDone(token, answer));
+            self.deliver(0, PortEvent::PutDone(token, answer));
         }
         written
     }
@@ -134,7 +134,7 @@ fn the_first_decision_is_the_minimum_the_fixed_number_or_the_last_one() {
 
 /// An enqueue triggers a depth query at once; many enqueues trigger at most one per ten milliseconds, one at a time.
 #[test]
-fn an_enqueue_earns_a_look_but_a_storm_does_not_earn_a_storm() {
+fn an_enqueue_earns_a_poll_but_a_storm_does_not_earn_a_storm() {
     let mut bench = Bench::new(Autoscaler::new(&config(1)), None);
     bench.depth(1, 0);
     bench.out.clear();
@@ -219,7 +219,7 @@ fn trouble_neither_loses_nor_changes_a_decision() {
         message: String::new(),
     };
     bench.autoscaler.wake(at(200), &mut bench.out);
-    bench.tell(
+    bench.deliver(
         201,
         PortEvent::Depth(QueueName::Layer(Operation::Add), Err(trouble)),
     );

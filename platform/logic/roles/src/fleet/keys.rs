@@ -44,12 +44,12 @@ pub fn repair_key(node: NodeId) -> String {
     format!("{REPAIR_PREFIX}{node}")
 }
 
-/// The key that says that a draining set is idle.
+/// The key that marks a draining set as idle.
 pub fn drained_key(set: SetId) -> String {
     format!("{DRAINED_PREFIX}{set}")
 }
 
-/// The key that says who leads a set.
+/// The key with the leader of a set.
 pub fn leader_key(set: SetId) -> String {
     format!("{LEADER_PREFIX}{set}")
 }

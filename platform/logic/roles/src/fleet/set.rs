@@ -109,7 +109,7 @@ impl Set {
             && places.any(|place| place.node == node && place.incarnation == incarnation)
     }
 
-    /// True once the record is deleted for good.
+    /// True once the record is deleted permanently.
     pub(super) fn is_over(&self, pass: &Pass<'_>) -> bool {
         let id = self.record.id;
         self.going == DeletionStage::Record

@@ -1,7 +1,7 @@
 //! Accepts a submission: stores its record, then its message, then answers 202.
 //!
 //! The record goes first because it decides which body an id belongs to. If the message went first, it could be executed although
-//! the client is then told 409. Messages are sent in groups: while one send is under way, the next group collects. Where one
+//! the client then gets 409. Messages are sent in groups: while one send is under way, the next group collects. Where one
 //! backend holds both store and queue, record and message are one write ([`Admission::enter_at_once`]).
 
 mod resubmission;
@@ -20,7 +20,7 @@ use crate::port::{PortCommand, PortError};
 const GROUP: usize = 256;
 /// Sends under way at once. The second one keeps the queue busy while the answer to the first is on its way.
 const SENDS: usize = 2;
-/// Attempts at a send before the client is told that the outcome is unknown.
+/// Attempts at a send before the client is notified that the outcome is unknown.
 const TRIES: u32 = 3;
 
 /// The stage of a submission, which decides where it is counted.

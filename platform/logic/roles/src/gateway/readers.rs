@@ -76,7 +76,7 @@ impl Readers {
         }
     }
 
-    /// The store said whether there is an answer.
+    /// The store reported whether there is an answer.
     pub(crate) fn got_answer(
         &mut self,
         now: Instant,
@@ -99,7 +99,7 @@ impl Readers {
         }
     }
 
-    /// The store said whether the request exists.
+    /// The store reported whether the request exists.
     pub(crate) fn got_request(
         &mut self,
         now: Instant,

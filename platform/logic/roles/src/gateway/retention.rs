@@ -126,7 +126,7 @@ impl Retention {
             }
             (Purpose::ForgetRead(stale), Ok(found)) => {
                 // The record goes first: an answer without a record is merely unknown, but a record without an answer would
-                // look pending for ever.
+                // look pending forever.
                 match found.filter(|stored| is_of(stored, stale)) {
                     Some(record) => out.push(delete(
                         ledger.ask(Purpose::ForgetRequest(stale)),

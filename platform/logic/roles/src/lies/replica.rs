@@ -19,7 +19,7 @@ const LATE_MAX: usize = 8_192;
 
 /// An instruction to a replica to lie.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Order {
+pub struct LieSpec {
     /// Name of the fault, for [`Report`].
     pub name: String,
     /// How it lies.
@@ -30,7 +30,7 @@ pub struct Order {
     pub seed: u64,
 }
 
-/// The effect of an [`Order`].
+/// The effect of an [`LieSpec`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
     /// Name of the fault.
@@ -47,7 +47,7 @@ pub enum Event {
     /// An event for the replica inside.
     Replica(ReplicaEvent),
     /// Start a lie; an earlier lie ends.
-    Lie(Order),
+    Lie(LieSpec),
 }
 
 /// The commands that a `ByzantineReplica` issues.
@@ -111,13 +111,13 @@ impl ByzantineReplica {
         })
     }
 
-    fn begin(&mut self, now: Instant, order: Order, out: &mut Vec<Command>) {
+    fn begin(&mut self, now: Instant, order: LieSpec, out: &mut Vec<Command>) {
         self.end(now, out);
         let twin = match (order.lie, &self.record) {
             (Lie::Twin(_), Some(record)) => machine(&self.identity).ok().map(|mut twin| {
                 let packet = Packet::Configure(record.clone());
                 let from = NodeId::Control;
-                // The twin's output is discarded: the set has already heard it from the first machine.
+                // The twin's output is discarded: the set has already received it from the first machine.
                 twin.handle(now, ReplicaEvent::Packet { from, packet }, &mut Vec::new());
                 twin
             }),
@@ -187,7 +187,7 @@ impl ByzantineReplica {
             };
             let truth = SentPacket::truly(self.identity.node, to, packet);
             let told = if case.is_over {
-                vec![case.liar.tell_truly(truth)]
+                vec![case.liar.send_unchanged(truth)]
             } else {
                 case.liar
                     .tell(now, case.random.next_u64(), truth, of_twin, &around)

@@ -33,7 +33,7 @@ impl Answer {
         self.short.as_ref().unwrap_or(&self.full)
     }
 
-    /// The queue refused it for good. True if there is a shorter form, to be sent at once; false if its size cannot be the
+    /// The queue refused it permanently. True if there is a shorter form, to be sent at once; false if its size cannot be the
     /// reason, so that it has to be tried later.
     pub(super) fn refused(&mut self) -> bool {
         self.short = match self.short {

@@ -71,7 +71,7 @@ impl Scheduler {
             self.reroute(now, task, set, out);
             return;
         }
-        self.silence.heard(set);
+        self.silence.responded(set);
         // A late answer, after the task went elsewhere, is as good as any other certified one.
         let Some(flight) = self.flights.land(task) else {
             return;

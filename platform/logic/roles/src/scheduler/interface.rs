@@ -21,7 +21,7 @@ pub enum Event {
     PeerUp(NodeId),
     /// The stream to a node broke.
     PeerLost(NodeId),
-    /// Somebody called TriggerParsing; answered by [`Command::Triggered`].
+    /// TriggerParsing was called; answered by [`Command::Triggered`].
     Trigger {
         /// Names the call.
         call: u64,
@@ -33,7 +33,7 @@ pub enum Event {
 pub enum Command {
     /// Ask a port.
     Port(PortCommand),
-    /// Tell the transport where a node is, or that it is gone.
+    /// Notify the transport where a node is, or that it is gone.
     Route {
         /// The node.
         node: NodeId,
@@ -47,7 +47,7 @@ pub enum Command {
         /// What to send.
         packet: Packet,
     },
-    /// Tell the autoscaler that tasks are durable on a layer ("autoscale probe on enqueue", M92).
+    /// Notify the autoscaler that tasks are durable on a layer ("autoscale probe on enqueue", M92).
     Enqueued {
         /// The layer.
         operation: Operation,

@@ -108,7 +108,7 @@ impl Sets {
             .map(|(_, set)| set)
     }
 
-    /// Verifies the certificate of an answer; says what is wrong with it otherwise.
+    /// Verifies the certificate of an answer; the error describes the defect.
     pub(super) fn verify(&mut self, id: SetId, done: &TaskDone) -> Result<(), String> {
         if self.config.replicas_per_set() == 0 || mutant::is(Mutant::TrustWorkers) {
             return Ok(());
@@ -288,7 +288,7 @@ impl Scheduler {
         for node in self.sets.remove(id) {
             out.push(Command::Route { node, address: None });
         }
-        self.silence.heard(id);
+        self.silence.responded(id);
         self.flights.give_back_all(id);
         self.settle(now, id.operation, id, out);
     }

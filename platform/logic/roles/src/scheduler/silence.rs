@@ -23,7 +23,7 @@ pub(super) struct Silence {
 
 impl Silence {
     /// Resets the silence of a set that answered or is gone.
-    pub(super) fn heard(&mut self, set: SetId) {
+    pub(super) fn responded(&mut self, set: SetId) {
         self.since.remove(&set);
     }
 }
@@ -52,7 +52,7 @@ impl Scheduler {
         if now.since(since) < patience {
             return;
         }
-        self.silence.heard(set);
+        self.silence.responded(set);
         let Some(record) = self.sets.record(set) else {
             return;
         };

@@ -162,7 +162,7 @@ mod tests {
         }
     }
 
-    /// A delay takes the same time if the processor is used for a part of it.
+    /// A delay takes the same time if the CPU is used for a part of it.
     #[test]
     fn a_part_of_a_delay_can_be_burnt() {
         let mut config = config(WorkDistribution::Exponential);

@@ -46,7 +46,7 @@ impl FakePods {
                 cut_off: false,
             },
         );
-        self.tell(&pod);
+        self.notify(&pod);
         pod
     }
 
@@ -56,7 +56,7 @@ impl FakePods {
             fake.pod.phase = PodPhase::Running;
             fake.pod.address = Some(format!("10.0.0.1/{name}"));
             let pod = fake.pod.clone();
-            self.tell(&pod);
+            self.notify(&pod);
         }
     }
 
@@ -65,7 +65,7 @@ impl FakePods {
         if let Some(mut fake) = self.alive.remove(name) {
             fake.pod.phase = PodPhase::Gone;
             fake.pod.address = None;
-            self.tell(&fake.pod);
+            self.notify(&fake.pod);
         }
     }
 
@@ -108,7 +108,7 @@ impl FakePods {
         std::mem::take(&mut self.news).into_values().collect()
     }
 
-    fn tell(&mut self, pod: &Pod) {
+    fn notify(&mut self, pod: &Pod) {
         self.news.insert(pod.name.clone(), pod.clone());
     }
 }

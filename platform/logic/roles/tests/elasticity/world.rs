@@ -72,7 +72,7 @@ pub(crate) struct World {
     pub(crate) fleet_commands: u64,
     pub(crate) observations: Vec<Observation>,
     deleted: BTreeSet<SetId>,
-    told: BTreeSet<SetId>,
+    notified: BTreeSet<SetId>,
     wakes: u32,
 }
 
@@ -99,7 +99,7 @@ impl World {
             fleet_commands: 0,
             observations: Vec::new(),
             deleted: BTreeSet::new(),
-            told: BTreeSet::new(),
+            notified: BTreeSet::new(),
             wakes: 0,
         };
         world.after(SERVICE, Happening::Serve);

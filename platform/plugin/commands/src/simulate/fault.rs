@@ -199,7 +199,7 @@ impl Fault {
         let broken = self
             .victims
             .iter()
-            .map(|victim| world.harm_to(&victim.pod, &self.spec.name));
+            .map(|victim| world.fault_count(&victim.pod, &self.spec.name));
         let lies = self.liars.iter().map(|liar| {
             let count = world.lies_of(*liar);
             Some(Count {

@@ -2,7 +2,7 @@
 
 use tally_model::{Instant, Outcome};
 use tally_platform_history::{Fate, Operation, Read, Sight as How};
-use tally_simulated::{Missing, Request, Sight};
+use tally_simulated::{Missing, Request, Sighting};
 
 /// The simulated instant at which the trial began.
 #[derive(Clone, Copy, Debug)]
@@ -48,7 +48,7 @@ pub(super) fn operation(zero: TrialStart, load: u16, request: Request) -> Operat
 }
 
 /// Converts a repeated observation of an outcome.
-pub(super) fn read(zero: TrialStart, sight: Sight) -> Read {
+pub(super) fn read(zero: TrialStart, sight: Sighting) -> Read {
     Read {
         n: sight.n,
         at: zero.at(sight.at),

@@ -7,7 +7,7 @@ use tally_model::{PlatformConfig, Scaler};
 use tally_platform_config::PlatformPlan;
 use tally_platform_target::own_policy;
 use tally_roles::autoscaler::Advisers;
-use tally_simulated::{Costs, Machine, Options, World};
+use tally_simulated::{Costs, Host, Options, World};
 
 /// The longest that a simulated platform may take to start, in virtual time.
 pub(super) const SETTLE: Duration = Duration::from_mins(5);
@@ -29,7 +29,7 @@ pub(super) fn options(plan: &Plan, platform: &PlatformConfig, shadows: &[Scaler]
     Options {
         costs: Costs {
             pod_start,
-            machine: scaling.processors.map(Machine::new).or(costs.machine),
+            host: scaling.processors.map(Host::new).or(costs.host),
             ..costs
         },
         shadows,

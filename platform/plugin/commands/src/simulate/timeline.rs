@@ -5,18 +5,18 @@ use std::time::Duration;
 
 use tally_config::{ClosedLoad, Plan};
 use tally_platform_config::MAX_CLOSED;
-use tally_simulated::{Shot, Shots, Timeline, Users};
+use tally_simulated::{Schedule, Timeline, TimelineRequest, Users};
 
 /// The requests of all clients, and the load of each number beyond the plan's own.
 pub(super) fn timeline(plan: &Arc<Plan>, tag: &str) -> Timeline {
     let open = Arc::clone(plan);
-    let shots = (0..plan.schedule.len() as u64).filter_map(move |n| {
-        let shot = open.schedule.get(n)?;
-        Some(Shot {
+    let schedule = (0..plan.schedule.len() as u64).filter_map(move |n| {
+        let request = open.schedule.get(n)?;
+        Some(TimelineRequest {
             n,
-            due: Duration::from_nanos(shot.due),
-            expression: shot.payload.to_owned(),
-            work_key: shot.seed,
+            due: Duration::from_nanos(request.due),
+            expression: request.payload.to_owned(),
+            work_key: request.seed,
         })
     });
     let users = plan.closed.iter().enumerate().map(|(index, load)| Users {
@@ -25,12 +25,12 @@ pub(super) fn timeline(plan: &Arc<Plan>, tag: &str) -> Timeline {
         requests: closed(load, first_of(plan, index)),
     });
     Timeline {
-        shots: Box::new(shots),
+        schedule: Box::new(schedule),
         users: users.collect(),
         closed_end: Duration::from_nanos(plan.measure_end()),
         drain: Duration::from_nanos(plan.measure_end()),
         tag: tag.to_owned(),
-        patience: plan.phases.drain.max(Duration::from_secs(5)),
+        timeout: plan.phases.drain.max(Duration::from_secs(5)),
     }
 }
 
@@ -42,7 +42,7 @@ const fn first_of(plan: &Plan, index: usize) -> u64 {
 /// The load of a request.
 pub(super) fn load_of(plan: &Plan, n: u64) -> u16 {
     match plan.schedule.get(n) {
-        Some(shot) => shot.load as u16,
+        Some(request) => request.load as u16,
         None => {
             let index = (n - plan.schedule.len() as u64) / MAX_CLOSED;
             plan.closed.get(index as usize).map_or(0, |load| load.load as u16)
@@ -51,7 +51,7 @@ pub(super) fn load_of(plan: &Plan, n: u64) -> u16 {
 }
 
 /// The users' requests in turns: the first of each, the second of each, and so on.
-fn closed(load: &ClosedLoad, first: u64) -> Shots {
+fn closed(load: &ClosedLoad, first: u64) -> Schedule {
     let mut users: Vec<_> = (0..load.users)
         .map(|user| tally_platform_config::user_requests(load, user))
         .collect();
@@ -59,7 +59,7 @@ fn closed(load: &ClosedLoad, first: u64) -> Shots {
     let requests = (0..count).filter_map(move |index| {
         let user = (index % users.len() as u64) as usize;
         let request = users[user].next()?;
-        Some(Shot {
+        Some(TimelineRequest {
             n: first + index,
             due: Duration::ZERO,
             expression: request.text,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use tally_checkers::{Collector, Options, quoted};
-use tally_consensus::{Flaw, Verifier, hexadecimal};
+use tally_consensus::{CertificateError, Verifier, hexadecimal};
 use tally_model::{CertifiedTask, Failure, Outcome, Protocol};
 
 use super::entry::Entry;
@@ -195,7 +195,7 @@ impl Auditor {
             Some(bytes) => verifier
                 .verify(task.set, &task.job, &task.outcome, &bytes)
                 .map(|_| ()),
-            None => Err(Flaw::Malformed),
+            None => Err(CertificateError::Malformed),
         };
         if let Err(flaw) = verdict {
             self.flaw(n, Some(chosen), name(flaw), || {
@@ -254,20 +254,20 @@ impl Auditor {
 }
 
 /// The name of a flaw in the report.
-fn name(flaw: Flaw) -> &'static str {
+fn name(flaw: CertificateError) -> &'static str {
     match flaw {
-        Flaw::Malformed => "malformed",
-        Flaw::UnknownSet => "unknown_set",
-        Flaw::OtherSet => "other_set",
-        Flaw::OtherEpoch => "other_epoch",
-        Flaw::OtherLeader => "other_leader",
-        Flaw::OtherJob => "other_job",
-        Flaw::OtherOutcome => "other_outcome",
-        Flaw::Path => "path",
-        Flaw::NotAMember(_) => "not_a_member",
-        Flaw::DuplicateVote(_) => "duplicate_vote",
-        Flaw::Signature(_) => "signature",
-        Flaw::TooFewVotes { .. } => "too_few_votes",
+        CertificateError::Malformed => "malformed",
+        CertificateError::UnknownSet => "unknown_set",
+        CertificateError::OtherSet => "other_set",
+        CertificateError::OtherEpoch => "other_epoch",
+        CertificateError::OtherLeader => "other_leader",
+        CertificateError::OtherJob => "other_job",
+        CertificateError::OtherOutcome => "other_outcome",
+        CertificateError::Path => "path",
+        CertificateError::NotAMember(_) => "not_a_member",
+        CertificateError::DuplicateVote(_) => "duplicate_vote",
+        CertificateError::Signature(_) => "signature",
+        CertificateError::TooFewVotes { .. } => "too_few_votes",
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tally_core::{Direction, FaultKind, NetworkFailure, NetworkFault, Primitive, ProcessFault};
 use tally_model::FaultType;
 use tally_roles::lies::Lie;
-use tally_substrate::{Count, Flow, Harm, LinkConditions, NetworkFailure as Link};
+use tally_substrate::{Count, Flow, LinkConditions, NetworkFailure as Link, NodeNetworkFault};
 
 use super::victims::Victim;
 
@@ -43,7 +43,7 @@ pub enum MessageFault {
     /// A network fault disturbs their delivery.
     Network {
         /// What happens to the messages.
-        harm: Harm,
+        harm: NodeNetworkFault,
         /// Whether the victims still reach each other.
         is_partition: bool,
     },
@@ -100,7 +100,7 @@ impl Action {
         };
         let spared = BTreeSet::new();
         Some(Self::Messages(MessageFault::Network {
-            harm: Harm { flow, does, spared },
+            harm: NodeNetworkFault { flow, does, spared },
             is_partition: fault.failure == NetworkFailure::Partition,
         }))
     }

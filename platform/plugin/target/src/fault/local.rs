@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tally_core::{Fault, FaultError, Injection};
 use tally_history::Effect;
-use tally_local::{HarmCount, MachineStatus, MemberHarm, Operator, OperatorError};
+use tally_local::{HarmCount, LocalStatus, MemberHarm, Operator, OperatorError};
 use tally_model::{FaultType, NodeId, PodPhase, SetRecord};
 use tally_supervisor::{Process, has_name};
 
@@ -30,7 +30,7 @@ impl Supervisor {
         Ok(Self { operator, gateway })
     }
 
-    pub(super) fn status(&mut self) -> Result<MachineStatus, FaultError> {
+    pub(super) fn status(&mut self) -> Result<LocalStatus, FaultError> {
         self.operator.status().map_err(FaultError::of)
     }
 }
@@ -240,7 +240,7 @@ impl Fault for LocalFault<'_> {
 }
 
 /// How the process of a victim ended; none while it runs.
-fn how_ended(status: &MachineStatus, victim: &Victim, process: u32) -> Option<String> {
+fn how_ended(status: &LocalStatus, victim: &Victim, process: u32) -> Option<String> {
     if Process::read(process).is_some_and(|process| process.is_alive()) {
         return None;
     }

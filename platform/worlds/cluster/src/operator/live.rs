@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde_json::Value;
 use tally_kubernetes::Change;
 use tally_model::{Instant, Observation, Operation, Step};
-use tally_platform_kubernetes::{AutoscalerFact, Autoscalers, DeploymentFact, Operate};
+use tally_platform_kubernetes::{ApiClient, AutoscalerFact, Autoscalers, DeploymentFact};
 use tally_ports::Clock;
 use tally_runtime::SystemClock;
 
@@ -26,9 +26,9 @@ pub enum LiveFact {
 
 /// The observed changes with their times, oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct Heard(Vec<(Instant, LiveFact)>);
+pub(crate) struct Observed(Vec<(Instant, LiveFact)>);
 
-impl Heard {
+impl Observed {
     fn note(&mut self, at: Instant, fact: LiveFact) {
         if self.0.len() < FACTS_MAX {
             self.0.push((at, fact));
@@ -47,13 +47,13 @@ impl Heard {
 }
 
 /// Records the sizes of Deployments.
-pub(crate) async fn watch_deployments(operate: Operate, shared: Arc<Shared>) {
+pub(crate) async fn watch_deployments(api: ApiClient, shared: Arc<Shared>) {
     let clock = SystemClock::start();
-    let mut facts = operate.watch_deployments(WORKERS, &ours());
+    let mut facts = api.watch_deployments(WORKERS, &ours());
     while let Some(changes) = facts.next().await {
         for change in changes {
             if let Change::Applied(fact) = change {
-                shared.with(|view| view.heard.note(clock.now(), LiveFact::Deployment(fact)));
+                shared.with(|view| view.observed_facts.note(clock.now(), LiveFact::Deployment(fact)));
             }
         }
     }
@@ -70,18 +70,18 @@ pub(crate) async fn watch_autoscalers(autoscalers: Autoscalers, shared: Arc<Shar
             match change {
                 Change::Applied(fact) => {
                     let mut seen = noticed.take(now, &fact);
-                    if let Some(operation) = read_processor(&seen) {
+                    if let Some(operation) = read_cpu(&seen) {
                         seen.extend(sample(&autoscalers, operation, now).await);
                     }
                     shared.with(|view| {
                         view.observations.extend(seen);
                         view.autoscalers.insert(fact.name.clone(), fact.clone());
-                        view.heard.note(now, LiveFact::Autoscaler(fact));
+                        view.observed_facts.note(now, LiveFact::Autoscaler(fact));
                     });
                 }
                 Change::Deleted(fact) => shared.with(|view| {
                     view.autoscalers.remove(&fact.name);
-                    view.heard.forget(&fact.name);
+                    view.observed_facts.forget(&fact.name);
                 }),
             }
         }
@@ -89,8 +89,8 @@ pub(crate) async fn watch_autoscalers(autoscalers: Autoscalers, shared: Arc<Shar
     }
 }
 
-/// The layer whose processor use an autoscaler has just read as above its target.
-fn read_processor(seen: &[Observation]) -> Option<Operation> {
+/// The layer whose CPU use an autoscaler has just read as above its target.
+fn read_cpu(seen: &[Observation]) -> Option<Operation> {
     let visible = seen.iter().find(|one| one.step == Step::MetricVisible)?;
     visible.operation
 }
@@ -121,7 +121,7 @@ struct LastStates {
 }
 
 impl LastStates {
-    /// What changed: processor use above the target, or another number of pods. The use comes first, because the decision
+    /// What changed: CPU use above the target, or another number of pods. The use comes first, because the decision
     /// follows from it.
     fn take(&mut self, now: Instant, fact: &AutoscalerFact) -> Vec<Observation> {
         let Some(operation) = fact.operation.as_deref().and_then(Operation::from_name) else {
@@ -189,7 +189,7 @@ mod tests {
 
     /// CPU use above the target is reported once until it has fallen below again, and before the decision that it causes.
     #[test]
-    fn a_busy_processor_is_noticed_before_the_decision() {
+    fn a_busy_cpu_is_noticed_before_the_decision() {
         let mut noticed = LastStates::default();
         let now = Instant::from_nanos(5);
         let mut steps = |desired, percent| -> Vec<(Step, Option<f64>)> {
@@ -210,13 +210,13 @@ mod tests {
     /// Decisions of an earlier platform's autoscaler are not attributed to this platform.
     #[test]
     fn an_autoscaler_that_is_gone_is_forgotten() {
-        let mut heard = Heard::default();
+        let mut observed_facts = Observed::default();
         let now = Instant::from_nanos(5);
-        heard.note(now, LiveFact::Autoscaler(fact(1, None)));
-        heard.note(now, LiveFact::Deployment(DeploymentFact::default()));
-        heard.forget("worker-mul");
+        observed_facts.note(now, LiveFact::Autoscaler(fact(1, None)));
+        observed_facts.note(now, LiveFact::Deployment(DeploymentFact::default()));
+        observed_facts.forget("worker-mul");
         assert_eq!(
-            heard.all(),
+            observed_facts.all(),
             [(now, LiveFact::Deployment(DeploymentFact::default()))]
         );
     }

@@ -26,7 +26,7 @@ pub(crate) fn deploy(operator: &Operator, options: &Options, cluster: &str) -> R
         Sets::ScaledByCpu(_) | Sets::ScaledByDepth(_) => bounds.min,
         Sets::Deployed(pods) => pods,
     };
-    let deployments = operator.call(async |operate| operate.scale(WORKERS, &ours(), pods).await)?;
+    let deployments = operator.call(async |api| api.scale(WORKERS, &ours(), pods).await)?;
     operator.autoscalers(async |autoscalers| autoscalers.delete_all().await)?;
     for operation in Operation::ALL {
         let name = format!("worker-{operation}");
@@ -68,7 +68,7 @@ fn metric(sets: Sets, operation: Operation) -> Option<Metric> {
 
 /// Returns when every live autoscaler reads its metric; without it the comparison would be worthless. Then it waits for a
 /// random part of the autoscaler's period, which follows from the platform's name. Otherwise the load would always begin
-/// right after the autoscaler has looked.
+/// right after the autoscaler has synced.
 ///
 /// # Errors
 /// If an autoscaler does not read its metric within three minutes; the error quotes its status.
@@ -87,10 +87,10 @@ pub(crate) fn await_autoscalers(operator: &Operator, sets: Sets, cluster: &str) 
     });
     seeing.map_err(|all| {
         let blind = all.iter().filter(|one| one.active != Some(true));
-        let told: Vec<String> = blind.map(|one| format!("{} ({})", one.name, one.why)).collect();
+        let reported: Vec<String> = blind.map(|one| format!("{} ({})", one.name, one.why)).collect();
         Error::Start(format!(
             "not every HorizontalPodAutoscaler reads its metric after {ACTIVE:?}: {}",
-            told.join("; ")
+            reported.join("; ")
         ))
     })?;
     std::thread::sleep(phase(cluster));

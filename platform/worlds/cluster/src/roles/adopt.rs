@@ -11,7 +11,7 @@ use tally_kubernetes::Change;
 use tally_model::{
     Epoch, Instant, Member, NodeId, Observation, Operation, Precondition, SetId, SetRecord, SetState, Step,
 };
-use tally_platform_kubernetes::{COMPONENT, Operate, PART_OF, PLATFORM, PodFact, with_port};
+use tally_platform_kubernetes::{ApiClient, COMPONENT, PART_OF, PLATFORM, PodFact, with_port};
 use tally_ports::{Clock, MetadataStore};
 use tally_process::{RoleContext, World};
 use tally_roles::fleet::{SETS_PREFIX, record_key};
@@ -23,15 +23,14 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// The most records; more than any Deployment here has pods.
 const SETS_MAX: usize = 4_096;
 
-/// Starts to record the pods that `operate` sees in `namespace`; their gRPC servers are on `port`.
-pub(crate) fn start<W: World>(context: &RoleContext<W>, operate: Operate, namespace: String, port: u16) {
+/// Starts to record the pods that `api` sees in `namespace`; their gRPC servers are on `port`.
+pub(crate) fn start<W: World>(context: &RoleContext<W>, api: ApiClient, namespace: String, port: u16) {
     let context = context.clone();
     let tasks = context.tasks.clone();
     tasks.spawn(async move {
         let shutdown = context.shutdown.clone();
         let work = async {
-            let mut pods =
-                operate.watch_pods_of(&namespace, &format!("{PART_OF}={PLATFORM},{COMPONENT}=worker"));
+            let mut pods = api.watch_pods_of(&namespace, &format!("{PART_OF}={PLATFORM},{COMPONENT}=worker"));
             let mut register = Register::new(port);
             load(&context, &mut register).await;
             while let Some(changes) = pods.next().await {

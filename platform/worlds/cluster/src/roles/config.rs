@@ -296,7 +296,7 @@ mod tests {
 
     /// All problems are reported at once, each with its variable.
     #[test]
-    fn every_problem_is_told_at_once() {
+    fn every_problem_is_reported_at_once() {
         let env = environment(&[
             ("TALLY_CONFIG", "/nonexistent"),
             ("TALLY_CLUSTER", "short"),

@@ -6,7 +6,7 @@ use tally_grpc::{ClusterClient, ClusterServer, SchedulerServer, Streams};
 use tally_http::GatewayHandle;
 use tally_kubernetes::{Access, connect};
 use tally_model::{NodeId, Observation, Step};
-use tally_platform_kubernetes::{Kubernetes, Operate, Settings, Template};
+use tally_platform_kubernetes::{ApiClient, Kubernetes, Settings, Template};
 use tally_ports::{Clock, Cluster, MetadataStore, Watch};
 use tally_process::status::Status;
 use tally_process::{Error, History, Observer, RoleContext, World, until_terminated, until_the_end};
@@ -44,7 +44,7 @@ pub(crate) async fn run(role: Role, config: Config) -> Result<(), Error> {
             }
             Err(error) => Err(error),
         },
-        told = until_terminated() => told,
+        reported = until_terminated() => reported,
     };
     shutdown.cancel();
     ended
@@ -66,7 +66,10 @@ async fn start(role: Role, config: &Config, shutdown: &CancellationToken) -> Res
         Role::Admin => control_plane.admin().await,
         Role::Autoscaler => control_plane.autoscaler().await,
         Role::Metrics => control_plane.metrics().await,
-        Role::Worker | Role::Replica => Err(Error::Config(format!("{} is no control plane", role.name()))),
+        Role::Worker | Role::Replica => Err(Error::Config(format!(
+            "{} is not a control plane role",
+            role.name()
+        ))),
     }
 }
 
@@ -154,7 +157,7 @@ impl ControlPlane<'_> {
         let client = connect(&Access::Pod).await.map_err(failed)?;
         let context = self.visitor(Role::Fleet, to_standard_output())?;
         let (namespace, port) = (self.config.fleet.namespace.clone(), self.config.grpc.port());
-        adopt::start(&context, Operate::new(client), namespace, port);
+        adopt::start(&context, ApiClient::new(client), namespace, port);
         serve_grpc(grpc(), self.config.grpc, self.shutdown).await
     }
 
@@ -198,7 +201,7 @@ impl ControlPlane<'_> {
 
     async fn autoscaler(&self) -> Result<(), Error> {
         let context = self.visitor(Role::Autoscaler, to_standard_output())?;
-        hints::hear_arrivals(&context, autoscaler::start(&context));
+        hints::forward_arrivals(&context, autoscaler::start(&context));
         serve_grpc(grpc(), self.config.grpc, self.shutdown).await
     }
 }

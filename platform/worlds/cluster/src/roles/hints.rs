@@ -67,7 +67,7 @@ pub(crate) fn tell<W: World>(context: &RoleContext<W>) -> Hints {
 /// One write at a time: tasks counted meanwhile go into the next write.
 async fn publish<W: World>(context: RoleContext<W>, counters: Arc<Counters>) {
     let life = rand::random();
-    let mut told = [0; 4];
+    let mut reported = [0; 4];
     while context
         .shutdown
         .run_until_cancelled(counters.changed.notified())
@@ -76,12 +76,12 @@ async fn publish<W: World>(context: RoleContext<W>, counters: Arc<Counters>) {
     {
         for operation in Operation::ALL {
             let count = counters.counts[operation.index()].load(Ordering::Relaxed);
-            if count == told[operation.index()] {
+            if count == reported[operation.index()] {
                 continue;
             }
             let key = format!("{ARRIVALS}{operation}");
             if put(&context, &key, &Arrivals { life, count }).await {
-                told[operation.index()] = count;
+                reported[operation.index()] = count;
             } else {
                 tokio::time::sleep(PAUSE).await;
                 counters.changed.notify_one();
@@ -104,18 +104,18 @@ async fn put<W: World>(context: &RoleContext<W>, key: &str, value: &impl Seriali
     match context.ports.metadata.put(key, value, Precondition::Any).await {
         Ok(_) => true,
         Err(error) => {
-            tracing::warn!(%error, key, "a hint was not told");
+            tracing::warn!(%error, key, "a hint was not delivered");
             false
         }
     }
 }
 
 /// The autoscaler's side: reads the hints about arrivals.
-pub(crate) fn hear_arrivals<W: World>(context: &RoleContext<W>, inbox: Inbox<autoscaler::Event>) {
-    let mut heard = Heard::default();
+pub(crate) fn forward_arrivals<W: World>(context: &RoleContext<W>, inbox: Inbox<autoscaler::Event>) {
+    let mut observed_facts = Observed::default();
     let read = move |first, changes: Vec<Change>| {
         for change in changes {
-            if let Some(event) = heard.read(first, &change) {
+            if let Some(event) = observed_facts.read(first, &change) {
                 // A full inbox means that the autoscaler has enough events already.
                 let _ = inbox.try_send(event);
             }
@@ -127,9 +127,9 @@ pub(crate) fn hear_arrivals<W: World>(context: &RoleContext<W>, inbox: Inbox<aut
 
 /// The last value read from each `arrivals/` key.
 #[derive(Debug, Default)]
-struct Heard(BTreeMap<Operation, Arrivals>);
+struct Observed(BTreeMap<Operation, Arrivals>);
 
-impl Heard {
+impl Observed {
     fn read(&mut self, first: bool, change: &Change) -> Option<autoscaler::Event> {
         let operation = Operation::from_name(change.key.strip_prefix(ARRIVALS)?)?;
         let now: Arrivals = serde_json::from_str(&change.value.as_ref()?.value).ok()?;
@@ -147,8 +147,8 @@ impl Heard {
 /// The admin's side: reads the hints about broken streams.
 pub(crate) fn hear_lost<W: World>(context: &RoleContext<W>, inbox: Inbox<admin::Event>) {
     let read = move |_, changes: Vec<Change>| {
-        let told = changes.into_iter().filter(|change| change.value.is_some());
-        let keys: Vec<String> = told.map(|change| change.key).collect();
+        let reported = changes.into_iter().filter(|change| change.value.is_some());
+        let keys: Vec<String> = reported.map(|change| change.key).collect();
         for node in keys.iter().filter_map(|key| key.strip_prefix(LOST)?.parse().ok()) {
             let _ = inbox.try_send(admin::Event::PeerLost { node });
         }
@@ -157,7 +157,7 @@ pub(crate) fn hear_lost<W: World>(context: &RoleContext<W>, inbox: Inbox<admin::
     context.tasks.spawn(follow(context.clone(), LOST, read));
 }
 
-/// Calls `read` for every change of keys with the prefix; deletes the keys it returns.
+/// Calls `read` forevery change of keys with the prefix; deletes the keys it returns.
 async fn follow<W: World>(
     context: RoleContext<W>,
     prefix: &'static str,
@@ -196,11 +196,11 @@ mod tests {
         }
     }
 
-    /// Skipped values do no harm, a restarted scheduler counts from 0, and values from before the watch are not new arrivals.
+    /// Skipped values are harmless, a restarted scheduler counts from 0, and values from before the watch are not new arrivals.
     #[test]
     fn arrivals_are_the_differences() {
-        let mut heard = Heard::default();
-        let mut count = |first, change: &Change| match heard.read(first, change) {
+        let mut observed_facts = Observed::default();
+        let mut count = |first, change: &Change| match observed_facts.read(first, change) {
             Some(autoscaler::Event::Enqueued { operation, count }) => {
                 assert_eq!(operation, Operation::Mul);
                 count
@@ -211,7 +211,7 @@ mod tests {
         assert_eq!(count(false, &change(1, 107)), 7);
         assert_eq!(count(false, &change(1, 107)), 0);
         assert_eq!(count(false, &change(2, 3)), 3);
-        let mut fresh = Heard::default();
+        let mut fresh = Observed::default();
         assert!(fresh.read(false, &change(5, 2)).is_some());
     }
 }

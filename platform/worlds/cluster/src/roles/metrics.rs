@@ -44,7 +44,7 @@ pub(crate) async fn start<W: World>(
     let certificate = Certificate::generate(&NAMES).map_err(Error::Start)?;
     let rates = Arc::new(Rates::default());
     let (sender, mut receiver) = mpsc::channel(HINTS);
-    hints::hear_arrivals(context, sender);
+    hints::forward_arrivals(context, sender);
     let (counted, clock) = (Arc::clone(&rates), context.clock);
     context.tasks.spawn(async move {
         while let Some(event) = receiver.recv().await {
@@ -120,7 +120,7 @@ impl<W: World> Adapter<W> {
         self.context.observe(&match answer {
             Ok(quantity) => match number(quantity) {
                 Some(value) => step.with_value(value),
-                None => step.with_note(format!("{quantity} is no number")),
+                None => step.with_note(format!("{quantity} is not a number")),
             },
             Err(problem) => step.with_note(problem),
         });

@@ -16,7 +16,7 @@ use super::recording::Recording;
 /// Pause before a store that is not there yet is tried again: pods start in any order.
 const PAUSE: Duration = Duration::from_millis(250);
 /// After this long the process exits, so that the kubelet's backoff and events show that something is wrong.
-const PATIENCE: Duration = Duration::from_mins(2);
+const TIMEOUT: Duration = Duration::from_mins(2);
 /// Longest any call to etcd may take.
 const ETCD_CALL: Duration = Duration::from_secs(5);
 /// The prefix of the keys of all platforms.
@@ -59,8 +59,8 @@ impl Stores {
     ) -> Result<Self, Error> {
         let name = format!("{:032x}", u128::from_be_bytes(cluster));
         let (queue, metadata) = tokio::try_join!(
-            patiently("queue", || Sqs::connect(sqs(config, platform, &name))),
-            patiently("etcd", || Etcd::connect(etcd(config, &name))),
+            with_retries("queue", || Sqs::connect(sqs(config, platform, &name))),
+            with_retries("etcd", || Etcd::connect(etcd(config, &name))),
         )?;
         if makes_room && let Err(error) = metadata.make_room(ROOT).await {
             // There may be enough space anyway; if not, the first write fails.
@@ -107,11 +107,11 @@ fn etcd(config: &StoreConfig, name: &str) -> EtcdConfig {
 }
 
 /// Retries while the error is transient.
-async fn patiently<T, E: Failure>(
+async fn with_retries<T, E: Failure>(
     what: &str,
     mut connect: impl AsyncFnMut() -> Result<T, E>,
 ) -> Result<T, Error> {
-    let until = tokio::time::Instant::now() + PATIENCE;
+    let until = tokio::time::Instant::now() + TIMEOUT;
     loop {
         match connect().await {
             Ok(store) => return Ok(store),

@@ -96,7 +96,7 @@ impl Requirement {
 }
 
 fn unknown(text: &str) -> String {
-    format!("`{text}` is no selector that this adapter knows: there are =, ==, !=, in, notin, KEY and !KEY")
+    format!("`{text}` is not a supported selector; use =, ==, !=, in, notin, KEY and !KEY")
 }
 
 #[cfg(test)]

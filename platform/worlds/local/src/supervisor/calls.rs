@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use tally_embedded::DiskFault;
-use tally_grpc::{order_harm, pod_to_wire};
+use tally_grpc::{pod_to_wire, send_faults};
 use tally_model::PodPhase;
 use tally_ports::Cluster;
 use tally_wire::services::supervisor_server::Supervisor;
@@ -60,7 +60,7 @@ impl Calls {
         while !is_corrupt(process) {
             if Instant::now() >= until {
                 return Err(Status::deadline_exceeded(format!(
-                    "process {process} did not take up lying"
+                    "process {process} did not switch to wrong answers"
                 )));
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -141,9 +141,7 @@ impl Supervisor for Calls {
             self.control_plane.hold(Instant::now() + duration);
         }
         if kind == Kind::Corrupt && (!self.corruptible || request.pod == "control-plane") {
-            return Err(Status::failed_precondition(
-                "it was not started as one that can be made to lie",
-            ));
+            return Err(Status::failed_precondition("it was not started as corruptible"));
         }
         self.faults.inject(kind, &request.pod, process, duration);
         if kind == Kind::Corrupt {
@@ -159,8 +157,8 @@ impl Supervisor for Calls {
         let address = found
             .and_then(|pod| pod.address)
             .ok_or_else(|| Status::not_found(format!("`{pod}` does not run")))?;
-        let secret = Some(self.secret.tell());
-        order_harm(&address, secret, request.unwrap_or_default())
+        let secret = Some(self.secret.expose());
+        send_faults(&address, secret, request.unwrap_or_default())
             .await
             .map(Response::new)
     }

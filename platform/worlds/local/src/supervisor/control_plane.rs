@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use tally_embedded::{DiskFault, DiskSign};
+use tally_embedded::{DiskEvent, DiskFault};
 use tally_model::{NodeId, Pod, PodPhase};
 use tally_supervisor::child::AsyncChild;
 use tally_supervisor::{Signal, signal};
@@ -15,7 +15,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::announce::Announcement;
 use crate::config::ControlPlaneConfig;
-use crate::disk_and_clock::{DiskOrder, FaultNotice, wall_clock};
+use crate::disk_and_clock::{DiskFaultSpec, FaultNotice, wall_clock};
 
 /// After a shorter run the control plane is restarted with growing pauses.
 const SHORT_LIFE: Duration = Duration::from_secs(2);
@@ -151,10 +151,10 @@ impl ControlPlane {
     fn on_message(&self, line: &str) {
         let mut vitals = lock(&self.shared.vitals);
         match serde_json::from_str(line) {
-            Ok(FaultNotice::Disk(DiskSign::Refused)) => vitals.refused += 1,
-            Ok(FaultNotice::Disk(DiskSign::Failed)) => vitals.failed += 1,
-            Ok(FaultNotice::Disk(DiskSign::Delayed)) => vitals.delayed += 1,
-            Ok(FaultNotice::Disk(DiskSign::Outage(lost))) => {
+            Ok(FaultNotice::Disk(DiskEvent::Refused)) => vitals.refused += 1,
+            Ok(FaultNotice::Disk(DiskEvent::Failed)) => vitals.failed += 1,
+            Ok(FaultNotice::Disk(DiskEvent::Delayed)) => vitals.delayed += 1,
+            Ok(FaultNotice::Disk(DiskEvent::Outage(lost))) => {
                 vitals.outages += 1;
                 vitals.lost += lost;
                 // The power loss is over for the next process.
@@ -183,7 +183,7 @@ impl ControlPlane {
         while !self.shared.shutdown.is_cancelled() {
             let started = Instant::now();
             let fault = *disk.borrow_and_update();
-            config.disk = fault.and_then(|(fault, until)| DiskOrder::until(fault, until));
+            config.disk = fault.and_then(|(fault, until)| DiskFaultSpec::until(fault, until));
             let clock = *lock(&self.shared.clock);
             config.clock = clock.map_or(0, |(millis, until)| if until > started { millis } else { 0 });
             if let Some(announcement) = self.run_once(&config, &mut disk, &log).await {
@@ -255,7 +255,7 @@ impl ControlPlane {
 
     /// Passes a fault of the disk on.
     async fn order(&self, process: &mut AsyncChild, disk: Option<(DiskFault, Instant)>) {
-        let Some(order) = disk.and_then(|(fault, until)| DiskOrder::until(fault, until)) else {
+        let Some(order) = disk.and_then(|(fault, until)| DiskFaultSpec::until(fault, until)) else {
             return;
         };
         // A process that has died gets the fault when it is restarted.

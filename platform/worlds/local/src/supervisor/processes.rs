@@ -23,7 +23,7 @@ const PODS_MAX: usize = 512;
 /// Why a pod cannot be created.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {
-    #[error("{pods} pods exist, which is the bound of this machine; lower `max` sets or `replicas`")]
+    #[error("{pods} pods exist, which is the limit for a local platform; lower `max` sets or `replicas`")]
     TooMany { pods: usize },
     #[error("pod `{name}` has no usable configuration: {reason}")]
     Config { name: String, reason: String },
@@ -63,7 +63,7 @@ struct Shared {
     log: PathBuf,
 }
 
-/// All pods of this machine; clones share them, because a started process outlives the call that started it.
+/// All pods of this host; clones share them, because a started process outlives the call that started it.
 #[derive(Clone, Debug)]
 pub(crate) struct Processes(Arc<Shared>);
 
@@ -226,7 +226,7 @@ impl Cluster for Processes {
         let (pod, new) = self.admit(spec)?;
         if new {
             let (processes, spec) = (self.clone(), spec.clone());
-            // In a task of its own: this call is dropped if the control plane is killed, and the pod would be starting for ever.
+            // In a task of its own: this call is dropped if the control plane is killed, and the pod would be starting forever.
             let started = tokio::spawn(async move {
                 let started = processes.start(&spec).await;
                 started.inspect_err(|_| drop(processes.table(|table| table.pods.remove(&spec.name()))))
@@ -337,7 +337,7 @@ mod tests {
 
     use super::*;
 
-    /// A control plane that is killed while it asks for a pod leaves none behind that is starting for ever.
+    /// A control plane that is killed while it asks for a pod leaves none behind that is starting forever.
     #[tokio::test]
     async fn a_pod_starts_although_its_caller_is_gone() {
         let folder = tempfile::tempdir().unwrap();

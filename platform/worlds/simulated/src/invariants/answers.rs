@@ -1,6 +1,6 @@
 //! Every value is correct, byte for byte, and the platform gives up no request, whatever dies.
 
-use crate::invariant::{Invariant, Oracle, Verdict};
+use crate::invariant::{CheckResult, Invariant, Oracle};
 use crate::timeline::Request;
 
 /// Compares answers with an evaluator that shares no code with the platform.
@@ -24,7 +24,7 @@ impl Invariant for Answers {
         "docs/platform/simulation.md, What must hold"
     }
 
-    fn over(&mut self, request: &Request) -> Verdict {
+    fn over(&mut self, request: &Request) -> CheckResult {
         let Some(answer) = &request.answer else {
             return Ok(());
         };

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use tally_model::{NodeId, Observation, PlatformConfig, SetId, SetRecord, SetState, Step, TaskId};
 use tally_roles::packet::Packet;
 
-use crate::invariant::{Invariant, Sent, Verdict};
+use crate::invariant::{CheckResult, Invariant, Sent};
 
 /// The counted sets and tasks.
 #[derive(Debug)]
@@ -14,7 +14,7 @@ pub(super) struct Bounds {
     tasks_max: usize,
     /// Sets that have members and are not draining.
     sets: BTreeSet<SetId>,
-    /// Sets that were told to drain.
+    /// Sets that were instructed to drain.
     draining: BTreeSet<SetId>,
     assigned: BTreeMap<SetId, BTreeSet<TaskId>>,
 }
@@ -42,7 +42,7 @@ impl Invariant for Bounds {
 
     /// A set stops counting towards the maximum when its drain is decided, because the record of the drain may become durable after its
     /// successor's. A set without members does not count yet.
-    fn record(&mut self, record: &SetRecord) -> Verdict {
+    fn record(&mut self, record: &SetRecord) -> CheckResult {
         let drains = record.state == SetState::Draining || self.draining.contains(&record.id);
         if drains || record.members().next().is_none() {
             self.sets.remove(&record.id);
@@ -60,7 +60,7 @@ impl Invariant for Bounds {
         Ok(())
     }
 
-    fn observed(&mut self, observation: &Observation) -> Verdict {
+    fn observed(&mut self, observation: &Observation) -> CheckResult {
         if let (Step::DrainStarted, Some(set)) = (observation.step, observation.set) {
             self.draining.insert(set);
             self.sets.remove(&set);
@@ -74,7 +74,7 @@ impl Invariant for Bounds {
         self.assigned.remove(&set);
     }
 
-    fn sent(&mut self, sent: &Sent<'_>) -> Verdict {
+    fn sent(&mut self, sent: &Sent<'_>) -> CheckResult {
         match (sent.packet, sent.from, sent.to) {
             (Packet::Assign(task), NodeId::Control, NodeId::Worker(set)) => {
                 let tasks = self.assigned.entry(set).or_default();
@@ -137,7 +137,7 @@ mod tests {
         Bounds::new(&config)
     }
 
-    /// Claim: a set does not count from the moment its drain is decided, although its record says so only later. Other sets
+    /// A set does not count from the moment its drain is decided, although its record says so only later. Other sets
     /// count, and so does the next set with its name.
     #[test]
     fn a_set_drains_from_the_decision_on() {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tally_consensus::{Verifier, hexadecimal};
 use tally_model::AnswerMessage;
 
-use crate::invariant::{Invariant, Last, Verdict};
+use crate::invariant::{CheckResult, Invariant, Last};
 use crate::timeline::Request;
 
 /// Answers, verified at the end, when every record is known.
@@ -23,12 +23,12 @@ impl Invariant for Certificates {
         "docs/platform/consensus.md"
     }
 
-    fn over(&mut self, request: &Request) -> Verdict {
+    fn over(&mut self, request: &Request) -> CheckResult {
         self.answers.extend(request.answer.clone());
         Ok(())
     }
 
-    fn end(&mut self, last: &Last<'_>) -> Verdict {
+    fn end(&mut self, last: &Last<'_>) -> CheckResult {
         if last.config.replicas_per_set() == 0 {
             return Ok(());
         }

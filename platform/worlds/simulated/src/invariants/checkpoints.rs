@@ -6,7 +6,7 @@ use tally_consensus::{Digest, pbft};
 use tally_model::{Epoch, SetId};
 
 use super::of_pbft;
-use crate::invariant::{Invariant, Sent, Verdict};
+use crate::invariant::{CheckResult, Invariant, Sent};
 
 /// The digest of a CHECKPOINT covers the client table and everything executed before it.
 #[derive(Debug, Default)]
@@ -23,7 +23,7 @@ impl Invariant for Checkpoints {
         "Castro and Liskov, OSDI'99, section 4.3"
     }
 
-    fn sent(&mut self, sent: &Sent<'_>) -> Verdict {
+    fn sent(&mut self, sent: &Sent<'_>) -> CheckResult {
         let Some((set, epoch, _, pbft::Body::Checkpoint(checkpoint))) = of_pbft(sent) else {
             return Ok(());
         };

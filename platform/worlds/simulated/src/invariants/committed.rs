@@ -7,7 +7,7 @@ use tally_model::{Epoch, SetId};
 use tally_substrate::PodIndex;
 
 use super::of_pbft;
-use crate::invariant::{Invariant, Sent, Verdict};
+use crate::invariant::{CheckResult, Invariant, Sent};
 
 /// A REPLY tells where in the order its request was executed.
 #[derive(Debug)]
@@ -37,7 +37,7 @@ impl Invariant for Committed {
         "Castro and Liskov, OSDI'99, section 4.2"
     }
 
-    fn sent(&mut self, sent: &Sent<'_>) -> Verdict {
+    fn sent(&mut self, sent: &Sent<'_>) -> CheckResult {
         let (Some((set, epoch, _, body)), Some(pod)) = (of_pbft(sent), sent.pod) else {
             return Ok(());
         };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use tally_model::{Epoch, NodeId, SetId, SetRecord};
 
-use crate::invariant::{Invariant, Verdict};
+use crate::invariant::{CheckResult, Invariant};
 
 /// Who is a member: place, incarnation, key.
 type Members = Vec<(NodeId, u32, String)>;
@@ -26,7 +26,7 @@ impl Invariant for Epochs {
         "docs/internals/decisions/let-members-order-their-replacement.md"
     }
 
-    fn record(&mut self, record: &SetRecord) -> Verdict {
+    fn record(&mut self, record: &SetRecord) -> CheckResult {
         let newest = self.newest.entry(record.id).or_insert(record.epoch);
         if record.epoch < *newest {
             return Err(format!(

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use tally_model::{NodeId, SetId, SetRecord};
 use tally_roles::fleet::lock_holder;
 
-use crate::invariant::{Invariant, Verdict};
+use crate::invariant::{CheckResult, Invariant};
 
 /// The holder of each set's lock.
 #[derive(Debug, Default)]
@@ -29,7 +29,7 @@ impl Invariant for Lead {
         };
     }
 
-    fn record(&mut self, record: &SetRecord) -> Verdict {
+    fn record(&mut self, record: &SetRecord) -> CheckResult {
         let leads = NodeId::Replica(record.id, record.leader);
         let Some(leader) = record.members().find(|member| member.node == leads) else {
             return Ok(());

@@ -2,7 +2,7 @@
 
 use tally_model::QueueName;
 
-use crate::invariant::{Invariant, Last, Verdict};
+use crate::invariant::{CheckResult, Invariant, Last};
 use crate::timeline::Request;
 
 /// Requests that were accepted and ended without an answer.
@@ -20,14 +20,14 @@ impl Invariant for Liveness {
         "docs/platform/simulation.md, What must hold"
     }
 
-    fn over(&mut self, request: &Request) -> Verdict {
+    fn over(&mut self, request: &Request) -> CheckResult {
         if request.accepted && request.answer.is_none() {
             self.owed.push(request.n);
         }
         Ok(())
     }
 
-    fn end(&mut self, last: &Last<'_>) -> Verdict {
+    fn end(&mut self, last: &Last<'_>) -> CheckResult {
         if let Some(first) = self.owed.first() {
             return Err(format!(
                 "{} accepted request(s) were never answered, the first is {first}",

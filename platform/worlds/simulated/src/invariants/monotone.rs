@@ -7,7 +7,7 @@ use tally_model::Epoch;
 use tally_substrate::PodIndex;
 
 use super::of_pbft;
-use crate::invariant::{Invariant, Sent, Verdict};
+use crate::invariant::{CheckResult, Invariant, Sent};
 
 /// The highest view in which a member took part, and the highest it asked for.
 #[derive(Debug, Default)]
@@ -24,7 +24,7 @@ impl Invariant for Monotone {
         "Castro and Liskov, OSDI'99, section 4.4"
     }
 
-    fn sent(&mut self, sent: &Sent<'_>) -> Verdict {
+    fn sent(&mut self, sent: &Sent<'_>) -> CheckResult {
         let (Some((set, epoch, view, body)), Some(pod)) = (of_pbft(sent), sent.pod) else {
             return Ok(());
         };

@@ -6,7 +6,7 @@ use tally_consensus::{Body, pbft};
 use tally_model::{Epoch, Outcome, SetId};
 
 use super::of_set;
-use crate::invariant::{Invariant, Sent, Verdict};
+use crate::invariant::{CheckResult, Invariant, Sent};
 
 /// Set, epoch, slot, timestamp: a new worker comes with a new epoch.
 type Request = (SetId, Epoch, u8, u64);
@@ -26,7 +26,7 @@ impl Invariant for Once {
         "Castro and Liskov, OSDI'99, section 4.1"
     }
 
-    fn sent(&mut self, sent: &Sent<'_>) -> Verdict {
+    fn sent(&mut self, sent: &Sent<'_>) -> CheckResult {
         let Some(message) = of_set(sent) else {
             return Ok(());
         };

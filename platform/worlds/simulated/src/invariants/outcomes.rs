@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use tally_model::{Observation, Outcome, RequestId, Step};
 
-use crate::invariant::{Invariant, Verdict};
-use crate::timeline::{Request, Sight};
+use crate::invariant::{CheckResult, Invariant};
+use crate::timeline::{Request, Sighting};
 
 /// The first id and outcome seen for each request.
 #[derive(Debug, Default)]
@@ -23,7 +23,7 @@ impl Invariant for Outcomes {
         "docs/platform/simulation.md, What must hold"
     }
 
-    fn over(&mut self, request: &Request) -> Verdict {
+    fn over(&mut self, request: &Request) -> CheckResult {
         if let Some(other) = request.other_ids.first() {
             return Err(format!("request {} was given the second id {other}", request.n));
         }
@@ -39,7 +39,7 @@ impl Invariant for Outcomes {
         Ok(())
     }
 
-    fn seen(&mut self, sight: &Sight) -> Verdict {
+    fn seen(&mut self, sight: &Sighting) -> CheckResult {
         let Some((outcome, folded)) = self.first.get(&sight.n) else {
             return Ok(());
         };
@@ -56,7 +56,7 @@ impl Invariant for Outcomes {
         }
     }
 
-    fn observed(&mut self, observation: &Observation) -> Verdict {
+    fn observed(&mut self, observation: &Observation) -> CheckResult {
         if observation.step == Step::ConflictingOutcome {
             return Err(observation.note.clone().unwrap_or_default());
         }

@@ -1,6 +1,6 @@
 //! A refused request never gets an outcome.
 
-use crate::invariant::{Invariant, Last, Verdict};
+use crate::invariant::{CheckResult, Invariant, Last};
 use crate::timeline::{Missing, Request};
 
 /// Every stored answer belongs to a request that was accepted, or may have been.
@@ -18,7 +18,7 @@ impl Invariant for Refusal {
         "docs/platform/simulation.md, What must hold"
     }
 
-    fn over(&mut self, request: &Request) -> Verdict {
+    fn over(&mut self, request: &Request) -> CheckResult {
         let refused = !request.accepted
             && (matches!(request.status, 400 | 404 | 409 | 413 | 429)
                 || request.missing == Some(Missing::Refused));
@@ -29,7 +29,7 @@ impl Invariant for Refusal {
         Ok(())
     }
 
-    fn end(&mut self, last: &Last<'_>) -> Verdict {
+    fn end(&mut self, last: &Last<'_>) -> CheckResult {
         if last.stored > self.possible {
             return Err(format!(
                 "{} answers are stored, and only {} requests were not refused",

@@ -1,6 +1,6 @@
 //! Messages do not cause ever more messages: a member that floods the others must not make them flood each other.
 
-use crate::invariant::{Invariant, Sent, Verdict};
+use crate::invariant::{CheckResult, Invariant, Sent};
 
 /// The most packets of correct members and the control plane within one second. The busiest second of a swarm (see `tally
 /// sim --seeds 1000 --protocols pbft`) has less than half as many, and an endless exchange exceeds any limit.
@@ -19,7 +19,7 @@ impl Invariant for Restraint {
         "docs/platform/simulation.md, What must hold"
     }
 
-    fn sent(&mut self, sent: &Sent<'_>) -> Verdict {
+    fn sent(&mut self, sent: &Sent<'_>) -> CheckResult {
         if sent.said > MOST {
             return Err(format!(
                 "more than {MOST} packets within a second: each causes more than one"

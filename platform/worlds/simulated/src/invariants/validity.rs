@@ -6,7 +6,7 @@ use tally_consensus::{Body, pbft};
 use tally_model::SetId;
 
 use super::of_set;
-use crate::invariant::{Invariant, Sent, Verdict};
+use crate::invariant::{CheckResult, Invariant, Sent};
 
 /// What workers asked for: set, slot, timestamp.
 #[derive(Debug, Default)]
@@ -23,7 +23,7 @@ impl Invariant for Validity {
         "docs/platform/simulation.md, What must hold"
     }
 
-    fn sent(&mut self, sent: &Sent<'_>) -> Verdict {
+    fn sent(&mut self, sent: &Sent<'_>) -> CheckResult {
         let Some(message) = of_set(sent) else {
             return Ok(());
         };

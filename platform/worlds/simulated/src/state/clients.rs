@@ -7,7 +7,7 @@ use std::time::Duration;
 use tally_model::{AnswerMessage, Instant, RequestId};
 use tally_roles::gateway::CallId;
 
-use crate::timeline::{Request, Shot, Shots, Sight};
+use crate::timeline::{Request, Schedule, Sighting, TimelineRequest};
 
 /// Why the gateway was asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,7 +19,7 @@ pub(crate) enum Purpose {
 
 pub(crate) struct Group {
     pub(crate) think: Duration,
-    pub(crate) requests: Shots,
+    pub(crate) requests: Schedule,
 }
 
 pub(crate) struct Open {
@@ -34,10 +34,10 @@ pub(crate) struct Open {
 pub(crate) struct Clients {
     pub(crate) origin: Instant,
     pub(crate) tag: String,
-    pub(crate) patience: Duration,
+    pub(crate) timeout: Duration,
     pub(crate) closed_end: Instant,
-    pub(crate) shots: Shots,
-    pub(crate) next: Option<Shot>,
+    pub(crate) schedule: Schedule,
+    pub(crate) next: Option<TimelineRequest>,
     /// A user had no further request to send.
     pub(crate) ran_dry: bool,
     pub(crate) groups: Vec<Group>,
@@ -51,7 +51,7 @@ pub(crate) struct Clients {
     /// No new requests are sent; only those whose acceptance is unknown are repeated.
     pub(crate) draining: bool,
     pub(crate) finished: Vec<Request>,
-    pub(crate) sights: Vec<Sight>,
+    pub(crate) sights: Vec<Sighting>,
 }
 
 impl std::fmt::Debug for Clients {
@@ -67,9 +67,9 @@ impl Default for Clients {
         Self {
             origin: Instant::ZERO,
             tag: String::new(),
-            patience: Duration::ZERO,
+            timeout: Duration::ZERO,
             closed_end: Instant::ZERO,
-            shots: Box::new(std::iter::empty()),
+            schedule: Box::new(std::iter::empty()),
             next: None,
             ran_dry: false,
             groups: Vec::new(),

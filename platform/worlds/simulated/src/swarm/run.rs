@@ -13,7 +13,7 @@ use crate::checker::Violation;
 use crate::coverage::Coverage;
 use crate::invariant::Oracle;
 use crate::state::totals::Work;
-use crate::timeline::{Shot, Stray, Timeline};
+use crate::timeline::{Stray, Timeline, TimelineRequest};
 use crate::world::{Options, World};
 
 /// How long a platform may take to come up.
@@ -49,7 +49,7 @@ pub struct Report {
     pub lines: Vec<String>,
 }
 
-/// Plays a draw.
+/// Runs a draw.
 pub fn run(draw: &Draw, oracle: Oracle, lines: bool) -> Report {
     let _shared = SharedProofs::begin();
     let options = Options {
@@ -187,8 +187,8 @@ fn quieten(world: &mut World, until: Instant) {
 fn timeline(draw: &Draw) -> Timeline {
     let mut rng = ChaCha8Rng::seed_from_u64(draw.seed ^ 0x7a11);
     let every = draw.every;
-    let shots: Vec<Shot> = (0..draw.requests)
-        .map(|n| Shot {
+    let schedule: Vec<TimelineRequest> = (0..draw.requests)
+        .map(|n| TimelineRequest {
             n,
             due: every * n as u32,
             expression: expression(&mut rng),
@@ -196,12 +196,12 @@ fn timeline(draw: &Draw) -> Timeline {
         })
         .collect();
     Timeline {
-        shots: Box::new(shots.into_iter()),
+        schedule: Box::new(schedule.into_iter()),
         users: Vec::new(),
         closed_end: Duration::ZERO,
         drain: every * draw.requests as u32,
         tag: format!("seed-{}", draw.seed),
-        patience: Duration::from_mins(1),
+        timeout: Duration::from_mins(1),
     }
 }
 

@@ -20,7 +20,7 @@ impl CollectClient {
         report: &NoQuorum,
         out: &mut Vec<ClientEvent>,
     ) -> Result<(), Refusal> {
-        let timeout = self.patience.timeout();
+        let timeout = self.base_timeout.timeout();
         let leader = membership.leader();
         let flight = self.flights.get_mut(&report.slot);
         let flight = flight
@@ -29,24 +29,30 @@ impl CollectClient {
         let statement = report.statement(&membership.scope, leader);
         self.signer
             .verify_replica(membership, leader, &statement, &report.signature)?;
-        if !self.patience.hears_reports_of(flight.proposed, now) {
+        if !self.base_timeout.hears_reports_of(flight.proposed, now) {
             return Ok(());
         }
         flight.resend = now + timeout;
         flight.blame = Some(now + timeout * 2);
-        self.patience.give_up();
+        self.base_timeout.give_up();
         for member in &report.missing {
             self.suspect(membership, now, *member, "no vote within the quorum timeout", out);
         }
         let occupant = membership.replica(leader).map(|peer| (leader, peer.incarnation));
-        if occupant.is_some_and(|occupant| self.patience.no_quorum(occupant, membership.epoch())) {
-            self.suspect(membership, now, leader, "no quorum, whoever is replaced", out);
+        if occupant.is_some_and(|occupant| self.base_timeout.no_quorum(occupant, membership.epoch())) {
+            self.suspect(
+                membership,
+                now,
+                leader,
+                "no quorum, even after replacing members",
+                out,
+            );
         }
         Ok(())
     }
 
     /// The leader reports which members are silent.
-    pub(super) fn hear_health(
+    pub(super) fn on_health(
         &mut self,
         membership: &Membership,
         now: Instant,
@@ -75,8 +81,8 @@ impl CollectClient {
         self.silent.retain(|member, _| health.silent.contains(member));
         for member in &health.silent {
             let since = *self.silent.entry(*member).or_insert(now);
-            if now.since(since) >= self.patience.grace() {
-                self.patience.give_up();
+            if now.since(since) >= self.base_timeout.grace() {
+                self.base_timeout.give_up();
                 let reason = "votes of others only, for a quorum timeout";
                 self.suspect(membership, now, *member, reason, out);
             }
@@ -97,7 +103,7 @@ impl CollectClient {
             return;
         };
         let node = NodeId::Replica(membership.set(), member);
-        let again = self.patience.timeout() * SUSPECT_AGAIN;
+        let again = self.base_timeout.timeout() * SUSPECT_AGAIN;
         if self
             .suspected
             .get(&node)

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use tally_model::{Epoch, Operation, Suite};
 
-use super::said::{STABLE, checkpoint, commit, is_untouched, order, prepare, request, sealed, stable, take};
+use super::samples::{
+    STABLE, checkpoint, commit, is_untouched, order, prepare, request, sealed, stable, take,
+};
 use super::{listener, replicas};
 use crate::Signature;
 use crate::digest::Digest;
@@ -14,7 +16,7 @@ use crate::pbft::execution::{Execution, state_digest};
 use crate::pbft::{MISSING, SLOTS};
 use crate::{MAX_BATCH, Refusal};
 
-/// Claim: places at and below the low watermark and above the high one are nobody's, and all between them are (section 4.2).
+/// Places at and below the low watermark and above the high one are nobody's, and all between them are (section 4.2).
 #[test]
 fn the_watermarks_are_where_they_are_said_to_be() {
     let mut replicas = replicas();
@@ -49,7 +51,7 @@ fn the_watermarks_are_where_they_are_said_to_be() {
     }
 }
 
-/// Claim: a primary cannot have more ordered than a batch may hold, nor what is of another set, whatever the worker and it sign.
+/// A primary cannot have more ordered than a batch may hold, nor what is of another set, whatever the worker and it sign.
 #[test]
 fn a_batch_beyond_its_bounds_is_refused() {
     let mut replicas = replicas();
@@ -104,7 +106,7 @@ fn a_batch_beyond_its_bounds_is_refused() {
     }
 }
 
-/// Claim: batches are kept if they were asked for, and no more at once than one may ask for.
+/// Batches are kept if they were asked for, and no more at once than one may ask for.
 #[test]
 fn nobody_has_batches_kept_that_were_not_asked_for() {
     let mut replicas = replicas();
@@ -137,7 +139,7 @@ fn nobody_has_batches_kept_that_were_not_asked_for() {
     assert_eq!(take(&mut replica, 0, greedy).0, Err(Refusal::OutOfBounds));
 }
 
-/// Claim: a state is taken as 2f+1 members certified it, byte by byte, what clients were answered included, and is read back whole.
+/// A state is taken as 2f+1 members certified it, byte by byte, what clients were answered included, and is read back whole.
 #[test]
 fn every_byte_of_a_state_is_certified() {
     let mut replicas = replicas();
@@ -176,7 +178,7 @@ fn every_byte_of_a_state_is_certified() {
     assert_eq!(replica.execution, execution);
 }
 
-/// Claim: votes on states push out the oldest of the same member, and nobody else's; of votes of a view to come the first 32 are kept.
+/// Votes on states push out the oldest of the same member, and nobody else's; of votes of a view to come the first 32 are kept.
 #[test]
 fn a_member_has_few_votes_kept() {
     let mut replicas = replicas();

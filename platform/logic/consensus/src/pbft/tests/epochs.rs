@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use tally_model::{Epoch, Instant, NodeId, SetId, SetRecord, Suite};
 
-use super::said::{STABLE, TO, is_untouched, message, order, request, said, sealed, spoilt, stable, take};
+use super::samples::{
+    STABLE, TO, claimed, is_untouched, message, order, request, sealed, spoilt, stable, take,
+};
 use super::{CLUSTER, SET, identity, member, membership, record, replicas, replicas_of};
 use crate::Signature;
 use crate::digest::Digest;
@@ -13,7 +15,7 @@ use crate::message::pbft::{
 };
 use crate::pbft::execution::state_digest;
 use crate::pbft::view::View;
-use crate::pbft::{Replica, Standing};
+use crate::pbft::{Replica, ReplicaStatus};
 use crate::{Message, Outgoing, Refusal, Refusals, Replica as _};
 
 /// A replica that was founded in some place.
@@ -43,7 +45,7 @@ fn relabelled(mut body: Body, epoch: Epoch) -> Body {
     body
 }
 
-/// Claim: what the same members signed with the same keys in another epoch, set or cluster holds nowhere else, whatever it is called.
+/// What the same members signed with the same keys in another epoch, set or cluster holds nowhere else, whatever it is called.
 #[test]
 fn what_was_said_elsewhere_is_worth_nothing_here() {
     let other = SetId { number: 2, ..SET };
@@ -59,7 +61,7 @@ fn what_was_said_elsewhere_is_worth_nothing_here() {
             view: 0,
         };
         let order = (0, ordered(&mut replicas(), reconfig));
-        for (view, body) in said(&mut replicas()).into_iter().chain([order]) {
+        for (view, body) in claimed(&mut replicas()).into_iter().chain([order]) {
             let mut replica = founded(cluster, set, epoch);
             let (result, sent) = take(&mut replica, view, relabelled(body.clone(), epoch));
             assert_eq!(result, Err(Refusal::Signature), "{set} {epoch:?} {body:?}");
@@ -68,7 +70,7 @@ fn what_was_said_elsewhere_is_worth_nothing_here() {
     }
 }
 
-/// Claim: a certificate is of the epoch that it names, or of none: who checks it has that epoch's keys.
+/// A certificate is of the epoch that it names, or of none: who checks it has that epoch's keys.
 #[test]
 fn a_certificate_names_its_epoch() {
     let mut replicas = replicas();
@@ -77,7 +79,7 @@ fn a_certificate_names_its_epoch() {
         Body::State(_) => true,
         _ => false,
     };
-    for (view, body) in said(&mut replicas) {
+    for (view, body) in claimed(&mut replicas) {
         if certified(&body) {
             let renamed = sealed(&mut replicas, view, relabelled(body, Epoch(2)));
             let mut replica = founded(CLUSTER, SET, Epoch(1));
@@ -87,10 +89,10 @@ fn a_certificate_names_its_epoch() {
     }
 }
 
-/// Claim: a vote of one view is worth nothing in another with the same primary, whatever it is called.
+/// A vote of one view is worth nothing in another with the same primary, whatever it is called.
 #[test]
 fn what_was_said_in_another_view_is_worth_nothing_in_this() {
-    for (view, body) in said(&mut replicas()) {
+    for (view, body) in claimed(&mut replicas()) {
         let of_view = matches!(
             body,
             Body::PrePrepare(_) | Body::Prepare(_) | Body::Commit(_) | Body::Status(_)
@@ -115,13 +117,13 @@ fn refused(replica: &mut Replica, messages: Vec<Message>) -> Refusals {
 }
 
 fn all_of(replicas: &mut [Replica]) -> Vec<Message> {
-    let said = said(replicas);
+    let claimed = claimed(replicas);
     let address = |(view, body)| message(&replicas[0], view, body);
     let batches = (0, Body::Batches(vec![Batch::default()]));
-    said.into_iter().chain([batches]).map(address).collect()
+    claimed.into_iter().chain([batches]).map(address).collect()
 }
 
-/// Claim: a message of an epoch that is over is refused as such, of whatever kind; one of an epoch to come is kept until it begins,
+/// A message of an epoch that is over is refused as such, of whatever kind; one of an epoch to come is kept until it begins,
 /// but for what will be said again, and no more than sixteen of them; one of another set is refused at once.
 #[test]
 fn messages_wait_for_their_epoch_and_not_after_it() {
@@ -176,7 +178,7 @@ fn votes(sent: &[Outgoing]) -> usize {
     sent.iter().filter(is_vote).count()
 }
 
-/// Claim: an order of members that came before its announcement is voted for when it is announced, but not by who left its view.
+/// An order of members that came before its announcement is voted for when it is announced, but not by who left its view.
 #[test]
 fn an_announcement_between_views_is_no_vote() {
     let next = with_replaced(Epoch(2), &[3]);
@@ -199,7 +201,7 @@ fn an_announcement_between_views_is_no_vote() {
     }
 }
 
-/// Claim: a member agrees to a change of members if exactly that was announced to it, if it keeps all but f of them, and if the first
+/// A member agrees to a change of members if exactly that was announced to it, if it keeps all but f of them, and if the first
 /// primary is one that stays; to any other it says nothing, although the primary signed it.
 #[test]
 fn a_member_agrees_only_to_what_was_announced_to_it() {
@@ -250,7 +252,7 @@ fn a_member_agrees_only_to_what_was_announced_to_it() {
 fn busy(next: &SetRecord) -> Replica {
     let mut replicas = replicas();
     let mut replica = founded(CLUSTER, SET, Epoch(1));
-    for (view, body) in said(&mut replicas) {
+    for (view, body) in claimed(&mut replicas) {
         let certified = matches!(&body, Body::ViewChange(it) if it.stable.is_some());
         if !certified && !matches!(body, Body::NewView(_) | Body::State(_)) {
             assert_eq!(take(&mut replica, view, body).0, Ok(()));
@@ -263,7 +265,7 @@ fn busy(next: &SetRecord) -> Replica {
     replica
 }
 
-/// Claim: a member leaves its epoch for a state that 2f+1 of the next one certified, and for no other; nothing that it was told in the
+/// A member leaves its epoch for a state that 2f+1 of the next one certified, and for no other; nothing that it was told in the
 /// one it leaves is taken along.
 #[test]
 fn a_certified_state_ends_an_epoch_and_all_that_was_said_in_it() {
@@ -278,17 +280,17 @@ fn a_certified_state_ends_an_epoch_and_all_that_was_said_in_it() {
         let bad = message(&there[0], 0, bad);
         replica.handle(Instant::ZERO, NodeId::Replica(SET, 1), bad, &mut Vec::new());
         assert_eq!(
-            (replica.epoch(), replica.standing()),
-            (Some(Epoch(1)), Standing::Voter)
+            (replica.epoch(), replica.replica_status()),
+            (Some(Epoch(1)), ReplicaStatus::Voter)
         );
     }
-    let told = !replica.pending.is_empty() && !replica.future_votes.is_empty() && replica.log_len() > 0;
-    assert!(told && replica.changes.get(1).is_some());
+    let reported = !replica.pending.is_empty() && !replica.future_votes.is_empty() && replica.log_len() > 0;
+    assert!(reported && replica.changes.get(1).is_some());
     let good = message(&there[0], 0, state);
     replica.handle(Instant::ZERO, NodeId::Replica(SET, 1), good, &mut Vec::new());
     assert_eq!(
-        (replica.epoch(), replica.standing()),
-        (Some(Epoch(2)), Standing::Learner)
+        (replica.epoch(), replica.replica_status()),
+        (Some(Epoch(2)), ReplicaStatus::Learner)
     );
     let ahead = replica.checkpoints.ahead.take();
     assert_eq!(ahead.map(|proof| proof.epoch), Some(Epoch(2)));
@@ -302,7 +304,7 @@ fn a_certified_state_ends_an_epoch_and_all_that_was_said_in_it() {
     assert!(replica.checkpoints.is_news(&again));
 }
 
-/// Claim: who comes new says nothing before it has a state that its epoch certified, and then begins where the epoch does; who has the
+/// Who comes new says nothing before it has a state that its epoch certified, and then begins where the epoch does; who has the
 /// place's incarnation and another key, or its key and another incarnation, is nobody.
 #[test]
 fn a_newcomer_has_no_vote_before_it_has_a_state() {
@@ -316,14 +318,14 @@ fn a_newcomer_has_no_vote_before_it_has_a_state() {
     for stranger in [again, identity(CLUSTER, node, 100)] {
         let mut replica = Replica::new(stranger);
         replica.configure(Instant::ZERO, &next, &mut Vec::new()).unwrap();
-        assert_eq!(replica.standing(), Standing::Outsider);
+        assert_eq!(replica.replica_status(), ReplicaStatus::Outsider);
         let (result, sent) = take(&mut replica, 0, ordered.clone());
         assert_eq!((result, sent), (Err(Refusal::NotAMember), Vec::new()));
         assert!(is_untouched(&replica));
     }
     let mut replica = Replica::new(identity(CLUSTER, node, TO));
     replica.configure(Instant::ZERO, &next, &mut Vec::new()).unwrap();
-    assert_eq!(replica.standing(), Standing::Learner);
+    assert_eq!(replica.replica_status(), ReplicaStatus::Learner);
     assert_eq!(take(&mut replica, 0, ordered), (Ok(()), Vec::new()));
 
     let mut execution = there[0].execution.clone();
@@ -333,7 +335,7 @@ fn a_newcomer_has_no_vote_before_it_has_a_state() {
     let proof = stable(&there, STABLE, state_digest(Suite::Modern, &snapshot));
     let state = Body::State(State { proof, snapshot });
     assert_eq!(take(&mut replica, 0, state).0, Ok(()));
-    assert_eq!(replica.standing(), Standing::Voter);
+    assert_eq!(replica.replica_status(), ReplicaStatus::Voter);
     assert_eq!(
         (replica.epochs.base(), replica.stable(), replica.view()),
         (STABLE, STABLE, 3)

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tally_model::{Epoch, Instant, NodeId, Outcome, PlatformConfig, Suite};
 
-use super::said::{TO, is_untouched, item, message, request, said, take};
+use super::samples::{TO, claimed, is_untouched, item, message, request, take};
 use super::{CLUSTER, SET, WORKER, config, identity, keys, listener, record, replicas};
 use crate::certificate::Ballot;
 use crate::collect::{execute, leaves};
@@ -132,11 +132,11 @@ fn altered(body: &Body) -> Vec<Body> {
     }
 }
 
-/// Claim: a message says nothing that its signature or code does not cover: with any one field changed it is nobody's.
+/// A message says nothing that its signature or code does not cover: with any one field changed it is nobody's.
 #[test]
 fn every_field_of_every_message_is_signed() {
     let mut replicas = replicas();
-    for (view, body) in said(&mut replicas) {
+    for (view, body) in claimed(&mut replicas) {
         for bad in altered(&body) {
             let mut replica = listener();
             let (result, sent) = take(&mut replica, view, bad.clone());
@@ -175,7 +175,7 @@ fn asking(epoch: Epoch) -> Client {
     client
 }
 
-/// Claim: a reply counts in the epoch in which it was signed and in no other, whatever it is called; one of an epoch to come is kept.
+/// A reply counts in the epoch in which it was signed and in no other, whatever it is called; one of an epoch to come is kept.
 #[test]
 fn a_reply_of_one_epoch_counts_in_no_other() {
     let good = Body::Reply(reply(1, execute(&[item(1)]), 1));
@@ -186,14 +186,14 @@ fn a_reply_of_one_epoch_counts_in_no_other() {
     };
     let refusals = |asked, called| {
         let mut client = asking(asked);
-        let mut told = Vec::new();
+        let mut reported = Vec::new();
         client.handle(
             Instant::ZERO,
             NodeId::Replica(SET, 1),
             of_epoch(called),
-            &mut told,
+            &mut reported,
         );
-        assert_eq!(told, []);
+        assert_eq!(reported, []);
         client.refused().clone()
     };
     let (one, two) = (Epoch(1), Epoch(2));
@@ -203,17 +203,22 @@ fn a_reply_of_one_epoch_counts_in_no_other() {
     assert_eq!(refusals(one, one), Refusals::new());
 
     let mut client = asking(one);
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     for (member, called, certified) in [(1, two, false), (2, one, false), (3, one, true)] {
         let body = Body::Reply(reply(member, execute(&[item(1)]), 1));
         let mut message = message(&listener(), 0, body);
         message.epoch = called;
-        client.handle(Instant::ZERO, NodeId::Replica(SET, member), message, &mut told);
-        assert_eq!(!told.is_empty(), certified, "replica {member}");
+        client.handle(
+            Instant::ZERO,
+            NodeId::Replica(SET, member),
+            message,
+            &mut reported,
+        );
+        assert_eq!(!reported.is_empty(), certified, "replica {member}");
     }
 }
 
-/// Claim: a worker counts a reply if its member signed all of it for this request in this epoch, and each member once.
+/// A worker counts a reply if its member signed all of it for this request in this epoch, and each member once.
 #[test]
 fn a_worker_counts_what_a_member_signed() {
     let right = execute(&[item(1)]);
@@ -248,7 +253,7 @@ fn a_worker_counts_what_a_member_signed() {
         (reply, Some(refusal))
     });
     let mut client = asking(Epoch(1));
-    let (now, mut told) = (Instant::ZERO, Vec::new());
+    let (now, mut reported) = (Instant::ZERO, Vec::new());
     let counted = [
         (good.clone(), None),
         (good.clone(), None),
@@ -258,22 +263,22 @@ fn a_worker_counts_what_a_member_signed() {
     for (reply, refusal) in forged.into_iter().chain(others).chain(counted) {
         let before = client.refused().clone();
         let view = u32::from(reply.member == 3);
-        let said = message(&replicas()[0], view, Body::Reply(reply.clone()));
-        client.handle(now, NodeId::Replica(SET, 1), said, &mut told);
+        let claimed = message(&replicas()[0], view, Body::Reply(reply.clone()));
+        client.handle(now, NodeId::Replica(SET, 1), claimed, &mut reported);
         let mut want: Refusals = before;
         if let Some(refusal) = refusal {
             *want.entry(refusal).or_default() += 1;
         }
         assert_eq!(client.refused(), &want, "{reply:?}");
-        assert_eq!(told, [], "{reply:?}");
+        assert_eq!(reported, [], "{reply:?}");
     }
-    let said = message(&replicas()[0], 0, Body::Reply(reply(2, right, 1)));
-    client.handle(now, NodeId::Replica(SET, 2), said, &mut told);
+    let claimed = message(&replicas()[0], 0, Body::Reply(reply(2, right, 1)));
+    client.handle(now, NodeId::Replica(SET, 2), claimed, &mut reported);
     let certified = |event: &ClientEvent| matches!(event, ClientEvent::Certified { votes: 2, .. });
-    assert!(told.iter().any(certified), "{told:?}");
-    told.clear();
-    client.submit(now, item(2), &mut told);
-    let sent = told.into_iter().filter_map(|event| match event {
+    assert!(reported.iter().any(certified), "{reported:?}");
+    reported.clear();
+    client.submit(now, item(2), &mut reported);
+    let sent = reported.into_iter().filter_map(|event| match event {
         ClientEvent::Send(sent) => Some(sent.to),
         _ => None,
     });
@@ -284,7 +289,7 @@ fn a_worker_counts_what_a_member_signed() {
     );
 }
 
-/// Claim: where a pair has no key of its own, a code is a signature, and checked as one.
+/// Where a pair has no key of its own, a code is a signature, and checked as one.
 #[test]
 fn a_code_is_a_signature_where_there_are_no_pairs() {
     let suite = Suite::Simulation;

@@ -1,7 +1,8 @@
 //! Nothing is believed that was not signed by whom it is of, wherever the signature stands, and everybody has one vote.
 
-use super::said::{
-    STABLE, TO, checkpoint, commit, is_untouched, order, prepare, request, said, sealed, spoilt, stable, take,
+use super::samples::{
+    STABLE, TO, checkpoint, claimed, commit, is_untouched, order, prepare, request, sealed, spoilt, stable,
+    take,
 };
 use super::{keys, listener, proof, replicas};
 use crate::digest::Digest;
@@ -9,7 +10,7 @@ use crate::message::pbft::Body;
 use crate::pbft::statement;
 use crate::{Refusal, Vote};
 
-/// Claim: a certificate between replicas holds with all of its signatures and with no other votes than it needs: it falls with any one
+/// A certificate between replicas holds with all of its signatures and with no other votes than it needs: it falls with any one
 /// that is spoilt, with one that is missing, with one that stands there twice and with one of a stranger.
 #[test]
 fn every_signature_of_a_certificate_counts() {
@@ -68,13 +69,13 @@ fn every_signature_of_a_certificate_counts() {
     assert_eq!(prepared.check(signer, &membership), Ok(()));
 }
 
-/// Claim: wherever a signature or a code stands in a message of any kind, it is checked: with one of them changed, and all that covers
+/// Wherever a signature or a code stands in a message of any kind, it is checked: with one of them changed, and all that covers
 /// it signed again by whoever lies, nothing of the message is taken.
 #[test]
 fn every_signature_in_every_message_counts() {
     let mut replicas = replicas();
     let mut tried = 0;
-    for (view, body) in said(&mut replicas) {
+    for (view, body) in claimed(&mut replicas) {
         assert_eq!(take(&mut listener(), view, body.clone()).0, Ok(()), "{body:?}");
         for bad in spoilt(&mut replicas, view, &body) {
             let mut replica = listener();
@@ -88,7 +89,7 @@ fn every_signature_in_every_message_counts() {
     assert_eq!(tried, 5 + 3 + (1 + 7) + (4 + 23) + 3);
 }
 
-/// Claim: a vote of one kind is none of another: the signature of a PREPARE under a CHECKPOINT of the same member, place and digest
+/// A vote of one kind is none of another: the signature of a PREPARE under a CHECKPOINT of the same member, place and digest
 /// does not hold, nor the other way round.
 #[test]
 fn a_vote_of_one_kind_is_none_of_another() {
@@ -109,7 +110,7 @@ fn a_vote_of_one_kind_is_none_of_another() {
     }
 }
 
-/// Claim: a member has one vote per place and kind: the same again changes nothing, another one is refused as such, and votes on
+/// A member has one vote per place and kind: the same again changes nothing, another one is refused as such, and votes on
 /// different things do not add up.
 #[test]
 fn a_member_has_one_vote() {
@@ -163,7 +164,7 @@ fn a_member_has_one_vote() {
     assert!(replica.checkpoints.ahead.is_some());
 }
 
-/// Claim: only the present occupant of the worker's place is served, and a request is its own although another of its slot waits.
+/// Only the present occupant of the worker's place is served, and a request is its own although another of its slot waits.
 #[test]
 fn who_is_not_the_worker_orders_nothing() {
     let mut replicas = replicas();

@@ -2,7 +2,7 @@
 
 use tally_model::{Epoch, Instant, NodeId};
 
-use super::said::{item, order, request, sealed, take};
+use super::samples::{item, order, request, sealed, take};
 use super::{CLUSTER, SET, WORKER, identity, listener, record, replicas};
 use crate::message::pbft::{Body as Said, Request};
 use crate::pbft::{Client, EAGER, SLOTS, SMALL_BYTES};
@@ -43,7 +43,7 @@ fn sent_of(jobs: usize, digits: usize) -> Vec<usize> {
     out.iter().filter_map(jobs_of).collect()
 }
 
-/// Claim: the first requests leave at once, further ones only when full, and no more than there are slots.
+/// The first requests leave at once, further ones only when full, and no more than there are slots.
 #[test]
 fn a_request_beside_several_others_waits_until_it_is_full() {
     let alone = vec![1; EAGER];
@@ -54,7 +54,7 @@ fn a_request_beside_several_others_waits_until_it_is_full() {
     assert_eq!(sent(EAGER + 20 * MAX_BATCH), [alone, most].concat());
 }
 
-/// Claim: long operands go into the first slots only, at the worker and for the members, so that the last answers of all slots fit in one packet.
+/// Long operands go into the first slots only, at the worker and for the members, so that the last answers of all slots fit in one packet.
 #[test]
 fn long_operands_have_few_slots() {
     let most = SMALL_BYTES / MAX_BATCH - 1; // One digit on the right.

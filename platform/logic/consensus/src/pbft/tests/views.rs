@@ -1,6 +1,6 @@
 //! Who leaves a view, and for what: changes that prove too much, that come too late, or that were made up; openings of such.
 
-use super::said::{STABLE, TO, is_untouched, request, said, sealed, spoilt, stable, take};
+use super::samples::{STABLE, TO, claimed, is_untouched, request, sealed, spoilt, stable, take};
 use super::{listener, proof, replicas};
 use crate::Refusal;
 use crate::Signature;
@@ -13,7 +13,7 @@ use crate::pbft::view::View;
 /// The changes and openings among what is said, each without certificates first.
 fn turns(replicas: &mut [Replica]) -> ([ViewChange; 2], [NewView; 2]) {
     let (mut changes, mut openings) = (Vec::new(), Vec::new());
-    for (_, body) in said(replicas) {
+    for (_, body) in claimed(replicas) {
         match body {
             Body::ViewChange(change) => changes.push(change),
             Body::NewView(new) => openings.push(new),
@@ -23,7 +23,7 @@ fn turns(replicas: &mut [Replica]) -> ([ViewChange; 2], [NewView; 2]) {
     (changes.try_into().unwrap(), openings.try_into().unwrap())
 }
 
-/// Claim: a VIEW-CHANGE proves places between its checkpoint and its window, ascending, each once and of an earlier view; otherwise it
+/// A VIEW-CHANGE proves places between its checkpoint and its window, ascending, each once and of an earlier view; otherwise it
 /// is refused, although all of its certificates hold (section 4.4).
 #[test]
 fn a_change_proves_what_lies_between_its_watermarks() {
@@ -54,7 +54,7 @@ fn a_change_proves_what_lies_between_its_watermarks() {
     }
 }
 
-/// Claim: of a member's changes the one for the highest view counts, and of two for one view the first: neither an old one, said again,
+/// Of a member's changes the one for the highest view counts, and of two for one view the first: neither an old one, said again,
 /// nor another one takes its place. Nobody takes its own from others, and one member that leaves takes nobody along.
 #[test]
 fn a_member_leaves_for_one_view_and_not_back() {
@@ -90,7 +90,7 @@ fn a_member_leaves_for_one_view_and_not_back() {
     assert_eq!((replica.view(), replica.is_changing()), (3, true));
 }
 
-/// Claim: who has a certificate for the same batch of the same view need not look at another's signatures; it looks at those for any
+/// Who has a certificate for the same batch of the same view need not look at another's signatures; it looks at those for any
 /// other, and at all of them if it is the one to show the change to others.
 #[test]
 fn a_certificate_is_believed_unseen_only_by_who_has_it() {
@@ -122,17 +122,17 @@ fn a_certificate_is_believed_unseen_only_by_who_has_it() {
     }
 }
 
-/// Claim: an opening is looked at anew: a change in it that is not the very one that was heard before is checked in full, and one for
+/// An opening is looked at anew: a change in it that is not the very one that was heard before is checked in full, and one for
 /// another view does not count.
 #[test]
 fn an_opening_of_changes_that_nobody_sent_is_refused() {
     let mut replicas = replicas();
     let ([bare, _], [_, opening]) = turns(&mut replicas);
-    let heard = ViewChange { member: 3, ..bare };
-    let heard = sealed(&mut replicas, 1, Body::ViewChange(heard));
+    let received = ViewChange { member: 3, ..bare };
+    let received = sealed(&mut replicas, 1, Body::ViewChange(received));
     for bad in spoilt(&mut replicas, 1, &Body::NewView(opening.clone())) {
         let mut replica = listener();
-        assert_eq!(take(&mut replica, 1, heard.clone()).0, Ok(()));
+        assert_eq!(take(&mut replica, 1, received.clone()).0, Ok(()));
         assert_eq!(take(&mut replica, 1, bad).0, Err(Refusal::Signature));
         assert_eq!(replica.view(), 0);
     }
@@ -154,7 +154,7 @@ fn an_opening_of_changes_that_nobody_sent_is_refused() {
     }
 }
 
-/// Claim: an opening brings the checkpoint at which it begins, and leads into its view once and never back.
+/// An opening brings the checkpoint at which it begins, and leads into its view once and never back.
 #[test]
 fn an_opening_leads_forward_and_once() {
     let mut replicas = replicas();
@@ -174,7 +174,7 @@ fn an_opening_leads_forward_and_once() {
     assert_eq!(replica.view(), 3);
 }
 
-/// Claim: what was prepared and decided outlives its view, and no vote and no order does.
+/// What was prepared and decided outlives its view, and no vote and no order does.
 #[test]
 fn certificates_and_decisions_outlive_their_view() {
     let mut replicas = replicas();
@@ -209,7 +209,7 @@ fn certificates_and_decisions_outlive_their_view() {
     }
 }
 
-/// Claim: of a place at or below the low watermark nothing is known any more, and one above it that takes over its memory begins empty.
+/// Of a place at or below the low watermark nothing is known any more, and one above it that takes over its memory begins empty.
 #[test]
 fn a_place_knows_nothing_of_an_earlier_one() {
     let mut log = Log::new(4);
@@ -229,7 +229,7 @@ fn a_place_knows_nothing_of_an_earlier_one() {
     assert_eq!((log.low(), places(&log)), (100, Vec::new()));
 }
 
-/// Claim: the primary of a view orders nothing in it before it has opened it.
+/// The primary of a view orders nothing in it before it has opened it.
 #[test]
 fn a_primary_orders_nothing_before_its_view_is_open() {
     let mut replicas = replicas();

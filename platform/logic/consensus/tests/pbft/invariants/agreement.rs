@@ -12,12 +12,12 @@ pub struct Agreement(BTreeMap<u64, (Digest, Digest)>);
 impl Invariant for Agreement {
     fn step(&mut self, facts: &Facts<'_>, _out: &[Outgoing]) -> Result<(), String> {
         for done in facts.copy.replica.recent() {
-            let said = (done.digest, done.history);
-            let known = *self.0.entry(done.sequence).or_insert(said);
-            if known != said {
+            let claimed = (done.digest, done.history);
+            let known = *self.0.entry(done.sequence).or_insert(claimed);
+            if known != claimed {
                 return Err(format!(
                     "agreement: replica {} executed {:?} at {}, another {:?}",
-                    facts.copy.index, said.0, done.sequence, known.0
+                    facts.copy.index, claimed.0, done.sequence, known.0
                 ));
             }
         }

@@ -6,7 +6,7 @@ use tally_consensus::{ClientEvent, Verifier};
 use tally_model::{PlatformConfig, SetRecord};
 
 use super::Invariant;
-use crate::cast::{CLUSTER, SET, answer};
+use crate::fixtures::{CLUSTER, SET, answer};
 
 pub struct Answers {
     verifier: Verifier,
@@ -31,7 +31,7 @@ impl Invariant for Answers {
         self.verifier.learn(record).unwrap();
     }
 
-    fn told(&mut self, event: &ClientEvent) -> Result<(), String> {
+    fn reported(&mut self, event: &ClientEvent) -> Result<(), String> {
         let ClientEvent::Certified {
             job,
             outcome,

@@ -19,10 +19,13 @@ impl Invariant for Once {
     fn step(&mut self, facts: &Facts<'_>, _out: &[Outgoing]) -> Result<(), String> {
         for done in facts.copy.replica.recent() {
             for (request, outcomes) in done.requests.iter().zip(&done.outcomes) {
-                let said = (done.sequence, outcomes.clone());
-                let known = self.places.entry(*request).or_insert_with(|| said.clone());
-                if *known != said {
-                    return Err(format!("{request:?} executed at {} and at {}", known.0, said.0));
+                let claimed = (done.sequence, outcomes.clone());
+                let known = self.places.entry(*request).or_insert_with(|| claimed.clone());
+                if *known != claimed {
+                    return Err(format!(
+                        "{request:?} executed at {} and at {}",
+                        known.0, claimed.0
+                    ));
                 }
                 let (client, timestamp) = *request;
                 let places = self.last.entry(client).or_default();

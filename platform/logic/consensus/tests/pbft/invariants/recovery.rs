@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use tally_consensus::Outgoing;
-use tally_consensus::pbft::{Body, Standing};
+use tally_consensus::pbft::{Body, ReplicaStatus};
 use tally_model::SetRecord;
 
 use super::{Facts, Invariant};
@@ -24,7 +24,7 @@ impl Invariant for Recovery {
 
     fn step(&mut self, facts: &Facts<'_>, out: &[Outgoing]) -> Result<(), String> {
         let replica = &facts.copy.replica;
-        let learns = replica.standing() == Standing::Learner;
+        let learns = replica.replica_status() == ReplicaStatus::Learner;
         let learned = self.learning.insert(facts.number, learns) == Some(true);
         if learned && !learns {
             self.point.insert(facts.number, replica.stable());

@@ -6,7 +6,7 @@ use tally_consensus::pbft::{Body, PrePrepare};
 use tally_consensus::{Body as Outer, Message};
 use tally_model::NodeId;
 
-use crate::cast::node;
+use crate::fixtures::node;
 use crate::world::World;
 
 fn body(message: &Message) -> Option<&Body> {
@@ -37,7 +37,7 @@ fn an_equivocating_primary_splits_nobody() {
         let mut world = World::small(4, seed);
         world.twin(0);
         // Copy 0 speaks to 1 and copy 4 to the others; requests reach both in a different order.
-        world.weather.delay = (100, 3_000);
+        world.conditions.delay = (100, 3_000);
         world.adversary = Some(Box::new(|from, to, _| match (from, to) {
             (0, NodeId::Replica(_, index)) if index != 1 => Some(Vec::new()),
             (4, NodeId::Replica(_, 1)) => Some(Vec::new()),
@@ -95,7 +95,7 @@ fn a_wrong_answer_is_outvoted() {
         };
         let mut wrong = reply.clone();
         for outcome in Arc::make_mut(&mut wrong.outcomes) {
-            *outcome = crate::cast::answer(999);
+            *outcome = crate::fixtures::answer(999);
         }
         let body = Outer::Pbft(Box::new(Body::Reply(wrong)));
         Some(vec![Message {

@@ -1,6 +1,6 @@
 //! Members that fall behind and return.
 
-use crate::cast::node;
+use crate::fixtures::node;
 use crate::world::World;
 
 /// The log never grows beyond the window, and the watermark follows the checkpoints.
@@ -59,7 +59,7 @@ fn a_transferred_state_knows_what_was_answered() {
     world.isolate(&[node(3)]);
     // The client hears one replica at most, so that it keeps asking for what is executed already.
     for index in [0, 1] {
-        world.cut.insert((node(index), crate::cast::WORKER));
+        world.cut.insert((node(index), crate::fixtures::WORKER));
     }
     world.submit(4);
     world.run(3_000);

@@ -4,7 +4,7 @@ use tally_consensus::pbft::{Macs, Settings};
 use tally_consensus::{Client as _, Effort, Replica as _};
 use tally_model::Suite;
 
-use crate::cast::config;
+use crate::fixtures::config;
 use crate::world::World;
 
 /// Signatures, verifications, MACs and messages of one request, member by member, are exactly those of the table.
@@ -14,7 +14,7 @@ fn a_request_costs_exactly_what_the_table_says() {
         let f = (n - 1) / 3;
         let mut world = World::full(n as u8, 1);
         // Everything takes the same time, so that nothing overtakes.
-        world.weather.delay = (100, 100);
+        world.conditions.delay = (100, 100);
         world.submit(1);
         world.run(1_000);
         let (client, replicas, sent) = spent(&world);
@@ -34,7 +34,7 @@ fn a_request_costs_exactly_what_the_table_says() {
 }
 
 /// Suite and number of jobs change nothing in the counts of a request (docs/platform/consensus.md): five requests, of which one has 64
-/// jobs, cost five times what one costs, in `report` with a signature for every MAC.
+/// jobs, cost five times what one costs, in `report` with a signature forevery MAC.
 #[test]
 fn suite_and_batch_size_change_no_count() {
     for suite in [Suite::Modern, Suite::Report] {
@@ -46,7 +46,7 @@ fn suite_and_batch_size_change_no_count() {
                 ..Settings::of(&config)
             };
             let mut world = World::new(config, settings, 1);
-            world.weather.delay = (100, 100);
+            world.conditions.delay = (100, 100);
             world.submit(4 + 64);
             world.run(200);
             assert_eq!(world.certified().len(), 68);
@@ -69,7 +69,7 @@ fn a_checkpoint_costs_exactly_what_the_table_says() {
     for n in [4_u64, 7] {
         let f = (n - 1) / 3;
         let mut world = World::small(n as u8, 1);
-        world.weather.delay = (100, 100);
+        world.conditions.delay = (100, 100);
         for _ in 0..3 {
             world.submit(1);
             world.run(1_000);
@@ -100,7 +100,7 @@ fn requests_in_one_batch_share_the_agreement() {
     let (n, f) = (4, 1);
     let mut world = World::full(4, 1);
     world.settings.pipeline = 1;
-    world.weather.delay = (100, 100);
+    world.conditions.delay = (100, 100);
     world.submit(200);
     world.run(5_000);
     let places = world.copies[0].replica.executed();

@@ -8,7 +8,7 @@ use tally_consensus::pbft::Body;
 use tally_consensus::{Body as Outer, ClientEvent, Message};
 use tally_model::{FaultType, NodeId};
 
-use crate::cast::node;
+use crate::fixtures::node;
 use crate::world::World;
 
 /// f crashed backups cost no answer and no view, and the client names them.
@@ -24,7 +24,7 @@ fn crashed_backups_are_masked_and_named() {
         assert!(world.correct().all(|copy| copy.replica.view() == 0));
         world.run(3_000);
         for index in dead {
-            let named = world.told.iter().any(|event| {
+            let named = world.reported.iter().any(|event| {
                 matches!(event, ClientEvent::Suspect { node: of, kind: FaultType::Follower, .. } if *of == node(index))
             });
             assert!(named, "replica {index} of {n}");
@@ -94,9 +94,9 @@ fn a_primary_that_was_left_alone_leaves_too() {
         let Outer::Pbft(body) = &message.body else {
             return false;
         };
-        let unheard = [(3, 0), (3, 1), (1, 0), (2, 1)];
+        let missing = [(3, 0), (3, 1), (1, 0), (2, 1)];
         match **body {
-            Body::Commit(_) => unheard.iter().any(|(a, b)| *a == from && node(*b) == to),
+            Body::Commit(_) => missing.iter().any(|(a, b)| *a == from && node(*b) == to),
             Body::Reply(_) => from == 3,
             _ => false,
         }

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use tally_consensus::Refusal;
 use tally_consensus::Replica as _;
-use tally_consensus::pbft::Standing;
+use tally_consensus::pbft::ReplicaStatus;
 
-use crate::cast::{WORKER, node, with_replaced};
+use crate::fixtures::{WORKER, node, with_replaced};
 use crate::world::World;
 
 /// A new member copies the state, then votes: everything is answered even when the quorum needs its vote.
@@ -25,7 +25,7 @@ fn a_new_occupant_learns_and_then_votes() {
             assert!(
                 world
                     .correct()
-                    .all(|copy| copy.replica.standing() == Standing::Voter),
+                    .all(|copy| copy.replica.replica_status() == ReplicaStatus::Voter),
                 "{}",
                 world.describe()
             );
@@ -42,7 +42,7 @@ fn a_new_occupant_learns_and_then_votes() {
 fn a_replacement_loses_and_doubles_nothing() {
     for seed in 0..40 {
         let mut world = World::small(4, seed);
-        world.weather.delay = (100, 2_000);
+        world.conditions.delay = (100, 2_000);
         world.submit(60);
         world.run_until(Duration::from_micros(500 * seed), |_| false);
         world.replace((seed % 4) as u8);
@@ -85,14 +85,14 @@ fn a_learner_that_hears_nothing_does_not_stop_the_others() {
     world.must_answer(3_000);
     world.run(1_000);
     assert_eq!(
-        world.copies[1].replica.standing(),
-        Standing::Voter,
+        world.copies[1].replica.replica_status(),
+        ReplicaStatus::Voter,
         "{}",
         world.describe()
     );
 }
 
-/// A new worker starts its timestamps again and is served: clients are told apart by the worker's incarnation.
+/// A new worker starts its timestamps again and is served: clients are distinguished by the worker's incarnation.
 #[test]
 fn a_new_worker_is_served() {
     let mut world = World::small(4, 7);
@@ -108,7 +108,7 @@ fn a_new_worker_is_served() {
 #[test]
 fn messages_of_a_past_epoch_are_refused() {
     let mut world = World::small(4, 7);
-    world.weather.delay = (1_000, 50_000);
+    world.conditions.delay = (1_000, 50_000);
     world.submit(10);
     world.run(20);
     world.replace(2);
@@ -145,7 +145,12 @@ fn who_missed_a_change_of_members_catches_up() {
         world.must_answer(5_000);
         world.run(2_000);
         for copy in world.correct() {
-            assert_eq!(copy.replica.standing(), Standing::Voter, "{}", world.describe());
+            assert_eq!(
+                copy.replica.replica_status(),
+                ReplicaStatus::Voter,
+                "{}",
+                world.describe()
+            );
             assert_eq!(copy.replica.epoch(), Some(world.record.epoch));
         }
     }
@@ -175,7 +180,7 @@ fn a_membership_that_a_quorum_was_not_told_of_is_not_entered() {
     world.must_answer(1_000);
     let record = with_replaced(&world.config, &world.record, node(3));
     for number in 0..2 {
-        world.tell(number, &record);
+        world.feed(number, &record);
     }
     world.run(2_000);
     assert!(
@@ -183,7 +188,7 @@ fn a_membership_that_a_quorum_was_not_told_of_is_not_entered() {
             .correct()
             .all(|copy| copy.replica.epoch().map(|epoch| epoch.0) == Some(1))
     );
-    world.tell(2, &record);
+    world.feed(2, &record);
     world.run(4_000);
     for copy in world.correct().filter(|copy| copy.index < 3) {
         assert_eq!(
@@ -209,11 +214,16 @@ fn a_restarted_replica_does_not_vote_as_the_one_before() {
     world.submit(20);
     world.must_answer(3_000);
     let back = world.copies.iter().find(|copy| copy.index == 2).unwrap();
-    assert_eq!(back.replica.standing(), Standing::Outsider);
+    assert_eq!(back.replica.replica_status(), ReplicaStatus::Outsider);
     assert_eq!(back.replica.effort().signed, 0, "it signed nothing");
     world.announce(&with_replaced(&world.config, &record, node(2)));
     world.must_answer(3_000);
     world.run(2_000);
     let back = world.copies.iter().find(|copy| copy.index == 2).unwrap();
-    assert_eq!(back.replica.standing(), Standing::Voter, "{}", world.describe());
+    assert_eq!(
+        back.replica.replica_status(),
+        ReplicaStatus::Voter,
+        "{}",
+        world.describe()
+    );
 }

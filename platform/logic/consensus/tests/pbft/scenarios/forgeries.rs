@@ -7,13 +7,13 @@ use tally_consensus::pbft::{Body, Request};
 use tally_consensus::{Body as Outer, Message, Replica as _};
 use tally_model::{Epoch, NodeId};
 
-use crate::cast::{WORKER, node, with_replaced};
+use crate::fixtures::{WORKER, node, with_replaced};
 use crate::world::World;
 
 type Tap = Rc<RefCell<Vec<(NodeId, NodeId, Message)>>>;
 
 /// Every message that replicas sent in a run with a view change and checkpoints.
-fn heard() -> (World, Vec<(NodeId, NodeId, Message)>) {
+fn received() -> (World, Vec<(NodeId, NodeId, Message)>) {
     let mut world = World::small(4, 11);
     let tap: Tap = Rc::default();
     let ear = tap.clone();
@@ -31,8 +31,8 @@ fn heard() -> (World, Vec<(NodeId, NodeId, Message)>) {
     world.must_answer(1_000);
     world.run(2_000);
     world.heal();
-    let heard = tap.borrow().clone();
-    (world, heard)
+    let received = tap.borrow().clone();
+    (world, received)
 }
 
 fn flip(bytes: &mut [u8]) {
@@ -113,14 +113,14 @@ fn changed<T: Clone>(what: &T, change: impl FnOnce(&mut T), wrap: fn(T) -> Body)
 /// No message changes a replica's state when it is replayed later, relabelled with the next epoch, or altered in one field.
 #[test]
 fn replays_and_forgeries_move_nobody() {
-    let (mut world, heard) = heard();
+    let (mut world, received) = received();
     let before = world.describe();
-    let kinds: std::collections::BTreeSet<String> = heard
+    let kinds: std::collections::BTreeSet<String> = received
         .iter()
         .map(|(_, _, message)| format!("{:?}", message.body).chars().take(14).collect())
         .collect();
     assert!(kinds.len() >= 7, "too little was heard: {kinds:?}");
-    for (from, to, message) in heard {
+    for (from, to, message) in received {
         let NodeId::Replica(_, to) = to else {
             continue;
         };
@@ -145,8 +145,8 @@ fn replays_and_forgeries_move_nobody() {
 }
 
 /// Every request of an ordered batch.
-fn requests(heard: &[(NodeId, NodeId, Message)]) -> Vec<Request> {
-    let ordered = heard.iter().filter_map(|(_, _, message)| match &message.body {
+fn requests(received: &[(NodeId, NodeId, Message)]) -> Vec<Request> {
+    let ordered = received.iter().filter_map(|(_, _, message)| match &message.body {
         Outer::Pbft(body) => match &**body {
             Body::PrePrepare(order) => Some(order.batch.requests.clone()),
             _ => None,
@@ -160,12 +160,12 @@ fn requests(heard: &[(NodeId, NodeId, Message)]) -> Vec<Request> {
 /// whoever repeats it.
 #[test]
 fn a_worker_that_was_replaced_is_answered_no_more() {
-    let (mut world, heard) = heard();
+    let (mut world, received) = received();
     world.adversary = None;
     let record = with_replaced(&world.config, &world.record, WORKER);
     world.new_worker(&record);
     world.run(2_000);
-    let asked = requests(&heard);
+    let asked = requests(&received);
     assert!(!asked.is_empty());
     let now = world.now;
     for copy in &mut world.copies {

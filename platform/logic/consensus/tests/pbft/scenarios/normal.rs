@@ -3,7 +3,7 @@
 use tally_consensus::ClientEvent;
 use tally_model::Suite;
 
-use crate::cast::{config, small};
+use crate::fixtures::{config, small};
 use crate::world::World;
 
 /// Every job is answered, in view 0, by sets of four and seven, in both suites, and nobody is suspected for having nothing to do.
@@ -26,12 +26,12 @@ fn everything_is_answered_and_the_view_stays() {
         }
         assert!(
             !world
-                .told
+                .reported
                 .iter()
                 .any(|event| matches!(event, ClientEvent::Suspect { .. } | ClientEvent::Degraded { .. }))
         );
         let fulls = world
-            .told
+            .reported
             .iter()
             .filter(|event| matches!(event, ClientEvent::Full { .. }));
         assert_eq!(fulls.count(), 1, "all replied: said once");

@@ -226,7 +226,7 @@ fn large_requests_are_refused_by_their_bytes() {
 
 /// A store failure gives 503 at once; a queue failure gives 503 only after retries.
 #[test]
-fn trouble_is_told_and_leaves_no_trace_in_the_count() {
+fn trouble_is_reported_and_leaves_no_trace_in_the_count() {
     let mut world = World::new(Limits::default());
     world.broken = is_put;
     world.submit(1, "1+2", None);

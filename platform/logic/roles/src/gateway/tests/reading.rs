@@ -95,7 +95,7 @@ fn questions_about_one_request_share_a_read() {
 
 /// A store failure is reported to every waiting client.
 #[test]
-fn trouble_is_told_to_all_who_asked() {
+fn trouble_is_reported_to_all_who_asked() {
     let mut world = World::new(Limits::default());
     world.broken = is_get;
     let id = RequestId(5);

@@ -180,7 +180,7 @@ fn one_liar_of_four_changes_no_answer() {
     for (lie, index) in lies.into_iter().flat_map(|lie| [(lie, 0), (lie, 1)]) {
         let mut set = Set::new();
         set.compute(0..10);
-        let order = Order {
+        let order = LieSpec {
             name: "f".into(),
             lie,
             length: SECOND,

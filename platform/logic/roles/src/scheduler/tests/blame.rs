@@ -29,7 +29,7 @@ fn blamed(
     // A full worker is asked again every 200 ms, one that says nothing after 5 s.
     for _ in 0..160 {
         if answers {
-            bench.scheduler.silence.heard(set);
+            bench.scheduler.silence.responded(set);
         }
         bench.pass(Duration::from_millis(100));
         let mut assigned = Vec::new();
@@ -68,7 +68,7 @@ fn the_leader_is_blamed_first() {
     assert_eq!(blamed(false, false, |record| record.leader = 3, |_| {}), two);
 }
 
-/// After the leader come the members that were replaced least often, so that a silent member is not passed over for ever while
+/// After the leader come the members that were replaced least often, so that a silent member is not passed over forever while
 /// honest ones are replaced again and again.
 #[test]
 fn who_was_replaced_already_is_blamed_last() {

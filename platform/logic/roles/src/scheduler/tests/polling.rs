@@ -53,7 +53,7 @@ fn a_task_goes_out_at_the_next_tick() {
 
 /// A failed port call is retried soon, but a layer is polled only at the next tick.
 #[test]
-fn a_failed_look_waits_for_the_next_tick() {
+fn a_failed_poll_waits_for_the_next_tick() {
     let mut bench = Bench::new(|config| {
         config.dispatch = Dispatch::Report;
         config.timing.report_poll = RETRY * 3;
@@ -74,7 +74,7 @@ fn a_failed_look_waits_for_the_next_tick() {
 
 /// A dependent task is found ready by the tick after its operands are known, and is on its layer for the one after that.
 #[test]
-fn a_dependent_task_waits_for_a_look() {
+fn a_dependent_task_waits_for_a_poll() {
     let mut bench = report();
     bench.set(Operation::Add, 0, SetState::Ready);
     bench.requested("1+2+3");

@@ -41,7 +41,7 @@ impl World {
                 "{id} changed its members within an epoch"
             );
         }
-        if new.state == SetState::Draining && self.told.insert(id) {
+        if new.state == SetState::Draining && self.notified.insert(id) {
             self.after(Duration::from_millis(30), Happening::Drained(id));
         }
     }

@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 
 use tally_cluster::{Operator, PodFact, WORKERS};
 use tally_core::FaultError;
-use tally_local::{HarmCount, MemberHarm, harm_member};
+use tally_local::{HarmCount, MemberHarm, inject_into_member};
 use tally_model::SetRecord;
 
 use super::super::member::Members;
@@ -104,7 +104,7 @@ impl Members for ClusterMembers<'_> {
             self.tunnels.insert(pod.uid.clone(), tunnel);
         }
         let address = self.tunnels.get(&pod.uid).map(|tunnel| tunnel.address.as_str());
-        let told = harm_member(address.unwrap_or_default(), harms);
+        let told = inject_into_member(address.unwrap_or_default(), harms);
         if told.is_err() {
             // A tunnel dies with its pod, so a retry needs a new one.
             self.tunnels.remove(&pod.uid);

@@ -3,7 +3,7 @@
 use tally_model::{Epoch, NodeId};
 
 use super::epochs::{founded, with_replaced};
-use super::said::{STABLE, TO, message, request, said, sealed, spoilt, stable, take};
+use super::samples::{STABLE, TO, claimed, message, request, sealed, spoilt, stable, take};
 use super::{CLUSTER, SET, membership, replicas};
 use crate::digest::Digest;
 use crate::message::pbft::{Batch, Body};
@@ -25,7 +25,7 @@ fn orders(sent: &[Outgoing]) -> Vec<Batch> {
         .collect()
 }
 
-/// Claim: a primary orders nothing after the last place of its epoch, neither when that is ordered nor when it is executed.
+/// A primary orders nothing after the last place of its epoch, neither when that is ordered nor when it is executed.
 #[test]
 fn nothing_is_ordered_after_the_end_of_an_epoch() {
     let asked = |timestamp| sealed(&mut replicas(), 0, Body::Request(request(0, timestamp, 1)));
@@ -59,13 +59,13 @@ fn nothing_is_ordered_after_the_end_of_an_epoch() {
     );
 }
 
-/// Claim: the next epoch begins where the state at its beginning is stable, not where an earlier one is; who asks for the end of the
+/// The next epoch begins where the state at its beginning is stable, not where an earlier one is; who asks for the end of the
 /// one before is given it, if it is who it says.
 #[test]
 fn nobody_goes_over_before_the_end_is_stable() {
     let mut replicas = replicas();
     let (digest, end) = (Digest([7; 32]), STABLE + 1);
-    let mut spoken = said(&mut replicas).into_iter();
+    let mut spoken = claimed(&mut replicas).into_iter();
     let is_status = |(_, body): &(u32, Body)| matches!(body, Body::Status(_));
     let (_, asks) = spoken.find(is_status).unwrap();
     for (place, crosses) in [(STABLE, false), (end, true)] {

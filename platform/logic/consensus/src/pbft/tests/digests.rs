@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tally_model::{Epoch, SetRecord, Suite};
 
-use super::said::request;
+use super::samples::request;
 use super::{SET, keys, membership, record};
 use crate::digest::Digest;
 use crate::message::pbft::{Batch, Reconfig, Request};
@@ -13,7 +13,7 @@ use crate::pbft::batch::StoredBatch;
 use crate::pbft::execution::Execution;
 use crate::pbft::statement::Content;
 
-/// Claim: a request is named by all that is asked, by whom and when; its signature is left out.
+/// A request is named by all that is asked, by whom and when; its signature is left out.
 #[test]
 fn no_two_requests_have_one_name() {
     let changes: [fn(&mut Request); 7] = [
@@ -36,7 +36,7 @@ fn no_two_requests_have_one_name() {
     assert_eq!(names.len(), changes.len());
 }
 
-/// Claim: a batch is named by its requests in their order, with their signatures, or by all of the change of members in it.
+/// A batch is named by its requests in their order, with their signatures, or by all of the change of members in it.
 #[test]
 fn no_two_batches_have_one_name() {
     let reconfig = Reconfig {
@@ -80,7 +80,7 @@ fn no_two_batches_have_one_name() {
     assert_eq!(names.len(), batches.len());
 }
 
-/// Claim: a membership is named by everything that matters of it: epoch, places, occupants and keys, the worker's included.
+/// A membership is named by everything that matters of it: epoch, places, occupants and keys, the worker's included.
 #[test]
 fn no_two_memberships_have_one_name() {
     let plain = record(SET, Epoch(1));
@@ -104,7 +104,7 @@ fn no_two_memberships_have_one_name() {
     assert_eq!(names.len(), changes.len());
 }
 
-/// Claim: a history is of everything that was executed, in its order, and not of the last place alone.
+/// A history is of everything that was executed, in its order, and not of the last place alone.
 #[test]
 fn no_two_histories_have_one_name() {
     let [one, two, last] = [1, 2, 3].map(|byte| Digest([byte; 32]));

@@ -8,8 +8,8 @@ use std::time::Duration;
 use tally_consensus::pbft::{Body, NewView};
 use tally_consensus::{Body as Outer, Message};
 
-use crate::cast::node;
-use crate::ink;
+use crate::fixtures::node;
+use crate::new_view_encoding;
 use crate::world::World;
 
 fn body(message: &Message) -> Option<&Body> {
@@ -38,7 +38,7 @@ fn what_a_later_view_decided_outlives_what_an_earlier_one_prepared() {
         let dropped = match now.get() {
             0 => early && (to != node(3) || matches!(body(message), Some(Body::Commit(_)))),
             1 => early || with(3),
-            _ => with(1) || (with(3) && to != crate::cast::WORKER && !helps && message.view < 2),
+            _ => with(1) || (with(3) && to != crate::fixtures::WORKER && !helps && message.view < 2),
         };
         dropped.then(Vec::new)
     }));
@@ -96,7 +96,7 @@ fn a_primary_that_forgets_what_was_prepared_is_not_followed() {
                         orders: Vec::new(),
                         ..new.clone()
                     };
-                    forged.signature = ink::new_view(&config, message, 1, &forged);
+                    forged.signature = new_view_encoding::new_view(&config, message, 1, &forged);
                     Some(vec![Message {
                         body: Outer::Pbft(Box::new(Body::NewView(forged))),
                         ..message.clone()
@@ -130,7 +130,7 @@ fn an_opening_that_is_signed_again_is_followed() {
     world.adversary = Some(Box::new(move |from, _, message| match body(message) {
         Some(Body::NewView(new)) if from == 1 => {
             let mut again = new.clone();
-            again.signature = ink::new_view(&config, message, 1, &again);
+            again.signature = new_view_encoding::new_view(&config, message, 1, &again);
             assert_eq!(again.signature, new.signature);
             None
         }

@@ -2,7 +2,7 @@
 
 use tally_model::NodeId;
 
-use super::epochs::Standing;
+use super::epochs::ReplicaStatus;
 use super::quorum::primary;
 use super::replica::Replica;
 use super::statement::{self, scope};
@@ -134,7 +134,7 @@ impl Replica {
         if !self.view.is_before(view) {
             return Err(Refusal::OtherView);
         }
-        if self.standing() == Standing::Learner || primary(membership, view) == self.me {
+        if self.replica_status() == ReplicaStatus::Learner || primary(membership, view) == self.me {
             return Err(Refusal::Misdirected);
         }
         let primary = primary(membership, view);

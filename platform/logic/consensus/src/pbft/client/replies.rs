@@ -28,21 +28,21 @@ impl Client {
         else {
             // A late reply shows that the replica is alive. Its signature is not checked: by forging one, a replica would only delay
             // being reported as silent.
-            if self.reply_monitor.heard(member) {
-                self.tell_full(membership, out);
+            if self.reply_monitor.received(member) {
+                self.report_full(membership, out);
             }
             return Err(Refusal::Stale);
         };
         let slot = reply.slot;
         let effort = &mut self.effort;
-        let heard = flight.hear(membership, reply, |statement, signature| {
+        let received = flight.on_message(membership, reply, |statement, signature| {
             effort.verified += 1;
             peer.key.verify(statement, signature)
         })?;
         self.views.insert(member, view);
         self.broken_connections
-            .heard(now, NodeId::Replica(membership.set(), member));
-        if heard == ReplyQuorum::Waiting {
+            .received(now, NodeId::Replica(membership.set(), member));
+        if received == ReplyQuorum::Waiting {
             return Ok(());
         }
         let Some(flight) = self.flights.remove(&slot) else {
@@ -65,12 +65,12 @@ impl Client {
             self.suspect(membership, liar, "answered otherwise than f+1 others", out);
         }
         self.reply_monitor.answered(now, members, &landed.members);
-        self.tell_led(membership, out);
+        self.report_leader(membership, out);
         self.pump(now, out);
         Ok(())
     }
 
-    fn tell_led(&mut self, membership: &Membership, out: &mut Vec<ClientEvent>) {
+    fn report_leader(&mut self, membership: &Membership, out: &mut Vec<ClientEvent>) {
         if !self.ordered {
             return;
         }
@@ -80,7 +80,7 @@ impl Client {
         }
     }
 
-    fn tell_full(&mut self, membership: &Membership, out: &mut Vec<ClientEvent>) {
+    fn report_full(&mut self, membership: &Membership, out: &mut Vec<ClientEvent>) {
         if self.reply_monitor.set_full(true) {
             out.push(ClientEvent::Full {
                 members: membership.size(),

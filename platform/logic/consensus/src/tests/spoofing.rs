@@ -14,7 +14,7 @@ fn network() -> Network {
     Network::new(config(Suite::Modern, 4, true))
 }
 
-/// Claim: followers do not vote on a batch that the worker did not propose, even if the leader signs its PRE-PREPARE correctly.
+/// Followers do not vote on a batch that the worker did not propose, even if the leader signs its PRE-PREPARE correctly.
 #[test]
 fn an_order_of_what_nobody_asked_for_gets_no_votes() {
     let mut network = network();
@@ -42,7 +42,7 @@ fn an_order_of_what_nobody_asked_for_gets_no_votes() {
     }
 }
 
-/// Claim: a PRE-PREPARE that the leader did not sign gets no vote and uses up no sequence number: the real one is accepted later.
+/// A PRE-PREPARE that the leader did not sign gets no vote and uses up no sequence number: the real one is accepted later.
 #[test]
 fn an_order_that_the_leader_did_not_sign_uses_up_nothing() {
     let mut network = network();
@@ -65,7 +65,7 @@ fn an_order_that_the_leader_did_not_sign_uses_up_nothing() {
     }
 }
 
-/// Claim: nobody is suspected for a report that the leader did not make.
+/// Nobody is suspected for a report that the leader did not make.
 #[test]
 fn an_altered_report_blames_nobody_it_names() {
     let mut network = network();
@@ -83,12 +83,12 @@ fn an_altered_report_blames_nobody_it_names() {
     assert!(!network.suspects().contains(&replica_node(2)));
 }
 
-/// Claim: a replay of the leader's old health report is ignored after a newer one.
+/// A replay of the leader's old health report is ignored after a newer one.
 #[test]
 fn an_old_statement_of_health_is_not_believed_again() {
     let mut network = network();
     let membership = network.membership();
-    let said = |number, silent| {
+    let claimed = |number, silent| {
         let mut health = Health {
             number,
             silent,
@@ -102,13 +102,13 @@ fn an_old_statement_of_health_is_not_believed_again() {
             body: Body::Health(health),
         }
     };
-    let (ill, well) = (said(1, vec![2]), said(2, Vec::new()));
+    let (ill, well) = (claimed(1, vec![2]), claimed(2, Vec::new()));
     for message in [ill.clone(), well] {
         network.deliver(replica_node(0), WORKER, message);
     }
-    let told = network.told.len();
+    let reported = network.reported.len();
     network.deliver(replica_node(0), WORKER, ill);
-    assert_eq!(network.told.len(), told);
+    assert_eq!(network.reported.len(), reported);
     assert_eq!(network.client.refused().get(&Refusal::Stale), Some(&1));
 }
 
@@ -127,7 +127,7 @@ fn request(network: &Network, incarnation: u32, timestamp: u64) -> Request {
     request
 }
 
-/// Claim: a replica of `vote` answers requests that the current worker signed in this epoch. It answers the last request again
+/// A replica of `vote` answers requests that the current worker signed in this epoch. It answers the last request again
 /// without signing again, and no earlier one. A replaced replica answers nothing.
 #[test]
 fn a_replica_of_vote_answers_what_its_worker_signed() {

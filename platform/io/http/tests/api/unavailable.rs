@@ -116,7 +116,7 @@ async fn readiness_ends_with_the_store() {
 /// A closed server gives waiting and new clients the reason, without calling the gateway; once reopened, it calls the gateway
 /// again.
 #[tokio::test]
-async fn a_closed_door_says_why() {
+async fn an_unavailable_gateway_gives_the_reason() {
     let (world, events) = World::unheard(Limits::default()).await;
     let mut waiting = world.connect().await;
     waiting.write(post("/v1/expressions", "", EXPRESSION)).await;
@@ -124,7 +124,7 @@ async fn a_closed_door_says_why() {
         tokio::task::yield_now().await;
     }
     world
-        .door
+        .gateway_handle
         .close("nothing can be stored (the disk is full)".to_owned());
     for refused in [
         waiting.rest().await,
@@ -137,7 +137,7 @@ async fn a_closed_door_says_why() {
     is_503(&not_ready, "not_ready");
     assert!(not_ready.body().contains("the disk is full"), "{}", not_ready.0);
     assert_eq!(events.len(), 1);
-    world.door.open();
+    world.gateway_handle.open();
     let mut heard = world.connect().await;
     heard.write(post("/v1/expressions", "", EXPRESSION)).await;
     while events.len() < 2 {

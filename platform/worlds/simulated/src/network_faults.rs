@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tally_model::{Instant, NodeId};
-use tally_substrate::{Count, Harm, PodIndex};
+use tally_substrate::{Count, NodeNetworkFault, PodIndex};
 
 use crate::faults::Missed;
 use crate::world::World;
@@ -17,19 +17,19 @@ impl World {
         &mut self,
         pod: &str,
         name: &str,
-        harm: Harm,
+        network_fault: NodeNetworkFault,
         length: Duration,
     ) -> Result<(), Missed> {
         let index = self.find(pod)?;
-        let harms = self.broken.entry(index).or_default();
-        harms.begin(name, harm, self.now, self.now + length);
+        let network_faults = self.broken.entry(index).or_default();
+        network_faults.begin(name, network_fault, self.now, self.now + length);
         Ok(())
     }
 
     /// The effects of a fault on the messages of a pod so far; none if the pod is gone.
-    pub fn harm_to(&self, pod: &str, name: &str) -> Option<Count> {
-        let harms = self.broken.get(&self.find(pod).ok()?)?;
-        let mut counts = harms.counts(self.now);
+    pub fn fault_count(&self, pod: &str, name: &str) -> Option<Count> {
+        let network_faults = self.broken.get(&self.find(pod).ok()?)?;
+        let mut counts = network_faults.counts(self.now);
         counts
             .find(|(known, ..)| *known == name)
             .map(|(_, count, _)| count)
@@ -46,12 +46,12 @@ impl World {
         let mut draw = || rand::Rng::next_u64(rng);
         let mut copies = vec![Duration::ZERO];
         for (pod, inward, other) in [(sender, false, to), (receiver, true, from)] {
-            let Some(harms) = pod.and_then(|pod| broken.get_mut(&pod)) else {
+            let Some(network_faults) = pod.and_then(|pod| broken.get_mut(&pod)) else {
                 continue;
             };
             let mut late = Vec::new();
             for copy in copies {
-                let after = harms.pass(inward, other, leaves + copy, &mut draw);
+                let after = network_faults.pass(inward, other, leaves + copy, &mut draw);
                 late.extend(after.into_iter().map(|after| copy + after));
             }
             copies = late;

@@ -16,11 +16,11 @@ use crate::fact::PodFact;
 
 /// An operator's calls.
 #[derive(Clone)]
-pub struct Operate {
+pub struct ApiClient {
     pub(crate) client: Client,
 }
 
-impl Debug for Operate {
+impl Debug for ApiClient {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Operate").finish_non_exhaustive()
     }
@@ -39,7 +39,7 @@ impl PodFacts {
     }
 }
 
-impl Operate {
+impl ApiClient {
     /// An operator's calls through `client`.
     pub const fn new(client: Client) -> Self {
         Self { client }
@@ -171,7 +171,7 @@ impl Operate {
         tally_kubernetes::nodes(&self.client).await
     }
 
-    /// Calls `line` for every line in the log of the pod's running container, from its beginning until it ends.
+    /// Calls `line` forevery line in the log of the pod's running container, from its beginning until it ends.
     ///
     /// # Errors
     /// If the log cannot be opened, or its stream breaks.

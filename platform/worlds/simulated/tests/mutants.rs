@@ -1,4 +1,4 @@
-//! The bug museum: every planted bug is found within a thousand seeds, or by twins. Build with `--features mutants`.
+//! Mutation tests: every planted bug is found within a thousand seeds, or by twins. Build with `--features mutants`.
 
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 #![allow(clippy::print_stdout, reason = "the rows of docs/platform/simulation.md")]
@@ -85,7 +85,7 @@ fn is_found(mutant: Mutant) {
     println!("| `{}` | `{command}` | {how} |", mutant.name());
 }
 
-macro_rules! museum {
+macro_rules! mutant_tests {
     ($($name:ident = $mutant:ident),+ $(,)?) => {
         $(
             #[test]
@@ -102,7 +102,7 @@ macro_rules! museum {
     };
 }
 
-museum! {
+mutant_tests! {
     small_quorum = SmallQuorum,
     no_signatures = NoSignatures,
     primary_prepares = PrimaryPrepares,

@@ -12,7 +12,7 @@ use rand_chacha::ChaCha8Rng;
 use tally_model::{
     Bounds, Limits, Operation, PlatformConfig, Protocol, Scaler, Work, WorkDistribution, WorkKind,
 };
-use tally_simulated::{Costs, Options, Shot, Timeline, World};
+use tally_simulated::{Costs, Options, Timeline, TimelineRequest, World};
 
 const MEAN: f64 = 0.05;
 const REQUESTS: u64 = 12_000;
@@ -71,9 +71,9 @@ fn sojourn(servers: u32, load: f64, distribution: WorkDistribution, seed: u64) -
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let rate = load * f64::from(servers) / MEAN;
     let mut due = 0.0;
-    let shots = (0..REQUESTS).map(move |n| {
+    let schedule = (0..REQUESTS).map(move |n| {
         due -= (1.0 - rng.random::<f64>()).ln() / rate;
-        Shot {
+        TimelineRequest {
             n,
             due: Duration::from_secs_f64(due),
             expression: "1+2".to_owned(),
@@ -82,12 +82,12 @@ fn sojourn(servers: u32, load: f64, distribution: WorkDistribution, seed: u64) -
     });
     let mut world = world(servers, distribution, seed);
     world.play(Timeline {
-        shots: Box::new(shots),
+        schedule: Box::new(schedule),
         users: Vec::new(),
         closed_end: Duration::ZERO,
         drain: Duration::from_hours(10),
         tag: "truth".to_owned(),
-        patience: Duration::from_secs(1),
+        timeout: Duration::from_secs(1),
     });
     while world.has_more_requests() || world.open_requests() > 0 {
         world.advance(Duration::from_secs(10));

@@ -49,7 +49,7 @@ pub enum NetworkFailure {
 
 /// A network fault of one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Harm {
+pub struct NodeNetworkFault {
     /// Which messages are affected.
     pub flow: Flow,
     /// What happens to them.
@@ -71,7 +71,7 @@ pub struct Count {
 #[derive(Clone, Debug)]
 struct Case {
     name: String,
-    harm: Harm,
+    network_fault: NodeNetworkFault,
     until: Instant,
     count: Count,
     /// When the last message from or to another node arrives.
@@ -80,13 +80,19 @@ struct Case {
 
 /// All network faults of one node.
 #[derive(Clone, Debug, Default)]
-pub struct Harms {
+pub struct NodeNetworkFaults {
     cases: Vec<Case>,
 }
 
-impl Harms {
+impl NodeNetworkFaults {
     /// Starts a fault that ends by itself, replacing one of the same name. False if there are too many.
-    pub fn begin(&mut self, name: &str, harm: Harm, now: Instant, until: Instant) -> bool {
+    pub fn begin(
+        &mut self,
+        name: &str,
+        network_fault: NodeNetworkFault,
+        now: Instant,
+        until: Instant,
+    ) -> bool {
         self.cases.retain(|case| case.name != name);
         if self.cases.len() >= KNOWN_MAX {
             let over = self.cases.iter().position(|case| case.until <= now);
@@ -95,7 +101,7 @@ impl Harms {
         }
         self.cases.push(Case {
             name: name.to_owned(),
-            harm,
+            network_fault,
             until,
             count: Count::default(),
             last: BTreeMap::new(),
@@ -135,7 +141,7 @@ impl Case {
         copies: Vec<Duration>,
         draw: &mut dyn FnMut() -> u64,
     ) -> Vec<Duration> {
-        if !self.harm.flow.has(inward) || self.harm.spared.contains(&other) {
+        if !self.network_fault.flow.has(inward) || self.network_fault.spared.contains(&other) {
             return copies;
         }
         self.count.seen += 1;
@@ -143,7 +149,7 @@ impl Case {
             return copies;
         }
         let rest = self.until.since(now);
-        let hurt: Vec<Duration> = match &self.harm.does {
+        let hurt: Vec<Duration> = match &self.network_fault.does {
             NetworkFailure::Held => copies.iter().map(|copy| rest.max(*copy)).collect(),
             NetworkFailure::Rough(conditions) => {
                 let mut hurt = Vec::new();
@@ -192,15 +198,15 @@ mod tests {
         NodeId::Replica(set, index)
     }
 
-    fn hurt_by(does: NetworkFailure, flow: Flow, spared: &[NodeId]) -> Harms {
-        let harm = Harm {
+    fn affected_by(does: NetworkFailure, flow: Flow, spared: &[NodeId]) -> NodeNetworkFaults {
+        let network_fault = NodeNetworkFault {
             flow,
             does,
             spared: spared.iter().copied().collect(),
         };
-        let mut harms = Harms::default();
-        assert!(harms.begin("f", harm, at(0), at(100)));
-        harms
+        let mut network_faults = NodeNetworkFaults::default();
+        assert!(network_faults.begin("f", network_fault, at(0), at(100)));
+        network_faults
     }
 
     /// A deterministic sequence of distinct words.
@@ -217,13 +223,13 @@ mod tests {
     /// Held messages arrive when the fault ends, not before. The other direction, spared nodes and later messages are unaffected.
     #[test]
     fn a_held_message_arrives_at_the_end() {
-        let mut harms = hurt_by(NetworkFailure::Held, Flow::Inward, &[replica(2)]);
-        let mut pass = |inward, other, now| harms.pass(inward, other, at(now), &mut words());
+        let mut network_faults = affected_by(NetworkFailure::Held, Flow::Inward, &[replica(2)]);
+        let mut pass = |inward, other, now| network_faults.pass(inward, other, at(now), &mut words());
         assert_eq!(pass(true, replica(1), 30), [MS * 70]);
         assert_eq!(pass(false, replica(1), 30), [Duration::ZERO]);
         assert_eq!(pass(true, replica(2), 30), [Duration::ZERO]);
         assert_eq!(pass(true, replica(1), 100), [Duration::ZERO]);
-        let counts: Vec<_> = harms.counts(at(100)).collect();
+        let counts: Vec<_> = network_faults.counts(at(100)).collect();
         assert_eq!(counts, [("f", Count { seen: 2, hurt: 1 }, true)]);
     }
 
@@ -241,10 +247,10 @@ mod tests {
             ..CALM
         };
         for (conditions, keeps_order) in [(jitter, true), (reorder, false)] {
-            let mut harms = hurt_by(NetworkFailure::Rough(conditions), Flow::Both, &[]);
+            let mut network_faults = affected_by(NetworkFailure::Rough(conditions), Flow::Both, &[]);
             let mut draw = words();
             let arrivals: Vec<Instant> = (0..80)
-                .map(|now| at(now) + harms.pass(true, replica(1), at(now), &mut draw)[0])
+                .map(|now| at(now) + network_faults.pass(true, replica(1), at(now), &mut draw)[0])
                 .collect();
             assert_eq!(arrivals.is_sorted(), keeps_order, "{arrivals:?}");
         }
@@ -260,11 +266,11 @@ mod tests {
             duplicate: 500_000,
             ..CALM
         };
-        let mut harms = hurt_by(NetworkFailure::Rough(conditions), Flow::Outward, &[]);
+        let mut network_faults = affected_by(NetworkFailure::Rough(conditions), Flow::Outward, &[]);
         let mut draw = words();
         let mut copies = [0; 3];
         for _ in 0..10_000 {
-            let passed = harms.pass(false, NodeId::Control, at(50), &mut draw);
+            let passed = network_faults.pass(false, NodeId::Control, at(50), &mut draw);
             assert!(passed.iter().all(|after| *after == MS * 50));
             copies[passed.len()] += 1;
         }
@@ -273,21 +279,22 @@ mod tests {
             (23..=27).contains(&lost) && (35..=40).contains(&once) && (35..=40).contains(&twice),
             "{copies:?}"
         );
-        let count = harms.counts(at(50)).next().unwrap().1;
+        let count = network_faults.counts(at(50)).next().unwrap().1;
         assert_eq!((count.seen, count.hurt), (10_000, 10_000));
     }
 
     /// Faults that have ended make room; active ones do not.
     #[test]
     fn a_node_remembers_a_limited_number() {
-        let harm = Harm {
+        let network_fault = NodeNetworkFault {
             flow: Flow::Both,
             does: NetworkFailure::Held,
             spared: BTreeSet::new(),
         };
-        let mut harms = Harms::default();
-        let mut begin =
-            |name: usize, now| harms.begin(&name.to_string(), harm.clone(), at(now), at(now + 10));
+        let mut network_faults = NodeNetworkFaults::default();
+        let mut begin = |name: usize, now| {
+            network_faults.begin(&name.to_string(), network_fault.clone(), at(now), at(now + 10))
+        };
         assert!((0..KNOWN_MAX).all(|name| begin(name, 0)));
         assert!(!begin(KNOWN_MAX, 5));
         assert!(begin(KNOWN_MAX, 10));

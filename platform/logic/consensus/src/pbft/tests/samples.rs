@@ -142,7 +142,7 @@ fn opening(replicas: &mut [Replica], stable: Option<&CheckpointProof>, prepared:
 }
 
 /// One message of every kind with its view, signed by whom it is of; view changes and openings with and without certificates.
-pub(super) fn said(replicas: &mut [Replica]) -> Vec<(u32, Body)> {
+pub(super) fn claimed(replicas: &mut [Replica]) -> Vec<(u32, Body)> {
     let (digest, member) = (Digest([7; 32]), 1);
     let stable = stable(replicas, STABLE, digest);
     let prepared = proof(replicas, 0, STABLE + 1, digest);
@@ -306,12 +306,13 @@ pub(super) fn take(replica: &mut Replica, view: u32, body: Body) -> (Result<(), 
 
 /// Whether nothing was ever said to a replica, as far as it goes by what it was told.
 pub(super) fn is_untouched(replica: &Replica) -> bool {
-    let told =
+    let reported =
         replica.pending.is_empty() && replica.future_votes.is_empty() && replica.checkpoints.ahead.is_none();
     let voted = (0..4).all(|member| {
         replica.changes.get(member).is_none() && replica.checkpoints.own_after(member, 0).is_empty()
     });
-    told && voted
+    reported
+        && voted
         && replica.log_len() == 0
         && (replica.executed(), replica.stable()) == (replica.epochs.base(), replica.epochs.base())
         && !replica.is_changing()

@@ -11,12 +11,12 @@ use super::{Facts, Invariant};
 type Place = (usize, u8, u32, u32, u64);
 
 #[derive(Default)]
-pub struct OneVoice {
-    said: BTreeMap<Place, Vec<u8>>,
+pub struct NoEquivocation {
+    claimed: BTreeMap<Place, Vec<u8>>,
     left: BTreeMap<usize, (u32, u32)>,
 }
 
-impl Invariant for OneVoice {
+impl Invariant for NoEquivocation {
     fn step(&mut self, facts: &Facts<'_>, out: &[Outgoing]) -> Result<(), String> {
         for sent in out {
             let tally_consensus::Body::Pbft(body) = &sent.message.body else {
@@ -46,7 +46,7 @@ impl Invariant for OneVoice {
                 return Err(format!("replica {} votes in a view it left", facts.copy.index));
             }
             let place = (facts.number, words.0, epoch, view, words.1);
-            if *self.said.entry(place).or_insert_with(|| words.2.clone()) != words.2 {
+            if *self.claimed.entry(place).or_insert_with(|| words.2.clone()) != words.2 {
                 return Err(format!(
                     "replica {} says two things at {place:?}",
                     facts.copy.index
@@ -57,7 +57,7 @@ impl Invariant for OneVoice {
     }
 
     fn replaced(&mut self, number: usize) {
-        self.said.retain(|place, _| place.0 != number);
+        self.claimed.retain(|place, _| place.0 != number);
         self.left.remove(&number);
     }
 }

@@ -5,7 +5,7 @@ use tally_consensus::pbft::{CheckpointProof, NewView, PreparedProof, ViewChange}
 use tally_consensus::{Message, PROTOCOL_VERSION, Vote};
 use tally_model::{NodeId, Operation, PlatformConfig};
 
-use crate::cast::{CLUSTER, identity, node};
+use crate::fixtures::{CLUSTER, identity, node};
 
 /// BLAKE3 of the parts, each with its length, under the domain of view changes (suite `modern`).
 fn digest(parts: &[&[u8]]) -> [u8; 32] {

@@ -11,7 +11,7 @@ use crate::world::{Copy, World};
 impl World {
     /// What was certified, by request number.
     pub fn certified(&self) -> BTreeMap<u128, Outcome> {
-        self.told
+        self.reported
             .iter()
             .filter_map(|event| match event {
                 ClientEvent::Certified { job, outcome, .. } => Some((job.task.request.0, outcome.clone())),
@@ -45,7 +45,7 @@ impl World {
                 format!(
                     "[{} {:?}{}{} view {}{} executed {} stable {}]",
                     copy.index,
-                    replica.standing(),
+                    replica.replica_status(),
                     if copy.up { "" } else { " down" },
                     if copy.correct { "" } else { " faulty" },
                     replica.view(),

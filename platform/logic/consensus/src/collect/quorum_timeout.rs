@@ -1,7 +1,7 @@
 //! How long the worker waits for a quorum, and when it stops believing a leader that finds none.
 //!
-//! Nobody knows how long members take, so the timeout doubles when it expired and the next epoch begins with batches still
-//! unanswered; otherwise members that are merely slower than the timeout would be replaced for ever (Castro and Liskov, OSDI
+//! How long members take is unknown, so the timeout doubles when it expired and the next epoch begins with batches still
+//! unanswered; otherwise members that are merely slower than the timeout would be replaced forever (Castro and Liskov, OSDI
 //! 1999, section 4.4; Dwork, Lynch and Stockmeyer, JACM 1988). A leader that reports missing votes may be suppressing them
 //! itself, so it is believed in one epoch only.
 
@@ -13,7 +13,7 @@ use tally_model::{Epoch, Instant};
 const DOUBLINGS: u32 = 6;
 
 /// A leader, as (index, incarnation).
-pub(super) type Occupant = (u8, u32);
+pub(super) type LeaderId = (u8, u32);
 
 /// The worker's timeout, and what it knows of leaders without a quorum.
 #[derive(Debug)]
@@ -23,7 +23,7 @@ pub(super) struct QuorumTimeout {
     /// A timeout ran out in this epoch, and nothing was certified since.
     gave_up: bool,
     /// The leader that found no quorum, and the epoch in which it first reported that; none if a batch was certified since.
-    without_quorum: Option<(Occupant, Epoch)>,
+    without_quorum: Option<(LeaderId, Epoch)>,
 }
 
 impl QuorumTimeout {
@@ -69,7 +69,7 @@ impl QuorumTimeout {
     }
 
     /// `leader` found no quorum. True if it found none in an earlier epoch either, although members were replaced since.
-    pub(super) fn no_quorum(&mut self, leader: Occupant, epoch: Epoch) -> bool {
+    pub(super) fn no_quorum(&mut self, leader: LeaderId, epoch: Epoch) -> bool {
         match self.without_quorum {
             Some((known, since)) if known == leader => since < epoch,
             _ => {
@@ -94,36 +94,36 @@ mod tests {
     /// The timeout doubles, up to a limit, only if it expired and the next epoch began with unanswered batches; quick answers
     /// halve it.
     #[test]
-    fn patience_doubles_with_what_achieved_nothing_and_comes_back() {
-        let mut patience = QuorumTimeout::new(BASE);
-        patience.turn(true);
-        assert_eq!(patience.timeout(), BASE, "somebody else was replaced");
-        patience.give_up();
-        patience.turn(false);
-        assert_eq!(patience.timeout(), BASE, "nothing waits");
+    fn the_timeout_doubles_with_what_achieved_nothing_and_comes_back() {
+        let mut base_timeout = QuorumTimeout::new(BASE);
+        base_timeout.turn(true);
+        assert_eq!(base_timeout.timeout(), BASE, "somebody else was replaced");
+        base_timeout.give_up();
+        base_timeout.turn(false);
+        assert_eq!(base_timeout.timeout(), BASE, "nothing waits");
         for _ in 0..20 {
-            patience.give_up();
-            patience.turn(true);
+            base_timeout.give_up();
+            base_timeout.turn(true);
         }
-        assert_eq!(patience.timeout(), BASE * 64);
-        assert_eq!(patience.grace(), BASE * 63);
-        patience.answered(BASE * 16);
-        assert_eq!(patience.timeout(), BASE * 64, "it needed them");
+        assert_eq!(base_timeout.timeout(), BASE * 64);
+        assert_eq!(base_timeout.grace(), BASE * 63);
+        base_timeout.answered(BASE * 16);
+        assert_eq!(base_timeout.timeout(), BASE * 64, "it needed them");
         for _ in 0..20 {
-            patience.answered(Duration::ZERO);
+            base_timeout.answered(Duration::ZERO);
         }
-        assert_eq!(patience.timeout(), BASE);
+        assert_eq!(base_timeout.timeout(), BASE);
     }
 
     /// A leader that reports no quorum is believed in one epoch only; an answer or a new leader resets that.
     #[test]
     fn a_leader_without_a_quorum_is_believed_once() {
-        let mut patience = QuorumTimeout::new(BASE);
-        assert!(!patience.no_quorum((2, 0), Epoch(5)));
-        assert!(!patience.no_quorum((2, 0), Epoch(5)), "the same report again");
-        assert!(patience.no_quorum((2, 0), Epoch(6)));
-        assert!(!patience.no_quorum((2, 1), Epoch(7)), "another occupant");
-        patience.answered(BASE);
-        assert!(!patience.no_quorum((2, 1), Epoch(8)));
+        let mut base_timeout = QuorumTimeout::new(BASE);
+        assert!(!base_timeout.no_quorum((2, 0), Epoch(5)));
+        assert!(!base_timeout.no_quorum((2, 0), Epoch(5)), "the same report again");
+        assert!(base_timeout.no_quorum((2, 0), Epoch(6)));
+        assert!(!base_timeout.no_quorum((2, 1), Epoch(7)), "another occupant");
+        base_timeout.answered(BASE);
+        assert!(!base_timeout.no_quorum((2, 1), Epoch(8)));
     }
 }

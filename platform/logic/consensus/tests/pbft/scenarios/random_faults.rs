@@ -4,16 +4,16 @@ use std::time::Duration;
 
 use tally_model::NodeId;
 
-use crate::cast::{WORKER, node};
+use crate::fixtures::{WORKER, node};
 use crate::rng::Rng;
-use crate::world::{Weather, World};
+use crate::world::{NetworkConditions, World};
 
 /// Draws a network, faults within f, and a stretch of time; then heals and demands every answer.
 fn swarm(seed: u64) -> World {
     let mut rng = Rng(seed ^ 0x5eed);
     let n = if rng.chance(150) { 7 } else { 4 };
     let mut world = World::small(n, seed);
-    world.weather = Weather {
+    world.conditions = NetworkConditions {
         delay: (50, 50 + rng.below(20_000)),
         lost: rng.below(200),
         doubled: rng.below(100),
@@ -69,20 +69,20 @@ fn turn_into_twins(world: &mut World, index: u8, rng: &mut Rng) {
         let NodeId::Replica(_, to) = to else {
             return None;
         };
-        let heard = if from == twin {
+        let received = if from == twin {
             side[usize::from(to)]
         } else if from == usize::from(index) {
             !side[usize::from(to)]
         } else {
             true
         };
-        (!heard).then(Vec::new)
+        (!received).then(Vec::new)
     }));
 }
 
 /// Two hundred seeds.
 #[test]
-fn whatever_the_weather_nothing_wrong_is_said_and_after_it_everything_is_answered() {
+fn random_faults_cause_no_wrong_message_and_afterwards_everything_is_answered() {
     std::thread::scope(|scope| {
         for half in 0..2 {
             scope.spawn(move || {
@@ -108,9 +108,9 @@ fn a_seed_repeats_its_run() {
 
 /// A network slower than the timeout still gets answers, since each view that achieves nothing makes the next one longer.
 #[test]
-fn patience_doubles_until_the_network_is_fast_enough() {
+fn the_timeout_doubles_until_the_network_is_fast_enough() {
     let mut world = World::small(4, 1);
-    world.weather.delay = (400_000, 500_000);
+    world.conditions.delay = (400_000, 500_000);
     world.submit(4);
     world.must_answer(60_000);
 }

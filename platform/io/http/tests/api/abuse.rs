@@ -179,7 +179,7 @@ async fn connections_and_handlers_are_capped() {
     let accepted = world.post("/v1/expressions", "", r#"{"expression":"1"}"#).await;
     let path = accepted.header("location").unwrap().to_owned();
     let mut waiting = Vec::new();
-    while world.door.gauge().waiting < cap as u64 {
+    while world.gateway_handle.gauge().waiting < cap as u64 {
         if waiting.len() < cap {
             let mut client = world.connect().await;
             let events = format!("GET {path}?wait=30s HTTP/1.1\r\nhost: x\r\n\r\n");
@@ -198,7 +198,7 @@ async fn connections_and_handlers_are_capped() {
     for client in &mut waiting {
         client.until("done").await;
     }
-    assert_eq!(world.door.most_active_requests(), cap);
+    assert_eq!(world.gateway_handle.most_active_requests(), cap);
     drop(waiting);
     while world.get("/healthz").await.status() != 200 {
         tokio::task::yield_now().await;

@@ -2,13 +2,13 @@
 
 #![allow(clippy::unwrap_used, reason = "in a test a panic is the report")]
 
-#[path = "door/abuse.rs"]
+#[path = "api/abuse.rs"]
 mod abuse;
-#[path = "door/requests.rs"]
+#[path = "api/requests.rs"]
 mod requests;
-#[path = "door/streaming.rs"]
+#[path = "api/streaming.rs"]
 mod streaming;
-#[path = "door/unavailable.rs"]
+#[path = "api/unavailable.rs"]
 mod unavailable;
-#[path = "door/world.rs"]
+#[path = "api/world.rs"]
 mod world;

@@ -37,7 +37,7 @@ pub(crate) enum Part {
 /// A server in front of a gateway whose scheduler answers what the test tells it to.
 pub(crate) struct World {
     pub(crate) address: SocketAddr,
-    pub(crate) door: GatewayHandle,
+    pub(crate) gateway_handle: GatewayHandle,
     broken: Arc<Mutex<Option<Part>>>,
     answers: mpsc::UnboundedSender<AnswerMessage>,
     pub(crate) inbound: mpsc::UnboundedReceiver<RequestMessage>,
@@ -54,7 +54,7 @@ impl World {
         let (world, events, answers, clock) = Self::built(limits, broken).await;
         let fake = Fake {
             gateway: Gateway::new(limits, Timing::default()),
-            door: world.door.clone(),
+            gateway_handle: world.gateway_handle.clone(),
             store: BTreeMap::new(),
             sent: answers.sent,
             broken: Arc::clone(&world.broken),
@@ -80,15 +80,15 @@ impl World {
     ) {
         let began = tokio::time::Instant::now();
         let clock = move || Instant::from_nanos(1) + began.elapsed();
-        let (door, events) = GatewayHandle::new(limits, Arc::new(clock), Arc::new(Nothing));
+        let (gateway_handle, events) = GatewayHandle::new(limits, Arc::new(clock), Arc::new(Nothing));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        tokio::spawn(serve(listener, door.clone(), std::future::pending()));
+        tokio::spawn(serve(listener, gateway_handle.clone(), std::future::pending()));
         let (answers, outbound) = mpsc::unbounded_channel();
         let (sent, inbound) = mpsc::unbounded_channel();
         let world = Self {
             address,
-            door,
+            gateway_handle,
             broken: Arc::new(Mutex::new(broken)),
             answers,
             inbound,
@@ -163,7 +163,7 @@ struct Ends {
 
 struct Fake {
     gateway: Gateway,
-    door: GatewayHandle,
+    gateway_handle: GatewayHandle,
     store: BTreeMap<String, String>,
     sent: mpsc::UnboundedSender<RequestMessage>,
     broken: Arc<Mutex<Option<Part>>>,
@@ -202,7 +202,11 @@ impl Fake {
     fn obey(&mut self, now: Instant, out: &mut Vec<GatewayCommand>) {
         while !out.is_empty() {
             for command in std::mem::take(out) {
-                if let Some(event) = self.door.obey(command).and_then(|command| self.port(command)) {
+                if let Some(event) = self
+                    .gateway_handle
+                    .obey(command)
+                    .and_then(|command| self.port(command))
+                {
                     self.gateway.handle(now, GatewayEvent::Port(event), out);
                 }
             }

@@ -1,6 +1,6 @@
-//! Processor sharing: each running thread gets a share of the processors by its weight, and at most one whole processor.
+//! Processor sharing: each running thread gets a share of the CPUs by its weight, and at most one whole CPU.
 //!
-//! There are no ticks. A virtual clock counts the processor time of a thread that always runs. The end of a job is a fixed
+//! There are no ticks. A virtual clock counts the CPU time of a thread that always runs. The end of a job is a fixed
 //! value of that clock, however many threads come and go meanwhile.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tally_model::{Instant, nanos};
 
-/// Parts of a nanosecond in which processor time is counted; in 64 bits they last for 200 days.
+/// Parts of a nanosecond in which CPU time is counted; in 64 bits they last for 200 days.
 const PARTS: u64 = 1_024;
 /// The weight of a normal thread over a light one: roles request 100 millicores and workers 10 (deploy/base).
 const WEIGHT: u128 = 10;
@@ -16,29 +16,29 @@ const WEIGHT: u128 = 10;
 /// The job queue of a thread.
 #[derive(Debug)]
 struct JobQueue<J> {
-    /// The end of the first job, as a value of [`Processors::virtual_time`].
+    /// The end of the first job, as a value of [`Cpus::virtual_time`].
     end: u64,
-    /// Jobs with the processor time that they need.
+    /// Jobs with the CPU time that they need.
     jobs: VecDeque<(u64, J)>,
 }
 
-/// The processors of one machine, with all threads `T` that compute and their jobs `J`.
+/// The CPUs of one host, with all threads `T` that compute and their jobs `J`.
 #[derive(Debug)]
-pub(crate) struct Processors<T, J> {
+pub(crate) struct Cpus<T, J> {
     count: u32,
     now: Instant,
-    /// The virtual clocks: the processor time of a thread that has run since the beginning, for normal and for light threads.
+    /// The virtual clocks: the CPU time of a thread that has run since the beginning, for normal and for light threads.
     virtual_time: [u64; 2],
     light: fn(T) -> bool,
     queues: BTreeMap<T, JobQueue<J>>,
     /// The ends of all first jobs.
     ends: [BTreeSet<(u64, T)>; 2],
-    /// Threads that spin until a point in time, however little processor time they get.
+    /// Threads that spin until a point in time, however little CPU time they get.
     spinning: BTreeSet<T>,
 }
 
-impl<T: Copy + Ord, J> Processors<T, J> {
-    /// `count` idle processors; at least one.
+impl<T: Copy + Ord, J> Cpus<T, J> {
+    /// `count` idle CPUs; at least one.
     pub(crate) fn new(count: u32) -> Self {
         Self {
             count: count.max(1),
@@ -60,7 +60,7 @@ impl<T: Copy + Ord, J> Processors<T, J> {
         usize::from((self.light)(thread))
     }
 
-    /// The part of a processor that a thread of each class gets, as a fraction.
+    /// The part of a CPU that a thread of each class gets, as a fraction.
     fn shares(&self) -> [(u128, u128); 2] {
         let mut threads = self.ends.each_ref().map(|ends| ends.len() as u128);
         for thread in &self.spinning {
@@ -86,7 +86,7 @@ impl<T: Copy + Ord, J> Processors<T, J> {
         self.now = now;
     }
 
-    /// Appends a job that needs `takes` of processor time to a thread's queue.
+    /// Appends a job that needs `takes` of CPU time to a thread's queue.
     pub(crate) fn add(&mut self, now: Instant, thread: T, takes: Duration, job: J) {
         self.advance_to(now);
         let takes = nanos(takes).saturating_mul(PARTS);
@@ -174,30 +174,30 @@ mod tests {
         Instant::from_nanos(millis * 1_000_000)
     }
 
-    /// The millisecond in which each job ends on `count` processors. A job is given as thread, start and length.
+    /// The millisecond in which each job ends on `count` CPUs. A job is given as thread, start and length.
     fn ends(count: u32, jobs: &[(u8, u64, u64)]) -> Vec<(usize, u64)> {
-        let mut processors = Processors::new(count);
+        let mut cpus = Cpus::new(count);
         let mut ended = Vec::new();
         let mut come = (0..).zip(jobs).peekable();
         loop {
-            let next = processors.next();
+            let next = cpus.next();
             if let Some((job, (thread, begins, takes))) =
                 come.next_if(|(_, (_, begins, _))| next.is_none_or(|next| at(*begins) <= next))
             {
-                processors.add(at(*begins), *thread, Duration::from_millis(*takes), job);
+                cpus.add(at(*begins), *thread, Duration::from_millis(*takes), job);
                 continue;
             }
             let Some(now) = next else { return ended };
-            while let Some(job) = processors.take(now) {
+            while let Some(job) = cpus.take(now) {
                 ended.push((job, now.as_nanos().div_ceil(1_000_000)));
             }
         }
     }
 
-    /// A single thread runs at full speed, three on two processors at two thirds, and a new thread slows the others from then
+    /// A single thread runs at full speed, three on two CPUs at two thirds, and a new thread slows the others from then
     /// on.
     #[test]
-    fn everybody_gets_an_equal_part_and_at_most_a_processor() {
+    fn everybody_gets_an_equal_part_and_at_most_a_cpu() {
         assert_eq!(ends(2, &[(0, 5, 10), (1, 5, 10)]), [(0, 15), (1, 15)]);
         assert_eq!(
             ends(2, &[(0, 0, 10), (1, 0, 10), (2, 0, 20)]),
@@ -209,14 +209,14 @@ mod tests {
     #[test]
     fn a_light_thread_gets_a_tenth_or_what_is_left() {
         for (count, end) in [(1, 11), (2, 1)] {
-            let mut processors = Processors::new(count).with_light(|thread| thread == 1);
-            processors.spin(at(0), 0);
-            processors.add(at(0), 1, Duration::from_millis(1), ());
-            assert_eq!(processors.next(), Some(at(end)));
+            let mut cpus = Cpus::new(count).with_light(|thread| thread == 1);
+            cpus.spin(at(0), 0);
+            cpus.add(at(0), 1, Duration::from_millis(1), ());
+            assert_eq!(cpus.next(), Some(at(end)));
         }
     }
 
-    /// A thread does one job after the other, however many processors there are.
+    /// A thread does one job after the other, however many CPUs there are.
     #[test]
     fn a_thread_does_one_job_after_the_other() {
         assert_eq!(
@@ -228,25 +228,25 @@ mod tests {
     /// An interjected job comes first and costs the interrupted one nothing but time.
     #[test]
     fn an_interjected_job_comes_first() {
-        let mut processors = Processors::new(1);
-        processors.add(at(0), 0, Duration::from_millis(10), "long");
-        processors.interject(at(4), 0, Duration::from_millis(3), "urgent");
-        assert_eq!(processors.next(), Some(at(7)));
-        assert_eq!(processors.take(at(7)), Some("urgent"));
-        assert_eq!(processors.take(at(12)), None);
-        assert_eq!(processors.take(at(13)), Some("long"));
+        let mut cpus = Cpus::new(1);
+        cpus.add(at(0), 0, Duration::from_millis(10), "long");
+        cpus.interject(at(4), 0, Duration::from_millis(3), "urgent");
+        assert_eq!(cpus.next(), Some(at(7)));
+        assert_eq!(cpus.take(at(7)), Some("urgent"));
+        assert_eq!(cpus.take(at(12)), None);
+        assert_eq!(cpus.take(at(13)), Some("long"));
     }
 
     /// A spinning thread takes its share from the others until it ends; an ended thread takes nothing.
     #[test]
     fn spinning_threads_take_their_part() {
-        let mut processors = Processors::new(1);
-        processors.add(at(0), 0, Duration::from_millis(10), ());
-        processors.add(at(0), 1, Duration::from_millis(10), ());
-        processors.end(at(0), 1);
-        processors.spin(at(0), 2);
-        assert_eq!(processors.next(), Some(at(20)));
-        processors.end(at(10), 2);
-        assert_eq!(processors.next(), Some(at(15)));
+        let mut cpus = Cpus::new(1);
+        cpus.add(at(0), 0, Duration::from_millis(10), ());
+        cpus.add(at(0), 1, Duration::from_millis(10), ());
+        cpus.end(at(0), 1);
+        cpus.spin(at(0), 2);
+        assert_eq!(cpus.next(), Some(at(20)));
+        cpus.end(at(10), 2);
+        assert_eq!(cpus.next(), Some(at(15)));
     }
 }

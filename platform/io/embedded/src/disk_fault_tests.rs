@@ -23,7 +23,7 @@ fn is_broken<T: std::fmt::Debug>(result: Result<T, Error>) {
     );
 }
 
-/// Claim: after a failed `fsync` no write is acknowledged and all waiting callers get an error. This lasts even if the disk
+/// After a failed `fsync` no write is acknowledged and all waiting callers get an error. This lasts even if the disk
 /// recovers, because the data of the failed `fsync` stays lost.
 #[tokio::test]
 async fn a_failed_fsync_breaks_the_store_for_good() {
@@ -56,7 +56,7 @@ async fn a_failed_fsync_breaks_the_store_for_good() {
     is_broken(store.watch("").await.map(|_| ()));
 }
 
-/// Claim: a watch with more changed keys than it can buffer lists again and ends at the newest values, deleted keys included.
+/// A watch with more changed keys than it can buffer lists again and ends at the newest values, deleted keys included.
 #[tokio::test]
 async fn a_watch_that_fell_behind_lists_again() {
     let (_folder, store, _) = open();

@@ -1,16 +1,16 @@
-//! The machine that all processes share, with its threads and their jobs.
+//! The host that all processes share, with its threads and their jobs.
 
 use std::collections::{BTreeSet, VecDeque};
 
 use tally_model::Instant;
 use tally_substrate::PodIndex;
 
-use crate::costs::Machine;
+use crate::costs::Host;
+use crate::cpus::Cpus;
 use crate::pods::{PodEvent, PodRequest};
-use crate::processors::Processors;
 use crate::world_event::{Role, RoleEvent};
 
-/// A thread that uses the processors.
+/// A thread that uses the CPUs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Thread {
     /// A role of the control plane, including the work of queue and store for it.
@@ -19,7 +19,7 @@ pub(crate) enum Thread {
     Starter(u32),
     /// The state machine of a pod.
     Pod(PodIndex),
-    /// A task that burns processor time in a pod.
+    /// A task that burns CPU time in a pod.
     Spin(PodIndex),
 }
 
@@ -40,11 +40,11 @@ pub(crate) enum Job {
     Nothing,
 }
 
-/// The machine, if there is one.
+/// The host, if there is one.
 #[derive(Debug)]
 pub(crate) struct Shared {
-    pub(crate) costs: Machine,
-    pub(crate) processors: Processors<Thread, Job>,
+    pub(crate) costs: Host,
+    pub(crate) cpus: Cpus<Thread, Job>,
     pub(crate) armed: Option<Instant>,
     /// Pods that are starting, and those that wait to start.
     pub(crate) starting: BTreeSet<PodIndex>,
@@ -52,10 +52,10 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    pub(crate) fn new(costs: Machine) -> Self {
+    pub(crate) fn new(costs: Host) -> Self {
         Self {
             costs,
-            processors: Processors::new(costs.processors)
+            cpus: Cpus::new(costs.cpus)
                 .with_light(|thread| matches!(thread, Thread::Pod(_) | Thread::Spin(_))),
             armed: None,
             starting: BTreeSet::new(),

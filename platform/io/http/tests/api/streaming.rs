@@ -64,7 +64,7 @@ async fn observations_are_replayed_and_continued() {
     let world = World::start(Limits::default()).await;
     for at in 0..3 {
         world
-            .door
+            .gateway_handle
             .observe(&Observation::new(Instant::from_nanos(at), Step::Decision));
     }
     let mut client = world.connect().await;
@@ -72,7 +72,7 @@ async fn observations_are_replayed_and_continued() {
     let seen = client.until("\"at\":2").await;
     assert!(seen.contains("id: 1\n") && !seen.contains("\"at\":0"), "{seen}");
     world
-        .door
+        .gateway_handle
         .observe(&Observation::new(Instant::from_nanos(77), Step::Decision));
     client.until("\"at\":77").await;
 }

@@ -7,14 +7,14 @@ use tally_model::{Epoch, SetId};
 use tally_substrate::PodIndex;
 
 use super::of_set;
-use crate::invariant::{Invariant, Sent, Verdict};
+use crate::invariant::{CheckResult, Invariant, Sent};
 
 /// Kind of statement, epoch, view and place.
 type Place = (u8, Epoch, u32, u64);
 
 /// The content of a message, for comparison.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Said {
+enum Content {
     Digest(Digest),
     /// Which requests a batch holds: worker's incarnation, slot, timestamp.
     Requests(Vec<(u32, u8, u64)>),
@@ -22,28 +22,32 @@ enum Said {
 
 /// Per member and incarnation, because a replacement has a key of its own.
 #[derive(Debug, Default)]
-pub(super) struct OneVoice {
-    said: BTreeMap<(PodIndex, SetId), BTreeMap<Place, Said>>,
+pub(super) struct NoEquivocation {
+    said: BTreeMap<(PodIndex, SetId), BTreeMap<Place, Content>>,
 }
 
-fn statement(view: u32, epoch: Epoch, body: &Body) -> Option<(Place, Said)> {
+fn statement(view: u32, epoch: Epoch, body: &Body) -> Option<(Place, Content)> {
     let said = match body {
-        Body::Commit(vote) => ((0, epoch, view, vote.sequence), Said::Digest(vote.root)),
+        Body::Commit(vote) => ((0, epoch, view, vote.sequence), Content::Digest(vote.root)),
         Body::PrePrepare(order) => (
             (1, epoch, view, order.sequence),
-            Said::Requests(vec![(0, order.propose.slot, order.propose.timestamp)]),
+            Content::Requests(vec![(0, order.propose.slot, order.propose.timestamp)]),
         ),
         Body::Pbft(body) => match &**body {
             pbft::Body::PrePrepare(order) => {
                 let requests = &order.batch.requests;
                 let names = requests.iter().map(|r| (r.incarnation, r.slot, r.timestamp));
-                ((2, epoch, view, order.sequence), Said::Requests(names.collect()))
+                (
+                    (2, epoch, view, order.sequence),
+                    Content::Requests(names.collect()),
+                )
             }
-            pbft::Body::Prepare(prepare) => {
-                ((3, epoch, view, prepare.sequence), Said::Digest(prepare.digest))
-            }
-            pbft::Body::Commit(commit) => ((4, epoch, view, commit.sequence), Said::Digest(commit.digest)),
-            pbft::Body::Checkpoint(point) => ((5, epoch, 0, point.sequence), Said::Digest(point.digest)),
+            pbft::Body::Prepare(prepare) => (
+                (3, epoch, view, prepare.sequence),
+                Content::Digest(prepare.digest),
+            ),
+            pbft::Body::Commit(commit) => ((4, epoch, view, commit.sequence), Content::Digest(commit.digest)),
+            pbft::Body::Checkpoint(point) => ((5, epoch, 0, point.sequence), Content::Digest(point.digest)),
             _ => return None,
         },
         _ => return None,
@@ -51,7 +55,7 @@ fn statement(view: u32, epoch: Epoch, body: &Body) -> Option<(Place, Said)> {
     Some(said)
 }
 
-impl Invariant for OneVoice {
+impl Invariant for NoEquivocation {
     fn name(&self) -> &'static str {
         "one-voice"
     }
@@ -64,7 +68,7 @@ impl Invariant for OneVoice {
         self.said.retain(|(of, _), _| *of != pod);
     }
 
-    fn sent(&mut self, sent: &Sent<'_>) -> Verdict {
+    fn sent(&mut self, sent: &Sent<'_>) -> CheckResult {
         let (Some(message), Some(pod)) = (of_set(sent), sent.pod) else {
             return Ok(());
         };
