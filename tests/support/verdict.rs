@@ -69,7 +69,8 @@ impl Untimed {
 
 /// Evaluates an expectation on the correctness counts and the success rate of a trial; none if it needs more.
 fn holds(line: &Value, trial: &Value) -> Option<bool> {
-    let condition = parse_condition(line["text"].as_str()?).ok()?;
+    let condition =
+        parse_condition(line["text"].as_str()?, &tally_platform_config::format().metrics()).ok()?;
     let whole = matches!(line["when"].as_str()?, "" | "always" | "measure");
     // Lateness decides which requests meet a fault.
     let undisturbed = whole && items(&trial["faults"]).next().is_none();

@@ -1,21 +1,10 @@
 //! A pattern and a length become due times in integer nanoseconds.
 
-use std::time::Duration;
-
-use crate::course::{self, Piece};
+use crate::rate_curve::{self, Piece, Span};
 use crate::{Pattern, Rate, Stream};
 
 /// Nanoseconds in a second times the millionths of a rate: `i * SCALE / micro` is the due time of request `i`.
 const SCALE: u128 = 1_000_000_000_000_000;
-
-/// The two phases in which requests are sent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Span {
-    /// Length of the warm-up.
-    pub warmup: Duration,
-    /// Length of the measure phase.
-    pub measure: Duration,
-}
 
 /// Due times of one load in nanoseconds since the start of the trial, never decreasing. Empty for `closed`.
 #[derive(Clone, Debug)]
@@ -34,7 +23,7 @@ pub struct Arrivals {
 impl Arrivals {
     /// The arrivals of `pattern` over `span`; only random ones read `stream`.
     pub fn new(pattern: &Pattern, span: Span, mut stream: Stream) -> Self {
-        let pieces = course::pieces(pattern, span, &mut stream);
+        let pieces = rate_curve::pieces(pattern, span, &mut stream);
         Self {
             pieces,
             piece: 0,
@@ -140,6 +129,8 @@ fn slope(start: u64, end: u64, from: Rate, to: Rate, i: u64) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use proptest::prelude::*;
 

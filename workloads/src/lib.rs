@@ -6,16 +6,17 @@
 mod arrivals;
 mod azure;
 mod catalog;
-mod course;
 mod fingerprint;
 mod pattern;
 mod rate;
+mod rate_curve;
 mod stream;
 
-pub use arrivals::{Arrivals, Span};
+pub use arrivals::Arrivals;
 pub use azure::{Recorded, SYNTHETIC_SEED, TracePart, read_trace, synthetic};
 pub use catalog::{CATALOG, CatalogEntry, catalog_entry};
 pub use fingerprint::{FINGERPRINTED, Fingerprint, fingerprint};
 pub use pattern::Pattern;
 pub use rate::Rate;
+pub use rate_curve::Span;
 pub use stream::Stream;

@@ -1,125 +1,38 @@
-//! Every error code of an experiment file, with a page of help.
+//! The error codes of experiment files, with their explanations. A plug-in adds its own.
 
-/// Codes and their help, in order. A plug-in adds its own.
+#[rustfmt::skip]
 pub(crate) const CODES: &[(&str, &str)] = &[
-    (
-        "F0101",
-        "The file is not TOML. The message says what was expected at the place shown. Common causes: a text without quotes, a key twice, a bracket that is not closed.",
-    ),
-    (
-        "F0102",
-        "The file is larger than 1 MiB. Experiments describe requests, they do not list them: use `expr = { kind = \"tree\", ... }`.",
-    ),
-    (
-        "F0201",
-        "A key that this table does not have. Unknown keys are errors, because a misspelt `trails = 10` would otherwise silently run once.",
-    ),
-    (
-        "F0202",
-        "A key that is needed is missing. Which keys are needed can depend on others: `pattern = \"burst\"` needs `base`, `peak`, `at` and `for`.",
-    ),
-    (
-        "F0203",
-        "A value of the wrong type: a number where a text belongs, or the other way round. Durations, rates and sizes are texts with a unit: `\"250ms\"`, `\"400/s\"`, `\"64KiB\"`.",
-    ),
-    (
-        "F0204",
-        "A quantity without a unit, or with one that does not belong there. Durations: ns, us, ms, s, m, h. Rates: /s, /m, /h. Sizes: B, kB, MB, KiB, MiB, GiB.",
-    ),
-    (
-        "F0205",
-        "A value outside of its bounds. Everything has bounds, so that a slip of the pen cannot start a million processes.",
-    ),
-    (
-        "F0206",
-        "A value that is not one of the names known here. The help line gives the nearest, or all of them.",
-    ),
-    (
-        "F0207",
-        "A value or key that people look for and that Tally does not have. The help line says what to use instead.",
-    ),
-    (
-        "F0208",
-        "A fault without `for`. Every fault has a duration, so that it ends even if the harness dies.",
-    ),
-    (
-        "F0209",
-        "One key is given twice, in different spellings: `max_rate` and `max-rate`, or `ready_timeout` and its older name `patience`.",
-    ),
-    (
-        "F0210",
-        "A key that has no effect beside the others of its table, such as `rate` of a burst. It is an error because somebody meant something by it.",
-    ),
-    (
-        "F0211",
-        "An override `--set key=value` that reaches nothing. A key is the path in the file; tables of a list are reached by name or number: `load.spike.peak=200/s`.",
-    ),
-    (
-        "F0301",
-        "A name that is not made of 1 to 40 of the characters a-z, 0-9 and `-`. Names become paths of files. That of an experiment begins with a letter or digit and is not `latest` or `comparisons`, which stand for something else beside it.",
-    ),
-    ("F0302", "Two loads or two faults with the same name."),
-    (
-        "F0460",
-        "A template or a check that cannot be read. Templates have values in braces, `/orders/{{ id }}`; checks compare what came back, `status == 201 && json('$.key') == id`. The help line says what to write at the place shown.",
-    ),
-    (
-        "F0501",
-        "An expectation that cannot be read. Comparisons are joined by `&&`: `p99(latency) < 800ms && lost == 0`.",
-    ),
-    (
-        "F0502",
-        "A function and a metric that do not go together. Times need a function (`p99(latency)`), counters and shares need none; `rate` and `count` take counters.",
-    ),
-    (
-        "F0503",
-        "A metric that does not exist. `tally explain METRIC` explains each one.",
-    ),
-    (
-        "F0504",
-        "Units that do not go together: a time against a bare number, a count against a percentage.",
-    ),
-    ("F0505", "A percentile outside of p50 to p99.99."),
-    (
-        "F0506",
-        "A metric, or a form of a condition, that people look for and that Tally does not have. The help line says what to use instead.",
-    ),
-    (
-        "F0507",
-        "A `when` that refers to a fault the file does not have, or a time of faults asked for where no fault is: `before` and `steady`.",
-    ),
-    (
-        "F0508",
-        "A comparison that no run can change: two constants, a share above 1, a division by 0.",
-    ),
-    (
-        "F0509",
-        "A function that does not exist. There are p50 to p99.99, avg, min, max, median, rate and count.",
-    ),
-    (
-        "F0601",
-        "A fault that begins or ends outside of the measure phase. `at` counts from the start of that phase, so that changing the warm-up moves nothing.",
-    ),
-    (
-        "F0602",
-        "Two faults at once on the same role. Their effects and recoveries could not be told apart.",
-    ),
-    ("F0604", "A burst outside of the measure phase."),
-    ("F0605", "More than 5,000,000 requests in one trial."),
-    (
-        "F0701",
-        "A fault on a role that this platform does not have, such as a leader with `protocol = \"none\"`.",
-    ),
-    (
-        "F0801",
-        "Fewer trials than an interval needs: with n trials an order-statistic interval of the median covers 1 - 2/2^n, which reaches 95 % at n = 6.",
-    ),
-    (
-        "F0802",
-        "A percentile of fewer requests than it divides: p99 of 50 requests is only their maximum.",
-    ),
-    (
-        "F0901",
-        "A fault longer than `max_fault` in [safety], which is 60s unless the file says otherwise.",
-    ),
+    ("F0101", "The file is not valid TOML. The message says what was expected at the place shown. Common causes: a string without quotes, a duplicate key, an unclosed bracket."),
+    ("F0102", "The file is larger than 1 MiB. Describe requests with templates, data files or generators instead of listing them."),
+    ("F0201", "The table has no such key. Unknown keys are errors, because a misspelled `trails = 10` would otherwise silently run one trial."),
+    ("F0202", "A required key is missing. Which keys are required can depend on others: `pattern = \"burst\"` needs `base`, `peak`, `at` and `for`."),
+    ("F0203", "A value has the wrong type, such as a number in place of a string. Durations, rates and sizes are strings with a unit: `\"250ms\"`, `\"400/s\"`, `\"64KiB\"`."),
+    ("F0204", "A quantity has no unit, or the wrong one. Durations: ns, us, ms, s, m, h. Rates: /s, /m, /h. Sizes: B, kB, MB, KiB, MiB, GiB."),
+    ("F0205", "A value is out of bounds. Every value has bounds, so that a typo cannot start a million processes."),
+    ("F0206", "A value is not one of the allowed names. The help line shows the closest one, or all of them."),
+    ("F0207", "Tally does not have this key or value, although other tools do. The help line says what to use instead."),
+    ("F0208", "A fault has no `for`. Every fault has a duration, so that it ends even if Tally is killed."),
+    ("F0209", "One key is given twice in different spellings: `max_rate` and `max-rate`, or `ready_timeout` and its alias `patience`."),
+    ("F0210", "A key has no effect together with the other keys, such as `rate` in a burst. This is an error because the experiment would not do what its author meant."),
+    ("F0211", "An override, `--set key=value`, does not match anything. A key is the path in the file; a table of a list is selected by name or index: `load.spike.peak=200/s`."),
+    ("F0301", "A name is invalid. Names become file paths, so they have 1 to 40 of the characters a-z, 0-9 and `-`. The name of an experiment starts with a letter or digit and cannot be `latest` or `comparisons`."),
+    ("F0302", "Two loads, checks or faults have the same name."),
+    ("F0460", "A template or a check has a syntax error. Templates have placeholders in braces, `/orders/{{ id }}`; checks are conditions on the response, `status == 201 && json('$.key') == id`. The help line says how to fix it."),
+    ("F0501", "An expectation has a syntax error. It consists of comparisons, combined with `&&`, `||` and `!`: `p99(latency) < 800ms && lost == 0`."),
+    ("F0502", "A function does not apply to this metric. Durations need a function (`p99(latency)`), counters and ratios need none; `rate` and `count` take counters."),
+    ("F0503", "There is no such metric. `tally explain METRIC` explains each one."),
+    ("F0504", "The units do not match, such as a duration compared with a bare number, or a count with a percentage."),
+    ("F0505", "A percentile is outside p50 to p99.99."),
+    ("F0506", "Tally does not have this metric or form of condition, although other tools do. The help line says what to use instead."),
+    ("F0507", "A key refers to a fault, load or program that the file does not have, or a per-fault metric is used with `before` or `steady`, which contain no fault."),
+    ("F0508", "A comparison does not depend on the run: it has two constants, a ratio above 1, or a division by 0."),
+    ("F0509", "There is no such function. The functions are p50 to p99.99, avg, min, max, median, rate and count."),
+    ("F0601", "A fault starts or ends outside the measure phase. `at` counts from the start of that phase, so changing the warm-up does not move faults."),
+    ("F0602", "Two faults overlap on the same victim. Their effects and recoveries could not be told apart."),
+    ("F0604", "A burst is outside the measure phase."),
+    ("F0605", "A trial has more than 5,000,000 requests, or a fault is repeated more than 100 times."),
+    ("F0701", "The target has nothing that this fault could affect, such as a leader with `protocol = \"none\"`."),
+    ("F0801", "There are too few trials for a confidence interval. With n trials, an order-statistic interval of the median covers 1 - 2/2^n, which reaches 95 % at n = 6."),
+    ("F0802", "There are too few requests for this percentile: the p99 of 50 requests is only their maximum."),
+    ("F0901", "A fault lasts longer than `max_fault`, or the load exceeds `max_rate`. Both limits are set in [safety]."),
 ];

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::diagnose::{Diagnostics, Place, did_you_mean};
 use crate::document::Node;
 use crate::keys::{HOUR, Kind, Table};
-use crate::{Condition, MetricRef, Verdict, keys, parse_condition};
+use crate::{Condition, Metric, MetricRef, Verdict, keys, parse_condition};
 
 /// The part of a trial to which an expectation applies.
 ///
@@ -97,6 +97,7 @@ keys! {
 pub(crate) fn read(
     table: &Table<ExpectKeys>,
     faults: &[&str],
+    metrics: &[Metric],
     diagnostics: &mut Diagnostics,
 ) -> Option<Expectation> {
     let keys = &table.keys;
@@ -106,7 +107,7 @@ pub(crate) fn read(
         table.no_effect(&["grace"], "without `abort = true`", help, diagnostics);
     }
     let (that, node) = keys.that.as_ref()?;
-    let condition = parse_condition(that)
+    let condition = parse_condition(that, metrics)
         .map_err(|all| all.into_iter().for_each(|found| node.report(found, diagnostics)))
         .ok()?;
     let when = when?;

@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use crate::diagnose::Diagnostics;
 use crate::keys::{Addition, Reader, Word};
 use crate::schedule::Payload;
-use crate::{ClosedLoad, Experiment, Extension, Load};
+use crate::{ClosedLoad, Experiment, Extension, Load, Metric};
 
 /// The experiment files that a build of Tally understands. The default has no plug-in, so every file needs a `[target]`.
 #[derive(Clone, Debug, Default)]
@@ -22,6 +22,11 @@ impl Format {
         self.additions.extend(plugin.keys());
         self.plugin = Some(plugin);
         self
+    }
+
+    /// The metrics that expectations can use, in the order of the manual.
+    pub fn metrics(&self) -> Vec<Metric> {
+        Metric::all(self.plugin.map_or(&[], |plugin| plugin.metrics()))
     }
 
     /// The names and texts of the templates for `tally init`, simplest first. Each is a valid experiment.
@@ -60,6 +65,9 @@ pub trait Plugin: Debug + Sync {
 
     /// The keys that it adds to the tables of the file.
     fn keys(&self) -> Vec<Addition>;
+
+    /// The metrics that it adds.
+    fn metrics(&self) -> &'static [Metric];
 
     /// Reads its top-level keys. For a service, it refuses them and returns its defaults.
     fn read_target(&self, file: &Reader, is_service: bool, diagnostics: &mut Diagnostics) -> Extension;

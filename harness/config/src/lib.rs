@@ -60,8 +60,3 @@ pub use tally_history::{Function, Metric};
 pub use units::{duration as parse_duration, say_duration};
 pub use vocabulary::{Meaning, meanings, vocabulary};
 pub use window::Window;
-
-/// All metrics, in the order of the manual.
-pub fn metrics() -> Vec<Metric> {
-    Metric::all(tally_platform_history::metric::ALL)
-}

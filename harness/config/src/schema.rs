@@ -32,7 +32,7 @@ fn table(section: &Section, format: &Format) -> Value {
             }
             (false, _) => {}
         }
-        property["description"] = json!(description(&key));
+        property["description"] = json!(description(&key, format));
         if let Some(default) = key
             .default
             .and_then(|default| default.parse::<toml::Value>().ok())
@@ -49,8 +49,9 @@ fn table(section: &Section, format: &Format) -> Value {
 }
 
 /// The text that editors show: the help of the key and of each of its values.
-fn description(key: &Key) -> String {
-    let metrics = crate::metrics()
+fn description(key: &Key, format: &Format) -> String {
+    let metrics = format
+        .metrics()
         .into_iter()
         .map(|metric| (metric.name(), metric.help()));
     let words: Vec<Word> = match key.kind {

@@ -94,7 +94,7 @@ pub fn meanings(name: &str, format: &Format) -> Vec<Meaning> {
     } else {
         vocabulary(format)
     };
-    let metrics = crate::metrics();
+    let metrics = format.metrics();
     let other = other_names(&metrics).filter(|(other, _)| *other == name);
     all.into_iter()
         .filter(|meaning| {
@@ -147,7 +147,8 @@ fn everything(format: &Format) -> Vec<Meaning> {
         let known = topics.iter().position(|(place, _)| *place == value.place);
         known.unwrap_or(topics.len())
     });
-    let metrics = crate::metrics()
+    let metrics = format
+        .metrics()
         .into_iter()
         .map(|metric| (metric.name(), metric.help()));
     let of = |topic, place, words: &[Word]| -> Vec<Meaning> {

@@ -1,6 +1,6 @@
 //! Experiments with a service of the user's own.
 
-use tally_config::{Plan, parse};
+use tally_config::{Format, Plan, parse};
 
 const ORDERS: &str = r#"
 version = 1
@@ -37,28 +37,24 @@ that = "lost == 0 && success_rate >= 60% && answer_gap < 5s"
 /// Everything that a service needs is read, and goes through JSON unchanged, as a stored run has it.
 #[test]
 fn a_service_is_read_whole() {
-    let experiment = parse(ORDERS, &tally_config::Format::default()).unwrap();
+    let experiment = parse(ORDERS, &Format::default()).unwrap();
     let service = experiment.service().unwrap();
     assert_eq!(service.programs[0].name, "service");
     assert_eq!(service.asks[0].requests[0].line(), "POST /orders");
     assert_eq!(service.checks_of("create", false).count(), 1);
     assert_eq!(service.checks_of("create", true).count(), 1);
     assert_eq!(experiment.faults[0].program.as_deref(), Some("service"));
-    let plan = Plan::expand(&experiment, &tally_config::Format::default());
+    let plan = Plan::expand(&experiment, &Format::default());
     assert_eq!(plan.schedule.len(), 220);
     let text = serde_json::to_string(&experiment).unwrap();
     let again: tally_config::Experiment = serde_json::from_str(&text).unwrap();
     assert_eq!(again, experiment);
-    let other = parse(
-        &ORDERS.replace("POST /orders", "PUT /orders"),
-        &tally_config::Format::default(),
-    )
-    .unwrap();
+    let other = parse(&ORDERS.replace("POST /orders", "PUT /orders"), &Format::default()).unwrap();
     assert_ne!(
-        Plan::expand(&other, &tally_config::Format::default()).fingerprint,
+        Plan::expand(&other, &Format::default()).fingerprint,
         plan.fingerprint
     );
-    let words = tally_config::explain(&experiment, &tally_config::Format::default());
+    let words = tally_config::explain(&experiment, &Format::default());
     assert!(
         words.contains("POST /orders, with the rows of users.csv round and round"),
         "{words}"
@@ -112,22 +108,10 @@ fn what_does_not_fit_is_told_at_its_place() {
             "\"create\"",
             "at most 20000/s are allowed",
         ),
-        (
-            "[target]",
-            "[platform]\nscaler = \"threshold\"\n[target]",
-            "platform",
-            "a file tests a service",
-        ),
-        (
-            "success_rate >= 60%",
-            "view_changes == 0",
-            "\"lost",
-            "a service has latency",
-        ),
     ] {
         let text = ORDERS.replacen(old, new, 1);
         assert_ne!(text, ORDERS, "{old}");
-        let diagnostics = parse(&text, &tally_config::Format::default()).unwrap_err();
+        let diagnostics = parse(&text, &Format::default()).unwrap_err();
         let found = diagnostics.iter().find(|problem| {
             let span = problem
                 .span
@@ -139,33 +123,12 @@ fn what_does_not_fit_is_told_at_its_place() {
     }
 }
 
-/// Keys of a service in a file without one are refused by name.
+/// A build without a plug-in says what a file without `[target]` lacks.
 #[test]
-fn keys_of_a_service_need_a_target() {
-    let text = r#"
-version = 1
-name = "x"
-phases = { measure = "1s" }
-[[load]]
-name = "a"
-pattern = "constant"
-rate = "5/s"
-expr = ["1+1"]
-request = "GET /"
-[[check]]
-name = "c"
-that = "status == 200"
-[safety]
-hosts = ["a"]
-"#;
-    let diagnostics = parse(text, &tally_config::Format::default()).unwrap_err();
-    let named = |key: &str| {
-        diagnostics
-            .iter()
-            .any(|problem| problem.message == format!("`{key}` means nothing here"))
-    };
-    assert!(
-        named("request") && named("check") && named("hosts"),
-        "{diagnostics:#?}"
-    );
+fn without_a_plugin_a_file_needs_a_target() {
+    let text = "version = 1\nname = 'x'\nphases = { measure = '1s' }\n\
+                load = [{ name = 'a', pattern = 'constant', rate = '5/s', request = 'GET /' }]";
+    let diagnostics = parse(text, &Format::default()).unwrap_err();
+    let messages: Vec<&str> = diagnostics.iter().map(|found| found.message.as_str()).collect();
+    assert_eq!(messages, ["`[target]` is missing in the file"]);
 }

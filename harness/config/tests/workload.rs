@@ -1,6 +1,6 @@
 //! Experiments with a workload on Kubernetes.
 
-use tally_config::{FaultKind, Plan, parse};
+use tally_config::{FaultKind, Format, Plan, parse};
 
 const CHECKOUT: &str = r#"
 version = 1
@@ -28,7 +28,7 @@ for = "10s"
 /// A first question may go to a pod that has just left, and take its whole timeout. There must be time for another.
 #[test]
 fn a_workload_is_asked_again_after_a_timeout() {
-    let service = parse(CHECKOUT, &tally_config::Format::default())
+    let service = parse(CHECKOUT, &Format::default())
         .unwrap()
         .service()
         .unwrap()
@@ -39,8 +39,8 @@ fn a_workload_is_asked_again_after_a_timeout() {
 /// A workload's settings are all read, survive a JSON round trip as in a stored run, and appear in the explanation.
 #[test]
 fn a_workload_is_read_whole() {
-    let experiment = parse(CHECKOUT, &tally_config::Format::default())
-        .unwrap_or_else(|diagnostics| panic!("{diagnostics:#?}"));
+    let experiment =
+        parse(CHECKOUT, &Format::default()).unwrap_or_else(|diagnostics| panic!("{diagnostics:#?}"));
     let service = experiment.service();
     let workload = service.and_then(|service| service.workload.as_ref());
     let Some(workload) = workload else {
@@ -51,7 +51,7 @@ fn a_workload_is_read_whole() {
         (workload.min_ready, &workload.contexts[..]),
         (2, &["kind-shop".to_owned()][..])
     );
-    let fault = &Plan::expand(&experiment, &tally_config::Format::default()).faults[0];
+    let fault = &Plan::expand(&experiment, &Format::default()).faults[0];
     assert_eq!(
         (&fault.kind, fault.program.as_deref()),
         (&FaultKind::PodDelete, Some("app=checkout"))
@@ -61,7 +61,7 @@ fn a_workload_is_read_whole() {
         stored.and_then(|stored| serde_json::from_value(stored).ok()),
         Some(experiment.clone())
     );
-    let words = tally_config::explain(&experiment, &tally_config::Format::default());
+    let words = tally_config::explain(&experiment, &Format::default());
     assert!(
         words.contains("it is shop/deployment/checkout on kind-shop"),
         "{words}"
@@ -72,12 +72,7 @@ fn a_workload_is_read_whole() {
 /// Every kind of fault that applies to a workload is read, and the error for any other kind lists them all.
 #[test]
 fn a_workload_suffers_what_a_cluster_can_do() {
-    let read = |kind: &str| {
-        parse(
-            &CHECKOUT.replacen("pod-delete", kind, 1),
-            &tally_config::Format::default(),
-        )
-    };
+    let read = |kind: &str| parse(&CHECKOUT.replacen("pod-delete", kind, 1), &Format::default());
     for (name, kind) in [
         ("pod-delete", FaultKind::PodDelete),
         ("evict", FaultKind::Evict),
@@ -130,9 +125,7 @@ fn what_a_workload_cannot_have_is_refused() {
     ] {
         let text = CHECKOUT.replacen(from, to, 1);
         assert_ne!(text, CHECKOUT, "{from}");
-        let diagnostics = parse(&text, &tally_config::Format::default())
-            .err()
-            .unwrap_or_default();
+        let diagnostics = parse(&text, &Format::default()).err().unwrap_or_default();
         assert!(
             diagnostics
                 .iter()
@@ -147,33 +140,17 @@ fn what_a_workload_cannot_have_is_refused() {
 fn arms_are_read_and_counted() {
     let experiment = parse(
         include_str!("../../../examples/kubernetes/arms.toml"),
-        &tally_config::Format::default(),
+        &Format::default(),
     )
     .unwrap();
     assert_eq!(
         experiment.compare.as_ref().unwrap().changes[1][0].0,
         "target.manifest"
     );
-    let told = tally_config::explain(&experiment, &tally_config::Format::default());
+    let told = tally_config::explain(&experiment, &Format::default());
     assert!(
         told.contains("8 trials of each of 2 arms, 24 min in all"),
         "{told}"
     );
     assert!(told.contains("about 114 min"), "{told}");
-}
-
-/// Without a `[target]`, the `scaler` of an arm is the platform's.
-#[test]
-fn an_arm_of_the_platform_names_its_scaler() {
-    let smoke = include_str!("../../../workloads/catalog/smoke.toml");
-    let file = format!("trials = 6\n{smoke}\n[compare.arms]\nother = {{ scaler = \"kalman\" }}");
-    assert_eq!(
-        parse(&file, &tally_config::Format::default())
-            .unwrap()
-            .compare
-            .unwrap()
-            .changes[0][0]
-            .0,
-        "platform.scaler"
-    );
 }

@@ -13,8 +13,8 @@ const FUNCTIONS: [&str; 10] = [
 ];
 
 /// A name without parentheses: one value, or the slowest of the faults or scale-ups.
-pub(crate) fn bare(name: &str, span: Span) -> Parsed<Term> {
-    let metric = metric(name, span)?;
+pub(crate) fn bare(name: &str, span: Span, metrics: &[Metric]) -> Parsed<Term> {
+    let metric = metric(name, span, metrics)?;
     let function = match metric.form() {
         Form::Share | Form::Counter | Form::Number | Form::Time => Function::Value,
         Form::Times(DurationOf::Fault | DurationOf::ScaleUp) => Function::Max,
@@ -33,12 +33,11 @@ pub(crate) fn bare(name: &str, span: Span) -> Parsed<Term> {
     }))
 }
 
-pub(crate) fn metric(name: &str, span: Span) -> Parsed<Metric> {
-    let metrics = crate::metrics();
+pub(crate) fn metric(name: &str, span: Span, metrics: &[Metric]) -> Parsed<Metric> {
     if let Some(metric) = metrics.iter().find(|metric| metric.name() == name) {
         return Ok(*metric);
     }
-    if let Some((_, instead)) = other_names(&metrics).find(|(other, _)| *other == name) {
+    if let Some((_, instead)) = other_names(metrics).find(|(other, _)| *other == name) {
         return Err(Diagnostic::new("F0506", format!("`{name}` is not a metric"))
             .at(span)
             .label("not measured")

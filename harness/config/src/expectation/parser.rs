@@ -18,7 +18,7 @@ type Parsed<T> = Result<T, Diagnostic>;
 /// # Errors
 ///
 /// A syntax error, or one problem per comparison, each with its place in `text`: `F0501` to `F0509`.
-pub fn parse_condition(text: &str) -> Result<Condition, Vec<Diagnostic>> {
+pub fn parse_condition(text: &str, metrics: &[Metric]) -> Result<Condition, Vec<Diagnostic>> {
     if text.len() > MAX_TEXT {
         let message = format!("a condition has at most {MAX_TEXT} bytes");
         return Err(vec![
@@ -27,7 +27,7 @@ pub fn parse_condition(text: &str) -> Result<Condition, Vec<Diagnostic>> {
     }
     let root = tally_condition::parse(text, EXAMPLE).map_err(|diagnostic| vec![diagnostic])?;
     let mut diagnostics = Vec::new();
-    let condition = condition(&root, false, &mut diagnostics);
+    let condition = condition(&root, false, metrics, &mut diagnostics);
     if diagnostics.is_empty() {
         Ok(condition)
     } else {
@@ -36,11 +36,18 @@ pub fn parse_condition(text: &str) -> Result<Condition, Vec<Diagnostic>> {
 }
 
 /// A negation moves down to the comparisons (De Morgan), so that a failure can name the limit that was missed.
-fn condition(expr: &Expr<'_>, negated: bool, diagnostics: &mut Vec<Diagnostic>) -> Condition {
+fn condition(
+    expr: &Expr<'_>,
+    negated: bool,
+    metrics: &[Metric],
+    diagnostics: &mut Vec<Diagnostic>,
+) -> Condition {
     let clauses = match &expr.kind {
-        Kind::Not(inner) => return condition(inner, !negated, diagnostics),
+        Kind::Not(inner) => return condition(inner, !negated, metrics, diagnostics),
         Kind::All(items) | Kind::Any(items) => {
-            let parts = items.iter().map(|item| condition(item, negated, diagnostics));
+            let parts = items
+                .iter()
+                .map(|item| condition(item, negated, metrics, diagnostics));
             if matches!(expr.kind, Kind::All(_)) == negated {
                 vec![Clause::Any { any: parts.collect() }]
             } else {
@@ -48,18 +55,18 @@ fn condition(expr: &Expr<'_>, negated: bool, diagnostics: &mut Vec<Diagnostic>) 
             }
         }
         _ => {
-            let read = comparison(expr, negated).map_err(|diagnostic| diagnostics.push(diagnostic));
+            let read = comparison(expr, negated, metrics).map_err(|diagnostic| diagnostics.push(diagnostic));
             read.into_iter().map(Clause::Compare).collect()
         }
     };
     Condition { clauses }
 }
 
-fn comparison(expr: &Expr<'_>, negated: bool) -> Parsed<Comparison> {
+fn comparison(expr: &Expr<'_>, negated: bool, metrics: &[Metric]) -> Parsed<Comparison> {
     let Kind::Compare(left, comparator, right_side) = &expr.kind else {
         return Err(expected("a comparison such as `<` or `==`", expr.span));
     };
-    let (left, right) = (term(left)?, term(right_side)?);
+    let (left, right) = (term(left, metrics)?, term(right_side, metrics)?);
     if left.unit().together(right.unit()).is_none() {
         return Err(mismatch(&left, &right, right_side.span));
     }
@@ -77,18 +84,20 @@ fn comparison(expr: &Expr<'_>, negated: bool) -> Parsed<Comparison> {
     Ok(comparison)
 }
 
-fn term(expr: &Expr<'_>) -> Parsed<Term> {
+fn term(expr: &Expr<'_>, metrics: &[Metric]) -> Parsed<Term> {
     match &expr.kind {
         Kind::Number(text) => constant(text, expr.span),
-        Kind::Name(name) => bare(name, expr.span),
-        Kind::Call(name, argument) => call(name, expr.head, argument),
-        Kind::Arithmetic(left, sign, right) => arithmetic(*sign, term(left)?, term(right)?, expr.head),
+        Kind::Name(name) => bare(name, expr.span, metrics),
+        Kind::Call(name, argument) => call(name, expr.head, argument, metrics),
+        Kind::Arithmetic(left, sign, right) => {
+            arithmetic(*sign, term(left, metrics)?, term(right, metrics)?, expr.head)
+        }
         Kind::Negative(inner) => {
             let minus_one = Term::Constant {
                 value: -1.0,
                 unit: Unit::Number,
             };
-            arithmetic('*', minus_one, term(inner)?, expr.head)
+            arithmetic('*', minus_one, term(inner, metrics)?, expr.head)
         }
         _ => Err(expected("a metric or a number", expr.span)),
     }
@@ -111,9 +120,9 @@ fn constant(text: &str, span: Span) -> Parsed<Term> {
 }
 
 /// `function(metric)` or `function(metric / metric)`.
-fn call(name: &str, span: Span, argument: &Expr<'_>) -> Parsed<Term> {
+fn call(name: &str, span: Span, argument: &Expr<'_>, metrics: &[Metric]) -> Parsed<Term> {
     let sample = match &argument.kind {
-        Kind::Arithmetic(over, '/', under) => Sample::Ratio(named(over)?, named(under)?),
+        Kind::Arithmetic(over, '/', under) => Sample::Ratio(named(over, metrics)?, named(under, metrics)?),
         Kind::Compare(..) => {
             return Err(
                 Diagnostic::new("F0506", "a function takes a metric, not a condition")
@@ -121,7 +130,7 @@ fn call(name: &str, span: Span, argument: &Expr<'_>) -> Parsed<Term> {
                     .help("compare its result, as in `time_to_recover < 5s`"),
             );
         }
-        _ => Sample::One(named(argument)?),
+        _ => Sample::One(named(argument, metrics)?),
     };
     let metric = MetricRef {
         function: function(name, span)?,
@@ -130,9 +139,9 @@ fn call(name: &str, span: Span, argument: &Expr<'_>) -> Parsed<Term> {
     fits(metric, argument.span).map(|()| Term::Metric(metric))
 }
 
-fn named(expr: &Expr<'_>) -> Parsed<Metric> {
+fn named(expr: &Expr<'_>, metrics: &[Metric]) -> Parsed<Metric> {
     match expr.kind {
-        Kind::Name(name) => metric(name, expr.span),
+        Kind::Name(name) => metric(name, expr.span, metrics),
         _ => Err(expected("the name of a metric", expr.span)),
     }
 }

@@ -124,7 +124,7 @@ pub(super) fn read(
         .collect();
     let mut expectations = Vec::new();
     for table in &keys.expect {
-        if let Some(expectation) = expect::read(table, &fault_names, diagnostics) {
+        if let Some(expectation) = expect::read(table, &fault_names, &format.metrics(), diagnostics) {
             places.expectations.push(table.place_of("that"));
             expectations.push(expectation);
         }

@@ -4,8 +4,8 @@ use std::sync::LazyLock;
 
 use tally_base::Diagnostic;
 use tally_config::{
-    Addition, ClosedLoad, Diagnostics, Experiment, Explanation, Extension, Format, Kind, Load, Payload,
-    Plugin, Reader, Word, optional,
+    Addition, ClosedLoad, Diagnostics, Experiment, Explanation, Extension, Format, Kind, Load, Metric,
+    Payload, Plugin, Reader, Word, optional,
 };
 use tally_expression::code;
 
@@ -65,6 +65,10 @@ impl Plugin for Platform {
         ]
     }
 
+    fn metrics(&self) -> &'static [Metric] {
+        tally_platform_history::metric::ALL
+    }
+
     fn read_target(&self, file: &Reader, is_service: bool, diagnostics: &mut Diagnostics) -> Extension {
         if is_service {
             let help = "a file tests a service of your own or Tally's platform: leave `[target]` or this out";
@@ -115,7 +119,7 @@ impl Plugin for Platform {
 
     fn check_stored(&self, experiment: &Experiment) -> Result<(), String> {
         experiment.extension().get::<Settings>()?;
-        let mut loads = experiment.loads.iter();
+        let mut loads = experiment.loads.iter().filter(|_| experiment.service().is_none());
         Ok(loads.try_for_each(|load| load.extension.get::<Expressions>().map(drop))?)
     }
 

@@ -80,7 +80,7 @@ proptest! {
     /// Arbitrary conditions never panic, and what is accepted says the same thing when written out again.
     #[test]
     fn conditions_never_panic(text in "[a-z0-9<>=&|()+*/%. _-]{0,40}|.{0,40}") {
-        if let Ok(condition) = parse_condition(&text) {
+        if let Ok(condition) = parse_condition(&text, &format().metrics()) {
             let _ = condition.evaluate(&|_| Some(1.0));
             prop_assert_eq!(condition.evaluate(&|_| None).held, None);
         }
@@ -94,6 +94,6 @@ fn deep_nesting_is_refused() {
         let source = format!("expr = {}1{}", open.repeat(10_000), close.repeat(10_000));
         assert!(parse(&source, format()).is_err());
     }
-    assert!(parse_condition(&format!("{}1 < lost", "(".repeat(900))).is_err());
-    assert!(parse_condition(&format!("{}1 < lost", "-".repeat(900))).is_err());
+    assert!(parse_condition(&format!("{}1 < lost", "(".repeat(900)), &format().metrics()).is_err());
+    assert!(parse_condition(&format!("{}1 < lost", "-".repeat(900)), &format().metrics()).is_err());
 }

@@ -87,7 +87,7 @@ fn the_schema_knows_which_names_are_taken() {
 fn the_schema_names_the_metrics() {
     let that = &schema(format())["properties"]["expect"]["items"]["properties"]["that"];
     let shown = that["description"].as_str().unwrap();
-    for metric in tally_config::metrics() {
+    for metric in format().metrics() {
         assert!(shown.contains(&format!("`{}`: {}", metric.name(), metric.help())));
     }
 }

@@ -65,7 +65,10 @@ fn functions_and_times_are_those_of_files() {
             "{function}({metric}) < 1{}",
             if metric == "latency" { "s" } else { "" }
         );
-        assert!(parse_condition(&condition).is_ok(), "{condition}");
+        assert!(
+            parse_condition(&condition, &format().metrics()).is_ok(),
+            "{condition}"
+        );
     }
     for time in names("Parts of a trial") {
         let chaos = format()

@@ -30,7 +30,7 @@ fn every_key_makes_another_experiment() {
             parse(text, format()).unwrap_or_else(|diagnostics| panic!("{key}: {diagnostics:#?}\n{text}"))
         };
         assert_ne!(read(&one), read(&other), "`{key}` is read and forgotten");
-        seen.insert(key.to_owned());
+        seen.insert(key.replace('-', "_"));
     };
     let drain = "drain = \"60s\"";
     for (key, beside, value) in PLATFORM {

@@ -21,7 +21,7 @@ pub(crate) const PLATFORM: &[(&str, &str, &str)] = &[
     ("objective", "", "\"1s\""),
     ("scale-interval", "", "\"2s\""),
     ("start-delay", "", "\"2s\""),
-    ("processors", "", "2"),
+    ("cpus", "", "2"),
     ("drift", "", "{ at = \"1s\", factor = 2 }"),
     ("hpa", "", "{ period = \"1s\" }"),
     ("threshold", "", "5"),
@@ -91,9 +91,9 @@ pub(crate) const PLATFORM: &[(&str, &str, &str)] = &[
         "work = { mean = \"1ms\", replicas = true }",
     ),
     (
-        "work.processor",
+        "work.cpu",
         "work = { mean = \"1ms\" }",
-        "work = { mean = \"1ms\", processor = 50 }",
+        "work = { mean = \"1ms\", cpu = 50 }",
     ),
     (
         "work.add",
@@ -132,9 +132,9 @@ pub(crate) const PLATFORM: &[(&str, &str, &str)] = &[
         "work.add = { mean = \"1ms\", replicas = true }",
     ),
     (
-        "work.add.processor",
+        "work.add.cpu",
         "work.add = { mean = \"1ms\" }",
-        "work.add = { mean = \"1ms\", processor = 50 }",
+        "work.add = { mean = \"1ms\", cpu = 50 }",
     ),
 ];
 

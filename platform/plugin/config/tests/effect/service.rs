@@ -8,9 +8,9 @@ phases = { warmup = "1s", measure = "10s", drain = "10s" }
 [target]
 command = ["./orders"]
 environment = { A = "1" }
-folder = "here"
+working_dir = "here"
 ready = "GET /healthz"
-patience = "3s"
+ready_timeout = "3s"
 headers = { x-a = "1" }
 timeout = "3s"
 attempts = 2
@@ -19,7 +19,7 @@ connections = 9
 name = "store"
 command = ["./store"]
 environment = { B = "1", C = "{{ port.service }}" }
-folder = "there"
+working_dir = "there"
 [[load]]
 name = "create"
 pattern = "constant"
@@ -43,6 +43,12 @@ pattern = "constant"
 rate = "4/s"
 request = "PUT /k"
 writes = { key = "k1", value = "v-{{ id }}" }
+[[load]]
+name = "reader"
+pattern = "closed"
+users = 1
+request = "GET /k3"
+reads = { key = "k3", value = "json('$.read')" }
 [[check]]
 name = "created"
 that = "status == 201"
@@ -95,12 +101,12 @@ hosts = ["a.example"]
 /// Each row has a key, and the text replacement in the file that changes it.
 #[rustfmt::skip]
 pub(crate) const KEYS: &[(&str, &str, &str)] = &[
-    ("target.url", "command = [\"./orders\"]\nenvironment = { A = \"1\" }\nfolder = \"here\"", "url = \"http://127.0.0.1:8080\""),
+    ("target.url", "command = [\"./orders\"]\nenvironment = { A = \"1\" }\nworking_dir = \"here\"", "url = \"http://127.0.0.1:8080\""),
     ("target.command", "./orders", "./other"),
     ("target.environment", "A = \"1\"", "A = \"2\""),
-    ("target.folder", "\"here\"", "\"elsewhere\""),
+    ("target.working_dir", "\"here\"", "\"elsewhere\""),
     ("target.ready", "/healthz", "/"),
-    ("target.patience", "patience = \"3s\"", "patience = \"4s\""),
+    ("target.ready_timeout", "ready_timeout = \"3s\"", "ready_timeout = \"4s\""),
     ("target.headers", "x-a = \"1\"", "x-a = \"2\""),
     ("target.http", "attempts = 2", "attempts = 2\nhttp = \"2\""),
     ("target.ca", "attempts = 2", "attempts = 2\nca = \"ca.pem\""),
@@ -113,12 +119,12 @@ pub(crate) const KEYS: &[(&str, &str, &str)] = &[
     ("target.preconnect", "connections = 9", "connections = 9\npreconnect = 2"),
     ("target.redirects", "attempts = 2", "attempts = 2\nredirects = 3"),
     ("target.connect_to", "attempts = 2", "attempts = 2\nurl = \"http://a\"\nconnect_to = \"127.0.0.1:81\""),
-    ("target.max_answer", "attempts = 2", "attempts = 2\nmax_answer = \"2MiB\""),
+    ("target.max_response", "attempts = 2", "attempts = 2\nmax_response = \"2MiB\""),
     ("program", "[[program]]", "[[program]]\nname = \"more\"\ncommand = [\"./more\"]\n[[program]]"),
     ("program.name", "name = \"store\"\ncommand = [\"./store\"]", "name = \"other\"\ncommand = [\"./store\"]\n[[program]]\nname = \"store\"\ncommand = [\"./x\"]"),
     ("program.command", "./store", "./other"),
     ("program.environment", "B = \"1\"", "B = \"2\""),
-    ("program.folder", "\"there\"", "\"elsewhere\""),
+    ("program.working_dir", "\"there\"", "\"elsewhere\""),
     ("load.request", "POST /orders", "PUT /orders"),
     ("load.requests", "body = \"e\"", "body = \"e\"\n[[load.requests]]\nrequest = \"GET /z\""),
     ("load.requests.request", "GET /x", "GET /y"),
@@ -129,6 +135,8 @@ pub(crate) const KEYS: &[(&str, &str, &str)] = &[
     ("load.writes", "writes = { key = \"k1\", value = \"v-{{ id }}\" }", ""),
     ("load.writes.key", "\"k1\"", "\"k2\""),
     ("load.writes.value", "v-{{ id }}", "w-{{ id }}"),
+    ("load.reads.key", "\"k3\"", "\"k4\""),
+    ("load.reads.value", "json('$.read')", "body"),
     ("load.reads", "writes = { key = \"k1\", value = \"v-{{ id }}\" }", "reads = { key = \"k1\", value = \"body\" }"),
     ("load.capture", "request = \"PUT /k\"", "request = \"PUT /k\"\ncapture = \"json('$.id')\""),
     ("load.headers", "x-b = \"1\"", "x-b = \"2\""),

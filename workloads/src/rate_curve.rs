@@ -1,10 +1,19 @@
-//! When the requests of a load pattern come, and how many: time intervals with one arrival process each.
+//! The rate curve of a load pattern: time intervals with one arrival process each.
 
 use std::time::Duration;
 
 use tally_base::nanos;
 
-use crate::{Pattern, Rate, Span, Stream};
+use crate::{Pattern, Rate, Stream};
+
+/// The two phases in which requests are sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Span {
+    /// Length of the warm-up.
+    pub warmup: Duration,
+    /// Length of the measure phase.
+    pub measure: Duration,
+}
 
 /// A time interval with one arrival process.
 #[derive(Clone, Copy, Debug)]
@@ -29,10 +38,10 @@ pub(crate) enum Piece {
     },
 }
 
-/// Stretches that a hill is cut into.
+/// The number of intervals that a hill is cut into.
 const HILL: u64 = 128;
 
-/// The stretches of `pattern` over `span`, in order; `mmpp` draws its changes from `stream`.
+/// The intervals of `pattern` over `span`, in order; `mmpp` draws its changes from `stream`.
 pub(crate) fn pieces(pattern: &Pattern, span: Span, stream: &mut Stream) -> Vec<Piece> {
     let (warmup, end) = (
         nanos(span.warmup),
@@ -78,7 +87,7 @@ pub(crate) fn pieces(pattern: &Pattern, span: Span, stream: &mut Stream) -> Vec<
     }
 }
 
-/// `4x(1-x)` of the way from `base` to `peak` in the middle of each of [`HILL`] stretches.
+/// `4x(1-x)` of the way from `base` to `peak` in the middle of each of [`HILL`] intervals.
 fn hill(warmup: u64, end: u64, base: Rate, peak: Rate) -> Vec<Piece> {
     let length = u128::from(end.saturating_sub(warmup));
     let edge = |i: u64| warmup + (length * u128::from(i) / u128::from(HILL)) as u64;
@@ -181,7 +190,7 @@ fn trace(warmup: u64, end: u64, counts: &[u32], bucket: u64) -> Vec<Piece> {
 }
 
 impl Pattern {
-    /// The peak rate; zero for a closed load, whose answers decide.
+    /// The peak rate; zero for a closed load, whose rate depends on the responses.
     pub fn peak(&self) -> Rate {
         match *self {
             Self::Constant { rate } | Self::Poisson { rate } => rate,
@@ -260,5 +269,4 @@ impl Pattern {
 }
 
 #[cfg(test)]
-#[path = "course/tests.rs"]
 mod tests;
