@@ -279,7 +279,7 @@ impl TrialReport {
     /// Whether it counts, and if not, why.
     pub fn standing(&self) -> TrialValidity {
         let late = (!self.generator.valid).then_some(InvalidReason::GeneratorLate);
-        TrialValidity::with(self.void.flaws().iter().copied().chain(late))
+        TrialValidity::with(self.void.reasons().iter().copied().chain(late))
     }
 }
 

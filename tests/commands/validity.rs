@@ -144,7 +144,7 @@ fn a_run_that_never_ran_says_why() {
         sentence.starts_with("There is no result: no platform runs"),
         "{sentence}"
     );
-    assert_eq!(told["expectations"][0]["shown"], "nothing was played");
+    assert_eq!(told["expectations"][0]["shown"], "nothing was run");
     let page = std::fs::read_to_string(sandbox.path("runs/small/latest/report.html")).unwrap();
     assert!(!page.contains("expects nothing") && page.contains("no platform runs"));
 }

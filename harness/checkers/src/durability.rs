@@ -256,7 +256,7 @@ impl Durability {
                     self.writes.len(),
                     first.unwrap_or_default()
                 ),
-                remedy: "look at the read-back request, and let the run come to its end".to_owned(),
+                remedy: "look at the read-back request, and let the run finish".to_owned(),
             });
         }
         trial.untested_fault(self.writes.iter().map(|write| write.acknowledged).min()?)

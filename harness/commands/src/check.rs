@@ -5,7 +5,7 @@ use std::path::Path;
 use clap::Args;
 use serde_json::{Value, json};
 use tally_checkers::{AuditLimit, CheckReport, Options, Safety};
-use tally_history::{Document, HistoryError, RunReader, RunStatus, told_changed};
+use tally_history::{Document, HistoryError, RunReader, RunStatus, describe_changes};
 
 use crate::global::Global;
 use tally_output::{Exit, Output};
@@ -106,7 +106,7 @@ fn one(run: &RunReader, args: &Check, output: &Output) -> Checked {
     if !gaps.is_empty() || changed.iter().any(|file| is_evidence(file)) {
         exit = exit.worse(Exit::Inconclusive);
     }
-    for gap in gaps.iter().chain(&told_changed(&changed)) {
+    for gap in gaps.iter().chain(&describe_changes(&changed)) {
         output.line(&format!("{}: {gap}", run.id()));
     }
     // A run that is still in progress will write its own `check.json`.

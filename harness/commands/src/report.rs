@@ -118,7 +118,7 @@ fn stored(wanted: &str, global: &Global, output: &Output) -> Result<(RunReader, 
         .document(Document::Results)
         .map_err(|error| error.to_string())?;
     let changed = run.changed().map_err(|error| error.to_string())?;
-    if let Some(text) = tally_history::told_changed(&changed) {
+    if let Some(text) = tally_history::describe_changes(&changed) {
         let warning = Warning {
             code: "changed".into(),
             text: format!("{text}; what is shown here may not be what was measured."),

@@ -1,4 +1,4 @@
-//! The directory of a comparison: runs of the same experiment on different arms, in the order in which they were played.
+//! The directory of a comparison: runs of the same experiment on different arms, in the order in which they ran.
 //!
 //! ```text
 //! runs/comparisons/burst/20260101T101500Z-4f2a/
@@ -31,7 +31,7 @@ pub struct ArmRecord {
 
 /// A trial of one arm.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PlayedTrial {
+pub struct ArmTrial {
     /// Which arm, from 0.
     pub arm: usize,
     /// Which pair, from 1: trials of one pair had the same seed.
@@ -55,7 +55,7 @@ pub struct ComparisonRecord {
     pub stamp: String,
     /// Whether it is running, complete, interrupted or crashed.
     pub status: RunStatus,
-    /// The worst exit code of its trials, once they are all played.
+    /// The worst exit code of its trials, once they have all run.
     pub exit_code: Option<u8>,
     /// Where it ran.
     pub target: String,
@@ -69,8 +69,8 @@ pub struct ComparisonRecord {
     pub pairs: u32,
     /// The arms; the first is the baseline.
     pub arms: Vec<ArmRecord>,
-    /// The trials in the order in which they were played.
-    pub trials: Vec<PlayedTrial>,
+    /// The trials in the order in which they ran.
+    pub trials: Vec<ArmTrial>,
     /// Process id of the writer, and its start time, as in `run.json`.
     pub writer: (u32, Option<u64>),
 }
@@ -137,7 +137,7 @@ impl ComparisonWriter {
     ///
     /// # Errors
     /// If writing to disk fails.
-    pub fn resume(stored: ComparisonReader, kept: Vec<PlayedTrial>, pairs: u32) -> Result<Self> {
+    pub fn resume(stored: ComparisonReader, kept: Vec<ArmTrial>, pairs: u32) -> Result<Self> {
         let record = ComparisonRecord {
             status: RunStatus::Running,
             exit_code: None,
@@ -170,11 +170,11 @@ impl ComparisonWriter {
         self.directory.join(folder)
     }
 
-    /// Adds a trial that was played; durable when this returns.
+    /// Adds a trial that has run; durable when this returns.
     ///
     /// # Errors
     /// If writing to disk fails.
-    pub fn played(&mut self, mut trial: PlayedTrial) -> Result<()> {
+    pub fn add_trial(&mut self, mut trial: ArmTrial) -> Result<()> {
         let below = |run: PathBuf| {
             run.strip_prefix(&self.directory)
                 .map(Path::to_owned)
@@ -275,7 +275,7 @@ impl ComparisonReader {
     }
 
     /// The run directory of a trial, if it is one below this directory.
-    pub fn run(&self, trial: &PlayedTrial) -> Option<PathBuf> {
+    pub fn run(&self, trial: &ArmTrial) -> Option<PathBuf> {
         let run = trial.run.as_ref()?;
         let inside = run
             .components()
@@ -314,14 +314,14 @@ mod tests {
         let arms = [arm("hpa", "hpa"), arm("protocol=none", "protocol-none")];
         let mut writer = ComparisonWriter::create(root.path(), start(&arms)).unwrap();
         let run = writer.arm(1).join("burst/20260101T101500Z-4f2a");
-        let trial = PlayedTrial {
+        let trial = ArmTrial {
             arm: 1,
             pair: 1,
             seed: 42,
             run: Some(run.clone()),
             exit_code: 3,
         };
-        writer.played(trial).unwrap();
+        writer.add_trial(trial).unwrap();
         writer.finish(RunStatus::Complete, 3).unwrap();
         let path = writer.directory().display().to_string();
         let id = format!("burst/{}", writer.record().stamp);
@@ -351,7 +351,7 @@ mod tests {
         let reader = ComparisonReader::open(root.path(), "latest").unwrap().unwrap();
         assert_eq!(reader.directory(), writer.directory());
         for run in ["../../x", "/etc"] {
-            let trial = PlayedTrial {
+            let trial = ArmTrial {
                 arm: 0,
                 pair: 1,
                 seed: 1,

@@ -1,4 +1,4 @@
-//! `env.json`: the machine and the program that made a run. Only facts about hardware and build, nothing of the user's.
+//! `env.json`: the host and the program that made a run. Only facts about hardware and build, nothing of the user's.
 
 use std::sync::OnceLock;
 
@@ -43,13 +43,13 @@ pub struct Environment {
     pub profile: String,
     /// `Linux 6.12.1`.
     pub kernel: Option<String>,
-    /// Processor model.
+    /// CPU model.
     pub cpu: Option<String>,
-    /// Logical processors this process may use.
+    /// Logical CPUs this process may use.
     pub cores: usize,
     /// Physical memory in bytes.
     pub memory: Option<u64>,
-    /// Frequency governor of the first processor.
+    /// Frequency governor of the first CPU.
     pub governor: Option<String>,
     /// Load averages over 1, 5 and 15 minutes when the run began.
     pub load_before: Option<[f64; 3]>,
@@ -58,7 +58,7 @@ pub struct Environment {
 }
 
 impl Environment {
-    /// Collects the facts about this machine. `profile` is the caller's build profile.
+    /// Collects the facts about this host. `profile` is the caller's build profile.
     pub fn observe(profile: &str) -> Self {
         let build = BUILD.get().copied().unwrap_or_default();
         Self {
@@ -69,7 +69,7 @@ impl Environment {
             rustc: build.rustc.map(str::to_owned),
             profile: profile.into(),
             kernel: read("/proc/sys/kernel/osrelease").map(|release| format!("Linux {release}")),
-            cpu: read("/proc/cpuinfo").and_then(|text| processor(&text)),
+            cpu: read("/proc/cpuinfo").and_then(|text| cpu_model(&text)),
             cores: std::thread::available_parallelism().map_or(1, std::num::NonZero::get),
             memory: field("/proc/meminfo", "MemTotal")
                 .and_then(|text| text.trim_end_matches(" kB").parse::<u64>().ok())
@@ -106,9 +106,9 @@ fn value(text: &str, name: &str) -> Option<String> {
     Some(value.trim().to_owned())
 }
 
-/// The processor model from /proc/cpuinfo. Only some architectures give a name there; ARM gives implementer and part numbers,
+/// The CPU model from /proc/cpuinfo. Only some architectures give a name there; ARM gives implementer and part numbers,
 /// whose names are in `lscpu` and in the register reference (MIDR_EL1).
-fn processor(text: &str) -> Option<String> {
+fn cpu_model(text: &str) -> Option<String> {
     let named = ["model name", "uarch", "cpu", "cpu model"];
     named.iter().find_map(|name| value(text, name)).or_else(|| {
         let (maker, part) = (value(text, "CPU implementer")?, value(text, "CPU part")?);
@@ -120,10 +120,10 @@ fn processor(text: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    /// The processor is identified from the /proc/cpuinfo format of every architecture.
+    /// The CPU is identified from the /proc/cpuinfo format of every architecture.
     #[test]
-    fn a_processor_is_told() {
-        for (text, told) in [
+    fn the_cpu_is_identified() {
+        for (text, expected) in [
             (
                 "processor\t: 0\nvendor_id\t: GenuineIntel\ncpu family\t: 6\nmodel name\t: Intel(R) Xeon(R) Processor\n",
                 Some("Intel(R) Xeon(R) Processor"),
@@ -142,7 +142,7 @@ mod tests {
             ),
             ("", None),
         ] {
-            assert_eq!(processor(text).as_deref(), told, "{text}");
+            assert_eq!(cpu_model(text).as_deref(), expected, "{text}");
         }
     }
 }

@@ -18,7 +18,7 @@ pub enum HistoryError {
     },
     /// A name that would not be safe as a path.
     #[error(
-        "`{name}` is not a run name: use 1 to 40 of a-z, 0-9 and `-`, beginning with a letter or digit, and not `latest` or `comparisons`"
+        "`{name}` is not a valid run name: use 1 to 40 of a-z, 0-9 and `-`, beginning with a letter or digit, and not `latest` or `comparisons`"
     )]
     Name {
         /// The invalid name.
@@ -31,7 +31,7 @@ pub enum HistoryError {
         path: PathBuf,
     },
     /// A pipe, a device or a folder where a file of the run should be.
-    #[error("{} is no regular file, so it is not read; restore it from a copy", path.display())]
+    #[error("{} is not a regular file; restore it from a copy", path.display())]
     NotAFile {
         /// The path concerned.
         path: PathBuf,
@@ -39,13 +39,13 @@ pub enum HistoryError {
     /// The run was not found.
     #[error("no run `{wanted}` under {}; `latest`, `NAME/latest`, `NAME/STAMP` and a path are understood", root.display())]
     Missing {
-        /// What was asked for.
+        /// The name that was given.
         wanted: String,
         /// Where it was looked for.
         root: PathBuf,
     },
     /// A file whose content is corrupt.
-    #[error("{} is damaged at byte {offset}: {what}; restore it from a copy, its run cannot be judged", path.display())]
+    #[error("{} is damaged at byte {offset}: {what}; the run cannot be checked unless the file is restored from a copy", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
@@ -63,7 +63,7 @@ pub enum HistoryError {
         kind: String,
     },
     /// A document that cannot be turned into or made from JSON.
-    #[error("{} is not the JSON it should be: {source}", path.display())]
+    #[error("{} does not contain the expected JSON: {source}", path.display())]
     Json {
         /// The file.
         path: PathBuf,

@@ -52,7 +52,7 @@ mod workload;
 
 pub use analysis::{Analysis, Distribution};
 pub use comparison::{
-    ArmRecord, ComparisonReader, ComparisonRecord, ComparisonStart, ComparisonWriter, PlayedTrial,
+    ArmRecord, ArmTrial, ComparisonReader, ComparisonRecord, ComparisonStart, ComparisonWriter,
     comparison_directory, write_documents,
 };
 pub use contract::{Contract, InitialState, LoadContract, ReadBackContract};
@@ -79,7 +79,7 @@ pub use record::{Effect, FaultRecord, SCHEMA_VERSION, Sample};
 pub use row::{End, Row};
 pub use run::{Document, RunRecord, RunStart, RunStatus, RunWriter};
 pub use scaling::{Reaction, Scaling, reversals};
-pub use seal::{seal, told_changed, verify_seal};
+pub use seal::{describe_changes, seal, verify_seal};
 pub use summary::{Counts, FaultTimes, Quantiles, Second, Summary, WindowSummary, histogram, histogram_of};
 pub use tally_secrets::mask;
 pub use trial::{TrialReader, TrialWriter};

@@ -18,7 +18,7 @@ pub struct Effect {
     pub evidence: String,
 }
 
-/// One line of `faults.jsonl`: the ledger of one fault.
+/// One line of `faults.jsonl`: the log entry of one fault.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct FaultRecord {
     /// Its name in the experiment.
@@ -33,15 +33,15 @@ pub struct FaultRecord {
     pub planned: u64,
     /// How long it was to last.
     pub duration: u64,
-    /// When the injection was asked for.
+    /// When the injection was requested.
     pub requested: Option<u64>,
     /// When it was seen to have taken effect.
     pub effective: Option<Effect>,
     /// First failed or late request that it explains.
     pub symptom: Option<Effect>,
-    /// When the platform noticed.
+    /// When the system under test reported it.
     pub detected: Option<Effect>,
-    /// When the platform had recovered: a replacement serves, or the first answer came.
+    /// When the service had recovered: a replacement serves, or responses succeed again.
     pub recovered: Option<Effect>,
     /// When the fault itself had ended (process resumed, restarted or replaced).
     pub healed: Option<Effect>,

@@ -214,7 +214,7 @@ impl RunWriter {
         Ok(trial)
     }
 
-    /// Copies files into `folder` of the run, so that what the experiment names is there when it is played again.
+    /// Copies files into `folder` of the run, so that what the experiment names is there when it is run again.
     ///
     /// # Errors
     /// If one cannot be copied. A missing file is skipped; the code that needs it reports that.

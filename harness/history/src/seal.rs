@@ -64,7 +64,7 @@ pub(crate) fn changed(directory: &Path) -> Result<Vec<PathBuf>> {
 }
 
 /// A text that names the files that changed since the run ended; none if there are none.
-pub fn told_changed(files: &[PathBuf]) -> Option<String> {
+pub fn describe_changes(files: &[PathBuf]) -> Option<String> {
     const NAMED: usize = 5;
     let names: Vec<String> = files
         .iter()

@@ -163,7 +163,7 @@ pub struct Second {
     pub offered: u64,
     /// Of those, answered.
     pub answered: u64,
-    /// Answers that arrived in it, whenever they were due.
+    /// Responses that arrived in it, whenever they were due.
     pub completed: u64,
     /// Of those due, refused.
     pub refused: u64,
@@ -223,7 +223,7 @@ pub struct FaultTimes {
     pub time_to_detect: Option<u64>,
     /// Until the service had recovered.
     pub time_to_recover: Option<u64>,
-    /// The longest time between two successive answers, of whatever request, that overlaps the time of the fault.
+    /// The longest time between two successive successful responses, of whatever request, that overlaps the time of the fault.
     #[serde(default)]
     pub answer_gap: Option<u64>,
 }

@@ -1,8 +1,8 @@
 //! Which results may be reported: which trials' times count, how many requests a percentile needs, and which trials enter a
 //! confidence interval.
 //!
-//! There is one rule: **a trial with a flaw says nothing about time.** What it proves beyond doubt, such as a lost or wrong
-//! answer, still counts. Verdicts, `abort`, tables, pages, comparisons and policies all follow this module.
+//! There is one rule: **the timings of an invalid trial are never reported.** What it proves beyond doubt, such as a lost write or a wrong
+//! response, still counts. Verdicts, `abort`, tables, pages, comparisons and policies all follow this module.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,20 +14,20 @@ pub enum InvalidReason {
     GeneratorLate,
     /// A closed-loop load ran out of planned requests before its time was over.
     NoMoreRequests,
-    /// Some requests or answers are missing in the record.
+    /// Some requests or responses are missing in the record.
     RecordIncomplete,
     /// The autoscaler of a workload was changed while it was tested.
     SettingsChanged,
 }
 
 impl InvalidReason {
-    /// The flaw in words, to follow "cannot tell:".
+    /// The reason in words, to follow "cannot tell:".
     pub const fn reason(self) -> &'static str {
         match self {
             Self::GeneratorLate => "the generator was late",
             Self::NoMoreRequests => "a closed load had no more requests",
             Self::RecordIncomplete => "the record is not complete",
-            Self::SettingsChanged => "somebody changed the autoscaler meanwhile",
+            Self::SettingsChanged => "the autoscaler was changed during the trial",
         }
     }
 }
@@ -38,12 +38,12 @@ impl InvalidReason {
 pub struct TrialValidity(Vec<InvalidReason>);
 
 impl TrialValidity {
-    /// The standing of a trial with these flaws, without duplicates.
-    pub fn with(flaws: impl IntoIterator<Item = InvalidReason>) -> Self {
-        let mut flaws: Vec<InvalidReason> = flaws.into_iter().collect();
-        flaws.sort_unstable();
-        flaws.dedup();
-        Self(flaws)
+    /// The validity of a trial that is invalid for these reasons, without duplicates.
+    pub fn with(reasons: impl IntoIterator<Item = InvalidReason>) -> Self {
+        let mut reasons: Vec<InvalidReason> = reasons.into_iter().collect();
+        reasons.sort_unstable();
+        reasons.dedup();
+        Self(reasons)
     }
 
     /// True if its times may be judged, compared and put in a headline.
@@ -51,14 +51,14 @@ impl TrialValidity {
         self.0.is_empty()
     }
 
-    /// The trial's flaws.
-    pub fn flaws(&self) -> &[InvalidReason] {
+    /// Why the trial is invalid; empty if it is valid.
+    pub fn reasons(&self) -> &[InvalidReason] {
         &self.0
     }
 
     /// Why it does not count, in words; none if it does.
     pub fn reason(&self) -> Option<String> {
-        let words: Vec<&str> = self.0.iter().map(|flaw| flaw.reason()).collect();
+        let words: Vec<&str> = self.0.iter().map(|reason| reason.reason()).collect();
         (!words.is_empty()).then(|| words.join(", "))
     }
 }
@@ -78,8 +78,8 @@ pub struct Draw {
     pub plan: String,
 }
 
-/// The independent trials: those whose random numbers differ from earlier ones. `draw` is none for a trial on a real
-/// machine, whose times always differ; in virtual time they follow from the random numbers.
+/// The independent trials: those whose random numbers differ from earlier ones. `draw` is none for a trial on real
+/// hardware, whose times always differ; in virtual time they follow from the random numbers.
 pub fn independent<T, D: PartialEq>(trials: Vec<T>, draw: impl Fn(&T) -> Option<D>) -> Vec<T> {
     let mut seen: Vec<D> = Vec::new();
     let is_new = |trial: &T| match draw(trial) {
@@ -97,9 +97,9 @@ pub fn independent<T, D: PartialEq>(trials: Vec<T>, draw: impl Fn(&T) -> Option<
 mod tests {
     use super::*;
 
-    /// One flaw is enough, and each is reported once.
+    /// One reason is enough, and each is reported once.
     #[test]
-    fn a_trial_with_a_flaw_does_not_count() {
+    fn an_invalid_trial_does_not_count() {
         assert!(TrialValidity::default().counts());
         assert_eq!(TrialValidity::default().reason(), None);
         let late = TrialValidity::with([

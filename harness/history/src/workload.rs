@@ -52,7 +52,7 @@ pub enum WorkloadFact {
     },
     /// The workload's numbers of pods, when one of them has changed.
     Size {
-        /// Asked for (`spec.replicas`).
+        /// Desired (`spec.replicas`).
         wanted: u32,
         /// Existing, ready or not.
         there: u32,
@@ -125,7 +125,7 @@ pub struct PodState {
     pub name: String,
     /// Never used again, unlike the name.
     pub uid: String,
-    /// The machine it is on.
+    /// The node that it runs on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
     /// All of its containers run.

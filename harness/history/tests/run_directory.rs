@@ -10,7 +10,7 @@ use std::path::Path;
 
 use tally_history::{
     Completion, Document, Environment, HistoryError, Line, Op, Outcome, ReadBack, RequestRecord, RunReader,
-    RunStart, RunStatus, RunWriter, Tail, Timing, TrialReader, read_history, read_lines, told_changed,
+    RunStart, RunStatus, RunWriter, Tail, Timing, TrialReader, describe_changes, read_history, read_lines,
     verify_seal,
 };
 
@@ -138,7 +138,7 @@ fn a_new_report_does_not_hide_an_edited_record() {
     reader.write_text(Document::Check, "[]").unwrap();
     let changed = reader.changed().unwrap();
     assert_eq!(changed, [Path::new("added.txt"), Path::new("summary.txt")]);
-    let told = told_changed(&changed).unwrap();
+    let told = describe_changes(&changed).unwrap();
     assert!(told.ends_with("added.txt, summary.txt"), "{told}");
     fs::remove_file(directory.join("BLAKE3SUMS")).unwrap();
     assert!(

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use serde_json::Value;
-use tally_history::{Document, Environment, RunReader, independent, told_changed};
+use tally_history::{Document, Environment, RunReader, describe_changes, independent};
 
 use crate::run_report::{RunReport, SIMULATED, TrialReport};
 
@@ -51,7 +51,7 @@ impl ComparedRun {
             report,
             directory: run.directory().to_owned(),
             page: None,
-            changed: told_changed(&run.changed()?),
+            changed: describe_changes(&run.changed()?),
         })
     }
 

@@ -18,7 +18,7 @@ const SECOND: u64 = 1_000_000_000;
 /// Load has risen if it is this many times what it was before.
 const RISEN: f64 = 1.3;
 /// Latency is out of bounds when it exceeds this multiple of the median of the preceding seconds.
-const FELT: u64 = 2;
+const SLOW: u64 = 2;
 /// Latency has recovered after this many consecutive seconds within its bound.
 const CALM: usize = 3;
 /// How long a change may take to reach an autoscaler: a metrics scrape and a sync, with room to spare.
@@ -32,7 +32,7 @@ pub enum WorkloadStage {
     LoadRises,
     /// The autoscaler read a metric above its target.
     MetricSeen,
-    /// More pods were asked for.
+    /// The autoscaler asked for more pods.
     Decision,
     /// The first new pod to become ready was created.
     Created,
@@ -44,7 +44,7 @@ pub enum WorkloadStage {
     Ready,
     /// The first second from which latency stayed within its bound again.
     LatencyBack,
-    /// The images of the new pod were on its machine.
+    /// The images of the new pod were on its node.
     ImageThere,
 }
 
@@ -81,7 +81,7 @@ impl WorkloadStage {
 /// A rise of the load and what was done about it, or a scale-up without one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WorkloadRise {
-    /// Pods asked for before.
+    /// Desired pods before.
     pub from: u32,
     /// The most pods requested afterwards; equal to `from` if there was no scale-up.
     pub to: u32,
@@ -92,7 +92,7 @@ pub struct WorkloadRise {
     pub image_there: Option<u64>,
     /// How old the metric was when it was seen, in nanoseconds; none if unknown.
     pub metric_age: Option<u64>,
-    /// The latency bound for a second's p99, in nanoseconds; none if there were no answers before the rise.
+    /// The latency bound for a second's p99, in nanoseconds; none if there were no responses before the rise.
     pub bound: Option<u64>,
     /// Whether latency exceeded the bound, other than during a fault.
     pub felt: bool,
@@ -229,7 +229,7 @@ impl WorkloadSummary {
         summary.rises = rises(&summary.sizes, seconds);
         let mut next = u64::MAX;
         for rise in summary.rises.iter_mut().rev() {
-            look(rise, lines);
+            find_metric_seen(rise, lines);
             pods.follow(rise, faults);
             rise.decision_after_fault = rise.at(WorkloadStage::Decision).is_some_and(|decision| {
                 let risen = rise.at(WorkloadStage::LoadRises);
@@ -271,11 +271,11 @@ fn sizes(lines: &[WorkloadLine], end: u64) -> Vec<(u64, [u32; 3])> {
 /// One rise for each run of scale-ups without a scale-down in between. Without any scale-up, one rise if the load rose anyway.
 fn rises(sizes: &[(u64, [u32; 3])], seconds: &[Second]) -> Vec<WorkloadRise> {
     let mut found: Vec<WorkloadRise> = Vec::new();
-    let (mut open, mut looked) = (false, 0);
+    let (mut open, mut searched_from) = (false, 0);
     for pair in sizes.windows(2) {
         let (before, (at, after)) = (pair[0].1[0], (pair[1].0, pair[1].1[0]));
         if after < before {
-            (open, looked) = (false, at);
+            (open, searched_from) = (false, at);
         } else if after > before {
             match found.last_mut().filter(|_| open) {
                 Some(last) => last.to = after,
@@ -285,7 +285,7 @@ fn rises(sizes: &[(u64, [u32; 3])], seconds: &[Second]) -> Vec<WorkloadRise> {
                         to: after,
                         ..WorkloadRise::default()
                     };
-                    rise.reach(WorkloadStage::LoadRises, risen(seconds, looked, at));
+                    rise.reach(WorkloadStage::LoadRises, risen(seconds, searched_from, at));
                     rise.reach(WorkloadStage::Decision, Some(at));
                     found.push(rise);
                 }
@@ -334,7 +334,7 @@ fn risen(seconds: &[Second], from: u64, to: u64) -> Option<u64> {
 }
 
 /// Records when the autoscaler first saw a metric above its target.
-fn look(rise: &mut WorkloadRise, lines: &[WorkloadLine]) {
+fn find_metric_seen(rise: &mut WorkloadRise, lines: &[WorkloadLine]) {
     let decision = rise.at(WorkloadStage::Decision);
     let from = rise.at(WorkloadStage::LoadRises).or(decision).unwrap_or(0);
     let until = decision.map_or(u64::MAX, |at| at + 2 * SECOND);
@@ -376,7 +376,7 @@ fn latency(rise: &mut WorkloadRise, seconds: &[Second], faults: &[Window], next:
     let Some(median) = before.get(before.len() / 2) else {
         return;
     };
-    let bound = median * FELT;
+    let bound = median * SLOW;
     rise.bound = Some(bound);
     let after: Vec<&Second> = seconds
         .iter()

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use tally_config::Experiment;
-use tally_history::{ArmRecord, ComparisonStart, ComparisonWriter, PlayedTrial, RunStatus};
+use tally_history::{ArmRecord, ArmTrial, ComparisonStart, ComparisonWriter, RunStatus};
 
 use super::arm::Arm;
 use super::order::{Slot, slots};
@@ -115,7 +115,7 @@ pub(super) fn run_rest(
         let settings = of_arm(&plan.arms[slot.arm], settings, writer.arm(slot.arm));
         let finished = execute(&plan.source, experiment, &settings, interrupt, output);
         exit = exit.worse(finished.exit);
-        let written = writer.played(PlayedTrial {
+        let written = writer.add_trial(ArmTrial {
             arm: slot.arm,
             pair: slot.pair,
             seed: experiment.seed,
@@ -160,7 +160,7 @@ pub(super) fn run_rest(
 }
 
 /// The verdict of a recorded trial.
-pub(super) fn exit_of(trial: &PlayedTrial) -> Exit {
+pub(super) fn exit_of(trial: &ArmTrial) -> Exit {
     let mut all = Exit::ALL.into_iter();
     all.find(|exit| exit.code() == trial.exit_code)
         .unwrap_or(Exit::Bug)

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use tally_history::{ComparisonReader, ComparisonWriter, Document, PlayedTrial, RunReader, RunStatus};
+use tally_history::{ArmTrial, ComparisonReader, ComparisonWriter, Document, RunReader, RunStatus};
 use tally_output::{Exit, Output};
 use tally_reports::RunReport;
 
@@ -17,14 +17,14 @@ fn stored(plan: &ComparisonPlan, root: &Path) -> Option<ComparisonReader> {
 }
 
 /// The trials that ran to their end. One that failed or was inconclusive stays: repeating it would select for good results.
-fn finished(stored: &ComparisonReader) -> Vec<PlayedTrial> {
-    let has_results = |trial: &PlayedTrial| {
+fn finished(stored: &ComparisonReader) -> Vec<ArmTrial> {
+    let has_results = |trial: &ArmTrial| {
         let directory = stored.run(trial)?;
         let run = RunReader::open(&directory, &directory.display().to_string()).ok()?;
         let report: RunReport = run.document(Document::Results).ok()?;
         Some(!report.trials.is_empty())
     };
-    let is_finished = |trial: &&PlayedTrial| {
+    let is_finished = |trial: &&ArmTrial| {
         !matches!(exit_of(trial), Exit::Interrupted | Exit::Terminated) && has_results(trial) == Some(true)
     };
     stored

@@ -2,22 +2,34 @@
 
 use std::path::Path;
 
+use tally_checkers::{CheckReport, Registry};
 use tally_config::{Experiment, Plan};
 use tally_history::{Draw, InvalidReason, Result, Summary, TrialReader, TrialValidity};
 use tally_platform_history::PlatformReader as _;
-use tally_reports::TrialReport;
+use tally_reports::{ExpectationLine, TrialReport};
 use tally_trial::{Crash, TrialResult};
 
 use super::checking::check_options;
-use super::conclusion::Judgement;
-use super::facts::{Facts, measure};
-use super::judge::{Evidence, Generator, Judged, ran_dry, verdict, warn_of_late_answers};
-use super::outcome::{generator_facts, memory_lines, report_correctness};
+use super::facts::{Evaluator, measure};
+use super::judge::{Evidence, Generator, ran_dry, verdict, warn_of_lanes};
+use super::outcome::{memory_lines, report_correctness};
 use super::watch::Stop;
 use tally_output::Exit;
 
+/// The verdict on one trial, and what it rests on.
+pub(super) struct Judgement {
+    pub(super) exit: Exit,
+    pub(super) expectations: Vec<ExpectationLine>,
+    pub(super) report: TrialReport,
+    pub(super) check: CheckReport,
+    /// Each with its remedy.
+    pub(super) warnings: Vec<(String, String)>,
+    /// Which service did not come back after which fault, if any.
+    pub(super) stayed_down: Option<String>,
+}
+
 /// Inconclusive, if no request of the measure phase succeeded and no expectation could be judged.
-fn measured(summary: &Summary, judged: &[Judged], warnings: &mut Vec<(String, String)>) -> Exit {
+fn measured(summary: &Summary, judged: &[ExpectationLine], warnings: &mut Vec<(String, String)>) -> Exit {
     let counts = summary
         .window("always")
         .map(|window| window.counts.clone())
@@ -42,7 +54,7 @@ fn measured(summary: &Summary, judged: &[Judged], warnings: &mut Vec<(String, St
     Exit::Inconclusive
 }
 
-/// Programs that exited by themselves or did not come back are failures, even if all answers are right.
+/// Programs that exited by themselves or did not come back are failures, even if every response is correct.
 fn with_crashes(crashes: Vec<Crash>, exit: Exit, warnings: &mut Vec<(String, String)>) -> Exit {
     let failed = !crashes.is_empty();
     for crash in crashes {
@@ -52,38 +64,38 @@ fn with_crashes(crashes: Vec<Crash>, exit: Exit, warnings: &mut Vec<(String, Str
             lines.drain(1..lines.len() - 3);
         }
         let remedy = if crash.stayed_down.is_some() {
-            "read its log; if it only needs longer to recover, raise `patience`"
+            "read its log; if it only needs longer to recover, raise `ready_timeout`"
         } else {
-            "a program that ends under load is not there for the next request"
+            "read its log to find out why it exited"
         };
         warnings.push((lines.join("\n"), remedy.into()));
     }
     if failed { exit.worse(Exit::Fail) } else { exit }
 }
 
-/// Whether the trial's times count. `is_changed` says that somebody changed the workload's autoscaler meanwhile.
-fn standing(
+/// Whether the trial's timings are valid. `is_changed` says that the workload's autoscaler was changed during the trial.
+fn validity(
     generator: &Generator,
-    played: &TrialResult,
+    result: &TrialResult,
     summary: &Summary,
     is_changed: bool,
 ) -> TrialValidity {
-    let flaws = [
-        (!generator.valid, InvalidReason::GeneratorLate),
+    let reasons = [
+        (!generator.facts.valid, InvalidReason::GeneratorLate),
         (
-            played.ran_dry || ran_dry(&played.lanes),
+            result.ran_dry || ran_dry(&result.lanes),
             InvalidReason::NoMoreRequests,
         ),
         (
-            !played.lost.is_empty() || summary.torn,
+            !result.lost.is_empty() || summary.torn,
             InvalidReason::RecordIncomplete,
         ),
         (is_changed, InvalidReason::SettingsChanged),
     ];
     TrialValidity::with(
-        flaws
+        reasons
             .into_iter()
-            .filter_map(|(is_so, flaw)| is_so.then_some(flaw)),
+            .filter_map(|(is_so, reason)| is_so.then_some(reason)),
     )
 }
 
@@ -92,12 +104,12 @@ fn standing(
 /// # Errors
 /// If its files cannot be read, or the logs not written.
 pub(super) fn assess(
-    checkers: &tally_checkers::Registry,
+    checkers: &Registry,
     experiment: &Experiment,
     plan: &Plan,
     number: u32,
     directory: &Path,
-    played: TrialResult,
+    result: TrialResult,
     stop: Option<Stop>,
     interrupted: bool,
 ) -> Result<Judgement> {
@@ -115,19 +127,19 @@ pub(super) fn assess(
     analysis.write_interval_logs(directory)?;
     let summary = analysis.summary(measure(plan));
     let latency_p99 = summary.window("always").map_or(0, |window| window.latency.p99);
-    let generator = Generator::of(&played.lanes, latency_p99, ended_early);
+    let generator = Generator::of(&result.lanes, latency_p99, ended_early);
     let workload = analysis.workload().cloned();
     let is_changed = workload.as_ref().is_some_and(|workload| workload.changed);
-    let standing = standing(&generator, &played, &summary, is_changed);
-    let facts = Facts {
+    let validity = validity(&generator, &result, &summary, is_changed);
+    let facts = Evaluator {
         analysis: &analysis,
         summary: &summary,
         check: Some(&check),
         so_far: false,
-        standing: &standing,
+        validity: &validity,
     };
     let mut expectations = facts.judge(experiment, plan);
-    if played
+    if result
         .lanes
         .iter()
         .any(|lane| lane.open && lane.report.is_crowded())
@@ -136,13 +148,13 @@ pub(super) fn assess(
     }
     let mut warnings = Vec::new();
     let mut exit = Exit::Pass;
-    // A platform that was unhealthy before the first fault was not tested.
+    // A system that was unhealthy before the first fault was not tested.
     let was_tested = !stop.as_ref().is_some_and(Stop::is_before_faults);
     if let Some(stop) = &stop {
         warnings.push((stop.sentence(), stop.remedy().into()));
         let judged = &mut expectations[stop.index];
-        if standing.counts() {
-            // The expectation that stopped the trial failed, whatever the later answers changed.
+        if validity.counts() {
+            // The expectation that stopped the trial failed, whatever later responses changed.
             judged.held = Some(false);
             judged.shown.clone_from(&stop.shown);
         }
@@ -154,11 +166,11 @@ pub(super) fn assess(
     }
     let evidence = Evidence {
         check: &check,
-        faults: &played.faults,
+        faults: &result.faults,
         planned_faults: if was_tested { plan.faults.len() } else { 0 },
         generator: &generator,
-        standing: &standing,
-        lost: &played.lost,
+        validity: &validity,
+        lost: &result.lost,
         ended: ended_early,
     };
     let judged = if was_tested { expectations.as_slice() } else { &[] };
@@ -168,9 +180,10 @@ pub(super) fn assess(
     } else {
         exit.worse(measured(&summary, judged, &mut warnings))
     };
-    let exit = with_crashes(played.crashes, exit, &mut warnings);
-    warnings.extend(played.warnings);
-    warn_of_late_answers(&played.lanes, &mut warnings);
+    let stayed_down = result.crashes.iter().find_map(|crash| crash.stayed_down.clone());
+    let exit = with_crashes(result.crashes, exit, &mut warnings);
+    warnings.extend(result.warnings);
+    warn_of_lanes(&result.lanes, &mut warnings);
     let events = reader.events()?.0;
     warnings.extend(analysis.warnings());
     let report = TrialReport {
@@ -179,7 +192,7 @@ pub(super) fn assess(
             seed: plan.seed,
             plan: plan.fingerprint.clone(),
         }),
-        void: standing,
+        void: validity,
         summary,
         samples: reader
             .series()?
@@ -188,12 +201,12 @@ pub(super) fn assess(
             .map(tally_platform_history::LayerSample::of)
             .collect(),
         events,
-        faults: played.faults,
+        faults: result.faults,
         correctness: Some(report_correctness(&check)),
         autoscalers: crate::live_hpa::against_model(&reader.autoscalers()?.0),
         workload,
-        generator: generator_facts(&generator),
-        memory: memory_lines(played.memory),
+        generator: generator.facts,
+        memory: memory_lines(result.memory),
     };
     Ok(Judgement {
         exit,
@@ -201,5 +214,6 @@ pub(super) fn assess(
         report,
         check,
         warnings,
+        stayed_down,
     })
 }

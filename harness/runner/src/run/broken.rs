@@ -29,7 +29,7 @@ pub(super) const fn exit_of(problem: &TrialError) -> Exit {
     }
 }
 
-/// The exit code, together with what was recorded in `trial` until then: a wrong answer still counts.
+/// The exit code, together with what was recorded in `trial` until then: a proven violation still counts.
 pub(super) fn with_record(problem: &TrialError, trial: &Path, plan: &Plan) -> Failure {
     let (exit, text) = (exit_of(problem), problem.to_string());
     match crate::registry()
@@ -40,24 +40,24 @@ pub(super) fn with_record(problem: &TrialError, trial: &Path, plan: &Plan) -> Fa
             let found = check_line(&check);
             (
                 exit.worse(Exit::Unsafe),
-                format!("{text}; what it had recorded until then is unsafe: {found}"),
+                format!("{text}; the history up to that point is unsafe: {found}"),
             )
         }
         Ok(_) => (exit, text),
         Err(error) => (
             exit,
-            format!("{text}; what it had recorded cannot be checked: {error}"),
+            format!("{text}; the history up to that point cannot be checked: {error}"),
         ),
     }
 }
 
-/// Adds the problems of removing the platform to that of the trial; both are reported.
+/// Adds the problems of cleaning up to that of the trial; both are reported.
 pub(super) fn with_cleanup((exit, problem): Failure, stopped: Result<(), String>) -> Failure {
     match stopped {
         Ok(()) => (exit, problem),
         Err(left) => (
             exit.worse(Exit::Cleanup),
-            format!("{problem}; and not all was removed ({left}): `tally status --leaks` shows what is left"),
+            format!("{problem}; cleanup failed too ({left}): `tally status --leaks` shows what is left"),
         ),
     }
 }
@@ -140,9 +140,9 @@ mod tests {
         );
     }
 
-    /// A platform that was not removed is reported together with the problem that ended the trial.
+    /// A failed cleanup is reported together with the problem that ended the trial.
     #[test]
-    fn what_was_not_removed_is_told_beside_the_problem() {
+    fn a_failed_cleanup_is_reported_beside_the_problem() {
         let (exit, text) = with_cleanup((Exit::Environment, "full".into()), Err("a pod is left".into()));
         assert_eq!(exit, Exit::Environment);
         assert!(

@@ -7,22 +7,13 @@ use tally_config::{Experiment, Plan};
 use tally_history::{Document, RunReader, RunStatus, RunWriter, SCHEMA_VERSION};
 use tally_reports::{RunReport, TrialReport, Warning};
 
-use super::judge::Judged;
+use super::assess::Judgement;
 use super::nagle::held_back;
-use super::outcome::{environment_lines, expectation_line, merge, not_played};
+use super::outcome::{environment_lines, merge, not_run};
 use super::repro;
 use super::sentence::sentence;
 use super::settings::Settings;
 use tally_output::{Exit, Output};
-
-/// One judged trial.
-pub(super) struct Judgement {
-    pub(super) exit: Exit,
-    pub(super) expectations: Vec<Judged>,
-    pub(super) report: TrialReport,
-    pub(super) check: CheckReport,
-    pub(super) warnings: Vec<(String, String)>,
-}
 
 /// All trials.
 pub(super) struct Trials {
@@ -120,33 +111,31 @@ fn assemble(
         remedy: String::new(),
     };
     let mut warnings: Vec<Warning> = results.problems.iter().map(problem).collect();
-    let mut trials = Vec::new();
     let mut expectations: Vec<tally_reports::ExpectationLine> = Vec::new();
-    for judgement in results.judgements {
-        for (text, remedy) in judgement.warnings {
+    for judgement in &results.judgements {
+        for (text, remedy) in &judgement.warnings {
             let text = format!("trial {}: {text}", judgement.report.number);
             warnings.push(Warning {
                 code: "trial".into(),
                 text,
-                remedy,
+                remedy: remedy.clone(),
             });
         }
-        for (index, judged) in judgement.expectations.into_iter().enumerate() {
+        for (index, judged) in judgement.expectations.iter().enumerate() {
             match expectations.get_mut(index) {
-                Some(line) => merge(line, &judged),
-                None => expectations.push(expectation_line(judged)),
+                Some(line) => merge(line, judged),
+                None => expectations.push(judged.clone()),
             }
         }
-        trials.push(judgement.report);
     }
-    if trials.is_empty() {
-        expectations = experiment.expectations.iter().map(not_played).collect();
+    if results.judgements.is_empty() {
+        expectations = experiment.expectations.iter().map(not_run).collect();
     }
-    if experiment.service().is_some() {
-        // Added last, because this warning never explains the verdict.
-        let found = |trial: &TrialReport| held_back(trial.summary.window("steady")?);
-        warnings.extend(trials.iter().find_map(found));
-    }
+    // Added last, because this warning never explains the verdict.
+    let mut synchronous = results.judgements.iter().filter(|one| !one.check.is_asynchronous);
+    warnings.extend(synchronous.find_map(|one| held_back(one.report.summary.window("steady")?)));
+    let sentence = sentence(exit, &expectations, &results.judgements, &warnings);
+    let trials: Vec<TrialReport> = results.judgements.into_iter().map(|one| one.report).collect();
     let directory = run.directory().display().to_string();
     let environment = RunReader::open(run.directory(), &directory)
         .ok()
@@ -165,7 +154,7 @@ fn assemble(
         plan: plan.fingerprint.clone(),
         verdict: exit.word().to_owned(),
         exit_code: exit.code(),
-        sentence: sentence(exit, &expectations, &trials, &warnings),
+        sentence,
         expectations,
         trials,
         warnings,

@@ -4,18 +4,20 @@ use tally_checkers::CheckReport;
 use tally_config::{Expectation, Experiment, Function, Metric, MetricRef, Plan, Sample, Unit, When};
 use tally_history::{Analysis, InvalidReason, Summary, TrialValidity, Window, WindowSummary};
 
-use super::judge::{CANNOT_TELL, Judged};
+use tally_reports::ExpectationLine;
+
+use super::judge::CANNOT_TELL;
 
 /// Everything known about a trial.
-pub(super) struct Facts<'a> {
+pub(super) struct Evaluator<'a> {
     pub(super) analysis: &'a Analysis,
     pub(super) summary: &'a Summary,
     /// What the checker found; none if nobody asks for it.
     pub(super) check: Option<&'a CheckReport>,
     /// True while the trial is running: metrics that are known only at its end have no data.
     pub(super) so_far: bool,
-    /// Whether the trial is valid. An invalid one only has data about the correctness of answers.
-    pub(super) standing: &'a TrialValidity,
+    /// Whether the trial is valid. An invalid one only has data about the correctness of responses.
+    pub(super) validity: &'a TrialValidity,
 }
 
 /// The measure phase of a plan.
@@ -26,15 +28,20 @@ pub(super) fn measure(plan: &Plan) -> Window {
     }
 }
 
-impl Facts<'_> {
+impl Evaluator<'_> {
     /// Every expectation of the experiment.
-    pub(super) fn judge(&self, experiment: &Experiment, plan: &Plan) -> Vec<Judged> {
+    pub(super) fn judge(&self, experiment: &Experiment, plan: &Plan) -> Vec<ExpectationLine> {
         let expectations = experiment.expectations.iter();
         expectations.map(|one| self.judge_one(one, plan)).collect()
     }
 
     /// Withdraws the failures among `judged` that rest on latency alone, for a trial in which Tally may have caused that latency.
-    pub(super) fn excuse_latency(&self, experiment: &Experiment, plan: &Plan, judged: &mut [Judged]) {
+    pub(super) fn excuse_latency(
+        &self,
+        experiment: &Experiment,
+        plan: &Plan,
+        judged: &mut [ExpectationLine],
+    ) {
         let failed = experiment.expectations.iter().zip(judged);
         for (expectation, judged) in failed.filter(|(_, judged)| judged.held == Some(false)) {
             let window = self.window(&expectation.when, plan);
@@ -53,7 +60,7 @@ impl Facts<'_> {
     }
 
     /// Judges one expectation.
-    pub(super) fn judge_one(&self, expectation: &Expectation, plan: &Plan) -> Judged {
+    pub(super) fn judge_one(&self, expectation: &Expectation, plan: &Plan) -> ExpectationLine {
         let window = self.window(&expectation.when, plan);
         let evaluate =
             |window| expectation.evaluate(&|metric| self.lookup(metric, &expectation.when, window));
@@ -74,9 +81,9 @@ impl Facts<'_> {
         let mut counted = expectation.metrics().into_iter().flat_map(MetricRef::metrics);
         let is_untested =
             counted.any(|metric| self.check.and_then(|check| check.doubt_about(metric)).is_some());
-        let unknown = match (verdict.held, self.standing.reason()) {
+        let unknown = match (verdict.held, self.validity.reason()) {
             (Some(_), _) => None,
-            (None, _) if !self.so_far && self.due(&window) == 0 && self.standing.counts() => {
+            (None, _) if !self.so_far && self.due(&window) == 0 && self.validity.counts() => {
                 Some("no request was due".to_owned())
             }
             (None, _) if is_untested => Some(format!("{CANNOT_TELL}: not tested, see the warnings")),
@@ -95,8 +102,8 @@ impl Facts<'_> {
         } else {
             verdict.shown
         };
-        Judged {
-            that: expectation.that.clone(),
+        ExpectationLine {
+            text: expectation.that.clone(),
             when: expectation.when.to_string(),
             held: verdict.held,
             shown: unknown.unwrap_or(shown),
@@ -145,15 +152,15 @@ impl Facts<'_> {
             Sample::One(what) => what,
             Sample::Ratio(over, under) => {
                 let ratio = || self.analysis.ratio(function, over, under, &window.spans);
-                return self.standing.counts().then(ratio).flatten();
+                return self.validity.counts().then(ratio).flatten();
             }
         };
         // Losses are already known for a service that was read back after a fault.
-        let is_told = what == Metric::Lost
+        let is_known = what == Metric::Lost
             && self
                 .check
                 .is_some_and(|check| check.lost.count > 0 && check.has_proven_violation());
-        if self.so_far && what.needs_finished_trial() && !is_told {
+        if self.so_far && what.needs_finished_trial() && !is_known {
             return None;
         }
         if what.is_safety() {
@@ -162,12 +169,12 @@ impl Facts<'_> {
             let vacuous = count == 0 && (self.due(window) == 0 || self.check?.doubt_about(what).is_some());
             // An incomplete record lacks some requests, so their answers would look unexpected.
             let missed = what.name() == "unexpected"
-                && self.standing.flaws().contains(&InvalidReason::RecordIncomplete);
+                && self.validity.reasons().contains(&InvalidReason::RecordIncomplete);
             let vacuous = vacuous || missed;
             return share_or_count(function, count, window.counts.offered).filter(|_| !vacuous);
         }
         // A late generator affects every number except how many requests were due.
-        let known = what == Metric::Offered || self.standing.counts();
+        let known = what == Metric::Offered || self.validity.counts();
         let vacuous = window.counts.offered == 0 && what.is_of_requests() && what != Metric::Offered;
         if vacuous || !known {
             return None;

@@ -8,8 +8,7 @@ use tally_checkers::{CheckReport, Safety};
 use tally_clients::{is_valid, lag_bound, sent_beyond};
 use tally_config::MAX_CLOSED_SERVICE;
 use tally_history::{FaultRecord, InvalidReason, TrialValidity};
-use tally_platform_config::MAX_CLOSED;
-use tally_reports::AgentFacts;
+use tally_reports::{AgentFacts, ExpectationLine, GeneratorFacts};
 use tally_trial::LaneReport;
 
 use tally_output::Exit;
@@ -17,32 +16,24 @@ use tally_output::Exit;
 /// Begins the measured value of an expectation whose data cannot be trusted.
 pub(super) const CANNOT_TELL: &str = "cannot tell";
 
-/// One expectation, judged.
-pub(super) struct Judged {
-    pub(super) that: String,
-    pub(super) when: String,
-    pub(super) held: Option<bool>,
-    pub(super) shown: String,
-}
-
 /// What the verdict depends on besides the expectations.
 pub(super) struct Evidence<'a> {
     pub(super) check: &'a CheckReport,
     pub(super) faults: &'a [FaultRecord],
     pub(super) planned_faults: usize,
     pub(super) generator: &'a Generator,
-    /// Whether its times count.
-    pub(super) standing: &'a TrialValidity,
+    /// Whether its timings are valid.
+    pub(super) validity: &'a TrialValidity,
     /// Agents whose record is not complete: who, and why.
     pub(super) lost: &'a [String],
-    /// It was ended early, by the user or by an expectation.
+    /// It was stopped early, by the user or by an expectation.
     pub(super) ended: bool,
 }
 
-/// The verdict of a trial, with warnings that give reasons and remedies. An invalid trial is never a failure of the
-/// platform, unless its answers prove one.
+/// The verdict of a trial, with warnings that give reasons and remedies. An invalid trial is never the service's
+/// failure, unless its responses prove one.
 pub(super) fn verdict(
-    judged: &[Judged],
+    judged: &[ExpectationLine],
     evidence: &Evidence<'_>,
     warnings: &mut Vec<(String, String)>,
 ) -> Exit {
@@ -51,33 +42,33 @@ pub(super) fn verdict(
         exit = exit.worse(Exit::Fail);
     }
     for one in judged.iter().filter(|one| one.held.is_none()) {
-        // The reason of a void trial, or of a checker that cannot tell, is reported once.
-        if evidence.standing.counts() && !one.shown.starts_with(CANNOT_TELL) {
+        // The reason of an invalid trial, or of a checker that cannot tell, is reported once.
+        if evidence.validity.counts() && !one.shown.starts_with(CANNOT_TELL) {
             let is_of_recovery = ["time_to_recover", "answer_gap"]
                 .iter()
                 .any(|name| one.shown.contains(&format!("{name}) = no data")));
             let remedy = if is_of_recovery {
-                "no recovery from a fault was seen: look whether the service is still down, or let the load last longer"
+                "no recovery from the fault was observed: check whether the service is still down, or run the load for longer"
             } else {
                 "lengthen the phase, raise the rate, or drop the expectation"
             };
             warnings.push((
-                format!("`{}` ({}) has no data: {}", one.that, one.when, one.shown),
+                format!("`{}` ({}) has no data: {}", one.text, one.when, one.shown),
                 remedy.into(),
             ));
         }
         exit = exit.worse(Exit::Inconclusive);
     }
     let doubts = warnings.len();
-    broken_badly(evidence, warnings);
-    void(evidence, warnings);
-    if warnings.len() > doubts || !evidence.standing.counts() {
+    warn_of_unconfirmed_faults(evidence, warnings);
+    warn_of_invalidity(evidence, warnings);
+    if warnings.len() > doubts || !evidence.validity.counts() {
         exit = exit.worse(Exit::Inconclusive);
     }
     exit
 }
 
-/// The exit code that follows from checking the answers.
+/// The exit code that follows from checking the responses.
 fn safety(evidence: &Evidence<'_>, warnings: &mut Vec<(String, String)>) -> Exit {
     let check = evidence.check;
     warnings.extend(
@@ -90,25 +81,25 @@ fn safety(evidence: &Evidence<'_>, warnings: &mut Vec<(String, String)>) -> Exit
         Safety::Incomplete if check.doubts().next().is_some() => Exit::Inconclusive,
         Safety::Incomplete => {
             warnings.push((
-                "the record has gaps, so the answers cannot all be vouched for".into(),
-                "look at check.json, and at the disk".into(),
+                "the history has gaps, so not every response could be checked".into(),
+                "see check.json, and check the disk".into(),
             ));
             Exit::Inconclusive
         }
         Safety::Broken => {
             if check.overdue.count > 0 {
                 warnings.push((
-                    format!("{} accepted request(s) were still worked on when the wait ended", check.overdue.count),
-                    "late beyond all waiting, not known to be lost: lower the rate or the bounds of scaling, or take a larger machine".into(),
+                    format!("{} accepted request(s) were still in progress when Tally stopped waiting", check.overdue.count),
+                    "they are overdue, but not known to be lost: lower the rate or the scaling limits, or use a larger host".into(),
                 ));
             }
             // A late generator can explain late answers, but not unexpected or vanished ones.
             let beyond_doubt = check.unexpected.count + check.non_monotonic.count > 0;
             let is_whole = !evidence
-                .standing
-                .flaws()
+                .validity
+                .reasons()
                 .contains(&InvalidReason::RecordIncomplete);
-            if evidence.standing.counts() || (beyond_doubt && is_whole) || check.has_proven_violation() {
+            if evidence.validity.counts() || (beyond_doubt && is_whole) || check.has_proven_violation() {
                 Exit::Fail
             } else {
                 Exit::Inconclusive
@@ -116,8 +107,11 @@ fn safety(evidence: &Evidence<'_>, warnings: &mut Vec<(String, String)>) -> Exit
         }
         Safety::Unsafe if evidence.ended && check.has_only_outstanding() => {
             warnings.push((
-                format!("{} accepted request(s) were not waited for", check.lost.count),
-                "let the run come to its end".into(),
+                format!(
+                    "{} accepted request(s) were still outstanding when the run was stopped",
+                    check.lost.count
+                ),
+                "let the run finish".into(),
             ));
             Exit::Inconclusive
         }
@@ -126,39 +120,39 @@ fn safety(evidence: &Evidence<'_>, warnings: &mut Vec<(String, String)>) -> Exit
 }
 
 /// Adds warnings for faults that prove nothing.
-fn broken_badly(evidence: &Evidence<'_>, warnings: &mut Vec<(String, String)>) {
+fn warn_of_unconfirmed_faults(evidence: &Evidence<'_>, warnings: &mut Vec<(String, String)>) {
     let missing = evidence.planned_faults.saturating_sub(evidence.faults.len());
     if missing > 0 {
         warnings.push((
-            format!("{missing} fault(s) were not begun"),
-            "let the run come to its end".into(),
+            format!("{missing} fault(s) were never started"),
+            "let the run finish".into(),
         ));
     }
     for fault in evidence.faults.iter().filter(|fault| !is_confirmed(fault)) {
         let problem = fault.problem.as_deref().unwrap_or("a step was not confirmed");
         warnings.push((
             format!("fault `{}` is not confirmed: {problem}", fault.name),
-            "a run whose faults had no proven effect proves nothing; look at faults.jsonl".into(),
+            "a run whose faults had no proven effect proves nothing; see faults.jsonl".into(),
         ));
     }
 }
 
 /// Adds warnings that say why a trial does not count.
-fn void(evidence: &Evidence<'_>, warnings: &mut Vec<(String, String)>) {
+fn warn_of_invalidity(evidence: &Evidence<'_>, warnings: &mut Vec<(String, String)>) {
     for agent in evidence.lost {
         warnings.push((
             format!("{agent}; its record is not complete"),
-            "look at what ended it (its machine, `kubectl get events -A`), or take fewer agents".into(),
+            "find out why it exited (its host, `kubectl get events -A`), or use fewer agents".into(),
         ));
     }
     let generator = evidence.generator;
-    for flaw in evidence.standing.flaws() {
-        let (text, remedy) = match flaw {
+    for reason in evidence.validity.reasons() {
+        let (text, remedy) = match reason {
             InvalidReason::GeneratorLate => (
                 format!(
-                    "the generator was late: {} request(s) sent more than {:.2} ms after they were due, or never; times of this trial say nothing",
+                    "the generator was late: {} request(s) sent more than {:.2} ms after they were due, or never; the timings of this trial are invalid",
                     generator.beyond,
-                    generator.bound as f64 / 1e6
+                    generator.facts.bound as f64 / 1e6
                 ),
                 "close other programs, lower the rate, or allow real-time scheduling; a slow service may need more `connections`",
             ),
@@ -166,11 +160,11 @@ fn void(evidence: &Evidence<'_>, warnings: &mut Vec<(String, String)>) {
                 format!(
                     "a closed load had no more requests before the measure phase ended: it has at most {MAX_CLOSED_SERVICE} on a service, {MAX_CLOSED} on the platform"
                 ),
-                "shorten the measure phase, give the users time to think, or write an open load of that rate",
+                "shorten the measure phase, add think time, or use an open load at that rate",
             ),
             InvalidReason::SettingsChanged => (
-                "somebody changed the workload's autoscaler during the trial, so its times are of two settings".to_owned(),
-                "find out who did (`kubectl get hpa -o yaml --show-managed-fields`), and play it again",
+                "the workload's autoscaler was changed during the trial, so the timings mix two configurations".to_owned(),
+                "find out what changed it (`kubectl get hpa -o yaml --show-managed-fields`), and run the experiment again",
             ),
             // Lost agents or gaps, both reported above.
             InvalidReason::RecordIncomplete => continue,
@@ -179,28 +173,28 @@ fn void(evidence: &Evidence<'_>, warnings: &mut Vec<(String, String)>) {
     }
 }
 
-/// Adds warnings for answers that were received late or could not be parsed.
-pub(super) fn warn_of_late_answers(sent: &[LaneReport], warnings: &mut Vec<(String, String)>) {
+/// Adds warnings for responses that were received late or could not be parsed.
+pub(super) fn warn_of_lanes(sent: &[LaneReport], warnings: &mut Vec<(String, String)>) {
     let unanswered: u64 = sent.iter().map(|lane| lane.report.unanswered).sum();
     for lane in sent.iter().filter(|lane| lane.report.malformed > 0) {
         let reason = lane
             .report
             .malformed_reason
             .as_deref()
-            .unwrap_or("no reason was noted");
+            .unwrap_or("no reason was recorded");
         warnings.push((
             format!(
-                "{} answer(s) or connection(s) were of no use: {reason}",
+                "{} response(s) or connection(s) were unusable: {reason}",
                 lane.report.malformed
             ),
-            "their requests count as unanswered; look at [target], or at what the server sends".into(),
+            "their requests count as unanswered; check [target], and what the server sends".into(),
         ));
     }
     warnings.extend(tally_trial::lane_warnings(sent));
     if unanswered > 0 {
         warnings.push((
-            format!("{unanswered} time(s) a user of a closed load gave up waiting for an answer and went on"),
-            "look for slow answers, or lengthen the drain phase, which is how long a user waits".into(),
+            format!("{unanswered} time(s) a user of a closed load stopped waiting for a response and sent its next request"),
+            "look for slow responses, or lengthen the drain phase, which is how long a user waits".into(),
         ));
     }
 }
@@ -220,18 +214,9 @@ fn is_confirmed(fault: &FaultRecord) -> bool {
 /// How well the generator kept its schedule.
 #[derive(Clone, Debug)]
 pub(super) struct Generator {
-    /// p50, p99, p99.9 and maximum in nanoseconds.
-    pub(super) lag: [u64; 4],
-    pub(super) bound: u64,
-    /// Requests that were sent later than that, or never.
-    pub(super) beyond: u64,
-    pub(super) valid: bool,
-    pub(super) realtime: bool,
-    /// Requests that a second thread sent because the first was late.
-    pub(super) relieved: u64,
-    pub(super) cpu_seconds: f64,
-    /// One entry for each agent that reported its lag.
-    pub(super) agents: Vec<AgentFacts>,
+    pub(super) facts: GeneratorFacts,
+    /// Requests that were sent later than the bound allows, or never.
+    beyond: u64,
 }
 
 impl Generator {
@@ -250,15 +235,21 @@ impl Generator {
             .filter(|sent| sent.open && !ended)
             .map(|sent| sent.report.dropped)
             .sum();
-        Self {
-            lag: [at(0.5), at(0.99), at(0.999), at(1.0)],
+        let facts = GeneratorFacts {
+            lag_p50: at(0.5),
+            lag_p99: at(0.99),
+            lag_p999: at(0.999),
+            lag_max: at(1.0),
             bound: bound.as_nanos() as u64,
-            beyond: sent_beyond(&lag, bound) + dropped,
             valid: dropped == 0 && is_valid(&lag, latency_p99),
             realtime: !reports.is_empty() && reports.iter().all(|sent| sent.report.realtime),
             relieved: reports.iter().map(|sent| sent.report.relieved).sum(),
             cpu_seconds: reports.iter().map(|sent| sent.report.cpu_seconds).sum(),
             agents: agents(reports),
+        };
+        Self {
+            facts,
+            beyond: sent_beyond(&lag, bound) + dropped,
         }
     }
 }
@@ -307,7 +298,7 @@ mod tests {
 
     /// A closed load that was ended by its time limit still has requests left.
     #[test]
-    fn a_closed_load_without_requests_is_told_from_one_whose_time_is_over() {
+    fn a_closed_load_without_requests_differs_from_one_whose_time_is_over() {
         assert!(!ran_dry(&[lane(true, 9, 0), lane(false, 7, 2)]));
         assert!(ran_dry(&[lane(true, 9, 0), lane(false, 7, 2), lane(false, 9, 0)]));
     }
@@ -321,17 +312,17 @@ mod tests {
         check
     }
 
-    /// An invalid trial decides nothing about time, but proven errors in its answers count.
+    /// An invalid trial decides nothing about time, but proven errors in its responses count.
     #[test]
-    fn a_void_trial_decides_nothing_about_time() {
+    fn an_invalid_trial_decides_nothing_about_time() {
         let clean = found(Safety::Clean, |_| {});
         let unsafe_ = found(Safety::Unsafe, |check| check.wrong.count = 1);
         let overdue = found(Safety::Broken, |check| check.overdue.count = 1);
         let vanished = found(Safety::Broken, |check| check.non_monotonic.count = 1);
         let generator = Generator::of(&[lane(true, 9, 1)], 0, false);
-        assert!(!generator.valid);
+        assert!(!generator.facts.valid);
         let late = [InvalidReason::GeneratorLate].as_slice();
-        for (check, flaws, exit) in [
+        for (check, reasons, exit) in [
             (&clean, [].as_slice(), Exit::Pass),
             (&clean, late, Exit::Inconclusive),
             (&clean, &[InvalidReason::NoMoreRequests], Exit::Inconclusive),
@@ -341,20 +332,20 @@ mod tests {
             (&vanished, late, Exit::Fail),
             (&vanished, &[InvalidReason::RecordIncomplete], Exit::Inconclusive),
         ] {
-            let standing = TrialValidity::with(flaws.iter().copied());
+            let validity = TrialValidity::with(reasons.iter().copied());
             let evidence = Evidence {
                 check,
                 faults: &[],
                 planned_faults: 0,
                 generator: &generator,
-                standing: &standing,
+                validity: &validity,
                 lost: &[],
                 ended: false,
             };
             assert_eq!(
                 verdict(&[], &evidence, &mut Vec::new()),
                 exit,
-                "{:?} {flaws:?}",
+                "{:?} {reasons:?}",
                 check.safety
             );
         }
@@ -364,7 +355,7 @@ mod tests {
     #[test]
     fn a_generator_that_was_stopped_is_not_late() {
         let lanes = [lane(true, 9, 5)];
-        assert!(!Generator::of(&lanes, 0, false).valid);
-        assert!(Generator::of(&lanes, 0, true).valid);
+        assert!(!Generator::of(&lanes, 0, false).facts.valid);
+        assert!(Generator::of(&lanes, 0, true).facts.valid);
     }
 }

@@ -1,4 +1,4 @@
-//! Recognizes a service whose answers TCP holds back: it writes headers and body separately, and Nagle's algorithm keeps the second
+//! Recognizes a service whose responses TCP holds back: it writes headers and body separately, and Nagle's algorithm keeps the second
 //! part until the first is acknowledged.
 
 use tally_history::WindowSummary;
@@ -6,10 +6,10 @@ use tally_reports::Warning;
 
 /// Linux's minimum delay of an ACK (`TCP_DELACK_MIN` in `include/net/tcp.h`), with a margin for the rest of the round trip.
 const DELAY: std::ops::Range<u64> = 38_000_000..50_000_000;
-/// Fewer answers than this give no warning.
+/// Fewer responses than this give no warning.
 const ENOUGH: u64 = 20;
 
-/// A warning if half of the answers start at once but end only after a delayed ACK.
+/// A warning if half of the responses start at once but end only after a delayed ACK.
 pub(super) fn held_back(window: &WindowSummary) -> Option<Warning> {
     let (begun, ended) = (window.first_byte.p50, window.service.p50);
     let rest = ended.saturating_sub(begun);
@@ -17,7 +17,7 @@ pub(super) fn held_back(window: &WindowSummary) -> Option<Warning> {
     is_held.then(|| Warning {
         code: "held-back".to_owned(),
         text: format!(
-            "answers began after {:.1} ms and ended {:.0} ms later, as if TCP held their second part back",
+            "responses began after {:.1} ms and ended {:.0} ms later, which suggests Nagle's algorithm waiting for a delayed ACK",
             begun as f64 / 1e6,
             rest as f64 / 1e6
         ),
@@ -29,7 +29,7 @@ pub(super) fn held_back(window: &WindowSummary) -> Option<Warning> {
 mod tests {
     use super::*;
 
-    fn told(count: u64, begun: u64, ended: u64) -> bool {
+    fn warns(count: u64, begun: u64, ended: u64) -> bool {
         let times = |ms: u64| {
             let ns = ms * 1_000_000;
             serde_json::json!({
@@ -44,13 +44,13 @@ mod tests {
         held_back(&window.unwrap()).is_some()
     }
 
-    /// A slow service or a long answer does not trigger the warning.
+    /// A slow service or a long response does not trigger the warning.
     #[test]
     fn only_the_delay_of_an_acknowledgement_is_meant() {
-        assert!(told(100, 1, 42));
-        assert!(!told(10, 1, 42), "too few answers");
-        assert!(!told(100, 41, 42), "the service takes the time");
-        assert!(!told(100, 1, 90), "a long answer");
-        assert!(!told(100, 1, 3));
+        assert!(warns(100, 1, 42));
+        assert!(!warns(10, 1, 42), "too few responses");
+        assert!(!warns(100, 41, 42), "the service takes the time");
+        assert!(!warns(100, 1, 90), "a long response");
+        assert!(!warns(100, 1, 3));
     }
 }

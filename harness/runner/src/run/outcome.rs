@@ -3,10 +3,8 @@
 use tally_checkers::CheckReport;
 use tally_config::Expectation;
 use tally_history::Environment;
-use tally_reports::{Correctness, ExpectationLine, GeneratorFacts, Memory, Violation};
+use tally_reports::{Correctness, ExpectationLine, Memory, Violation};
 use tally_trial::Memory as Sizes;
-
-use super::judge::{Generator, Judged};
 
 /// The count of every kind of violation; zeros are shown too, so that nothing is left open.
 pub fn check_line(report: &CheckReport) -> String {
@@ -103,22 +101,6 @@ pub(super) fn report_correctness(check: &CheckReport) -> Correctness {
     }
 }
 
-pub(super) fn generator_facts(generator: &Generator) -> GeneratorFacts {
-    let [lag_p50, lag_p99, lag_p999, lag_max] = generator.lag;
-    GeneratorFacts {
-        lag_p50,
-        lag_p99,
-        lag_p999,
-        lag_max,
-        bound: generator.bound,
-        valid: generator.valid,
-        realtime: generator.realtime,
-        relieved: generator.relieved,
-        cpu_seconds: generator.cpu_seconds,
-        agents: generator.agents.clone(),
-    }
-}
-
 /// Sizes that could not be measured are left out.
 pub(super) fn memory_lines(sizes: Sizes) -> Vec<Memory> {
     let line = |(label, bytes): (&str, u64)| Memory {
@@ -128,17 +110,8 @@ pub(super) fn memory_lines(sizes: Sizes) -> Vec<Memory> {
     sizes.peaks().map(line).collect()
 }
 
-pub(super) fn expectation_line(judged: Judged) -> ExpectationLine {
-    ExpectationLine {
-        text: judged.that,
-        when: judged.when,
-        held: judged.held,
-        shown: judged.shown,
-    }
-}
-
 /// An expectation holds if it held in all trials; otherwise the first trial in which it did not is shown.
-pub(super) fn merge(line: &mut ExpectationLine, judged: &Judged) {
+pub(super) fn merge(line: &mut ExpectationLine, judged: &ExpectationLine) {
     let worse = match (line.held, judged.held) {
         (Some(false), _) => false,
         (_, Some(false)) => true,
@@ -151,13 +124,13 @@ pub(super) fn merge(line: &mut ExpectationLine, judged: &Judged) {
     }
 }
 
-/// The line for an expectation of a run in which no trial was played.
-pub(super) fn not_played(expectation: &Expectation) -> ExpectationLine {
+/// The line for an expectation of a run in which no trial finished.
+pub(super) fn not_run(expectation: &Expectation) -> ExpectationLine {
     ExpectationLine {
         text: expectation.that.clone(),
         when: expectation.when.to_string(),
         held: None,
-        shown: "nothing was played".to_owned(),
+        shown: "nothing was run".to_owned(),
     }
 }
 
@@ -169,8 +142,8 @@ pub(super) fn environment_lines(environment: &Environment) -> Vec<(String, Strin
         ("commit", environment.commit.clone()),
         ("rustc", environment.rustc.clone()),
         ("kernel", environment.kernel.clone()),
-        ("processor", environment.cpu.clone()),
-        ("processors", Some(environment.cores.to_string())),
+        ("CPU", environment.cpu.clone()),
+        ("CPUs", Some(environment.cores.to_string())),
         (
             "memory",
             environment.memory.map(|bytes| format!("{} MiB", bytes >> 20)),
@@ -210,8 +183,8 @@ mod tests {
     /// One trial in which it did not hold decides, whatever the others say and in whatever order.
     #[test]
     fn an_expectation_must_hold_in_every_trial() {
-        let judged = |held| Judged {
-            that: "x".into(),
+        let judged = |held| ExpectationLine {
+            text: "x".into(),
             when: "always".into(),
             held,
             shown: format!("{held:?}"),
@@ -222,7 +195,7 @@ mod tests {
             [None, Some(false), Some(true)],
         ];
         for order in orders {
-            let mut line = expectation_line(judged(order[0]));
+            let mut line = judged(order[0]);
             merge(&mut line, &judged(order[1]));
             merge(&mut line, &judged(order[2]));
             assert_eq!(line.held, Some(false), "{order:?}");

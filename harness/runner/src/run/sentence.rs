@@ -3,32 +3,34 @@
 
 use std::collections::BTreeMap;
 
-use tally_history::{Function, Metric};
-use tally_reports::{Correctness, ExpectationLine, TrialReport, Warning};
-
+use tally_checkers::CheckReport;
+use tally_history::{Function, Metric, Validity, WindowSummary};
 use tally_output::Exit;
+use tally_reports::{ExpectationLine, Warning};
+
+use super::assess::Judgement;
 
 /// A few sentences about a run.
 pub(super) fn sentence(
     exit: Exit,
     expectations: &[ExpectationLine],
-    trials: &[TrialReport],
+    trials: &[Judgement],
     warnings: &[Warning],
 ) -> String {
-    let told = [
+    let parts = [
         cause(exit, expectations, trials, warnings),
-        answers(exit, trials),
+        requests(exit, trials),
         faults(trials),
         times(trials),
     ];
-    told.into_iter().flatten().collect::<Vec<_>>().join(" ")
+    parts.into_iter().flatten().collect::<Vec<_>>().join(" ")
 }
 
 /// Why the run did not pass; none if it did.
 fn cause(
     exit: Exit,
     expectations: &[ExpectationLine],
-    trials: &[TrialReport],
+    trials: &[Judgement],
     warnings: &[Warning],
 ) -> Option<String> {
     let first = || {
@@ -38,19 +40,16 @@ fn cause(
     };
     match exit {
         Exit::Pass => None,
-        Exit::Unsafe => Some(format!("Answers cannot be relied on: {}.", broken(trials))),
+        Exit::Unsafe => Some(format!("Safety was violated: {}.", violations(trials))),
         Exit::Fail => {
-            if let Some(sentence) = warnings.iter().find_map(stayed_down) {
-                return Some(sentence);
+            if let Some(clause) = trials.iter().find_map(|trial| trial.stayed_down.as_ref()) {
+                return Some(format!("{}.", clause.replacen("the service", "The service", 1)));
             }
             let mut failed = expectations.iter().filter(|line| line.held == Some(false));
             let Some(line) = failed.next() else {
-                return Some(if broken(trials).is_empty() {
-                    "A program ended by itself.".to_owned()
-                } else if of_service(trials) {
-                    format!("Answers were not as they must be: {}.", broken(trials))
-                } else {
-                    format!("The platform broke a promise: {}.", broken(trials))
+                return Some(match violations(trials) {
+                    none if none.is_empty() => "A program exited unexpectedly.".to_owned(),
+                    found => format!("The checkers found violations: {found}."),
                 });
             };
             let more = match failed.count() {
@@ -60,17 +59,10 @@ fn cause(
             };
             Some(format!("`{}` failed: {}.{more}", line.text, line.shown))
         }
-        Exit::Interrupted | Exit::Terminated => Some("It was ended early.".to_owned()),
+        Exit::Interrupted | Exit::Terminated => Some("The run was stopped early.".to_owned()),
         Exit::Inconclusive => first().map(|text| format!("Cannot tell: {}", closed(text))),
         _ => first().map(|text| format!("There is no result: {}", closed(text))),
     }
-}
-
-/// The sentence for a warning about a service that did not come back.
-fn stayed_down(warning: &Warning) -> Option<String> {
-    let mut clauses = warning.text.split(": ");
-    let clause = clauses.find(|clause| clause.contains(tally_service::STAYED_DOWN))?;
-    Some(format!("{}.", clause.replacen("the service", "The service", 1)))
 }
 
 /// `text` with a full stop, unless it ends a sentence already.
@@ -79,96 +71,123 @@ fn closed(text: &str) -> String {
     format!("{text}{stop}")
 }
 
-/// Everything that was found in the answers, by name.
-fn broken(trials: &[TrialReport]) -> String {
-    let named: [(&str, fn(&Correctness) -> u64); 9] = [
-        ("lost", |found| found.lost),
-        ("wrong", |found| found.wrong),
-        ("duplicated", |found| found.duplicated),
-        ("in conflict", |found| found.conflicting),
-        ("with a flawed certificate", |found| found.flaws.values().sum()),
-        ("overdue", |found| found.overdue),
-        ("that nobody was owed", |found| found.unexpected),
-        (
-            if of_service(trials) {
-                "not visible at once"
-            } else {
-                "that vanished or changed"
-            },
-            |found| found.non_monotonic,
-        ),
-        ("failed a check", |found| found.unmet.unwrap_or_default()),
-    ];
-    let counts = named.map(|(name, of)| (name, sum(trials, of)));
-    let found = counts.iter().filter(|(_, count)| *count > 0);
-    let found: Vec<String> = found.map(|(name, count)| format!("{count} {name}")).collect();
+/// The count of every kind of violation that occurred; if none was counted, the checkers whose result is "violated".
+fn violations(trials: &[Judgement]) -> String {
+    let mut counts: Vec<(&str, u64)> = Vec::new();
+    for Judgement { check, .. } in trials {
+        let common = [
+            ("lost", &check.lost),
+            ("wrong", &check.wrong),
+            ("duplicated", &check.duplicated),
+            ("in conflict", &check.conflicting),
+            ("overdue", &check.overdue),
+            ("unexpected", &check.unexpected),
+            (
+                if check.is_asynchronous {
+                    "that vanished or changed"
+                } else {
+                    "not visible at once"
+                },
+                &check.non_monotonic,
+            ),
+            ("failed a check", &check.unmet),
+        ];
+        let common = common
+            .into_iter()
+            .map(|(phrase, finding)| (phrase, finding.count));
+        let own = check
+            .anomalies
+            .iter()
+            .map(|anomaly| (anomaly.phrase.as_str(), anomaly.count()));
+        for (phrase, count) in common.chain(own) {
+            match counts.iter_mut().find(|(known, _)| *known == phrase) {
+                Some((_, sum)) => *sum += count,
+                None => counts.push((phrase, count)),
+            }
+        }
+    }
+    counts.retain(|(_, count)| *count > 0);
+    let mut found: Vec<String> = counts
+        .iter()
+        .map(|(phrase, count)| format!("{count} {phrase}"))
+        .collect();
+    if found.is_empty() {
+        let results = trials.iter().flat_map(|trial| &trial.check.checkers);
+        let mut violated = results.filter(|result| result.validity == Validity::Violated);
+        found.extend(
+            violated
+                .next()
+                .map(|result| format!("`{}` does not hold", result.checker)),
+        );
+    }
     found.join(", ")
 }
 
-/// Whether a service of the user's own was tested.
-fn of_service(trials: &[TrialReport]) -> bool {
-    trials.iter().any(TrialReport::is_of_service)
+fn sum(trials: &[Judgement], of: impl Fn(&CheckReport) -> u64) -> u64 {
+    trials.iter().map(|trial| of(&trial.check)).sum()
 }
 
-fn sum(trials: &[TrialReport], of: impl Fn(&Correctness) -> u64) -> u64 {
-    let found = trials.iter().filter_map(|trial| trial.correctness.as_ref());
-    found.map(of).sum()
+/// The window `name` of every trial.
+fn windows<'a>(trials: &'a [Judgement], name: &'a str) -> impl Iterator<Item = &'a WindowSummary> {
+    trials
+        .iter()
+        .filter_map(move |trial| trial.report.summary.window(name))
 }
 
 /// What became of the requests.
-fn answers(exit: Exit, trials: &[TrialReport]) -> Option<String> {
-    let (accepted, answered) = (
-        sum(trials, |found| found.accepted),
-        sum(trials, |found| found.answered),
-    );
-    if trials.is_empty() {
-        return None;
-    }
-    let of_service = of_service(trials);
+fn requests(exit: Exit, trials: &[Judgement]) -> Option<String> {
+    let is_asynchronous = trials.first()?.check.is_asynchronous;
+    let accepted = sum(trials, |check| check.accepted);
     if accepted == 0 {
-        let none = if of_service { "acknowledged" } else { "accepted" };
-        let found = trials.iter().filter_map(|trial| trial.correctness.as_ref());
+        let none = if is_asynchronous {
+            "accepted"
+        } else {
+            "acknowledged"
+        };
+        let found = trials
+            .iter()
+            .filter_map(|trial| trial.report.correctness.as_ref());
         let example = found.flat_map(|found| &found.examples).next();
         let example = example.map_or(String::new(), |example| format!(" ({example})"));
         let causes = causes(trials);
         let why = if causes.is_empty() { example } else { causes };
         return Some(format!("No request was {none}{why}."));
     }
-    let found = match exit {
-        Exit::Unsafe => String::new(),
-        // Nothing is known about losses if nothing was read back.
-        _ if of_service && sum(trials, |found| found.reads) == 0 => String::new(),
-        _ if sum(trials, |found| u64::from(found.cannot_tell())) > 0 => String::new(),
-        _ => format!(
+    let mut results = trials.iter().flat_map(|trial| &trial.check.checkers);
+    // An acknowledgement alone shows nothing about losses; only reading back does.
+    let is_tested = (is_asynchronous || sum(trials, |check| check.reads) > 0)
+        && results.all(|result| result.validity != Validity::CannotTell);
+    let mut found = String::new();
+    if is_tested && exit != Exit::Unsafe {
+        found = format!(
             "; {} lost, {} wrong, {} in conflict",
-            sum(trials, |found| found.lost),
-            sum(trials, |found| found.wrong),
-            sum(trials, |found| found.conflicting)
-        ),
-    };
-    if of_service {
-        let measured = trials.iter().filter_map(|trial| trial.summary.window("always"));
-        let missed = measured.map(|window| window.counts.sent.saturating_sub(window.counts.answered));
-        let others = match missed.sum::<u64>() {
-            0 => String::new(),
-            count => format!(" {count} more failed{}.", causes(trials)),
-        };
-        let found = match sum(trials, |found| found.late) {
-            0 => found,
-            late => format!("{found}; {late} appeared late"),
-        };
-        return Some(format!("{accepted} requests were acknowledged{found}.{others}"));
+            sum(trials, |check| check.lost.count),
+            sum(trials, |check| check.wrong.count),
+            sum(trials, |check| check.conflicting.count)
+        );
     }
-    Some(format!(
-        "{answered} of {accepted} accepted requests were answered{found}."
-    ))
+    if is_asynchronous {
+        let answered = sum(trials, |check| check.answered);
+        return Some(format!(
+            "{answered} of {accepted} accepted requests were answered{found}."
+        ));
+    }
+    if let late @ 1.. = sum(trials, |check| check.late.count) {
+        found += &format!("; {late} appeared late");
+    }
+    let missed =
+        windows(trials, "always").map(|window| window.counts.sent.saturating_sub(window.counts.answered));
+    let others = match missed.sum::<u64>() {
+        0 => String::new(),
+        count => format!(" {count} more failed{}.", causes(trials)),
+    };
+    Some(format!("{accepted} requests were acknowledged{found}.{others}"))
 }
 
 /// The most frequent causes of failure, to follow a number of failures: ` (timeout: 12, status 503: 3)`.
-fn causes(trials: &[TrialReport]) -> String {
+fn causes(trials: &[Judgement]) -> String {
     let mut counts = BTreeMap::<String, u64>::new();
-    let measured = trials.iter().filter_map(|trial| trial.summary.window("always"));
-    for failure in measured.flat_map(|window| &window.failures) {
+    for failure in windows(trials, "always").flat_map(|window| &window.failures) {
         *counts.entry(failure.label()).or_default() += failure.count;
     }
     let mut counts: Vec<_> = counts.into_iter().collect();
@@ -186,48 +205,54 @@ fn causes(trials: &[TrialReport]) -> String {
 }
 
 /// How many faults there were, and what became of the requests that were due while one was in effect.
-fn faults(trials: &[TrialReport]) -> Option<String> {
-    let count: usize = trials.iter().map(|trial| trial.faults.len()).sum();
+fn faults(trials: &[Judgement]) -> Option<String> {
+    let count: usize = trials.iter().map(|trial| trial.report.faults.len()).sum();
     let unproven = trials
         .iter()
-        .flat_map(|trial| &trial.faults)
+        .flat_map(|trial| &trial.report.faults)
         .filter(|fault| fault.effective.is_none());
     let were = match (count, unproven.count()) {
         (0, _) => return None,
         (1, 0) => "One fault was injected".to_owned(),
         (more, 0) => format!("{more} faults were injected"),
-        (all, unproven) if all == unproven => return Some("No fault was seen to take effect.".to_owned()),
+        (all, unproven) if all == unproven => return Some("No fault had a confirmed effect.".to_owned()),
         (all, unproven) => {
             return Some(format!(
-                "Only {} of {all} faults showed an effect.",
+                "Only {} of {all} faults had a confirmed effect.",
                 all - unproven
             ));
         }
     };
-    let felt = || trials.iter().filter_map(|trial| trial.summary.window("during"));
-    let due: u64 = felt().map(|window| window.counts.offered).sum();
-    let answered: u64 = felt().map(|window| window.counts.answered).sum();
+    let due: u64 = windows(trials, "during")
+        .map(|window| window.counts.offered)
+        .sum();
+    let answered: u64 = windows(trials, "during")
+        .map(|window| window.counts.answered)
+        .sum();
     Some(match (due, answered) {
         (0, _) => format!("{were}."),
         _ if answered == due => {
-            format!("{were}; all {due} requests that were due or under way meanwhile were answered.")
+            format!("{were}; all {due} requests in the impact window succeeded.")
         }
-        _ => format!(
-            "{were}; {answered} of {due} requests that were due or under way meanwhile were answered."
-        ),
+        _ => format!("{were}; {answered} of {due} requests in the impact window succeeded."),
     })
 }
 
 /// The latency of the slowest requests over all valid trials; empty if there is none.
-fn times(trials: &[TrialReport]) -> Option<String> {
-    let counting = || trials.iter().filter(|trial| trial.standing().counts());
+fn times(trials: &[Judgement]) -> Option<String> {
+    let counting = || {
+        trials
+            .iter()
+            .map(|trial| &trial.report)
+            .filter(|trial| trial.standing().counts())
+    };
     let most = |function| {
         let times = counting().filter_map(|trial| trial.summary.decided(function, Metric::Latency));
         times.reduce(f64::max).map(readable)
     };
     match (most(Function::P99), most(Function::Max)) {
-        (Some(p99), _) => Some(format!("The slowest 1 % took longer than {p99}.")),
-        (None, Some(longest)) => Some(format!("The slowest took {longest}.")),
+        (Some(p99), _) => Some(format!("Latency p99: {p99}.")),
+        (None, Some(longest)) => Some(format!("Maximum latency: {longest}.")),
         (None, None) => None,
     }
 }
@@ -266,13 +291,13 @@ mod tests {
     }
 
     /// A trial with `answered` answers and a given highest latency in milliseconds.
-    fn trial(answered: u64, valid: bool) -> TrialReport {
+    fn trial(answered: u64, valid: bool) -> Judgement {
         let times = serde_json::json!({
             "count": answered, "min": 1, "mean": 1.0, "p50": 1, "p75": 1, "p90": 1, "p95": 1, "p99": 2_000_000, "p999": 1, "p9999": 1,
             "max": answered * 1_000_000,
         });
         let counts = tally_history::Counts::default();
-        serde_json::from_value(serde_json::json!({
+        let report = serde_json::from_value(serde_json::json!({
             "number": 1, "faults": [], "memory": [],
             "correctness": {
                 "accepted": answered, "answered": answered, "lost": 0, "duplicated": 0, "wrong": 0, "conflicting": 0,
@@ -289,8 +314,20 @@ mod tests {
                     "first_byte": times,
                 }],
             },
-        }))
-        .unwrap()
+        }));
+        Judgement {
+            exit: Exit::Pass,
+            expectations: Vec::new(),
+            report: report.unwrap(),
+            check: CheckReport {
+                accepted: answered,
+                answered,
+                is_asynchronous: true,
+                ..CheckReport::default()
+            },
+            warnings: Vec::new(),
+            stayed_down: None,
+        }
     }
 
     /// After FAIL comes the cause, with the limit that was missed.
@@ -309,60 +346,61 @@ mod tests {
                 "p50(latency) = 2 s, allowed 1 s",
             ),
         ];
-        let told = sentence(Exit::Fail, &lines, &[trial(100, true)], &[]);
+        let text = sentence(Exit::Fail, &lines, &[trial(100, true)], &[]);
         let cause = "`p99(latency) < 2s` failed: p99(latency) = 2.46 s, allowed 2 s. Another one failed too. 100 of 100 accepted";
-        assert!(told.starts_with(cause), "{told}");
+        assert!(text.starts_with(cause), "{text}");
         let warnings = [warning("trial 1: the generator was late: 9 request(s)")];
-        let told = sentence(Exit::Inconclusive, &lines, &[trial(100, false)], &warnings);
+        let text = sentence(Exit::Inconclusive, &lines, &[trial(100, false)], &warnings);
         assert!(
-            told.starts_with("Cannot tell: the generator was late: 9 request(s). 100 of"),
-            "{told}"
+            text.starts_with("Cannot tell: the generator was late: 9 request(s). 100 of"),
+            "{text}"
         );
-        let told = sentence(
+        let text = sentence(
             Exit::BadInput,
             &lines,
             &[],
             &[warning("trial 1 has no result: other settings")],
         );
-        assert_eq!(told, "There is no result: other settings.");
+        assert_eq!(text, "There is no result: other settings.");
     }
 
     #[test]
     fn a_question_gets_no_full_stop() {
-        let told = sentence(Exit::BadInput, &[], &[], &[warning("trial 1: is it running?")]);
-        assert_eq!(told, "There is no result: is it running?");
+        let text = sentence(Exit::BadInput, &[], &[], &[warning("trial 1: is it running?")]);
+        assert_eq!(text, "There is no result: is it running?");
     }
 
     /// A wrong path gives 404 for every request, and a late generator must not hide that.
     #[test]
-    fn a_void_trial_tells_why_nothing_was_acknowledged() {
+    fn an_invalid_trial_says_why_nothing_was_acknowledged() {
         let mut trial = trial(0, false);
-        let found = trial.correctness.as_mut().unwrap();
-        (found.unmet, found.examples) = (Some(0), vec!["refused: request 0: GET /x: status 404".into()]);
-        let told = sentence(Exit::Inconclusive, &[], &[trial], &[warning("trial 1: late")]);
+        trial.check.is_asynchronous = false;
+        trial.report.correctness.as_mut().unwrap().examples =
+            vec!["refused: request 0: GET /x: status 404".into()];
+        let text = sentence(Exit::Inconclusive, &[], &[trial], &[warning("trial 1: late")]);
         assert!(
-            told.contains("acknowledged (refused: request 0: GET /x: status 404)."),
-            "{told}"
+            text.contains("acknowledged (refused: request 0: GET /x: status 404)."),
+            "{text}"
         );
     }
 
     #[test]
-    fn a_crash_is_not_put_down_to_the_answers() {
-        let told = sentence(Exit::Fail, &[], &[trial(8, true)], &[]);
-        assert!(told.starts_with("A program ended by itself."), "{told}");
+    fn a_crash_is_not_blamed_on_the_responses() {
+        let text = sentence(Exit::Fail, &[], &[trial(8, true)], &[]);
+        assert!(text.starts_with("A program exited unexpectedly."), "{text}");
     }
 
-    /// A pass does not hide how many requests a service did not answer.
+    /// A pass does not hide how many requests a service failed.
     #[test]
-    fn failed_requests_of_a_service_are_told() {
+    fn failed_requests_of_a_service_are_reported() {
         let mut trial = trial(38, true);
-        trial.correctness.as_mut().unwrap().unmet = Some(0);
-        let counts = &mut trial.summary.windows[0].counts;
+        trial.check.is_asynchronous = false;
+        let counts = &mut trial.report.summary.windows[0].counts;
         (counts.sent, counts.answered) = (150, 38);
-        let told = sentence(Exit::Pass, &[], &[trial], &[]);
+        let text = sentence(Exit::Pass, &[], &[trial], &[]);
         assert!(
-            told.starts_with("38 requests were acknowledged. 112 more failed"),
-            "{told}"
+            text.starts_with("38 requests were acknowledged. 112 more failed"),
+            "{text}"
         );
     }
 
@@ -374,42 +412,42 @@ mod tests {
             "name": "crash", "kind": "kill", "role": "service", "target": "service", "planned": 1, "duration": 1, "requested": null,
             "effective": null, "symptom": null, "detected": null, "recovered": null, "healed": null, "problem": null,
         });
-        faulty.faults = vec![serde_json::from_value(fault).unwrap()];
-        let told = |trial: &TrialReport| sentence(Exit::Pass, &[], std::slice::from_ref(trial), &[]);
+        faulty.report.faults = vec![serde_json::from_value(fault).unwrap()];
+        let text = |trial: &Judgement| sentence(Exit::Pass, &[], std::slice::from_ref(trial), &[]);
         assert!(
-            told(&faulty).contains("No fault was seen to take effect."),
+            text(&faulty).contains("No fault had a confirmed effect."),
             "{}",
-            told(&faulty)
+            text(&faulty)
         );
-        faulty.faults[0].effective = Some(tally_history::Effect {
+        faulty.report.faults[0].effective = Some(tally_history::Effect {
             at: 1,
             evidence: String::new(),
         });
         let whole = "100 of 100 accepted requests were answered; 0 lost, 0 wrong, 0 in conflict. One fault was injected";
         assert!(
-            told(&faulty).starts_with(&format!("{whole}. ")),
+            text(&faulty).starts_with(&format!("{whole}. ")),
             "{}",
-            told(&faulty)
+            text(&faulty)
         );
-        let mut during = faulty.summary.windows[0].clone();
+        let mut during = faulty.report.summary.windows[0].clone();
         during.name = "during".into();
         (during.counts.offered, during.counts.answered) = (9, 7);
-        faulty.summary.windows.push(during);
-        let own = "; 7 of 9 requests that were due or under way meanwhile were answered. ";
+        faulty.report.summary.windows.push(during);
+        let own = "; 7 of 9 requests in the impact window succeeded. ";
         assert!(
-            told(&faulty).starts_with(&format!("{whole}{own}")),
+            text(&faulty).starts_with(&format!("{whole}{own}")),
             "{}",
-            told(&faulty)
+            text(&faulty)
         );
     }
 
     /// Eight requests are too few for a 99th percentile, and invalid trials have no latencies.
     #[test]
-    fn times_are_told_only_where_they_are_known() {
-        let told = |answered, valid| sentence(Exit::Pass, &[], &[trial(answered, valid)], &[]);
-        assert!(told(100, true).ends_with("The slowest 1 % took longer than 2.0 ms."));
-        assert!(told(8, true).ends_with("The slowest took 8.0 ms."));
-        assert!(told(8, false).ends_with("0 in conflict."));
-        assert_eq!(told(0, true), "No request was accepted.");
+    fn times_are_reported_only_where_they_are_known() {
+        let text = |answered, valid| sentence(Exit::Pass, &[], &[trial(answered, valid)], &[]);
+        assert!(text(100, true).ends_with("Latency p99: 2.0 ms."));
+        assert!(text(8, true).ends_with("Maximum latency: 8.0 ms."));
+        assert!(text(8, false).ends_with("0 in conflict."));
+        assert_eq!(text(0, true), "No request was accepted.");
     }
 }

@@ -10,9 +10,8 @@ use tally_history::{FaultRecord, HistoryError, RunWriter, TrialWriter, remove_da
 use tally_output::{Exit, Progress};
 use tally_trial::{Ended, Runner, Trial, TrialError, TrialResult};
 
-use super::assess::assess;
+use super::assess::{Judgement, assess};
 use super::broken::{Failure, exit_of, with_cleanup, with_record};
-use super::conclusion::Judgement;
 use super::interrupt::Interrupt;
 use super::launcher::Launch;
 use super::settings::Settings;
@@ -144,7 +143,7 @@ impl Runner for Hooks<'_> {
     }
 
     fn fault_ended(&self, fault: &FaultRecord) {
-        self.watch.over(fault);
+        self.watch.fault_ended(fault);
     }
 
     fn with_progress(&self, act: &mut dyn FnMut(&mut Progress)) {

@@ -3,10 +3,12 @@
 //! Each case is a small experiment and a simulated store whose true behaviour is known. A correct store is never unsafe, and fails
 //! only an expectation that it really missed. A store with an observable violation never passes.
 
+mod custom_checker;
 mod store;
 
 use proptest::prelude::*;
 use proptest::sample::select;
+use tally_checkers::Registry;
 use tally_config::{Plan, Url};
 use tally_history::{Contract, Effect, Environment, FaultRecord, InitialState, RunStart, RunWriter};
 use tally_output::Exit;
@@ -14,8 +16,7 @@ use tally_service::{BoundLoads, Reader, Recorder, RequestPosition, complete, con
 use tally_trial::TrialResult;
 
 use self::store::{Behaviour, Defect, Encoding, Obstacle, Store, Truth};
-use super::assess::assess;
-use super::conclusion::Judgement;
+use super::assess::{Judgement, assess};
 
 /// An experiment that writes unique items and reads them back, or one that reads and writes a key.
 #[derive(Clone, Debug)]
@@ -171,12 +172,9 @@ fn crash(plan: &Plan) -> Vec<FaultRecord> {
 }
 
 /// Runs the experiment against the store, through the same code as a real trial.
-fn run(design: &Design, behaviour: &Behaviour) -> (Judgement, Truth) {
-    let experiment = tally_config::parse(&design.text(), tally_platform_config::format()).unwrap();
-    let (service, plan) = (
-        experiment.service().unwrap(),
-        Plan::expand(&experiment, tally_platform_config::format()),
-    );
+fn run(checkers: &Registry, design: &Design, behaviour: &Behaviour) -> (Judgement, Truth) {
+    let experiment = tally_config::parse(&design.text()).unwrap();
+    let (service, plan) = (experiment.service.as_ref().unwrap(), Plan::expand(&experiment));
     let loads = BoundLoads::at(
         &experiment,
         service,
@@ -248,17 +246,7 @@ fn run(design: &Design, behaviour: &Behaviour) -> (Judgement, Truth) {
         faults,
         ..TrialResult::default()
     };
-    let judgement = assess(
-        &tally_checkers::Registry::default(),
-        &experiment,
-        &plan,
-        1,
-        &directory,
-        played,
-        None,
-        false,
-    )
-    .unwrap();
+    let judgement = assess(checkers, &experiment, &plan, 1, &directory, played, None, false).unwrap();
     (judgement, store.truth())
 }
 
@@ -271,7 +259,7 @@ fn is_observable(design: &Design, truth: &Truth) -> bool {
 }
 
 fn holds(design: &Design, behaviour: &Behaviour) -> Result<Exit, TestCaseError> {
-    let (judgement, truth) = run(design, behaviour);
+    let (judgement, truth) = run(&Registry::default(), design, behaviour);
     let (exit, check) = (judgement.exit, &judgement.check);
     let context = format!("{exit:?} for {truth:?}: {:?}\n{check:?}", judgement.warnings);
     let is_readable = behaviour.encoding != Encoding::Unknown

@@ -1,4 +1,4 @@
-//! Judges a trial while it runs: whether the platform is healthy enough for faults, and whether the trial has to be
+//! Judges a trial while it runs: whether the service is healthy enough for faults, and whether the trial has to be
 //! stopped.
 //!
 //! It judges the record so far as at the end. Requests count once they are finished. Faults are recorded when they end;
@@ -13,13 +13,14 @@ use tally_checkers::{AuditLimit, Options, Registry};
 use tally_clients::is_valid;
 use tally_config::{Expectation, Experiment, Plan, PlannedFault, When};
 use tally_history::{Analysis, FaultRecord, InvalidReason, Result, TrialReader, TrialValidity};
+use tally_reports::ExpectationLine;
 
-use super::facts::{Facts, measure};
-use super::judge::Judged;
+use super::checking::expected;
+use super::facts::{Evaluator, measure};
 
 /// Interval between two checks of whether the trial must be stopped.
 const PERIOD: Duration = Duration::from_secs(1);
-/// After each check there is a pause this many times as long, so that checks use at most a twentieth of one processor.
+/// After each check there is a pause this many times as long, so that checks use at most a twentieth of one CPU.
 const REST: u32 = 20;
 /// The state before the first fault is judged this long before the fault is due, so that the fault is not late.
 const AHEAD: Duration = Duration::from_millis(200);
@@ -37,12 +38,12 @@ pub struct Stop {
     when: String,
     /// The expectation's measured values at that moment.
     pub(super) shown: String,
-    /// How long it had failed; none if it was about the platform's health before the first fault.
+    /// How long it had failed; none if it was about the service's health before the first fault.
     failed_for: Option<Duration>,
 }
 
 impl Stop {
-    /// True if no fault was injected because the platform was unhealthy.
+    /// True if no fault was injected because the service was unhealthy.
     pub(super) const fn is_before_faults(&self) -> bool {
         self.failed_for.is_none()
     }
@@ -65,9 +66,9 @@ impl Stop {
     /// What to do about it.
     pub(super) const fn remedy(&self) -> &'static str {
         if self.is_before_faults() {
-            "the platform was not well before it was broken: look at its logs, lower the rate, or lengthen the warm-up"
+            "the service was unhealthy before the first fault: check its logs, lower the rate, or lengthen the warm-up"
         } else {
-            "to see the rest of the trial all the same, leave out `abort` or give it a longer `grace`"
+            "to run the rest of the trial anyway, remove `abort` or set a longer `grace`"
         }
     }
 }
@@ -101,7 +102,7 @@ pub struct Watch<'a> {
     directory: PathBuf,
     failing: Mutex<Vec<Failing>>,
     /// The records of faults that have ended.
-    ledgers: Mutex<Vec<FaultRecord>>,
+    fault_log: Mutex<Vec<FaultRecord>>,
     stop: OnceLock<Stop>,
 }
 
@@ -114,7 +115,7 @@ impl<'a> Watch<'a> {
             checkers: &crate::registry().history,
             directory: directory.to_owned(),
             failing: Mutex::new(vec![Failing::default(); experiment.expectations.len()]),
-            ledgers: Mutex::default(),
+            fault_log: Mutex::default(),
             stop: OnceLock::new(),
         }
     }
@@ -125,10 +126,10 @@ impl<'a> Watch<'a> {
     }
 
     /// Records that a fault has ended; repeated calls change nothing.
-    pub fn over(&self, ledger: &FaultRecord) {
-        let mut ledgers = self.ledgers.lock().unwrap_or_else(PoisonError::into_inner);
-        if ledgers.iter().all(|known| known.name != ledger.name) {
-            ledgers.push(ledger.clone());
+    pub fn fault_ended(&self, record: &FaultRecord) {
+        let mut fault_log = self.fault_log.lock().unwrap_or_else(PoisonError::into_inner);
+        if fault_log.iter().all(|known| known.name != record.name) {
+            fault_log.push(record.clone());
         }
     }
 
@@ -137,7 +138,7 @@ impl<'a> Watch<'a> {
         self.experiment.expectations.iter().any(|one| one.abort)
     }
 
-    /// When the first fault is due, if the platform's health is checked before it; nanoseconds since the start of the
+    /// When the first fault is due, if the service's health is checked before it; nanoseconds since the start of the
     /// trial.
     pub fn first_fault(&self) -> Option<u64> {
         let expectations = &self.experiment.expectations;
@@ -162,7 +163,7 @@ impl<'a> Watch<'a> {
     ///
     /// # Errors
     /// If the record cannot be read.
-    pub fn look(&self, now: u64) -> Result<()> {
+    pub fn check(&self, now: u64) -> Result<()> {
         for (index, one) in self.judge(now, |one| one.abort)? {
             let grace = self.experiment.expectations[index].grace;
             let mut failing = self.failing.lock().unwrap_or_else(PoisonError::into_inner);
@@ -174,9 +175,12 @@ impl<'a> Watch<'a> {
     }
 
     /// The first reason counts.
-    fn stop_by(&self, index: usize, judged: Judged, at: u64, failed_for: Option<Duration>) {
-        let Judged {
-            that, when, shown, ..
+    fn stop_by(&self, index: usize, judged: ExpectationLine, at: u64, failed_for: Option<Duration>) {
+        let ExpectationLine {
+            text: that,
+            when,
+            shown,
+            ..
         } = judged;
         self.stop.get_or_init(|| Stop {
             at,
@@ -189,12 +193,12 @@ impl<'a> Watch<'a> {
     }
 
     /// Judges the chosen expectations on the record so far; returns them with their indices.
-    fn judge(&self, now: u64, chosen: fn(&Expectation) -> bool) -> Result<Vec<(usize, Judged)>> {
+    fn judge(&self, now: u64, chosen: fn(&Expectation) -> bool) -> Result<Vec<(usize, ExpectationLine)>> {
         let expectations = self.experiment.expectations.iter().enumerate();
         let chosen: Vec<_> = expectations.filter(|(_, one)| chosen(one)).collect();
         let reader = TrialReader::at(&self.directory);
         let mut metrics = chosen.iter().flat_map(|(_, one)| one.metrics());
-        let (checkers, faults) = (self.checkers, self.ledgers_at(now));
+        let (checkers, faults) = (self.checkers, self.fault_log_at(now));
         let (analysis, check) = if metrics.any(|metric| metric.is_safety()) {
             let options = Options {
                 threads: 1,
@@ -214,34 +218,34 @@ impl<'a> Watch<'a> {
         // While the generator is late, latencies do not stop the trial.
         let latency = summary.window("always").map_or(0, |window| window.latency.p99);
         let late = !is_valid(&analysis.lags(), Duration::from_nanos(latency));
-        let facts = Facts {
+        let facts = Evaluator {
             analysis: &analysis,
             summary: &summary,
             check: check.as_ref(),
             so_far: true,
-            standing: &TrialValidity::with(late.then_some(InvalidReason::GeneratorLate)),
+            validity: &TrialValidity::with(late.then_some(InvalidReason::GeneratorLate)),
         };
         let judge = |(index, one)| (index, facts.judge_one(one, self.plan));
         Ok(chosen.into_iter().map(judge).collect())
     }
 
     /// The records of all faults that have begun; one without a record counts as having an effect since it was due.
-    fn ledgers_at(&self, now: u64) -> Vec<FaultRecord> {
-        let mut ledgers = self
-            .ledgers
+    fn fault_log_at(&self, now: u64) -> Vec<FaultRecord> {
+        let mut fault_log = self
+            .fault_log
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .clone();
         let begun = self.plan.faults.iter().filter(|fault| fault.start <= now);
         let going_on: Vec<_> = begun
-            .filter(|fault| ledgers.iter().all(|ledger| ledger.name != fault.name))
-            .map(felt_since_due)
+            .filter(|fault| fault_log.iter().all(|record| record.name != fault.name))
+            .map(in_effect_since_due)
             .collect();
-        ledgers.extend(going_on);
-        ledgers
+        fault_log.extend(going_on);
+        fault_log
     }
 
-    /// Waits until shortly before the first fault and checks the platform's health; `flush` writes the record to disk.
+    /// Waits until shortly before the first fault and checks the service's health; `flush` writes the record to disk.
     /// Returns at once if there is nothing to check, or when the trial has `ended`.
     pub(super) fn wait_for_faults(&self, flush: &dyn Fn(), now: &dyn Fn() -> u64, ended: &dyn Fn() -> bool) {
         let Some(first) = self.first_fault() else { return };
@@ -265,7 +269,7 @@ impl<'a> Watch<'a> {
         while self.stop().is_none() && load.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
             let began = Instant::now();
             flush();
-            report(self.look(now()));
+            report(self.check(now()));
             pause = PERIOD.max(began.elapsed() * REST);
         }
     }
@@ -276,14 +280,14 @@ fn is_before(expectation: &Expectation) -> bool {
 }
 
 /// An unreadable record fails the trial at its end, when everything is read again.
-fn report(looked: Result<()>) {
-    if let Err(error) = looked {
+fn report(checked: Result<()>) {
+    if let Err(error) = checked {
         tracing::warn!(%error, "the record so far could not be judged");
     }
 }
 
 /// The record of a fault that has not ended.
-fn felt_since_due(fault: &PlannedFault) -> FaultRecord {
+fn in_effect_since_due(fault: &PlannedFault) -> FaultRecord {
     let (kind, role) = (fault.kind.name(), tally_config::role_name(fault.role));
     FaultRecord {
         requested: Some(fault.start),

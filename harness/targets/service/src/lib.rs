@@ -36,7 +36,6 @@ pub use client::ServiceClient;
 pub use docker::DockerTarget;
 pub use external::UrlTarget;
 pub use inputs::fingerprint_files;
-pub use local::STAYED_DOWN;
 pub use outcome::complete;
 pub use programs::ProgramsTarget;
 pub use read_back::{Pace, Reader, Transport, WriteRequest};

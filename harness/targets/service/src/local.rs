@@ -15,9 +15,6 @@ use crate::client::ServiceClient;
 use crate::fault::{self, ServiceFaults};
 use crate::routes::ProxiedRoutes;
 
-/// The words that mark a service that did not recover.
-pub const STAYED_DOWN: &str = "did not come back after";
-
 /// A service whose faults are injected from this host.
 pub(crate) struct LocalService<'a> {
     pub(crate) client: ServiceClient<'a>,
@@ -96,7 +93,7 @@ impl<'a> LocalService<'a> {
 }
 
 pub(crate) fn stayed_down(who: &str, fault: &FaultRecord, detail: &str) -> Crash {
-    let clause = format!("{who} {STAYED_DOWN} `{}`", fault.name);
+    let clause = format!("{who} did not come back after `{}`", fault.name);
     Crash {
         text: format!("{clause}: {detail}"),
         stayed_down: Some(clause),

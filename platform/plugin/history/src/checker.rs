@@ -266,7 +266,7 @@ impl PlatformChecker {
         }
         for other in op.other_ids.iter().filter(|other| Some(**other) != op.id) {
             self.duplicated
-                .note_id(op.n, op.id, || format!("a later post of it got the id {other}"));
+                .note_id(op.n, op.id, || format!("a retry of it got the id {other}"));
         }
         if self.sample.lines.contains_key(&op.n) {
             self.chosen.insert(
@@ -331,7 +331,7 @@ impl PlatformChecker {
         if op.accepted && op.overdue {
             self.overdue.note_id(op.n, op.id, || {
                 format!(
-                    "accepted with {}, and still worked on at the last look",
+                    "accepted with {}, and still in progress at the last poll",
                     op.status
                 )
             });

@@ -127,7 +127,7 @@ fn trial(root: &std::path::Path, looks: bool) -> TrialReader {
     reader
 }
 
-fn judged(reader: &TrialReader, that: &str, when: &str, so_far: bool) -> Judged {
+fn judged(reader: &TrialReader, that: &str, when: &str, so_far: bool) -> ExpectationLine {
     judged_with(reader, that, when, so_far, &TrialValidity::default())
 }
 
@@ -136,8 +136,8 @@ fn judged_with(
     that: &str,
     when: &str,
     so_far: bool,
-    standing: &TrialValidity,
-) -> Judged {
+    validity: &TrialValidity,
+) -> ExpectationLine {
     let experiment = experiment(that, when);
     let plan = Plan::expand(&experiment, tally_platform_config::format());
     let analysis = Analysis::read(reader, &[&tally_platform_history::PlatformHistory], 1).unwrap();
@@ -145,12 +145,12 @@ fn judged_with(
     let check = tally_platform_history::registry()
         .check(reader, &tally_checkers::Options::default())
         .unwrap();
-    let facts = Facts {
+    let facts = Evaluator {
         analysis: &analysis,
         summary: &summary,
         check: Some(&check),
         so_far,
-        standing,
+        validity,
     };
     facts.judge(&experiment, &plan).remove(0)
 }
@@ -166,13 +166,13 @@ fn latency_that_tally_may_have_caused_fails_no_service() {
         ("p90(latency) < 1ms && success_rate < 50%", Some(false)),
     ] {
         let experiment = experiment(that, "measure");
-        let plan = Plan::expand(&experiment, tally_platform_config::format());
-        let facts = Facts {
+        let plan = Plan::expand(&experiment);
+        let facts = Evaluator {
             analysis: &analysis,
             summary: &analysis.summary(measure(&plan)),
             check: None,
             so_far: false,
-            standing: &TrialValidity::default(),
+            validity: &TrialValidity::default(),
         };
         let mut judged = facts.judge(&experiment, &plan);
         facts.excuse_latency(&experiment, &plan, &mut judged);
@@ -182,7 +182,7 @@ fn latency_that_tally_may_have_caused_fails_no_service() {
 
 /// An invalid trial has no data that depends on sending times, but all data about its answers.
 #[test]
-fn a_void_trial_shows_what_became_of_answers_alone() {
+fn an_invalid_trial_has_only_correctness_data() {
     let root = tempfile::tempdir().unwrap();
     let reader = trial(root.path(), true);
     let late = TrialValidity::with([InvalidReason::GeneratorLate]);

@@ -122,7 +122,7 @@ fn a_fault_that_goes_on_is_not_the_steady_state() {
         ..Watch::new(&experiment, &plan, trial.directory())
     };
     write(&mut trial, 0..50, 2 * SECOND);
-    watch.look(5 * SECOND).unwrap();
+    watch.check(5 * SECOND).unwrap();
     assert_eq!(
         watch.stop(),
         None,
@@ -137,10 +137,10 @@ fn a_fault_that_goes_on_is_not_the_steady_state() {
     let over = FaultRecord {
         effective: effect(2 * SECOND),
         healed: effect(4 * SECOND),
-        ..felt_since_due(&plan.faults[0])
+        ..in_effect_since_due(&plan.faults[0])
     };
-    watch.over(&over);
-    watch.look(6 * SECOND).unwrap();
+    watch.fault_ended(&over);
+    watch.check(6 * SECOND).unwrap();
     let stop = watch.stop().unwrap();
     assert_eq!(
         stop.sentence(),
@@ -169,7 +169,7 @@ fn a_late_generator_stops_nothing_but_wrong_answers() {
             ..Watch::new(&experiment, &plan, trial.directory())
         };
         write_late(&mut trial, 0..50, 0, lag);
-        watch.look(5 * SECOND).unwrap();
+        watch.check(5 * SECOND).unwrap();
         assert_eq!(watch.stop().is_some(), stops, "{that}, sent {lag} ns late");
     }
 }

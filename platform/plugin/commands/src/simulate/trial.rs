@@ -198,8 +198,8 @@ impl SimulatedRunner<'_> {
         }
         if due {
             let over = self.faults.iter().filter_map(Fault::finished);
-            over.for_each(|ledger| watch.over(ledger));
-            watch.look(now)?;
+            over.for_each(|ledger| watch.fault_ended(ledger));
+            watch.check(now)?;
             self.next_look = now + POLL_INTERVAL.max(now / LOOKS);
         }
         if watch.stop().is_some() {

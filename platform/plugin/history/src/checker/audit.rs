@@ -121,7 +121,7 @@ impl Auditor {
         };
         if std::mem::replace(&mut present[index], true) {
             self.flaw(n, Some(chosen), "repeated_task", || {
-                format!("task {index} stands there twice")
+                format!("task {index} appears twice")
             });
         }
         if right.outcome != task.outcome {
