@@ -6,6 +6,8 @@ mod checking;
 mod conclusion;
 mod experiment;
 mod facts;
+#[cfg(test)]
+mod fixtures;
 mod interrupt;
 mod judge;
 mod launcher;

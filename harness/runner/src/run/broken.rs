@@ -64,45 +64,18 @@ pub(super) fn with_cleanup((exit, problem): Failure, stopped: Result<(), String>
 
 #[cfg(test)]
 mod tests {
-    use tally_history::{
-        Completion, HistoryError, Observed, Op, Outcome, RegisterOp, RequestRecord, Timing, TrialWriter,
-    };
+    use tally_history::{HistoryError, RequestRecord, TrialWriter};
 
     use super::*;
+    use crate::run::fixtures::{SERVICE, experiment, request, wrong};
 
-    /// The failure of a trial that recorded one read of a key that nobody wrote, and was `broken` before the second request.
-    fn after(observed: Observed, broken: &TrialError) -> Failure {
-        let text = "version = 1\nname = \"one\"\ntarget = { url = \"http://localhost:1\" }\n\
-                    phases = { warmup = \"0s\", measure = \"1s\", drain = \"1s\" }\n\
-                    [[load]]\nname = \"l\"\npattern = \"constant\"\nrate = \"2/s\"\nrequest = \"GET /\"\n";
-        let plan = Plan::expand(
-            &tally_config::parse(text, tally_platform_config::format()).unwrap(),
-            tally_platform_config::format(),
-        );
+    /// The failure of a trial that recorded one request and was `broken` before the second.
+    fn after(record: RequestRecord, broken: &TrialError) -> Failure {
         let root = tempfile::tempdir().unwrap();
         let mut trial = TrialWriter::create(root.path()).unwrap();
-        let timing = Timing {
-            sent: Some(1),
-            done: Some(2),
-            ..Timing::default()
-        };
-        let register = Some(RegisterOp::Read { key: "k".into() });
-        let record = RequestRecord {
-            op: Op {
-                id: 0,
-                load: 0,
-                function: "GET /".into(),
-                intended: 0,
-                register,
-            },
-            done: Completion {
-                observed: Some(observed),
-                ..Completion::new(Outcome::Ok, 200, timing)
-            },
-        };
         trial.request(record).unwrap();
         trial.finish().unwrap();
-        with_record(broken, root.path(), &plan)
+        with_record(broken, root.path(), &experiment("0s", SERVICE).1)
     }
 
     fn full() -> TrialError {
@@ -125,14 +98,14 @@ mod tests {
             (TrialError::Panicked("the chaos thread"), Exit::Bug),
         ] {
             assert_eq!(exit_of(&broken), exit, "{broken}");
-            assert_eq!(after(Observed::Absent, &broken).0, exit, "{broken}");
+            assert_eq!(after(request(0, 0, 1, 2), &broken).0, exit, "{broken}");
         }
     }
 
     /// A wrong answer is reported although the trial did not finish; the answer that is missing does not count.
     #[test]
     fn a_wrong_answer_in_what_was_recorded_is_unsafe() {
-        let (exit, text) = after(Observed::Value("3".into()), &full());
+        let (exit, text) = after(wrong(request(0, 0, 1, 2)), &full());
         assert_eq!(exit, Exit::Unsafe);
         assert!(
             text.contains("is the disk full?") && text.contains("wrong 1"),

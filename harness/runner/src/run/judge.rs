@@ -6,7 +6,6 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 use tally_checkers::{CheckReport, Safety};
 use tally_clients::{is_valid, lag_bound, sent_beyond};
-use tally_config::MAX_CLOSED_SERVICE;
 use tally_history::{FaultRecord, InvalidReason, TrialValidity};
 use tally_reports::{AgentFacts, ExpectationLine, GeneratorFacts};
 use tally_trial::LaneReport;
@@ -157,9 +156,7 @@ fn warn_of_invalidity(evidence: &Evidence<'_>, warnings: &mut Vec<(String, Strin
                 "close other programs, lower the rate, or allow real-time scheduling; a slow service may need more `connections`",
             ),
             InvalidReason::NoMoreRequests => (
-                format!(
-                    "a closed load had no more requests before the measure phase ended: it has at most {MAX_CLOSED_SERVICE} on a service, {MAX_CLOSED} on the platform"
-                ),
+                "a closed load reached its limit of requests before the measure phase ended; `tally explain` shows the limit".to_owned(),
                 "shorten the measure phase, add think time, or use an open load at that rate",
             ),
             InvalidReason::SettingsChanged => (

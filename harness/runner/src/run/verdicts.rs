@@ -173,8 +173,11 @@ fn crash(plan: &Plan) -> Vec<FaultRecord> {
 
 /// Runs the experiment against the store, through the same code as a real trial.
 fn run(checkers: &Registry, design: &Design, behaviour: &Behaviour) -> (Judgement, Truth) {
-    let experiment = tally_config::parse(&design.text()).unwrap();
-    let (service, plan) = (experiment.service.as_ref().unwrap(), Plan::expand(&experiment));
+    let experiment = tally_config::parse(&design.text(), &crate::registry().format).unwrap();
+    let (service, plan) = (
+        experiment.service().unwrap(),
+        Plan::expand(&experiment, &crate::registry().format),
+    );
     let loads = BoundLoads::at(
         &experiment,
         service,

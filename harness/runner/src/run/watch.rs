@@ -9,13 +9,12 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
-use tally_checkers::{AuditLimit, Options, Registry};
+use tally_checkers::{AuditLimit, Options};
 use tally_clients::is_valid;
 use tally_config::{Expectation, Experiment, Plan, PlannedFault, When};
 use tally_history::{Analysis, FaultRecord, InvalidReason, Result, TrialReader, TrialValidity};
 use tally_reports::ExpectationLine;
 
-use super::checking::expected;
 use super::facts::{Evaluator, measure};
 
 /// Interval between two checks of whether the trial must be stopped.
@@ -98,7 +97,6 @@ impl Failing {
 pub struct Watch<'a> {
     experiment: &'a Experiment,
     plan: &'a Plan,
-    checkers: &'a Registry,
     directory: PathBuf,
     failing: Mutex<Vec<Failing>>,
     /// The records of faults that have ended.
@@ -112,7 +110,6 @@ impl<'a> Watch<'a> {
         Self {
             experiment,
             plan,
-            checkers: &crate::registry().history,
             directory: directory.to_owned(),
             failing: Mutex::new(vec![Failing::default(); experiment.expectations.len()]),
             fault_log: Mutex::default(),
@@ -198,7 +195,7 @@ impl<'a> Watch<'a> {
         let chosen: Vec<_> = expectations.filter(|(_, one)| chosen(one)).collect();
         let reader = TrialReader::at(&self.directory);
         let mut metrics = chosen.iter().flat_map(|(_, one)| one.metrics());
-        let (checkers, faults) = (self.checkers, self.fault_log_at(now));
+        let (checkers, faults) = (&crate::registry().history, self.fault_log_at(now));
         let (analysis, check) = if metrics.any(|metric| metric.is_safety()) {
             let options = Options {
                 threads: 1,

@@ -20,3 +20,17 @@ pub(crate) use swarm::{Swarm, all_twins, swarm};
 pub(crate) use system::Simulated;
 pub(crate) use threads::on_threads;
 pub(crate) use trial::{Setup, play};
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_answers_that_a_file_states_are_checked() {
+        let text = "version = 1\nname = 'one'\nphases = { warmup = '0s', measure = '1s', drain = '1s' }\n\
+                    [[load]]\nname = 'l'\npattern = 'constant'\nrate = '2/s'\nexpr = [{ text = '1+1', answer = '2' }]\n\
+                    [[expect]]\nthat = 'lost == 0'\n";
+        let format = tally_platform_config::format();
+        let plan = tally_config::Plan::expand(&tally_config::parse(text, format).unwrap(), format);
+        let expected = tally_runner::run::check_options(&plan).expected;
+        assert_eq!(expected, [(0, "2".to_owned()), (1, "2".to_owned())].into());
+    }
+}

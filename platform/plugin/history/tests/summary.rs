@@ -14,8 +14,11 @@ use std::path::Path;
 use requests::{MILLI, analyze, answered, trial};
 use tally_history::Function::{self, Avg, Count, Max, Median, Min, Rate, Value};
 use tally_history::{Effect, FaultRecord, Metric, Sample, TrialReader, Window};
-use tally_platform_history::metric::{DEAD_LETTERED, TIME_TO_DETECT};
-use tally_platform_history::{Fate, Operation, PlatformWriter as _};
+use tally_platform_history::metric::{
+    CRITICAL_PATH, DAG_WAIT, DEAD_LETTERED, QUEUE_DEPTH, SET_SECONDS, TIME_TO_DETECT, UNEXPECTED,
+    VIEW_CHANGES,
+};
+use tally_platform_history::{Fate, LayerSample, Operation, PlatformWriter as _};
 
 /// A kill that has an impact from 1 s to 2 s.
 fn kill() -> FaultRecord {
@@ -229,4 +232,50 @@ fn the_load_lasts_one_interval_beyond_its_last_request() {
         analysis.window(String::new(), vec![Window::ALWAYS]).length,
         4000 * MILLI
     );
+}
+
+/// One set serves from 2 s on. Without keys and events, the metrics that need them have no data.
+#[test]
+fn queues_and_sets_come_from_the_samples() {
+    let root = tempfile::tempdir().unwrap();
+    let (mut trial, reader) = trial(root.path());
+    for n in 1..=20 {
+        trial.operation(answered(n * 1_000, 5)).unwrap();
+    }
+    for (at, waiting) in [(2_000, 10), (11_200, 20), (11_400, 30), (15_000, 10)] {
+        let sample = LayerSample {
+            at: at * MILLI,
+            visible: [0, waiting, 0, 0],
+            ready: [1, 0, 0, 0],
+            ..LayerSample::default()
+        };
+        trial.sample(&sample.into()).unwrap();
+    }
+    trial.finish().unwrap();
+    let analysis = analyze(&reader, 1);
+    for (function, metric, seconds, expected) in [
+        (Max, QUEUE_DEPTH, [1, 21], Some(30.0)),
+        (Min, QUEUE_DEPTH, [11, 12], Some(20.0)),
+        (Max, QUEUE_DEPTH, [3, 4], None),
+        (Value, SET_SECONDS, [1, 21], Some(19.0)),
+        (Rate, SET_SECONDS, [1, 21], Some(0.95)),
+        (Value, VIEW_CHANGES, [1, 21], Some(0.0)),
+        (Value, Metric::PodSeconds, [1, 21], None),
+        (Value, Metric::ScaleFlaps, [1, 21], None),
+        (Max, Metric::ScaleUpDelay, [1, 21], None),
+    ] {
+        let [from, to] = seconds.map(|second| second * 1_000 * MILLI);
+        let window = analysis.window(String::new(), vec![Window { from, to }]);
+        assert_eq!(
+            analysis.number(function, metric, &window, None),
+            expected,
+            "{function}({})",
+            metric.name()
+        );
+    }
+    assert_eq!(
+        analysis.ratio(Max, DAG_WAIT, CRITICAL_PATH, &[Window::ALWAYS]),
+        None
+    );
+    assert!(UNEXPECTED.needs_finished_trial() && VIEW_CHANGES.needs_finished_trial());
 }

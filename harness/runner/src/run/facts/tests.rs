@@ -1,49 +1,32 @@
 //! Tests that every metric of expectations has the value that its name promises, or no data.
 
 use tally_history::{
-    Effect, Environment, FaultRecord, PodState, RunStart, RunWriter, TrialReader, WorkloadFact, WorkloadLine,
+    Effect, FaultRecord, PodState, Sample, TrialReader, TrialWriter, WorkloadFact, WorkloadLine,
 };
-use tally_model::{Outcome, RequestId};
-use tally_platform_history::PlatformWriter as _;
-use tally_platform_history::{Fate, Operation};
 
 use super::*;
+use crate::run::fixtures::{self, SERVICE, request};
 
 const MILLI: u64 = 1_000_000;
 
-/// Two kills, and whatever is expected.
-const FILE: &str = r#"
-version = 1
-name = "known"
-phases = { warmup = "1s", measure = "20s", drain = "40s" }
+const KILLS: &str = "[[fault]]\nname = 'first'\nkind = 'kill'\nat = '2s'\nfor = '1s'\n\
+                     [[fault]]\nname = 'second'\nkind = 'kill'\nat = '10s'\nfor = '1s'\n";
+const WORKLOAD: &str = "[safety]\ncontexts = ['kind-shop']\n[target]\nworkload = 'shop/deployment/checkout'\n\
+                        [[load]]\nname = 'a'\npattern = 'constant'\nrate = '50/s'\nrequest = 'GET /'\n";
 
-[platform]
-protocol = "none"
-
-[[load]]
-name = "a"
-pattern = "constant"
-rate = "50/s"
-expr = { kind = "flat" }
-
-[[fault]]
-name = "first"
-kind = "kill"
-role = "worker"
-at = "2s"
-for = "1s"
-
-[[fault]]
-name = "second"
-kind = "kill"
-role = "worker"
-at = "10s"
-for = "1s"
-"#;
-
-fn experiment(that: &str, when: &str) -> Experiment {
-    let text = format!("{FILE}\n[[expect]]\nthat = \"{that}\"\nwhen = \"{when}\"\n");
-    tally_config::parse(&text, tally_platform_config::format()).unwrap()
+/// An experiment with one expectation: of a workload if it is about scaling, otherwise of a program that is killed twice.
+fn experiment(that: &str, when: &str) -> (Experiment, Plan) {
+    let is_of_scaling = that.starts_with("scale_") || that.starts_with("pod_");
+    let target = if is_of_scaling {
+        [WORKLOAD, ""]
+    } else {
+        [SERVICE, KILLS]
+    }
+    .concat();
+    fixtures::experiment(
+        "1s",
+        &format!("{target}[[expect]]\nthat = '{that}'\nwhen = '{when}'\n"),
+    )
 }
 
 fn kill(name: &str, at: u64, detected: u64) -> FaultRecord {
@@ -70,54 +53,29 @@ fn kill(name: &str, at: u64, detected: u64) -> FaultRecord {
     }
 }
 
-fn begun(root: &std::path::Path) -> RunWriter {
-    let start = RunStart {
-        seed: 1,
-        plan: "1",
-        target: "local",
-        command: &[],
-        experiment: b"",
-    };
-    RunWriter::create(root, "known", start, &1, &1, Environment::observe("debug")).unwrap()
-}
-
 /// A trial in which nothing was due.
 fn empty(root: &std::path::Path) -> TrialReader {
-    let trial = begun(root).trial(1).unwrap();
+    let trial = TrialWriter::create(root).unwrap();
     let reader = TrialReader::at(trial.directory());
     trial.finish().unwrap();
     reader
 }
 
-/// 1,000 requests in the measure phase with latencies of 1 to 1,000 ms, and one set from its second second on. Memory grows from 10
-/// to 30 bytes during the second fault, unless it cannot be measured, and so does the number of tasks that wait.
-fn trial(root: &std::path::Path, looks: bool) -> TrialReader {
-    let mut trial = begun(root).trial(1).unwrap();
+/// 1,000 requests in the measure phase with latencies of 1 to 1,000 ms. Memory grows from 10
+/// to 30 bytes during the second fault, unless it cannot be measured.
+fn trial(root: &std::path::Path, is_measured: bool) -> TrialReader {
+    let mut trial = TrialWriter::create(root).unwrap();
     for n in 0..1_000 {
         let due = 1_000 * MILLI + n * 20 * MILLI;
-        let operation = Operation {
-            sent: Some(due),
-            first_byte: Some(due),
-            done: Some(due + (n + 1) * MILLI),
-            fate: Fate::Ok,
-            status: 202,
-            accepted: true,
-            id: Some(RequestId(u128::from(n) + 1)),
-            outcome: Some(Outcome::Value("2".into())),
-            attempts: 1,
-            ..Operation::planned(n, 0, "1+1", due)
-        };
-        trial.operation(operation).unwrap();
+        trial.request(request(n, due, 0, (n + 1) * MILLI)).unwrap();
     }
     for (at, bytes) in [(2_000, 10), (11_200, 20), (11_400, 30), (15_000, 10)] {
-        let sample = tally_platform_history::LayerSample {
+        let sample = Sample {
             at: at * MILLI,
-            rss: if looks { [bytes, 1, 99] } else { [0, 0, 99] },
-            visible: [0, bytes, 0, 0],
-            ready: [1, 0, 0, 0],
-            ..Default::default()
+            rss: if is_measured { [bytes, 1, 99] } else { [0, 0, 99] },
+            ..Sample::default()
         };
-        trial.sample(&sample.into()).unwrap();
+        trial.sample(&sample).unwrap();
     }
     for fault in [kill("first", 3_000, 500), kill("second", 11_000, 200)] {
         trial.fault(&fault).unwrap();
@@ -138,13 +96,13 @@ fn judged_with(
     so_far: bool,
     validity: &TrialValidity,
 ) -> ExpectationLine {
-    let experiment = experiment(that, when);
-    let plan = Plan::expand(&experiment, tally_platform_config::format());
-    let analysis = Analysis::read(reader, &[&tally_platform_history::PlatformHistory], 1).unwrap();
-    let summary = analysis.summary(measure(&plan));
-    let check = tally_platform_history::registry()
-        .check(reader, &tally_checkers::Options::default())
+    let (experiment, plan) = experiment(that, when);
+    let faults = reader.faults().unwrap().0;
+    let (analysis, check) = crate::registry()
+        .history
+        .analyze(reader, faults, &tally_checkers::Options::default())
         .unwrap();
+    let summary = analysis.summary(measure(&plan));
     let facts = Evaluator {
         analysis: &analysis,
         summary: &summary,
@@ -159,14 +117,13 @@ fn judged_with(
 fn latency_that_tally_may_have_caused_fails_no_service() {
     let root = tempfile::tempdir().unwrap();
     let reader = trial(root.path(), true);
-    let analysis = Analysis::read(&reader, &[&tally_platform_history::PlatformHistory], 1).unwrap();
+    let analysis = Analysis::read(&reader, &[], 1).unwrap();
     for (that, held) in [
         ("p90(latency) < 1ms", None),
         ("p90(latency) < 10s", Some(true)),
         ("p90(latency) < 1ms && success_rate < 50%", Some(false)),
     ] {
-        let experiment = experiment(that, "measure");
-        let plan = Plan::expand(&experiment);
+        let (experiment, plan) = experiment(that, "measure");
         let facts = Evaluator {
             analysis: &analysis,
             summary: &analysis.summary(measure(&plan)),
@@ -180,27 +137,26 @@ fn latency_that_tally_may_have_caused_fails_no_service() {
     }
 }
 
-/// An invalid trial has no data that depends on sending times, but all data about its answers.
+/// An invalid trial has no data that depends on sending times, but all data about correctness.
 #[test]
 fn an_invalid_trial_has_only_correctness_data() {
     let root = tempfile::tempdir().unwrap();
     let reader = trial(root.path(), true);
     let late = TrialValidity::with([InvalidReason::GeneratorLate]);
-    for (that, counting, void) in [
+    for (that, valid, invalid) in [
         ("p90(latency) < 1ms", Some(false), None),
         ("p90(latency) < 10s", Some(true), None),
         ("success_rate == 1", Some(true), None),
         ("time_to_recover < 1ms", Some(false), None),
-        ("p95(dag_wait / critical_path) < 9", None, None),
         ("wrong == 0", Some(true), Some(true)),
         ("wrong > 0", Some(false), Some(false)),
         ("wrong > 0 && p90(latency) < 10s", Some(false), Some(false)),
         ("offered == 1000", Some(true), Some(true)),
     ] {
-        assert_eq!(judged(&reader, that, "measure", false).held, counting, "{that}");
+        assert_eq!(judged(&reader, that, "measure", false).held, valid, "{that}");
         let judged = judged_with(&reader, that, "measure", false, &late);
-        assert_eq!(judged.held, void, "{that}: {}", judged.shown);
-        if void.is_none() {
+        assert_eq!(judged.held, invalid, "{that}: {}", judged.shown);
+        if invalid.is_none() {
             assert_eq!(judged.shown, "cannot tell: the generator was late");
         }
     }
@@ -245,24 +201,16 @@ fn an_expectation_is_judged_on_what_it_names() {
         ),
         ("p80(latency) < 799ms", "measure", Some(false)),
         ("p98(send_lag) <= 1us", "measure", Some(true)),
-        ("time_to_detect < 300ms", "during:second", Some(true)),
-        ("time_to_detect < 300ms", "during:first", Some(false)),
+        ("time_to_recover < 600ms", "during:second", Some(true)),
+        ("time_to_recover < 600ms", "during:first", Some(false)),
         ("time_to_recover < 600ms", "after:second", Some(true)),
-        ("time_to_detect < 300ms", "measure", Some(false)),
-        ("min(time_to_detect) < 300ms", "measure", Some(true)),
+        ("time_to_recover < 600ms", "measure", Some(false)),
+        ("min(time_to_recover) < 600ms", "measure", Some(true)),
         ("max(rss) == 30B", "measure", Some(true)),
         ("max(rss) == 30B", "during:second", Some(true)),
         ("max(rss) == 10B", "during:first", None),
         ("min(rss) == 10B && median(rss) == 10B", "measure", Some(true)),
         ("avg(rss) == 25B", "during:second", Some(true)),
-        ("max(queue_depth) == 30", "measure", Some(true)),
-        ("min(queue_depth) == 20", "during:second", Some(true)),
-        ("max(queue_depth) < 9", "during:first", None),
-        (
-            "set_seconds == 19 && rate(set_seconds) < 2%",
-            "measure",
-            Some(true),
-        ),
         ("pod_seconds > 1", "measure", None),
         ("scale_flaps == 0", "measure", None),
         ("scale_up_delay < 1s", "measure", None),
@@ -281,23 +229,15 @@ fn memory_that_nobody_saw_is_no_data() {
     assert_eq!((judged.held, judged.shown.as_str()), (None, "max(rss) = no data"));
 }
 
-/// While a trial runs, lost requests and the platform's observations have no data; the rest is as at its end.
+/// While a trial runs, lost and timed-out requests have no data; the rest is as at its end.
 #[test]
 fn what_only_the_end_tells_has_no_data_before() {
     let root = tempfile::tempdir().unwrap();
     let reader = trial(root.path(), true);
-    for that in [
-        "lost == 0",
-        "timeout == 0",
-        "unexpected == 0",
-        "view_changes == 0",
-    ] {
+    for that in ["lost == 0", "timeout == 0"] {
         assert_eq!(judged(&reader, that, "measure", true).held, None, "{that}");
     }
-    assert_eq!(
-        judged(&reader, "view_changes == 0", "measure", false).held,
-        Some(true)
-    );
+    assert_eq!(judged(&reader, "timeout == 0", "measure", false).held, Some(true));
     assert_eq!(
         judged(&reader, "success_rate == 1", "measure", true).held,
         Some(true)
@@ -309,20 +249,11 @@ fn what_only_the_end_tells_has_no_data_before() {
 #[test]
 fn the_pods_of_a_workload_are_judged() {
     let root = tempfile::tempdir().unwrap();
-    let mut trial = begun(root.path()).trial(1).unwrap();
+    let mut trial = TrialWriter::create(root.path()).unwrap();
     for second in 0..20_u64 {
         for n in 0..if second < 4 { 10 } else { 40 } {
             let due = second * 1_000 * MILLI + n * MILLI;
-            let operation = Operation {
-                sent: Some(due),
-                done: Some(due + MILLI),
-                fate: Fate::Ok,
-                accepted: true,
-                outcome: Some(Outcome::Value("2".into())),
-                attempts: 1,
-                ..Operation::planned(second * 100 + n, 0, "1+1", due)
-            };
-            trial.operation(operation).unwrap();
+            trial.request(request(second * 100 + n, due, 0, MILLI)).unwrap();
         }
     }
     let mut lines = tally_history::write_workload(trial.directory()).unwrap();

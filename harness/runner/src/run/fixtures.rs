@@ -1,0 +1,59 @@
+//! Experiments and requests for the tests of judging.
+
+use tally_config::{Experiment, Format, Plan};
+use tally_history::{Completion, Observed, Op, Outcome, RegisterOp, RequestRecord, Timing};
+
+/// A program with one load and a read-back check, so that expectations may name `lost` and `wrong`.
+pub(super) const SERVICE: &str = r#"
+[target]
+command = ["store", "{{ port }}"]
+
+[[load]]
+name = "a"
+pattern = "constant"
+rate = "50/s"
+request = "PUT /items/{{ n }}"
+
+[[check]]
+name = "kept"
+when = "after"
+request = "GET /items/{{ n }}"
+that = "status == 200"
+"#;
+
+/// The experiment with these phases and further tables, and its plan.
+pub(super) fn experiment(warmup: &str, tables: &str) -> (Experiment, Plan) {
+    let text = format!(
+        "version = 1\nname = 'case'\nseed = 11\nphases = {{ warmup = '{warmup}', measure = '20s', drain = '40s' }}\n{tables}"
+    );
+    let experiment = tally_config::parse(&text, &Format::default()).unwrap();
+    let plan = Plan::expand(&experiment, &Format::default());
+    (experiment, plan)
+}
+
+/// A successful request; `lag` and `latency` count from when it was due.
+pub(super) fn request(id: u64, intended: u64, lag: u64, latency: u64) -> RequestRecord {
+    let timing = Timing {
+        sent: Some(intended + lag),
+        first_byte: Some(intended + lag),
+        done: Some(intended + latency),
+        gave_up: None,
+    };
+    RequestRecord {
+        op: Op {
+            id,
+            load: 0,
+            function: "GET /".into(),
+            intended,
+            register: None,
+        },
+        done: Completion::new(Outcome::Ok, 200, timing),
+    }
+}
+
+/// Makes the request a read that returned a value which nobody wrote.
+pub(super) fn wrong(mut record: RequestRecord) -> RequestRecord {
+    record.op.register = Some(RegisterOp::Read { key: "k".into() });
+    record.done.observed = Some(Observed::Value("unwritten".into()));
+    record
+}
