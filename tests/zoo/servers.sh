@@ -7,7 +7,7 @@ export PATH="$zoo/k6/bin:$zoo/debian/usr/bin:$zoo/debian/usr/sbin:$PATH:/usr/sbi
 export LD_LIBRARY_PATH="$zoo/debian/usr/lib/$HOSTTYPE-linux-gnu${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH}"
 export NODE_PATH="$zoo/node/node_modules" PYTHONDONTWRITEBYTECODE=1
 
-servers=(gunicorn-sync gunicorn-threads uvicorn node-http1 node-http2 node-http2-tls node-http2-small node-cluster apache nginx grpcio grpc-js victoria-metrics)
+servers=(gunicorn-sync gunicorn-threads uvicorn node-http1 node-http2 node-http2-tls node-http2-small node-cluster apache nginx nginx-http2 grpcio grpc-js victoria-metrics)
 
 # installed NAME
 installed() {
@@ -17,7 +17,7 @@ installed() {
     node-*) node --version ;;
     grpc-js) node -e 'require("@grpc/grpc-js"); require("@grpc/reflection")' ;;
     apache) apache2 -v ;;
-    nginx) nginx -v ;;
+    nginx*) nginx -v ;;
     victoria-metrics) victoria-metrics -version ;;
     *)
       echo "error: there is no server \`$1\`, only ${servers[*]}" >&3
@@ -28,7 +28,7 @@ installed() {
 
 # serve NAME PORT FOLDER: becomes the server. FOLDER is empty, and its own.
 serve() {
-  local port="$2" folder="$3" modules
+  local port="$2" folder="$3" modules protocol=""
   cd "$folder" || exit 1
   export HOME="$folder" PYTHONPATH="$apps"
   case "$1" in
@@ -63,7 +63,8 @@ END
       # It stops by signalling its process group.
       exec setsid apache2 -d "$folder" -f httpd.conf -DFOREGROUND
       ;;
-    nginx)
+    nginx*)
+      [ "$1" = nginx ] || protocol=http2
       cat >nginx.conf <<END
 daemon off;
 pid nginx.pid;
@@ -71,7 +72,7 @@ events { worker_connections 4096; }
 http {
   access_log off;
   client_body_temp_path .; proxy_temp_path .; fastcgi_temp_path .; uwsgi_temp_path .; scgi_temp_path .;
-  server { listen 127.0.0.1:$port; return 200 hello; }
+  server { listen 127.0.0.1:$port $protocol; return 200 hello; ${NGINX_DIRECTIVES:-} }
 }
 END
       exec nginx -e stderr -p "$folder" -c nginx.conf
@@ -91,7 +92,7 @@ start() {
   server=$!
   url="http://127.0.0.1:$port/hello" flags=(--check "status == 200 && body contains 'hello'")
   case "$1" in
-    node-http2 | node-http2-small) flags+=(--http2) ;;
+    node-http2 | node-http2-small | nginx-http2) flags+=(--http2) ;;
     node-http2-tls) url="https://127.0.0.1:$port/hello" flags+=(--http2 --cacert "$2/cert.pem") ;;
     victoria-metrics) url="http://127.0.0.1:$port/health" flags=(--check 'status == 200') ;;
     # By reflection. The reply also has a Timestamp, and an Any of a type that the server does not describe.

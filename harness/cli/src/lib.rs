@@ -27,7 +27,8 @@ const COMMANDS: Option<&dyn CommandPlugin> = None;
 
 /// What this build is made of.
 pub fn registry() -> Registry {
-    let registry = Registry::default();
+    let mut registry = Registry::default();
+    registry.format = registry.format.with_schemes(tally_service::schemes());
     #[cfg(feature = "platform")]
     let registry = platform::plug_into(registry);
     registry

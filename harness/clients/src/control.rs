@@ -1,4 +1,4 @@
-//! What other threads may tell a running generator: stop, and (closed loop only) that a request was answered.
+//! What other threads may tell a running generator: stop, and (closed loop only) that a request has its result.
 
 use std::fmt;
 use std::io;
@@ -21,7 +21,7 @@ struct Shared {
     stop: AtomicBool,
     finish: AtomicBool,
     started: AtomicU64,
-    answered: Mutex<Vec<u128>>,
+    results: Mutex<Vec<u128>>,
     capacity: usize,
     wake: OwnedFd,
 }
@@ -35,7 +35,7 @@ impl fmt::Debug for Control {
 }
 
 impl Control {
-    /// `capacity` is how many answers may be queued for the generator; in a closed loop it must be at least the number of users.
+    /// `capacity` is how many results may be queued for the generator; in a closed loop it must be at least the number of users.
     ///
     /// # Errors
     /// When the process may open no more files.
@@ -45,7 +45,7 @@ impl Control {
                 stop: AtomicBool::new(false),
                 finish: AtomicBool::new(false),
                 started: AtomicU64::new(0),
-                answered: Mutex::new(Vec::with_capacity(capacity)),
+                results: Mutex::new(Vec::with_capacity(capacity)),
                 capacity,
                 wake: eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?,
             }),
@@ -69,18 +69,14 @@ impl Control {
         self.shared.finish.load(Ordering::Acquire)
     }
 
-    /// Tells a closed loop that request `id` is answered, so that its user may go on. Returns false if the queue is full.
-    pub fn answered(&self, id: u128) -> bool {
-        let mut answered = self
-            .shared
-            .answered
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        if answered.len() >= self.shared.capacity {
+    /// Tells a closed loop that request `id` has its result, so that its user may go on. Returns false if the queue is full.
+    pub fn on_result(&self, id: u128) -> bool {
+        let mut results = self.shared.results.lock().unwrap_or_else(PoisonError::into_inner);
+        if results.len() >= self.shared.capacity {
             return false;
         }
-        answered.push(id);
-        drop(answered);
+        results.push(id);
+        drop(results);
         self.wake();
         true
     }
@@ -98,14 +94,10 @@ impl Control {
         self.shared.stop.load(Ordering::Acquire)
     }
 
-    /// Moves the answers reported since the last call to `into`, which must have capacity for them.
+    /// Moves the results reported since the last call to `into`, which must have capacity for them.
     pub(crate) fn take(&self, into: &mut Vec<u128>) {
-        let mut answered = self
-            .shared
-            .answered
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        into.append(&mut answered);
+        let mut results = self.shared.results.lock().unwrap_or_else(PoisonError::into_inner);
+        into.append(&mut results);
     }
 
     /// Lets `epoll` wake for this control. Edge-triggered, so that the counter need never be read.

@@ -1,6 +1,6 @@
-//! Hands answers over for checking: the sending thread copies their bytes, and another thread builds responses from them.
+//! Hands responses over for checking: the sending thread copies their bytes, and another thread builds responses from them.
 //!
-//! Answers travel in batches, so that a busy sending thread rarely wakes the other one. The checker may be slower than
+//! Responses travel in batches, so that a busy sending thread rarely wakes the other one. The checker may be slower than
 //! the server for a while; the backlog is bounded, and beyond the bound requests are delayed, which shows as lag.
 
 use std::collections::VecDeque;
@@ -19,7 +19,7 @@ const FULL_BYTES: usize = 64 << 10;
 const FULL_ITEMS: usize = 256;
 /// Capacity of the batch channel.
 const BATCHES: usize = 64;
-/// The most bytes of answers that may wait for room in that channel.
+/// The most bytes of responses that may wait for room in that channel.
 const MOST_WAITING: usize = 64 << 20;
 
 /// Takes an exchange; returns false if nobody wants it.
@@ -112,7 +112,7 @@ impl Delivery {
         }
     }
 
-    /// Whether there is room for more answers.
+    /// Whether there is room for more responses.
     pub(crate) fn has_room(&self) -> bool {
         self.waiting_bytes < MOST_WAITING
     }

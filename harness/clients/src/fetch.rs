@@ -11,7 +11,7 @@ use crate::endpoint::{Endpoint, connect};
 use crate::response::{BODY_LIMIT, Response};
 use crate::tls::{cause, explain};
 
-/// Why there is no answer.
+/// Why there is no response.
 #[derive(Debug, Error)]
 pub enum FetchError {
     /// Connecting or the TLS handshake failed: the server has certainly not seen the request.
@@ -22,7 +22,7 @@ pub enum FetchError {
         /// What happened.
         reason: String,
     },
-    /// The request was sent, at least in part, and no complete answer came: what the server made of it is unknown.
+    /// The request was sent, at least in part, and no complete response came: what the server made of it is unknown.
     #[error("{address}: no response: {reason}")]
     Lost {
         /// The server's address.
@@ -32,7 +32,7 @@ pub enum FetchError {
     },
 }
 
-/// Sends `request` on a connection of its own and waits for the answer, `timeout` for everything together.
+/// Sends `request` on a connection of its own and waits for the response, `timeout` for everything together.
 ///
 /// # Errors
 /// See [`FetchError`].
@@ -73,7 +73,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// Connecting, writing and each pause between bytes of an answer may take `timeout` (at least 1 ms).
+    /// Connecting, writing and each pause between bytes of a response may take `timeout` (at least 1 ms).
     pub fn new(target: SocketAddr, timeout: Duration) -> Self {
         Self {
             target,
@@ -87,7 +87,7 @@ impl Client {
         self.target
     }
 
-    /// Sends `request`, which is complete, and waits for its answer, which may begin `delay` later than usual. If the server closed the
+    /// Sends `request`, which is complete, and waits for its response, which may begin `delay` later than usual. If the server closed the
     /// kept connection meanwhile, it is sent once more on another.
     ///
     /// # Errors
@@ -100,7 +100,7 @@ impl Client {
         }
     }
 
-    /// The connection is kept only after a whole answer.
+    /// The connection is kept only after a whole response.
     fn attempt(&mut self, request: &[u8], delay: Duration) -> io::Result<Response> {
         let (mut stream, mut session) = match self.connection.take() {
             Some(connection) => connection,

@@ -19,7 +19,7 @@ pub enum Spin {
     Adaptive(Duration),
 }
 
-/// What happens to an attempt that brought no answer.
+/// What happens to an attempt that brought no response.
 #[derive(Clone, Copy, Debug)]
 pub struct RetryPolicy {
     /// Attempts per request, the first included; 1 turns retries off.
@@ -62,7 +62,7 @@ impl Default for RetryPolicy {
     }
 }
 
-/// Whether the schedule or the answers decide when the next request is sent.
+/// Whether the schedule or the responses decide when the next request is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loop {
     /// Every request at its own time, whatever comes back.
@@ -71,8 +71,8 @@ pub enum Loop {
     Closed {
         /// At least 1.
         users: u32,
-        /// Whether a user whose response has a [ticket](Options::ticket) goes on waiting, until [`crate::Control::answered`].
-        wait_for_answer: bool,
+        /// Whether a user whose response has a [ticket](Options::ticket) goes on waiting, until [`crate::Control::on_result`].
+        wait_for_result: bool,
     },
 }
 
@@ -128,14 +128,14 @@ pub struct Options {
     /// later and counted in [`crate::Report::spilled`]. The run ends when all are forwarded, so the other end has to be emptied
     /// by another thread, or dropped.
     pub live: Option<SyncSender<Sent>>,
-    /// Gets every resolved request with its answer, a few milliseconds after it came. A full channel never delays sending: what
-    /// does not fit is forwarded later, in full. Only when more than 64 MiB of answers wait do requests wait, too, and count as
+    /// Gets every resolved request with its response, a few milliseconds after it came. A full channel never delays sending: what
+    /// does not fit is forwarded later, in full. Only when more than 64 MiB of responses wait do requests wait, too, and count as
     /// [`crate::Report::starved`]. Like `live`, it has to be emptied by another thread, or dropped.
     pub exchanges: Option<SyncSender<Exchange>>,
-    /// The most redirects to follow per request. Only those to the same server are followed; the answer is the last response,
+    /// The most redirects to follow per request. Only those to the same server are followed; the response is the last response,
     /// timed from when the first request was due.
     pub redirects: u8,
-    /// An answer may be this long, head and body as they are sent; a longer one is malformed.
+    /// A response may be this long, head and body as they are sent; a longer one is malformed.
     pub response_limit: usize,
     /// Whether the report lists every request. In a long run that costs more memory than everything else. Without it and `live`, the
     /// requests that a closed loop has not begun when it [finishes](crate::Control::finish) are only counted.

@@ -34,7 +34,7 @@ pub struct Report {
     pub unknown: u64,
     /// First attempts that had to open a connection; their service time includes that.
     pub cold: u64,
-    /// Requests that waited because every connection was busy, or because whoever checks answers was far behind. Lag follows,
+    /// Requests that waited because every connection was busy, or because whoever checks responses was far behind. Lag follows,
     /// unless they [queue](crate::Options::queues).
     pub starved: u64,
     /// Requests, retries and redirects that waited for the rate limit.
@@ -56,7 +56,7 @@ pub struct Report {
     pub spilled: u64,
     /// Records, and exchanges, that were not forwarded because nobody listens to their channel any more.
     pub unforwarded: u64,
-    /// Closed loop: users that went on without an answer at the deadline.
+    /// Closed loop: users that went on without a response at the deadline.
     pub unanswered: u64,
     /// Achieved over intended rate of first sends, minus one; zero for fewer than two requests.
     pub rate_error: f64,

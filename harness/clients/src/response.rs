@@ -1,4 +1,4 @@
-//! A server's answer, stored as received and decoded on demand when a check needs it.
+//! A server's response, stored as received and decoded on demand when a check needs it.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ pub const BODY_LIMIT: usize = 64 << 20;
 /// The largest zstd window, the same as browsers accept (RFC 9659).
 const ZSTD_WINDOW: u64 = 8 << 20;
 
-/// An answer with all its headers. Those of HTTP/2 look the same, with names in lower case.
+/// A response with all its headers. Those of HTTP/2 look the same, with names in lower case.
 #[derive(Clone, Debug)]
 pub struct Response {
     status: u16,
@@ -137,7 +137,7 @@ impl Response {
         fields(head.split_once('\n').map_or("", |(_, rest)| rest))
     }
 
-    /// The first field of this name that followed the body of an HTTP/2 answer, in whatever case. It is no header: RFC 9110, section 6.5.1,
+    /// The first field of this name that followed the body of an HTTP/2 response, in whatever case. It is no header: RFC 9110, section 6.5.1,
     /// keeps the two apart.
     pub fn trailer(&self, name: &str) -> Option<&str> {
         let mut named = fields(&self.trailers).filter(|(found, _)| found.eq_ignore_ascii_case(name));

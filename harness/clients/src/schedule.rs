@@ -12,7 +12,7 @@ const EARLY: usize = 4096;
 /// The next due request, for either kind of loop.
 #[derive(Debug)]
 pub(crate) struct Schedule {
-    /// The first shot not taken yet.
+    /// The first request not taken yet.
     cursor: u32,
     len: u32,
     users: Option<Users>,
@@ -21,8 +21,8 @@ pub(crate) struct Schedule {
 #[derive(Debug)]
 struct Users {
     due: BinaryHeap<Reverse<(u64, u32)>>,
-    wait_for_answer: bool,
-    /// Accepted and not yet answered, with the time after which the user no longer waits.
+    wait_for_result: bool,
+    /// Accepted and without a result yet, with the time after which the user no longer waits.
     waiting: Vec<(u128, u64)>,
     early: VecDeque<u128>,
     /// Users with a request in flight.
@@ -38,12 +38,12 @@ impl Schedule {
         };
         if let Loop::Closed {
             users,
-            wait_for_answer,
+            wait_for_result,
         } = mode
         {
             schedule.users = Some(Users {
                 due: BinaryHeap::with_capacity(users as usize + 1),
-                wait_for_answer,
+                wait_for_result,
                 waiting: Vec::with_capacity(users as usize),
                 early: VecDeque::with_capacity(EARLY),
                 busy: 0,
@@ -55,7 +55,7 @@ impl Schedule {
         schedule
     }
 
-    /// The time and number of the next shot, if one is known.
+    /// The time and number of the next request, if one is known.
     pub(crate) fn peek(&self, supply: &mut ClaimedRequests) -> Option<(u64, u32)> {
         match &self.users {
             None if self.cursor < self.len => Some((supply.due(self.cursor), self.cursor)),
@@ -64,7 +64,7 @@ impl Schedule {
         }
     }
 
-    /// Takes the shot that `peek` showed.
+    /// Takes the request that `peek` showed.
     pub(crate) fn pop(&mut self) {
         match &mut self.users {
             None => self.cursor += 1,
@@ -72,7 +72,7 @@ impl Schedule {
         }
     }
 
-    /// A shot is resolved; `accepted` is its ticket, if it got one, `until` when its user stops waiting for the answer.
+    /// A request is resolved; `accepted` is its ticket, if it got one, `until` when its user stops waiting for the result.
     pub(crate) fn resolved(
         &mut self,
         supply: &mut ClaimedRequests,
@@ -82,7 +82,7 @@ impl Schedule {
     ) {
         let Some(users) = &mut self.users else { return };
         users.busy -= 1;
-        if let (Some(id), true) = (accepted, users.wait_for_answer) {
+        if let (Some(id), true) = (accepted, users.wait_for_result) {
             match users.early.iter().position(|early| *early == id) {
                 Some(at) => drop(users.early.remove(at)),
                 None => return users.waiting.push((id, until)),
@@ -91,8 +91,8 @@ impl Schedule {
         self.next_of_user(supply, now);
     }
 
-    /// Notes that request `id` has been answered.
-    pub(crate) fn answered(&mut self, supply: &mut ClaimedRequests, id: u128, now: u64) {
+    /// Notes that request `id` has its result.
+    pub(crate) fn on_result(&mut self, supply: &mut ClaimedRequests, id: u128, now: u64) {
         let Some(users) = &mut self.users else { return };
         if let Some(at) = users.waiting.iter().position(|(waiting, _)| *waiting == id) {
             users.waiting.swap_remove(at);
@@ -104,7 +104,7 @@ impl Schedule {
         users.early.push_back(id);
     }
 
-    /// Releases users whose answer did not come in time; returns how many.
+    /// Releases users whose result did not come in time; returns how many.
     pub(crate) fn expire(&mut self, supply: &mut ClaimedRequests, now: u64) -> u64 {
         let mut expired = 0;
         while let Some(users) = &mut self.users {
@@ -118,7 +118,7 @@ impl Schedule {
         expired
     }
 
-    /// Takes a shot that nobody has taken yet, due or not; to be repeated until there is none.
+    /// Takes a request that nobody has taken yet, due or not; to be repeated until there is none.
     pub(crate) fn abandon(&mut self) -> Option<u32> {
         if let Some(users) = &mut self.users {
             users.waiting.clear();

@@ -30,7 +30,7 @@ use crate::spin::Window;
 use crate::tls::handshake::{HANDSHAKE_DONE, Handshakes};
 use crate::{realtime, redirect, tls};
 
-/// The most consecutive sends before answers are read, when the thread is behind.
+/// The most consecutive sends before responses are read, when the thread is behind.
 const BURST: u64 = 16;
 /// A read begins only if the next send is further away than one takes.
 const READ_COST: u64 = 12_000;
@@ -71,7 +71,7 @@ pub(crate) enum IdleWait {
 /// The sending thread's channels to its auxiliary threads.
 #[derive(Debug, Default)]
 pub(crate) struct SenderChannels {
-    /// Passes answers on for checking.
+    /// Passes responses on for checking.
     pub(crate) delivery: Option<Delivery>,
     /// For https.
     pub(crate) handshakes: Option<Handshakes>,
@@ -91,7 +91,7 @@ pub(crate) struct Sender<'a> {
     /// The requests that are sent in place of redirected ones, and how many redirects led to each.
     redirects: BTreeMap<u32, (Vec<u8>, u8)>,
     pub(crate) pool: Pool,
-    /// Passes answers on for checking.
+    /// Passes responses on for checking.
     delivery: Option<Delivery>,
     pub(crate) counters: Counters,
     scratch: Box<[u8]>,
@@ -117,7 +117,7 @@ pub(crate) struct Sender<'a> {
     demoted: bool,
     window: Window,
     next_sweep: u64,
-    answered: Vec<u128>,
+    results: Vec<u128>,
 }
 
 impl<'a> Sender<'a> {
@@ -166,7 +166,7 @@ impl<'a> Sender<'a> {
             demoted: false,
             window: Window::new(options.spin),
             next_sweep: SWEEP,
-            answered: Vec::with_capacity(64),
+            results: Vec::with_capacity(64),
         })
     }
 
@@ -200,7 +200,7 @@ impl<'a> Sender<'a> {
         self.can_deliver() && (self.pool.room() > 0 || self.pool.may_grow())
     }
 
-    /// Whether there is room to buffer more answers.
+    /// Whether there is room to buffer more responses.
     fn can_deliver(&self) -> bool {
         self.delivery.as_ref().is_none_or(Delivery::has_room)
     }
@@ -305,7 +305,7 @@ impl<'a> Sender<'a> {
         let mut handled = 0;
         while !inbox.is_empty() {
             if let Some(due) = due {
-                // Behind schedule, some answers are read all the same: they free the connections that sends need.
+                // Behind schedule, some responses are read all the same: they free the connections that sends need.
                 let now = self.clock.now();
                 if now + READ_COST > due && (now < due || handled >= BURST / 2) {
                     return;
@@ -314,21 +314,21 @@ impl<'a> Sender<'a> {
             let Some(event) = inbox.next() else { return };
             handled += 1;
             match event.data.u64() {
-                CONTROL => self.take_answers(),
+                CONTROL => self.take_results(),
                 HANDSHAKE_DONE => self.take_secured(),
                 token => self.on_event(token, event.flags),
             }
         }
     }
 
-    fn take_answers(&mut self) {
-        let mut answered = std::mem::take(&mut self.answered);
-        self.control.take(&mut answered);
+    fn take_results(&mut self) {
+        let mut results = std::mem::take(&mut self.results);
+        self.control.take(&mut results);
         let now = self.clock.now();
-        for id in answered.drain(..) {
-            self.schedule.answered(&mut self.supply, id, now);
+        for id in results.drain(..) {
+            self.schedule.on_result(&mut self.supply, id, now);
         }
-        self.answered = answered;
+        self.results = results;
     }
 
     /// Enforces attempt timeouts and the limit on real-time CPU. Returns the nanoseconds that the thread must sleep for the

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::response::Response;
 
-/// Why a request has no response: it never reached the server, or its fate is unknown.
+/// Why a request has no response: it never reached the server, or its outcome is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SendError {
@@ -39,12 +39,12 @@ pub enum Failure {
     Stopped,
 }
 
-/// One resolved request and its answer, for whoever checks answers.
+/// One resolved request and its response, for whoever checks responses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exchange {
     /// What became of the request.
     pub sent: Sent,
-    /// The answer, unless none came.
+    /// The response, unless none came.
     pub response: Option<Response>,
 }
 

@@ -1,4 +1,4 @@
-//! What will be sent and when: fixed before the run, so that no answer can change it.
+//! What will be sent and when: fixed before the run, so that no response can change it.
 
 use std::fmt::Debug;
 use std::time::Duration;

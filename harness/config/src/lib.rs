@@ -49,7 +49,7 @@ pub use keys::{
 pub use load::Load;
 pub use plan::{ClosedLoad, MAX_CLOSED_SERVICE, MAX_SHOTS, Phase, Plan, PlannedFault, PlannedLoad};
 pub use read::{MAX_FILE_BYTES, parse, parse_variant, parse_with};
-pub use schedule::{Payload, Schedule, ScheduledRequest};
+pub use schedule::{Payload, PlannedRequest, Schedule};
 pub use schema::schema;
 pub use service::{
     COPIES, CommandLine, Connection, Data, Managed, NEEDS_TARGET, Program, Proto, ReadBack, Register,

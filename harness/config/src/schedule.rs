@@ -1,6 +1,6 @@
 //! The open-loop requests of a plan in a compact form: a million take 60 MiB with their payloads.
 //!
-//! All payloads share one string. In `plan.json` the schedule is a list of [`ScheduledRequest`]s.
+//! All payloads share one string. In `plan.json` the schedule is a list of [`PlannedRequest`]s.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use serde::{Serialize, Serializer};
 
 /// One request and its due time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub struct ScheduledRequest<'a> {
+pub struct PlannedRequest<'a> {
     /// Its number in the trial, from 0.
     pub n: u64,
     /// Index into [`crate::Plan::loads`].
@@ -81,10 +81,11 @@ impl Schedule {
     }
 
     /// The request with number `n`.
-    pub fn get(&self, n: u64) -> Option<ScheduledRequest<'_>> {
+    #[inline]
+    pub fn get(&self, n: u64) -> Option<PlannedRequest<'_>> {
         let row = self.rows.get(usize::try_from(n).ok()?)?;
         let start = row.start as usize;
-        Some(ScheduledRequest {
+        Some(PlannedRequest {
             n,
             load: row.load,
             due: row.due,
@@ -95,7 +96,7 @@ impl Schedule {
     }
 
     /// All, in order.
-    pub fn iter(&self) -> impl Iterator<Item = ScheduledRequest<'_>> {
+    pub fn iter(&self) -> impl Iterator<Item = PlannedRequest<'_>> {
         (0..self.rows.len() as u64).filter_map(|n| self.get(n))
     }
 

@@ -26,6 +26,7 @@ pub(crate) use runtime::keys_for;
 pub use runtime::{Managed, Runtime};
 pub(crate) use target::{ProgramKeys, TargetKeys, read_target};
 pub use url::Url;
+pub(crate) use url::scheme_of;
 pub use workload::{Workload, WorkloadKind, WorkloadName};
 pub(crate) use workload::{WorkloadSafety, read_safety};
 

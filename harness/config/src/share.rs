@@ -33,11 +33,13 @@ impl Share {
     }
 
     /// How many of the numbers below `total` are in this part.
+    #[inline]
     pub const fn len(self, total: u64) -> u64 {
         total.saturating_sub(self.index as u64).div_ceil(self.of as u64)
     }
 
     /// Number `place` (from 0) of this part.
+    #[inline]
     pub const fn nth(self, place: u64) -> u64 {
         place
             .saturating_mul(self.of as u64)

@@ -1,4 +1,4 @@
-//! What a gRPC call costs beside the same request over HTTP/2: its message is made of JSON, and its answer is turned into JSON if a check
+//! What a gRPC call costs beside the same request over HTTP/2: its message is made of JSON, and its response is turned into JSON if a check
 //! looks into it. All else is the same for both.
 
 #![allow(clippy::unwrap_used, reason = "a benchmark that fails must say so")]

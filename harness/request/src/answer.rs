@@ -20,7 +20,7 @@ pub struct Answer<'a> {
     headers: &'a Headers<'a>,
     /// The decoded body, or why it cannot be decoded.
     body: Result<&'a [u8], String>,
-    /// The gRPC call that this answers, if the body is a protobuf message.
+    /// The gRPC call that this responses, if the body is a protobuf message.
     call: Option<&'a Call>,
     took: Duration,
     json: OnceCell<Result<Cow<'a, str>, Unreadable>>,

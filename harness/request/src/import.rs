@@ -65,7 +65,7 @@ pub struct ConnectionOptions {
     pub certificate: Option<String>,
     /// File of its key.
     pub key: Option<String>,
-    /// How long an answer may take.
+    /// How long a response may take.
     pub patience: Option<Duration>,
     /// `HOST:PORT:HOST:PORT`: connect to the second address instead of the first.
     pub connect_to: Option<String>,

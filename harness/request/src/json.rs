@@ -8,7 +8,7 @@ use serde::de::{Deserialize, Deserializer, IgnoredAny, MapAccess, SeqAccess, Vis
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-use crate::number::Number;
+use crate::number::{Number, is_number};
 
 /// The nesting depth up to which two values are compared; also `serde_json`'s limit for a tree.
 pub(crate) const MAX_DEPTH: usize = 128;
@@ -131,13 +131,6 @@ impl<'a> Json<'a> {
         };
         self.0.chars().filter(keep).collect()
     }
-}
-
-/// Whether `text` is a JSON number, of any size.
-pub(crate) fn is_number(text: &str) -> bool {
-    text.starts_with(|c: char| c == '-' || c.is_ascii_digit())
-        && text.ends_with(|c: char| c.is_ascii_digit())
-        && Json::parse(text).is_some()
 }
 
 /// Parses a tree in which every float is the one nearest to its text. `serde_json` alone may miss it by one bit.

@@ -1,7 +1,7 @@
-//! Requests to a service, and checks of its answers.
+//! Requests to a service, and checks of its responses.
 //!
 //! A [`Template`] is a text with values in it, `{{ row.user }}`; a [`Request`] is made of templates; a [`Check`] is a condition
-//! on an answer, `status == 201 && json('$.key') == id`. Each is parsed once, with the position of every mistake ([`Flaw`]), then
+//! on a response, `status == 201 && json('$.key') == id`. Each is parsed once, with the position of every mistake ([`Flaw`]), then
 //! bound to what a trial knows ([`Scope`]), and then evaluated for each request ([`Values`]). All of it is pure.
 
 mod answer;
@@ -27,7 +27,7 @@ pub use flaw::Flaw;
 pub use location::split_url;
 pub use number::canonical;
 pub use path::Path;
-pub use request::{Binary, BoundRequest, MAX_BODY, Method, Request, body_text};
+pub use request::{Binary, BoundRequest, MAX_BODY, Method, Request, Scheme, body_text};
 pub use schema::{Call, Files, Schema};
 pub use scope::{Name, Scope, Values};
 pub use status::{Code, Meaning, Status};

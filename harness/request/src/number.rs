@@ -155,9 +155,16 @@ impl fmt::Display for Number {
 /// two can be compared as text. Any other text is returned as it is.
 pub fn canonical(text: &str) -> Cow<'_, str> {
     match Number::parse(text) {
-        Some(number) if crate::json::is_number(text) => number.to_string().into(),
+        Some(number) if is_number(text) => number.to_string().into(),
         _ => text.into(),
     }
+}
+
+/// Whether `text` is a JSON number, of any size.
+pub(crate) fn is_number(text: &str) -> bool {
+    text.starts_with(|c: char| c == '-' || c.is_ascii_digit())
+        && text.ends_with(|c: char| c.is_ascii_digit())
+        && serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok()
 }
 
 #[cfg(test)]

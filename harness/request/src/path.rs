@@ -3,10 +3,13 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 
+use prost_reflect::{Kind, MessageDescriptor};
 use serde_json_path::{JsonPath, PathElement};
 
 use crate::answer::{Answer, Unreadable};
+use crate::flaw::suggest;
 use crate::json::Json;
+use crate::schema::Call;
 use crate::schema::any::UNDECODED;
 
 /// A parsed path.
@@ -19,7 +22,7 @@ pub struct Path {
 
 /// A step of a plain path.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Step {
+enum Step {
     Key(String),
     Index(usize),
 }
@@ -47,11 +50,6 @@ impl Path {
     /// As written.
     pub fn text(&self) -> &str {
         &self.text
-    }
-
-    /// Its steps, if it is a plain one.
-    pub(crate) fn steps(&self) -> Option<&[Step]> {
-        self.plain.as_deref()
     }
 
     /// All matches in the body, as the service wrote them.
@@ -93,6 +91,42 @@ impl Path {
         });
         Ok(found.collect())
     }
+}
+
+impl Call {
+    /// Why no response has anything at `path`, if its type says so. Paths with wildcards or filters are not looked at.
+    pub(crate) fn lacks(&self, path: &Path) -> Option<String> {
+        let mut inside = self.output.clone();
+        for step in path.plain.as_ref()? {
+            // A list index leaves the message type unchanged.
+            let Step::Key(key) = step else { continue };
+            if inside.full_name().starts_with("google.protobuf.") {
+                // Most well-known types have a special JSON form.
+                return None;
+            }
+            let Some(field) = inside.get_field_by_json_name(key) else {
+                return Some(without(&inside, key));
+            };
+            match field.kind() {
+                // A map can have any key.
+                Kind::Message(next) if !field.is_map() => inside = next,
+                _ => return None,
+            }
+        }
+        None
+    }
+}
+
+fn without(inside: &MessageDescriptor, key: &str) -> String {
+    let help = match inside.get_field_by_name(key) {
+        Some(field) => format!("in JSON it is `{}`", field.json_name()),
+        None => {
+            let fields: Vec<_> = inside.fields().collect();
+            let names: Vec<&str> = fields.iter().map(|field| field.json_name()).collect();
+            suggest(key, &names, "it has no fields")
+        }
+    };
+    format!("`{}` has no `{}`: {help}", inside.full_name(), key.escape_debug())
 }
 
 fn undecoded() -> Unreadable {

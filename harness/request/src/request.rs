@@ -50,6 +50,19 @@ impl Method {
     }
 }
 
+/// A URL scheme that selects a protocol outside the HTTP family, with what it takes to read an experiment file for it.
+#[derive(Clone, Copy, Debug)]
+pub struct Scheme {
+    /// Without `://`.
+    pub name: &'static str,
+    /// The default port.
+    pub port: u16,
+    /// Whether it uses TLS.
+    pub is_secure: bool,
+    /// Parses the text of a `request` key, for example with [`Request::command`].
+    pub parse: fn(&str) -> Result<Request, Flaw>,
+}
+
 /// A request made of templates.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {
@@ -133,6 +146,26 @@ impl Request {
         Ok(Self::new(method, path))
     }
 
+    /// Reads a command such as `SET {{ id }} 1`: its first word is the method, and the whole line is the body.
+    ///
+    /// # Errors
+    /// The first mistake in it.
+    pub fn command(line: &str) -> Result<Self, Flaw> {
+        let Some(method) = line.split_whitespace().next().and_then(Method::new) else {
+            return Err(Flaw::new(
+                0,
+                line.len(),
+                "this is not a command",
+                "begin with the command's name",
+            ));
+        };
+        let body = Some(Template::parse(line)?);
+        Ok(Self {
+            body,
+            ..Self::new(method, Template::literal(""))
+        })
+    }
+
     /// Parses a gRPC call whose method name is at `start` in the line.
     fn parse_call(method: Method, path: &str, start: usize) -> Result<Self, Flaw> {
         let name = path.trim_start_matches('/');
@@ -157,7 +190,7 @@ impl Request {
     pub fn line(&self) -> String {
         let path = self.path.text();
         let path = if self.is_call() { &path[1..] } else { path };
-        format!("{} {path}", self.method.name())
+        [self.method.name(), path].join(if path.is_empty() { "" } else { " " })
     }
 
     /// The body's format, from its `Content-Type` or guessed from the text.
@@ -308,7 +341,7 @@ impl Request {
             None => Err(Flaw::new(
                 0,
                 name.len(),
-                "nobody knows the methods of this service",
+                "the methods of this service are unknown",
                 "name its `.proto` or a descriptor set: `proto = \"orders.proto\"` in [target]",
             )),
         }

@@ -2,7 +2,6 @@
 
 pub(crate) mod any;
 mod editions;
-mod fit;
 
 use std::fmt::Write as _;
 
@@ -31,7 +30,7 @@ pub struct Schema {
 pub struct Call {
     method: MethodDescriptor,
     input: MessageDescriptor,
-    output: MessageDescriptor,
+    pub(crate) output: MessageDescriptor,
 }
 
 /// Collects file descriptors one by one, as server reflection returns them.
@@ -173,7 +172,7 @@ impl Schema {
         if method.is_client_streaming() || method.is_server_streaming() {
             return wrong(
                 format!("`{}` is a stream of messages", method.full_name()),
-                "only methods with one request and one answer can be called".to_owned(),
+                "only unary methods can be called".to_owned(),
             );
         }
         Ok(Call {
@@ -213,12 +212,12 @@ impl Call {
             .map_err(|_| "it does not fit into memory".to_owned())
     }
 
-    /// Decodes an answer's message to JSON. Fields without presence are always included, as in other clients that check answers.
+    /// Decodes a response's message to JSON. Fields without presence are always included, as in other clients that check responses.
     ///
     /// # Errors
     /// If it is no message of that type.
     pub fn read(&self, message: &[u8]) -> Result<Value, String> {
-        let wrong = |why: String| format!("the answer is no `{}`: {why}", self.output.full_name());
+        let wrong = |why: String| format!("the response is not a `{}`: {why}", self.output.full_name());
         let message = DynamicMessage::decode(self.output.clone(), message);
         let mut message = message.map_err(|error| wrong(error.to_string()))?;
         any::repack_unknown(&mut message);

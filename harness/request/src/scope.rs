@@ -14,7 +14,7 @@ pub enum Name {
     Id,
     /// The request's number in the trial, from 0.
     Number,
-    /// The value captured from the request's answer, for reading back.
+    /// The value captured from the request's response, for reading back.
     Captured,
     /// A column of the load's data file.
     Row(String),
@@ -37,7 +37,7 @@ pub struct Scope {
     pub any_environment: bool,
     /// Ports of programs by name.
     pub ports: Vec<(String, u16)>,
-    /// Whether a value captured from the answer is available.
+    /// Whether a value captured from the response is available.
     pub captures: bool,
     /// See [`Name::Folder`]; none if no program is started.
     pub folder: Option<String>,
@@ -56,7 +56,7 @@ pub struct Values<'a> {
     pub n: u64,
     /// Its row, in the order of [`Scope::columns`].
     pub row: &'a [Cell],
-    /// See [`Name::Captured`]; empty without an answer.
+    /// See [`Name::Captured`]; empty without a response.
     pub captured: &'a str,
 }
 
@@ -107,7 +107,7 @@ impl Name {
                 Err(Flaw::new(
                     start,
                     end,
-                    "braces cannot look into an answer",
+                    "a placeholder cannot read a response",
                     "give the load `capture = \"json('$.id')\"`, and write `{{ captured }}` in a check with `when = \"after\"`",
                 ))
             }

@@ -1,4 +1,4 @@
-//! The status of an answer, in HTTP and in gRPC, and what it says of the request.
+//! The status of a response, in HTTP and in gRPC, and what it says of the request.
 
 use std::fmt;
 
@@ -27,7 +27,7 @@ const CODES: [(&str, u16); 17] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Code(u8);
 
-/// The status of an answer.
+/// The status of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
     /// Of HTTP.
@@ -78,7 +78,7 @@ impl Code {
         Some(Self(place as u8))
     }
 
-    /// The code for an answer without a gRPC status, from its HTTP status (`doc/http-grpc-status-mapping.md` of grpc/grpc).
+    /// The code for a response without a gRPC status, from its HTTP status (`doc/http-grpc-status-mapping.md` of grpc/grpc).
     pub fn of_http(status: u16) -> Self {
         let name = match status {
             400 => "INTERNAL",

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::cell::CellType;
 use crate::flaw::{Flaw, suggest};
-use crate::json::is_number;
 use crate::location::{encode_illegal, encode_value};
+use crate::number::is_number;
 use crate::scope::{Bound, Name, Scope, Values};
 
 /// The context of a template, which decides how values are escaped.

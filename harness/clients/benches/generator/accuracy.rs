@@ -153,7 +153,7 @@ fn print(rate: u64, cores: &str, name: &str, seen: &Seen, note: &str) {
 }
 
 fn ours(sink: &mut Sink, rate: u64, seconds: u64, change: fn(&mut Options)) -> (Options, Report, Seen) {
-    let shots = constant(sink, rate * seconds, Duration::from_nanos(1_000_000_000 / rate));
+    let requests = constant(sink, rate * seconds, Duration::from_nanos(1_000_000_000 / rate));
     let mut options = Options {
         connections_min: 16,
         spin: Spin::Adaptive(Duration::from_micros(60)),
@@ -162,7 +162,7 @@ fn ours(sink: &mut Sink, rate: u64, seconds: u64, change: fn(&mut Options)) -> (
     };
     change(&mut options);
     sink.take();
-    let report = run(&options, &shots, &Control::new(0).unwrap()).unwrap();
+    let report = run(&options, &requests, &Control::new(0).unwrap()).unwrap();
     let seen = seen(&sink.take(), rate, Grid::Shared).unwrap();
     (options, report, seen)
 }
@@ -180,7 +180,7 @@ fn steal() -> u64 {
 
 /// `count` different submissions, one every `gap`.
 pub(crate) fn constant(sink: &Sink, count: u64, gap: Duration) -> RequestList {
-    let mut shots = RequestList::new();
+    let mut requests = RequestList::new();
     for n in 0..count {
         let body = "{\"expression\":\"((3+5)*(4/2))\"}";
         let request = format!(
@@ -189,11 +189,11 @@ pub(crate) fn constant(sink: &Sink, count: u64, gap: Duration) -> RequestList {
             sink.address,
             body.len()
         );
-        shots.push(n, Duration::from_nanos(gap.as_nanos() as u64 * n), |out| {
+        requests.push(n, Duration::from_nanos(gap.as_nanos() as u64 * n), |out| {
             out.extend_from_slice(request.as_bytes());
         });
     }
-    shots
+    requests
 }
 
 /// Lag of each arrival behind its place on the grid that fits best: no arrival is early and one is exactly on time.

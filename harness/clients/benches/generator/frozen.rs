@@ -44,9 +44,9 @@ pub(crate) fn measure(full: bool) {
             Ok(output) => {
                 let text = String::from_utf8_lossy(&output.stdout).into_owned();
                 let lines = text.lines().map(str::trim);
-                let told =
+                let message =
                     lines.filter(|line| percentiles.iter().any(|percentile| line.starts_with(percentile)));
-                println!("{program}    {}", told.collect::<Vec<_>>().join(", "));
+                println!("{program}    {}", message.collect::<Vec<_>>().join(", "));
             }
             Err(_) => println!("{program}    SKIPPED: not installed"),
         }
@@ -64,9 +64,9 @@ fn stand_still(server: &Server, full: bool) {
 
 /// The p95 and p99 latency in milliseconds.
 fn ours(address: SocketAddr, seconds: u64, hurt: &(dyn Fn() + Sync)) -> (f64, f64) {
-    let mut shots = RequestList::new();
+    let mut requests = RequestList::new();
     for n in 0..RATE * seconds {
-        shots.push(n, Duration::from_micros(n * 1_000_000 / RATE), |bytes| {
+        requests.push(n, Duration::from_micros(n * 1_000_000 / RATE), |bytes| {
             bytes.extend_from_slice(format!("GET / HTTP/1.1\r\nHost: {address}\r\n\r\n").as_bytes());
         });
     }
@@ -77,7 +77,7 @@ fn ours(address: SocketAddr, seconds: u64, hurt: &(dyn Fn() + Sync)) -> (f64, f6
     };
     let report = std::thread::scope(|scope| {
         scope.spawn(hurt);
-        run(&options, &shots, &Control::new(0).unwrap()).unwrap()
+        run(&options, &requests, &Control::new(0).unwrap()).unwrap()
     });
     let mut times: Vec<u64> = report
         .requests

@@ -1,7 +1,7 @@
 //! Requests per CPU-second of the client against nginx, beside the usual generators: plain, over TLS, and over HTTP/2.
 //!
-//! Ours is charged with all it does in that time: preparing requests, sending, recording, and handing every answer to a thread
-//! that looks at its status and body. The peers only count answers.
+//! Ours is charged with all it does in that time: preparing requests, sending, recording, and handing every response to a thread
+//! that looks at its status and body. The peers only count responses.
 
 use std::fmt::Write as _;
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -19,7 +19,7 @@ const CONNECTIONS: usize = 16;
 const BODY: &str = "{\"answer\":42}";
 
 /// A protocol variant; its index selects nginx's port.
-struct Way {
+struct Variant {
     name: &'static str,
     is_http2: bool,
     secure: bool,
@@ -27,8 +27,8 @@ struct Way {
     peers: &'static [(&'static str, &'static str)],
 }
 
-const WAYS: [Way; 4] = [
-    Way {
+const VARIANTS: [Variant; 4] = [
+    Variant {
         name: "HTTP/1.1",
         is_http2: false,
         secure: false,
@@ -39,19 +39,19 @@ const WAYS: [Way; 4] = [
             ("hey", "-c=16 -n=N"),
         ],
     },
-    Way {
+    Variant {
         name: "HTTP/1.1 over TLS",
         is_http2: false,
         secure: true,
         peers: &[("wrk", "-t1 -c16 -d2s"), ("h2load", "--h1 -t1 -c16 -nN")],
     },
-    Way {
+    Variant {
         name: "HTTP/2",
         is_http2: true,
         secure: false,
         peers: &[("h2load", "-t1 -c16 -m1 -nN")],
     },
-    Way {
+    Variant {
         name: "HTTP/2 over TLS",
         is_http2: true,
         secure: true,
@@ -68,19 +68,19 @@ pub(crate) fn measure(full: bool) {
         return;
     };
     let (count, pairs) = if full { (100_000, 3) } else { (1_000, 1) };
-    for (way, address) in WAYS.iter().zip(&server.addresses) {
+    for (variant, address) in VARIANTS.iter().zip(&server.addresses) {
         let mut own = Vec::new();
-        let mut others: Vec<Vec<f64>> = vec![Vec::new(); way.peers.len()];
+        let mut others: Vec<Vec<f64>> = vec![Vec::new(); variant.peers.len()];
         for _ in 0..pairs {
-            own.push(ours(way, *address, &server, count));
-            for ((program, arguments), seen) in way.peers.iter().zip(&mut others) {
-                seen.extend(peer(program, arguments, way, *address, count).filter(|_| full));
+            own.push(ours(variant, *address, &server, count));
+            for ((program, arguments), seen) in variant.peers.iter().zip(&mut others) {
+                seen.extend(peer(program, arguments, variant, *address, count).filter(|_| full));
             }
-            own.push(ours(way, *address, &server, count));
+            own.push(ours(variant, *address, &server, count));
         }
         let own = median(&mut own);
-        let mut line = format!("{:18} tally {own:>8.0}", way.name);
-        for ((program, _), seen) in way.peers.iter().zip(&mut others) {
+        let mut line = format!("{:18} tally {own:>8.0}", variant.name);
+        for ((program, _), seen) in variant.peers.iter().zip(&mut others) {
             if seen.is_empty() {
                 let _ = write!(line, "  {program} SKIPPED");
             } else {
@@ -104,21 +104,21 @@ fn cpu_seconds() -> f64 {
 }
 
 /// Requests per CPU-second of this whole process.
-fn ours(way: &Way, address: SocketAddr, server: &Server, count: u64) -> f64 {
-    let security = way.secure.then(|| {
+fn ours(variant: &Variant, address: SocketAddr, server: &Server, count: u64) -> f64 {
+    let security = variant.secure.then(|| {
         let files = TlsFiles {
             authorities: vec![server.folder.join("cert.pem")],
             ..TlsFiles::default()
         };
         Tls::new("127.0.0.1", &files).unwrap()
     });
-    let mut shots = RequestList::new();
+    let mut requests = RequestList::new();
     for n in 0..count {
-        shots.push(n, Duration::ZERO, |bytes| {
+        requests.push(n, Duration::ZERO, |bytes| {
             bytes.extend_from_slice(format!("GET / HTTP/1.1\r\nHost: {address}\r\n\r\n").as_bytes());
         });
     }
-    let (exchanges, heard) = sync_channel(4_096);
+    let (exchanges, received) = sync_channel(4_096);
     let options = Options {
         realtime: false,
         standby: false,
@@ -134,7 +134,7 @@ fn ours(way: &Way, address: SocketAddr, server: &Server, count: u64) -> f64 {
             address,
             others: Vec::new(),
             security,
-            codec: if way.is_http2 {
+            codec: if variant.is_http2 {
                 CodecFactory::http2()
             } else {
                 CodecFactory::http1()
@@ -149,17 +149,17 @@ fn ours(way: &Way, address: SocketAddr, server: &Server, count: u64) -> f64 {
                 response.status() == 200 && response.body().is_ok_and(|body| *body == *BODY.as_bytes())
             })
         };
-        heard.iter().filter(good).count() as u64
+        received.iter().filter(good).count() as u64
     });
-    let report = run(&options, &shots, &Control::new(0).unwrap()).unwrap();
+    let report = run(&options, &requests, &Control::new(0).unwrap()).unwrap();
     drop(options);
     assert_eq!(checking.join().unwrap(), count, "{:?}", report.malformed_reason);
     count as f64 / (cpu_seconds() - before)
 }
 
 /// Requests per CPU-second of another program, by the shell's account of its children; none if it is not installed.
-fn peer(program: &str, arguments: &str, way: &Way, address: SocketAddr, count: u64) -> Option<f64> {
-    let scheme = if way.secure { "https" } else { "http" };
+fn peer(program: &str, arguments: &str, variant: &Variant, address: SocketAddr, count: u64) -> Option<f64> {
+    let scheme = if variant.secure { "https" } else { "http" };
     let arguments = arguments.replace('N', &count.to_string());
     let command = format!("{program} {arguments} {scheme}://{address}/; times");
     let output = Command::new("sh")
@@ -206,16 +206,16 @@ impl Server {
         let params = rcgen::CertificateParams::new(vec!["127.0.0.1".to_owned()]).unwrap();
         std::fs::write(folder.join("cert.pem"), params.self_signed(&key).unwrap().pem()).unwrap();
         std::fs::write(folder.join("key.pem"), key.serialize_pem()).unwrap();
-        let free: Vec<TcpListener> = WAYS
+        let free: Vec<TcpListener> = VARIANTS
             .iter()
             .map(|_| TcpListener::bind("127.0.0.1:0").unwrap())
             .collect();
         let addresses: Vec<SocketAddr> = free.iter().map(|port| port.local_addr().unwrap()).collect();
         drop(free);
         let mut servers = String::new();
-        for (way, address) in WAYS.iter().zip(&addresses) {
-            let secure = if way.secure { " ssl" } else { "" };
-            let frames = if way.is_http2 { " http2" } else { "" };
+        for (variant, address) in VARIANTS.iter().zip(&addresses) {
+            let secure = if variant.secure { " ssl" } else { "" };
+            let frames = if variant.is_http2 { " http2" } else { "" };
             let _ = writeln!(
                 servers,
                 "server {{ listen {address}{secure}{frames} backlog=4096; location / {{ return 200 '{BODY}'; }} }}"

@@ -85,7 +85,7 @@ pub(crate) fn serve(fifo: bool) {
     }
 }
 
-/// Reads available bytes and answers complete requests; returns whether the connection is still usable.
+/// Reads available bytes and responses complete requests; returns whether the connection is still usable.
 fn answer(
     stream: &mut TcpStream,
     buffer: &mut Vec<u8>,

@@ -55,7 +55,7 @@ pub(crate) fn measure(full: bool) {
 /// Requests per CPU-second and per second.
 fn ours(count: u64) -> (f64, f64) {
     let sink = Sink::start("plain");
-    let shots = constant(&sink, count, Duration::ZERO);
+    let requests = constant(&sink, count, Duration::ZERO);
     let options = Options {
         realtime: false,
         connections_min: CONNECTIONS,
@@ -65,7 +65,7 @@ fn ours(count: u64) -> (f64, f64) {
         deadline: Duration::from_mins(2),
         ..Options::to(sink.address)
     };
-    let report = run(&options, &shots, &Control::new(0).unwrap()).unwrap();
+    let report = run(&options, &requests, &Control::new(0).unwrap()).unwrap();
     assert_eq!(
         report
             .requests
@@ -109,7 +109,7 @@ fn wrk(seconds: u64) -> Option<f64> {
         .split_whitespace()
         .filter_map(minutes_and_seconds)
         .sum();
-    // With no answer at all wrk measured nothing.
+    // With no response at all wrk measured nothing.
     (requests > 0.0 && cpu > 0.0).then_some(requests / cpu)
 }
 

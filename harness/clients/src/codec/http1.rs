@@ -200,7 +200,7 @@ impl Parser {
     }
 }
 
-const NO_CHUNK: &str = "the chunks of the body cannot be told apart";
+const NO_CHUNK: &str = "the chunks of the body are malformed";
 
 /// The data of the chunk that begins at `at`, and where the next one begins; after the last, which is empty, where the message ends.
 pub(crate) fn chunk(bytes: &[u8], at: usize) -> Result<Option<(Range<usize>, usize)>, &'static str> {

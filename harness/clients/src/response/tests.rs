@@ -1,4 +1,4 @@
-//! What a check sees of an answer.
+//! What a check sees of a response.
 
 use std::io::Write as _;
 
@@ -86,7 +86,7 @@ fn a_body_that_cannot_be_read_says_why() {
     assert_eq!(coded("zstd", b"plain text"), Err(BodyError::Damaged("zstd")));
     assert_eq!(coded("br", &BROTLI[..9]), Err(BodyError::Damaged("br")));
     assert_eq!(coded("rot13", b"uv"), Err(BodyError::Unknown("rot13".to_owned())));
-    // The answer to HEAD names the encoding of a body that is not there.
+    // The response to HEAD names the encoding of a body that is not there.
     assert_eq!(coded("gzip", b""), Ok(Vec::new()));
     // A window of 128 KiB, and blocks of as many equal bytes (RFC 8878, section 3.1.1).
     let mut bomb = vec![0x28, 0xb5, 0x2f, 0xfd, 0, 7 << 3];

@@ -1,4 +1,4 @@
-//! Answers of any server, handed over for checking, and the call for probes.
+//! Responses of any server, handed over for checking, and the call for probes.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpListener};
@@ -13,40 +13,40 @@ use tally_clients::{
 use crate::options;
 use crate::sink::{Sink, reply};
 
-const PATIENCE: Duration = Duration::from_mins(2);
+const TIMEOUT: Duration = Duration::from_mins(2);
 
 /// Sends one request per path, one every millisecond, without retries; returns their results in order.
-pub(crate) fn ask(
+pub(crate) fn send_each(
     target: SocketAddr,
     requests: &[(&str, &str)],
     change: fn(&mut Options),
 ) -> (Report, Vec<Exchange>) {
-    let mut shots = RequestList::new();
+    let mut list = RequestList::new();
     for (n, (method, path)) in requests.iter().enumerate() {
         let request = format!("{method} {path} HTTP/1.1\r\nHost: {target}\r\n\r\n");
-        shots.push(n as u64, Duration::from_millis(n as u64), |bytes| {
+        list.push(n as u64, Duration::from_millis(n as u64), |bytes| {
             bytes.extend_from_slice(request.as_bytes());
         });
     }
-    let (exchanges, heard) = sync_channel(1);
+    let (exchanges, received) = sync_channel(1);
     let mut options = Options {
         exchanges: Some(exchanges),
         retry: RetryPolicy {
-            attempt_timeout: PATIENCE,
+            attempt_timeout: TIMEOUT,
             ..RetryPolicy::ONCE
         },
         ..options(target)
     };
     change(&mut options);
-    let running = thread::spawn(move || run(&options, &shots, &Control::new(0).unwrap()).unwrap());
-    let mut heard: Vec<Exchange> = heard.iter().collect();
-    heard.sort_by_key(|exchange| exchange.sent.n);
-    (running.join().unwrap(), heard)
+    let running = thread::spawn(move || run(&options, &list, &Control::new(0).unwrap()).unwrap());
+    let mut received: Vec<Exchange> = received.iter().collect();
+    received.sort_by_key(|exchange| exchange.sent.n);
+    (running.join().unwrap(), received)
 }
 
-/// However a server ends its answers, each is read whole, once, and handed over with the request it belongs to.
+/// However a server ends its responses, each is read whole, once, and handed over with the request it belongs to.
 #[test]
-fn answers_of_any_server_are_handed_over() {
+fn responses_of_any_server_are_handed_over() {
     let pieces = |text: &str| Some(text.split('|').map(|piece| piece.as_bytes().to_vec()).collect());
     let sink = Sink::start(move |arrival| match arrival.key.as_str() {
         "/chunked" => pieces(
@@ -78,7 +78,7 @@ fn answers_of_any_server_are_handed_over() {
         .iter()
         .map(|(method, path, ..)| (*method, *path))
         .collect();
-    let (report, exchanges) = ask(sink.address, &asked, |_| ());
+    let (report, exchanges) = send_each(sink.address, &asked, |_| ());
     assert_eq!(
         (report.malformed, report.unknown, report.refused),
         (0, 0, 0),
@@ -105,16 +105,16 @@ fn answers_of_any_server_are_handed_over() {
     }
 }
 
-/// A request without an answer is handed over with none, and an answer that is too long is refused with the reason.
+/// A request without a response is handed over with none, and a response that is too long is refused with the reason.
 #[test]
-fn what_is_no_answer_is_handed_over_as_none() {
+fn what_is_no_response_is_handed_over_as_none() {
     let sink = Sink::start(|arrival| match arrival.key.as_str() {
         "/silent" => None,
         "/long" => reply("200 OK", &"x".repeat(5_000)),
         _ => reply("200 OK", "short"),
     });
     let asked = [("GET", "/silent"), ("GET", "/long"), ("GET", "/short")];
-    let (report, exchanges) = ask(sink.address, &asked, |options| options.response_limit = 4_096);
+    let (report, exchanges) = send_each(sink.address, &asked, |options| options.response_limit = 4_096);
     let fates: Vec<_> = exchanges
         .iter()
         .map(|exchange| (exchange.sent.error, exchange.response.is_some()))
@@ -177,7 +177,7 @@ fn ask_a_closing_server(count: usize, lingers: bool, change: fn(&mut Options)) -
         }
     });
     let asked = vec![("POST", "/"); count];
-    let (report, exchanges) = ask(address, &asked, change);
+    let (report, exchanges) = send_each(address, &asked, change);
     let lost = exchanges
         .iter()
         .filter(|exchange| exchange.response.is_none())
@@ -193,7 +193,7 @@ fn ask_a_closing_server(count: usize, lingers: bool, change: fn(&mut Options)) -
 
 /// If a server resets an idle connection just as a request arrives, safe requests are retried and unsafe ones are not.
 #[test]
-fn what_changes_nothing_is_asked_again() {
+fn what_changes_nothing_is_retried() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     thread::spawn(move || {
@@ -212,7 +212,7 @@ fn what_changes_nothing_is_asked_again() {
     });
     let missing = |method: &'static str| {
         let asked = vec![(method, "/"); 100];
-        let (_, exchanges) = ask(address, &asked, |options| options.connections_max = 4);
+        let (_, exchanges) = send_each(address, &asked, |options| options.connections_max = 4);
         // A reset that a busy machine delays by more than 100 ms does not count as a race.
         let prompt = exchanges
             .iter()
@@ -224,14 +224,14 @@ fn what_changes_nothing_is_asked_again() {
     assert!((0..10).any(|_| missing("POST") > 0));
 }
 
-/// A slow checker gets every answer, and does not delay sending.
+/// A slow checker gets every response, and does not delay sending.
 #[test]
 fn who_checks_late_misses_nothing() {
     let sink = Sink::start(|_| reply("200 OK", &"x".repeat(2_000)));
-    let (exchanges, heard) = sync_channel(1);
-    let mut shots = RequestList::new();
+    let (exchanges, received) = sync_channel(1);
+    let mut list = RequestList::new();
     for n in 0..3_000 {
-        shots.push(n, Duration::from_micros(50 * n), |bytes| {
+        list.push(n, Duration::from_micros(50 * n), |bytes| {
             bytes.extend_from_slice(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n");
         });
     }
@@ -241,13 +241,13 @@ fn who_checks_late_misses_nothing() {
         live: Some(live),
         ..options(sink.address)
     };
-    let running = thread::spawn(move || run(&options, &shots, &Control::new(0).unwrap()).unwrap());
+    let running = thread::spawn(move || run(&options, &list, &Control::new(0).unwrap()).unwrap());
     assert_eq!(
         resolved.iter().take(3_000).count(),
         3_000,
         "all are answered before the first is checked"
     );
-    let mut numbers: Vec<u64> = heard.iter().map(|exchange| exchange.sent.n).collect();
+    let mut numbers: Vec<u64> = received.iter().map(|exchange| exchange.sent.n).collect();
     numbers.sort_unstable();
     assert_eq!(numbers, (0..3_000).collect::<Vec<u64>>());
     assert_eq!(running.join().unwrap().unforwarded, 0);
@@ -255,21 +255,21 @@ fn who_checks_late_misses_nothing() {
 
 /// A probe parses what the generator parses, and distinguishes requests that certainly did not arrive from those that may have.
 #[test]
-fn a_probe_gets_an_answer_or_the_reason() {
+fn a_probe_gets_a_response_or_the_reason() {
     let sink = Sink::start(|arrival| match arrival.key.as_str() {
         "/silent" => None,
         _ => Some(vec![b"HTTP/1.1 200 OK\r\n\r\nup".to_vec(), Vec::new()]),
     });
     let endpoint = Endpoint::from(sink.address);
     let get = |path: &str| format!("GET {path} HTTP/1.1\r\nHost: x\r\n\r\n").into_bytes();
-    let response = fetch(&endpoint, &get("/"), PATIENCE).unwrap();
+    let response = fetch(&endpoint, &get("/"), TIMEOUT).unwrap();
     assert_eq!((response.status(), &*response.body().unwrap()), (200, &b"up"[..]));
-    let error = fetch(&endpoint, &get("/silent"), PATIENCE).unwrap_err();
+    let error = fetch(&endpoint, &get("/silent"), TIMEOUT).unwrap_err();
     assert!(matches!(error, FetchError::Lost { .. }), "{error}");
     let reserved = TcpListener::bind("127.0.0.5:0").unwrap();
     let nobody = reserved.local_addr().unwrap();
     drop(reserved);
-    let error = fetch(&nobody.into(), &get("/"), PATIENCE).unwrap_err();
+    let error = fetch(&nobody.into(), &get("/"), TIMEOUT).unwrap_err();
     assert!(matches!(error, FetchError::Refused { .. }), "{error}");
 }
 

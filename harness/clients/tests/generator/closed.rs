@@ -1,4 +1,4 @@
-//! Closed loop: a user sends its next request only after the answer to the one before.
+//! Closed loop: a user sends its next request only after the result to the one before.
 
 use std::sync::mpsc::sync_channel;
 use std::thread;
@@ -9,12 +9,12 @@ use tally_clients::{Control, Loop, Options, run};
 use crate::sink::{Sink, accept, hold_until};
 use crate::{options, schedule};
 
-/// Never more requests are open than there are users, and all get sent, whether 202 or the answer ends the wait.
+/// Never more requests are open than there are users, and all get sent, whether 202 or the result ends the wait.
 #[test]
-fn users_wait_for_their_answers() {
+fn users_wait_for_their_results() {
     const USERS: u64 = 3;
-    const SHOTS: u64 = 20;
-    for wait_for_answer in [false, true] {
+    const REQUESTS: u64 = 20;
+    for wait_for_result in [false, true] {
         let sink = Sink::start(accept);
         let control = Control::new(8).unwrap();
         let (live, resolved) = sync_channel(64);
@@ -22,45 +22,45 @@ fn users_wait_for_their_answers() {
             live: Some(live),
             mode: Loop::Closed {
                 users: USERS as u32,
-                wait_for_answer,
+                wait_for_result,
             },
             ..options(sink.address)
         };
-        let shots = schedule(sink.address, SHOTS, Duration::ZERO);
+        let requests = schedule(sink.address, REQUESTS, Duration::ZERO);
         let running = {
             let control = control.clone();
-            thread::spawn(move || run(&options, &shots, &control).unwrap())
+            thread::spawn(move || run(&options, &requests, &control).unwrap())
         };
-        for answered in 0..SHOTS {
+        for answered in 0..REQUESTS {
             let sent = resolved.recv().unwrap();
-            if wait_for_answer {
+            if wait_for_result {
                 assert!(
                     sent.n < answered + USERS,
                     "request {} was sent after {answered} answers",
                     sent.n
                 );
-                assert!(control.answered(sent.id.unwrap()));
+                assert!(control.on_result(sent.id.unwrap()));
             }
         }
         let report = running.join().unwrap();
-        assert_eq!((report.sent, report.unanswered), (SHOTS, 0));
-        assert_eq!(sink.arrivals().len() as u64, SHOTS);
+        assert_eq!((report.sent, report.unanswered), (REQUESTS, 0));
+        assert_eq!(sink.arrivals().len() as u64, REQUESTS);
     }
 }
 
-/// An answer that overtakes its 202 is not forgotten.
+/// A result that overtakes its 202 is not forgotten.
 #[test]
-fn an_answer_may_overtake_its_acceptance() {
+fn a_result_may_overtake_its_acceptance() {
     let control = Control::new(64).unwrap();
     let early = control.clone();
     let sink = Sink::start(move |arrival| {
-        assert!(early.answered(arrival.key.parse().unwrap()));
+        assert!(early.on_result(arrival.key.parse().unwrap()));
         accept(arrival)
     });
     let options = Options {
         mode: Loop::Closed {
             users: 2,
-            wait_for_answer: true,
+            wait_for_result: true,
         },
         ..options(sink.address)
     };
@@ -68,14 +68,14 @@ fn an_answer_may_overtake_its_acceptance() {
     assert_eq!((report.sent, report.unanswered), (10, 0));
 }
 
-/// A user whose answer never comes goes on at the deadline and is counted; a stopped loop drops the rest.
+/// A user whose result never comes goes on at the deadline and is counted; a stopped loop drops the rest.
 #[test]
-fn a_user_without_an_answer_goes_on_at_the_deadline() {
+fn a_user_without_a_result_goes_on_at_the_deadline() {
     let sink = Sink::start(accept);
     let options = Options {
         mode: Loop::Closed {
             users: 1,
-            wait_for_answer: true,
+            wait_for_result: true,
         },
         deadline: Duration::from_millis(200),
         ..options(sink.address)
@@ -109,7 +109,7 @@ fn finishing_waits_for_the_request_in_flight() {
     let options = Options {
         mode: Loop::Closed {
             users: 1,
-            wait_for_answer: false,
+            wait_for_result: false,
         },
         ..options(sink.address)
     };

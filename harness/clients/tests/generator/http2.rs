@@ -22,7 +22,7 @@ use tokio_rustls::rustls::ServerConfig;
 use crate::options;
 use crate::tls::Authority;
 
-const PATIENCE: Duration = Duration::from_mins(2);
+const TIMEOUT: Duration = Duration::from_mins(2);
 
 /// After so many requests a connection takes no more, as nginx does after a thousand.
 const MOST: usize = 20;
@@ -141,20 +141,20 @@ fn request(n: u64) -> Vec<u8> {
     .into_bytes()
 }
 
-/// Every request is answered once, with its own headers and body, though the server refuses some and ends connections.
+/// Every request gets a response once, with its own headers and body, though the server refuses some and ends connections.
 fn all_is_answered(endpoint: Endpoint, arrived: &std::sync::mpsc::Receiver<String>) {
     const ALL: u64 = 300;
     let secure = endpoint.security.is_some();
-    let mut shots = RequestList::new();
+    let mut requests = RequestList::new();
     for n in 0..ALL {
-        shots.push(n, Duration::from_millis(n), |bytes| {
+        requests.push(n, Duration::from_millis(n), |bytes| {
             bytes.extend_from_slice(&request(n));
         });
     }
-    let (exchanges, heard) = sync_channel(ALL as usize);
+    let (exchanges, received) = sync_channel(ALL as usize);
     let options = Options {
         retry: RetryPolicy {
-            attempt_timeout: PATIENCE,
+            attempt_timeout: TIMEOUT,
             ..RetryPolicy::ONCE
         },
         exchanges: Some(exchanges),
@@ -163,7 +163,7 @@ fn all_is_answered(endpoint: Endpoint, arrived: &std::sync::mpsc::Receiver<Strin
             ..options(endpoint.address)
         }
     };
-    let report = run(&options, &shots, &Control::new(0).unwrap()).unwrap();
+    let report = run(&options, &requests, &Control::new(0).unwrap()).unwrap();
     drop(options);
     assert_eq!(
         (report.unknown, report.refused, report.dropped),
@@ -171,9 +171,12 @@ fn all_is_answered(endpoint: Endpoint, arrived: &std::sync::mpsc::Receiver<Strin
         "{:?}",
         report.malformed_reason
     );
-    let heard: BTreeMap<u64, Exchange> = heard.iter().map(|exchange| (exchange.sent.n, exchange)).collect();
-    assert_eq!(heard.len() as u64, ALL);
-    for (n, exchange) in &heard {
+    let received: BTreeMap<u64, Exchange> = received
+        .iter()
+        .map(|exchange| (exchange.sent.n, exchange))
+        .collect();
+    assert_eq!(received.len() as u64, ALL);
+    for (n, exchange) in &received {
         let response = exchange.response.as_ref().unwrap();
         let sent = request(*n);
         let body = sent.windows(4).position(|end| end == b"\r\n\r\n").unwrap() + 4;
@@ -200,12 +203,12 @@ fn all_is_answered(endpoint: Endpoint, arrived: &std::sync::mpsc::Receiver<Strin
         (ALL as usize, ALL),
         "each was made once"
     );
-    let response = fetch(&endpoint, &request(7), PATIENCE).unwrap();
+    let response = fetch(&endpoint, &request(7), TIMEOUT).unwrap();
     assert_eq!(response.body().unwrap().len(), 150_007);
 }
 
 #[test]
-fn load_over_http_2_is_answered() {
+fn load_over_http_2_gets_responses() {
     let (paths, arrived) = sync_channel(1_000);
     let address = serve(Builder::new(), None, paths);
     let endpoint = Endpoint {
@@ -216,7 +219,7 @@ fn load_over_http_2_is_answered() {
 }
 
 #[test]
-fn load_over_http_2_and_tls_is_answered() {
+fn load_over_http_2_and_tls_gets_responses() {
     let (paths, arrived) = sync_channel(1_000);
     let authority = Authority::new("frames");
     let mut config = authority.config(false, false);
@@ -233,7 +236,7 @@ fn load_over_http_2_and_tls_is_answered() {
         codec: CodecFactory::http1(),
         ..endpoint
     };
-    let error = fetch(&older, &request(1), PATIENCE).unwrap_err();
+    let error = fetch(&older, &request(1), TIMEOUT).unwrap_err();
     assert!(matches!(error, FetchError::Refused { .. }), "{error}");
     assert!(error.to_string().contains("version of HTTP"), "{error}");
 }
@@ -252,7 +255,7 @@ fn a_server_of_another_version_is_named() {
         // Keep the connection open until the client has read the response.
         let _ = stream.read_to_end(&mut Vec::new());
     });
-    let error = fetch(&endpoint, &request(1), PATIENCE).unwrap_err().to_string();
+    let error = fetch(&endpoint, &request(1), TIMEOUT).unwrap_err().to_string();
     assert!(error.contains("HTTP/1.1, but HTTP/2 is required"), "{error}");
 }
 
@@ -263,10 +266,10 @@ fn small_settings_are_respected() {
     settings.header_table_size(0).initial_window_size(1_000);
     let (paths, _arrived) = sync_channel(1_000);
     let address = serve(settings, None, paths);
-    let mut shots = RequestList::new();
+    let mut requests = RequestList::new();
     // The first request is sent before the server's settings are known.
     for n in [1, 7] {
-        shots.push(n, Duration::ZERO, |bytes| bytes.extend_from_slice(&request(n)));
+        requests.push(n, Duration::ZERO, |bytes| bytes.extend_from_slice(&request(n)));
     }
     let options = Options {
         endpoint: Endpoint {
@@ -277,7 +280,7 @@ fn small_settings_are_respected() {
         retry: RetryPolicy::ONCE,
         ..options(address)
     };
-    let report = run(&options, &shots, &Control::new(0).unwrap()).unwrap();
+    let report = run(&options, &requests, &Control::new(0).unwrap()).unwrap();
     assert!(
         report.requests.iter().all(|request| request.status == 200),
         "{:?}",

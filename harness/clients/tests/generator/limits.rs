@@ -18,8 +18,8 @@ use crate::sink::{Sink, accept, hold_until, reply};
 const MS: Duration = Duration::from_millis(1);
 const OK: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n";
 
-fn fire(options: &Options, shots: &RequestList) -> Report {
-    run(options, shots, &Control::new(0).unwrap()).unwrap()
+fn send(options: &Options, requests: &RequestList) -> Report {
+    run(options, requests, &Control::new(0).unwrap()).unwrap()
 }
 
 /// Test options with the default for connections ahead.
@@ -33,7 +33,7 @@ fn options(target: SocketAddr) -> Options {
 const fn closed(users: u32) -> Loop {
     Loop::Closed {
         users,
-        wait_for_answer: false,
+        wait_for_result: false,
     }
 }
 
@@ -52,7 +52,7 @@ fn no_connection_is_opened_without_a_request() {
             }
         }
     });
-    let report = fire(&options(address), &schedule(address, 20, 2 * MS));
+    let report = send(&options(address), &schedule(address, 20, 2 * MS));
     assert!(report.requests.iter().all(|request| request.status == 200));
     assert_eq!(accepted.load(Ordering::SeqCst), 20);
 }
@@ -69,7 +69,7 @@ fn queueing_for_a_connection_is_latency() {
         queues: true,
         ..options(sink.address)
     };
-    let report = fire(&options, &schedule(sink.address, 4, Duration::ZERO));
+    let report = send(&options, &schedule(sink.address, 4, Duration::ZERO));
     let [_, second, _, last] = report.requests[..] else {
         panic!("{report:?}");
     };
@@ -92,7 +92,7 @@ fn a_queued_request_is_not_cut_short() {
             retry: RetryPolicy::ONCE,
             ..options(sink.address)
         };
-        let report = fire(&options, &schedule(sink.address, 3, Duration::ZERO));
+        let report = send(&options, &schedule(sink.address, 3, Duration::ZERO));
         let failures: Vec<_> = report.requests.iter().map(|request| request.failure).collect();
         failures == [None, None, Some(Failure::NoConnection)] && report.dropped == 0
     });
@@ -109,7 +109,7 @@ fn runs_share_the_connections() {
         let mut open: Vec<TcpStream> = Vec::new();
         for mut stream in listener.incoming().flatten() {
             // A close comes before the connection that replaces it, but may be delivered by another CPU.
-            let patience = Timespec {
+            let timeout = Timespec {
                 tv_sec: 0,
                 tv_nsec: 100_000_000,
             };
@@ -122,7 +122,7 @@ fn runs_share_the_connections() {
                 Some(&if open.len() < 2 {
                     Timespec::default()
                 } else {
-                    patience
+                    timeout
                 }),
             )
             .unwrap();
@@ -151,7 +151,7 @@ fn runs_share_the_connections() {
                 ..options(address)
             };
             scope.spawn(move || {
-                let report = fire(&options, &schedule(address, 40, Duration::ZERO));
+                let report = send(&options, &schedule(address, 40, Duration::ZERO));
                 assert!(
                     report
                         .requests
@@ -189,7 +189,7 @@ fn runs_share_the_rate() {
                 limits: limits.clone(),
                 ..options(sink.address)
             };
-            scope.spawn(move || fire(&options, &schedule(options.endpoint.address, 30, Duration::ZERO)));
+            scope.spawn(move || send(&options, &schedule(options.endpoint.address, 30, Duration::ZERO)));
         }
     });
     let arrivals = arrivals.lock().unwrap();
@@ -210,7 +210,7 @@ fn retries_keep_to_the_rate() {
     });
     let mut options = options(sink.address);
     (options.retry.busy, options.limits) = (true, Limits::new(20.0, usize::MAX));
-    let report = fire(&options, &schedule(sink.address, 10, Duration::ZERO));
+    let report = send(&options, &schedule(sink.address, 10, Duration::ZERO));
     assert!(report.requests.iter().all(|request| request.status == 202));
     assert!(report.elapsed >= 440 * MS, "{:?}", report.elapsed);
     assert!(!report.is_valid(Duration::ZERO));
@@ -232,7 +232,7 @@ fn load_is_spread_over_all_addresses() {
         retry: RetryPolicy::ONCE,
         ..options(nobody)
     };
-    let report = fire(&options, &schedule(nobody, 40, Duration::ZERO));
+    let report = send(&options, &schedule(nobody, 40, Duration::ZERO));
     assert!(
         report
             .requests

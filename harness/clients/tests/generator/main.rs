@@ -22,14 +22,14 @@ use tally_clients::{Options, RequestList, RetryPolicy, Spin};
 
 /// `count` submissions, one every `gap`; the key of each is its number.
 pub(crate) fn schedule(target: SocketAddr, count: u64, gap: Duration) -> RequestList {
-    let mut shots = RequestList::new();
+    let mut requests = RequestList::new();
     for n in 0..count {
-        shots.push(n, gap * n as u32, |out| submission(target, n, "1+2", out));
+        requests.push(n, gap * n as u32, |out| submission(target, n, "1+2", out));
     }
-    shots
+    requests
 }
 
-/// Plays a case that needs the generator to act within some time, which nothing tells from outside. `case` says whether it did; if
+/// Runs a case that needs the generator to act within some time, which nothing tells from outside. `case` says whether it did; if
 /// not, the machine was busy and the case gets four times as long. Its assertions hold in every round.
 pub(crate) fn given_time(case: impl FnMut(Duration) -> bool) {
     let mut spans = [150, 600, 2_400, 9_600, 38_400]

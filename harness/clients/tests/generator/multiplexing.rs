@@ -193,7 +193,7 @@ fn a_connection_that_stays_silent_for_a_whole_timeout_is_replaced() {
 
 const ONE_USER: Loop = Loop::Closed {
     users: 1,
-    wait_for_answer: false,
+    wait_for_result: false,
 };
 
 /// Only a refusal proves that a request was not processed; after a reset, or a GOAWAY that includes its stream, it is not resent.

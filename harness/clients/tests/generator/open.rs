@@ -13,8 +13,8 @@ use crate::{given_time, options, schedule, submission};
 
 const MS: Duration = Duration::from_millis(1);
 
-fn fire(options: &Options, shots: &RequestList) -> Report {
-    run(options, shots, &Control::new(0).unwrap()).unwrap()
+fn send(options: &Options, requests: &RequestList) -> Report {
+    run(options, requests, &Control::new(0).unwrap()).unwrap()
 }
 
 /// A server that takes 50 ms is recorded as taking at least that, for every request, with the id it gave.
@@ -24,7 +24,7 @@ fn the_delay_of_the_server_is_the_recorded_latency() {
         hold_until(Instant::now() + 50 * MS);
         accept(arrival)
     });
-    let report = fire(&options(sink.address), &schedule(sink.address, 20, 2 * MS));
+    let report = send(&options(sink.address), &schedule(sink.address, 20, 2 * MS));
     assert_eq!(
         (report.sent, report.dropped, report.refused, report.unknown),
         (20, 0, 0, 0)
@@ -54,7 +54,7 @@ fn a_frozen_server_shows_in_every_request_that_was_due_meanwhile() {
         start,
         ..options(sink.address)
     };
-    let report = fire(&options, &schedule(sink.address, 100, 4 * MS));
+    let report = send(&options, &schedule(sink.address, 100, 4 * MS));
     assert_eq!((report.sent, report.starved, report.unknown), (100, 0, 0));
     for request in &report.requests {
         // The clock is related to `start` to within microseconds.
@@ -81,8 +81,8 @@ fn every_request_is_resolved_when_a_refusing_server_returns() {
             live: Some(live),
             ..options(address)
         };
-        let shots = schedule(address, 30, MS);
-        let running = thread::spawn(move || fire(&options, &shots));
+        let requests = schedule(address, 30, MS);
+        let running = thread::spawn(move || send(&options, &requests));
         assert_eq!(
             resolved.recv_timeout(outage),
             Err(RecvTimeoutError::Timeout),
@@ -101,7 +101,7 @@ fn every_request_is_resolved_when_a_refusing_server_returns() {
 #[test]
 fn a_lost_response_is_resolved_under_the_same_key() {
     let sink = Sink::start(|arrival| if arrival.seen < 2 { None } else { accept(arrival) });
-    let report = fire(&options(sink.address), &schedule(sink.address, 25, MS));
+    let report = send(&options(sink.address), &schedule(sink.address, 25, MS));
     assert!(
         report
             .requests
@@ -125,7 +125,7 @@ fn waiting_for_a_connection_is_lag_and_voids_the_run() {
         connections_max: 1,
         ..options(sink.address)
     };
-    let report = fire(&options, &schedule(sink.address, 3, Duration::ZERO));
+    let report = send(&options, &schedule(sink.address, 3, Duration::ZERO));
     assert!(report.starved >= 2);
     assert!(report.requests[2].lag_ns().unwrap() >= 100_000_000);
     assert!(!report.is_valid(Duration::from_millis(150)));
@@ -142,7 +142,7 @@ fn a_busy_server_is_an_outcome_or_a_reason_to_come_back() {
         });
         let mut options = options(sink.address);
         options.retry.busy = busy;
-        let report = fire(&options, &schedule(sink.address, 4, MS));
+        let report = send(&options, &schedule(sink.address, 4, MS));
         for request in &report.requests {
             assert_eq!((request.status, request.attempts), (status, attempts));
             assert_eq!(request.retry_after, (!busy).then_some(0));
@@ -159,15 +159,15 @@ fn large_requests_and_fragmented_responses_pass() {
         Some(whole.chunks(7).map(<[u8]>::to_vec).collect())
     });
     let text = "7".repeat(6_000_000);
-    let mut shots = RequestList::new();
+    let mut requests = RequestList::new();
     for n in 0..4u64 {
-        shots.push(n, MS, |out| submission(sink.address, n, &text, out));
+        requests.push(n, MS, |out| submission(sink.address, n, &text, out));
     }
     let options = Options {
         threads: 2,
         ..options(sink.address)
     };
-    let report = fire(&options, &shots);
+    let report = send(&options, &requests);
     assert!(
         report
             .requests
@@ -184,7 +184,7 @@ fn large_requests_and_fragmented_responses_pass() {
     );
 }
 
-/// Connections are warmed with a request of the caller's choice before the first shot.
+/// Connections are warmed with a request of the caller's choice before the first request.
 #[test]
 fn connections_are_warmed_before_the_start() {
     given_time(|lead| {
@@ -199,7 +199,7 @@ fn connections_are_warmed_before_the_start() {
             start: Instant::now() + lead,
             ..options(sink.address)
         };
-        let report = fire(&options, &schedule(sink.address, 1, MS));
+        let report = send(&options, &schedule(sink.address, 1, MS));
         assert_eq!((report.sent, report.requests[0].status), (1, 202));
         sink.arrivals().get("/warm") == Some(&3) && report.cold == 0
     });
@@ -215,8 +215,8 @@ fn a_late_listener_misses_nothing() {
         keep: false,
         ..options(sink.address)
     };
-    let shots = schedule(sink.address, 1_500, MS / 20);
-    let running = thread::spawn(move || fire(&options, &shots));
+    let requests = schedule(sink.address, 1_500, MS / 20);
+    let running = thread::spawn(move || send(&options, &requests));
     while sink.arrivals().len() < 1_500 {
         thread::yield_now();
     }
@@ -241,15 +241,15 @@ fn stopping_drops_what_was_not_sent() {
         live: Some(live),
         ..options(sink.address)
     };
-    let mut shots = schedule(sink.address, 1, MS);
+    let mut requests = schedule(sink.address, 1, MS);
     for n in 1..5 {
-        shots.push(n, Duration::from_hours(1), |out| {
+        requests.push(n, Duration::from_hours(1), |out| {
             out.extend_from_slice(b"never");
         });
     }
     let running = {
         let control = control.clone();
-        thread::spawn(move || run(&options, &shots, &control).unwrap())
+        thread::spawn(move || run(&options, &requests, &control).unwrap())
     };
     assert_eq!(resolved.recv().unwrap().n, 0);
     control.stop();
@@ -304,7 +304,7 @@ fn a_request_is_sent_once_whichever_thread_sends_it() {
             });
         }
         let _calm = Calm(&busy);
-        fire(&options, &schedule(sink.address, 3_000, MS / 20))
+        send(&options, &schedule(sink.address, 3_000, MS / 20))
     });
     let arrivals = sink.arrivals();
     assert_eq!(
@@ -333,7 +333,7 @@ fn a_connection_past_its_life_is_not_used_again() {
             connections_max: 2,
             ..options(sink.address)
         };
-        let report = fire(&options, &schedule(sink.address, 50, MS));
+        let report = send(&options, &schedule(sink.address, 50, MS));
         assert!(
             report
                 .requests

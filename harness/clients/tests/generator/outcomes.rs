@@ -1,18 +1,18 @@
-//! The recorded fate of requests that were not answered.
+//! The recorded outcome of requests that were not answered.
 
 use std::net::TcpListener;
 use std::time::Duration;
 
 use tally_clients::{Control, Failure, Options, Report, RequestList, RetryPolicy, SendError, run};
 
-use crate::checking::ask;
+use crate::checking::send_each;
 use crate::sink::{Sink, reply};
 use crate::{given_time, options, schedule};
 
 const MS: Duration = Duration::from_millis(1);
 
-fn fire(options: &Options, shots: &RequestList) -> Report {
-    run(options, shots, &Control::new(0).unwrap()).unwrap()
+fn send(options: &Options, requests: &RequestList) -> Report {
+    run(options, requests, &Control::new(0).unwrap()).unwrap()
 }
 
 /// An unanswered request is refused if nothing can have arrived, and unknown if something may have.
@@ -38,7 +38,7 @@ fn what_cannot_be_resolved_is_refused_or_unknown_and_never_guessed() {
             retry,
             ..options(target)
         };
-        let report = fire(&options, &schedule(target, 5, MS));
+        let report = send(&options, &schedule(target, 5, MS));
         assert!(
             report
                 .requests
@@ -58,7 +58,7 @@ fn what_cannot_be_resolved_is_refused_or_unknown_and_never_guessed() {
     }
 }
 
-/// A lost response and then "come back later": the first attempt may have been accepted, so the fate is unknown. Without the lost response it
+/// A lost response and then "come back later": the first attempt may have been accepted, so the outcome is unknown. Without the lost response it
 /// is a refusal.
 #[test]
 fn busy_after_a_lost_response_is_no_refusal() {
@@ -78,7 +78,7 @@ fn busy_after_a_lost_response_is_no_refusal() {
             },
             ..options(target)
         };
-        for request in fire(&options, &schedule(target, 3, MS)).requests {
+        for request in send(&options, &schedule(target, 3, MS)).requests {
             assert_eq!(
                 (request.error, request.status, request.attempts),
                 (error, 429, attempts)
@@ -89,7 +89,7 @@ fn busy_after_a_lost_response_is_no_refusal() {
 
 /// A server that cannot tell whether it took a request is asked again if it is known to remember the key; otherwise its 503 counts.
 #[test]
-fn unavailable_is_asked_again_only_where_that_is_safe() {
+fn unavailable_is_retried_only_where_that_is_safe() {
     let target = Sink::start(|arrival| {
         let status = if arrival.seen > 1 {
             "200 OK"
@@ -109,23 +109,23 @@ fn unavailable_is_asked_again_only_where_that_is_safe() {
             },
             ..options(target)
         };
-        for request in fire(&options, &schedule(target, 3, MS)).requests {
+        for request in send(&options, &schedule(target, 3, MS)).requests {
             assert_eq!((request.status, request.attempts), (status, attempts));
             assert_eq!((request.failure, request.indeterminate), (None, unavailable));
         }
     }
 }
 
-/// A server that takes the request and never answers is given up at the deadline, not waited for.
+/// A server that takes the request and never responds is given up at the deadline, not waited for.
 #[test]
-fn a_deadline_ends_a_request_that_is_never_answered() {
+fn a_deadline_ends_a_request_that_never_gets_a_response() {
     given_time(|deadline| {
         let sink = Sink::start(|_| Some(Vec::new()));
         let options = Options {
             deadline,
             ..options(sink.address)
         };
-        let report = fire(&options, &schedule(sink.address, 3, MS));
+        let report = send(&options, &schedule(sink.address, 3, MS));
         assert_eq!(report.requests.len(), 3);
         for request in &report.requests {
             assert!(request.error.is_some(), "{request:?}");
@@ -146,7 +146,7 @@ fn a_deadline_ends_a_request_that_is_never_answered() {
 fn a_dropped_get_is_not_resent() {
     let sink = Sink::start(|arrival| reply("200 OK", "").filter(|_| arrival.key != "/drop"));
     let requests = [("GET", "/ok"), ("GET", "/drop")];
-    let (_, exchanges) = ask(sink.address, &requests, |options| {
+    let (_, exchanges) = send_each(sink.address, &requests, |options| {
         (options.connections_min, options.connections_max) = (0, 1);
     });
     let sent = exchanges[1].sent;
@@ -166,7 +166,7 @@ fn a_redirected_request_is_indeterminate() {
         _ => reply("404 Not Found", ""),
     });
     let requests = [("POST", "/new"), ("POST", "/missing"), ("GET", "/large")];
-    let (_, exchanges) = ask(sink.address, &requests, |options| {
+    let (_, exchanges) = send_each(sink.address, &requests, |options| {
         (options.redirects, options.response_limit) = (1, 4_096);
     });
     let found: Vec<_> = exchanges

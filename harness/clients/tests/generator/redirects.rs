@@ -1,9 +1,9 @@
 //! Redirects, which are followed on the same server only, and only if asked.
 
-use crate::checking::ask;
+use crate::checking::send_each;
 use crate::sink::{Sink, reply};
 
-/// The answer is the final response and counts as one attempt; redirect loops end, and no other server is contacted.
+/// The response is the final response and counts as one attempt; redirect loops end, and no other server is contacted.
 #[test]
 fn redirects_are_followed_on_the_same_server() {
     let elsewhere = Sink::start(|_| reply("200 OK", "elsewhere"));
@@ -26,9 +26,9 @@ fn redirects_are_followed_on_the_same_server() {
         ("GET", "/away"),
         ("GET", "/end"),
     ];
-    let (report, exchanges) = ask(sink.address, &requests, |options| options.redirects = 5);
+    let (report, exchanges) = send_each(sink.address, &requests, |options| options.redirects = 5);
     assert_eq!((report.refused, report.unknown, report.dropped), (0, 0, 0));
-    let told: Vec<(u16, String)> = exchanges
+    let message: Vec<(u16, String)> = exchanges
         .iter()
         .map(|exchange| {
             assert_eq!(exchange.sent.attempts, 1);
@@ -40,7 +40,7 @@ fn redirects_are_followed_on_the_same_server() {
     let end = |path: &str| (200, path.to_owned());
     let stuck = (302, String::new());
     assert_eq!(
-        told,
+        message,
         [
             end("/end?a=1"),
             end("/end?a=1"),
@@ -51,6 +51,6 @@ fn redirects_are_followed_on_the_same_server() {
     );
     assert_eq!(sink.arrivals()["/round"], 6);
     assert!(elsewhere.arrivals().is_empty());
-    let (_, exchanges) = ask(sink.address, &[("GET", "/old")], |_| ());
+    let (_, exchanges) = send_each(sink.address, &[("GET", "/old")], |_| ());
     assert_eq!(exchanges[0].sent.status, 302);
 }

@@ -19,7 +19,7 @@ use tally_clients::{
 
 use crate::options;
 
-const PATIENCE: Duration = Duration::from_mins(2);
+const TIMEOUT: Duration = Duration::from_mins(2);
 
 /// A certificate authority, and a folder with its certificate and a client certificate that it issued.
 pub(crate) struct Authority {
@@ -78,7 +78,7 @@ impl Authority {
         config.unwrap()
     }
 
-    /// A server that answers everything with `hello`.
+    /// A server that responds to everything with `hello`.
     fn serve(&self, expired: bool, demanding: bool) -> SocketAddr {
         listen(self.config(expired, demanding))
     }
@@ -135,9 +135,9 @@ fn endpoint(address: SocketAddr, tls: Tls) -> Endpoint {
 
 const GET: &[u8] = b"GET / HTTP/1.1\r\nHost: x\r\n\r\n";
 
-/// Over https every request is answered, whether its connection is kept or closes with the answer.
+/// Over https every request gets a response, whether its connection is kept or closes with the response.
 #[test]
-fn load_over_https_is_answered() {
+fn load_over_https_gets_responses() {
     let authority = Authority::new("load");
     let address = authority.serve(false, true);
     let files = TlsFiles {
@@ -145,14 +145,14 @@ fn load_over_https_is_answered() {
         ..authority.files()
     };
     let tls = Tls::new("127.0.0.1", &files).unwrap();
-    let mut shots = RequestList::new();
+    let mut requests = RequestList::new();
     for n in 0..300 {
         let path = if n % 10 == 0 { "/last" } else { "/" };
-        shots.push(n, Duration::from_millis(n), |bytes| {
+        requests.push(n, Duration::from_millis(n), |bytes| {
             bytes.extend_from_slice(format!("GET {path} HTTP/1.1\r\nHost: x\r\n\r\n").as_bytes());
         });
     }
-    let (exchanges, heard) = std::sync::mpsc::sync_channel(300);
+    let (exchanges, received) = std::sync::mpsc::sync_channel(300);
     let options = Options {
         retry: RetryPolicy::ONCE,
         exchanges: Some(exchanges),
@@ -161,7 +161,7 @@ fn load_over_https_is_answered() {
             ..options(address)
         }
     };
-    let report = run(&options, &shots, &Control::new(0).unwrap()).unwrap();
+    let report = run(&options, &requests, &Control::new(0).unwrap()).unwrap();
     drop(options);
     assert_eq!(
         (report.unknown, report.refused, report.dropped),
@@ -169,7 +169,7 @@ fn load_over_https_is_answered() {
         "{:?}",
         report.malformed_reason
     );
-    let bodies: Vec<_> = heard
+    let bodies: Vec<_> = received
         .iter()
         .map(|exchange| exchange.response.unwrap().body().unwrap().into_owned())
         .collect();
@@ -178,7 +178,7 @@ fn load_over_https_is_answered() {
 
 /// Each kind of server or client authentication failure is reported with its cause, and nothing was sent.
 #[test]
-fn who_cannot_be_trusted_is_told_by_name() {
+fn each_authentication_failure_names_its_cause() {
     let (ours, other) = (Authority::new("ours"), Authority::new("other"));
     let (good, old, demanding) = (
         ours.serve(false, false),
@@ -194,7 +194,7 @@ fn who_cannot_be_trusted_is_told_by_name() {
         let _ = stream.read_to_end(&mut Vec::new());
     });
     let trusted = |name: &str| Tls::new(name, &ours.files()).unwrap();
-    let ask = |address, tls| fetch(&endpoint(address, tls), GET, PATIENCE);
+    let send_each = |address, tls| fetch(&endpoint(address, tls), GET, TIMEOUT);
     for (address, tls, cause) in [
         (
             good,
@@ -209,20 +209,20 @@ fn who_cannot_be_trusted_is_told_by_name() {
         (old, trusted("127.0.0.1"), "expired"),
         (plain, trusted("127.0.0.1"), "does not speak TLS"),
     ] {
-        let error = ask(address, tls).unwrap_err();
+        let error = send_each(address, tls).unwrap_err();
         assert!(matches!(error, FetchError::Refused { .. }), "{error}");
         assert!(error.to_string().contains(cause), "{error}");
     }
     // With TLS 1.3 the client learns of the rejection only after its side of the handshake is done.
-    let error = ask(demanding, trusted("127.0.0.1")).unwrap_err();
+    let error = send_each(demanding, trusted("127.0.0.1")).unwrap_err();
     assert!(
         error.to_string().contains("certificate of this client"),
         "{error}"
     );
     let anybody = Tls::insecure("shop.example", &TlsFiles::default()).unwrap();
-    assert_eq!(ask(old, anybody).unwrap().status(), 200);
+    assert_eq!(send_each(old, anybody).unwrap().status(), 200);
 
-    let shots = crate::schedule(old, 3, Duration::ZERO);
+    let requests = crate::schedule(old, 3, Duration::ZERO);
     let options = Options {
         retry: RetryPolicy::ONCE,
         ..Options {
@@ -230,14 +230,14 @@ fn who_cannot_be_trusted_is_told_by_name() {
             ..options(old)
         }
     };
-    let report = run(&options, &shots, &Control::new(0).unwrap()).unwrap();
+    let report = run(&options, &requests, &Control::new(0).unwrap()).unwrap();
     assert_eq!((report.refused, report.unknown), (3, 0));
     assert!(report.malformed_reason.unwrap().contains("expired"));
 }
 
 /// `openssl req -x509` makes a self-signed certificate: it is trusted if its file is given, and only for its own name.
 #[test]
-fn a_certificate_of_its_own_authority_is_believed_when_named() {
+fn a_certificate_of_its_own_authority_is_trusted_when_named() {
     let secret = key();
     let mut params = CertificateParams::new(vec!["127.0.0.1".to_owned()]).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -253,8 +253,8 @@ fn a_certificate_of_its_own_authority_is_believed_when_named() {
         .with_no_client_auth()
         .with_single_cert(vec![certificate.der().clone()], secret);
     let address = listen(config.unwrap());
-    let ask = |name: &str, files: &TlsFiles| {
-        let answer = fetch(&endpoint(address, Tls::new(name, files).unwrap()), GET, PATIENCE);
+    let send_each = |name: &str, files: &TlsFiles| {
+        let answer = fetch(&endpoint(address, Tls::new(name, files).unwrap()), GET, TIMEOUT);
         answer
             .map(|answer| answer.status())
             .map_err(|error| error.to_string())
@@ -263,14 +263,14 @@ fn a_certificate_of_its_own_authority_is_believed_when_named() {
         authorities: vec![file],
         ..TlsFiles::default()
     };
-    assert_eq!(ask("127.0.0.1", &named), Ok(200));
+    assert_eq!(send_each("127.0.0.1", &named), Ok(200));
     assert!(
-        ask("localhost", &named)
+        send_each("localhost", &named)
             .unwrap_err()
             .contains("not valid for name")
     );
     assert!(
-        ask("127.0.0.1", &other.files())
+        send_each("127.0.0.1", &other.files())
             .unwrap_err()
             .contains("not trusted")
     );

@@ -4,6 +4,8 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tally_request::Scheme;
+
 use super::{Addition, Key, Kind, Section};
 use crate::diagnose::{Diagnostics, Draft, Place, did_you_mean, quoted};
 use crate::document::{Entry, Node, Value, override_value};
@@ -16,6 +18,8 @@ pub struct Reader {
     keys: Arc<[Key]>,
     entries: Arc<[Entry]>,
     additions: Arc<[Addition]>,
+    /// The scheme of the target's URL, if it is outside the HTTP family. It decides how requests are written.
+    pub(crate) scheme: Option<Scheme>,
     /// Where the table is, for diagnostics about missing keys.
     pub place: Place,
 }
@@ -94,7 +98,11 @@ impl Field<'_> {
             (_, Kind::Flat(_)) => Some(self.parent.clone()),
             (Value::Table(entries), _) => {
                 let (place, additions) = (self.node.place.clone(), self.parent.additions.clone());
-                Some(Reader::new(section, entries, place, additions, diagnostics))
+                let table = Reader::new(section, entries, place, additions, diagnostics);
+                Some(Reader {
+                    scheme: self.parent.scheme,
+                    ..table
+                })
             }
             _ => self
                 .node
@@ -117,6 +125,7 @@ impl Reader {
             keys: section.all_keys(&additions).into(),
             entries: entries.into(),
             additions,
+            scheme: None,
             place,
         };
         for entry in entries {

@@ -68,13 +68,14 @@ pub(super) fn read(
     diagnostics: &mut Diagnostics,
 ) -> Option<Experiment> {
     let additions = format.additions.as_slice().into();
-    let file = Reader::new(
+    let mut file = Reader::new(
         FileKeys::SECTION,
         &document.entries,
         Place::top(),
         additions,
         diagnostics,
     );
+    file.scheme = service::scheme_of(&document.entries, &format.schemes);
     let keys = FileKeys::read(&file, diagnostics)?;
     let is_service = file.has("target");
     let extension = match format.plugin {

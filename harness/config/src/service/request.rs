@@ -262,7 +262,7 @@ impl Content {
         );
         Some(Request {
             headers: self.headers.clone(),
-            body: self.body.clone(),
+            body: self.body.clone().or(request.body),
             body_file: self.body_file.clone(),
             ..request
         })
@@ -290,7 +290,18 @@ macro_rules! parsed_strings {
         }
     )+};
 }
-parsed_strings!(Request, Template, Check);
+parsed_strings!(Template, Check);
+
+impl FromValue for Request {
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let text = field.text(diagnostics)?;
+        let request = field
+            .parent
+            .scheme
+            .map_or_else(|| Self::parse(text), |scheme| (scheme.parse)(text));
+        located(request, field.node, diagnostics)
+    }
+}
 
 /// A header or an environment variable.
 impl FromValue for (String, Template) {

@@ -3,14 +3,18 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use tally_request::Scheme;
 
 use crate::diagnose::Diagnostics;
+use crate::document::{Entry, Value};
 use crate::keys::{Field, FromValue};
 
 /// Scheme, host, port and path.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Url {
+    /// The name of its [`Scheme`]; none for HTTP and gRPC.
+    pub scheme: Option<String>,
     /// Whether it is `https`.
     pub secure: bool,
     /// A name or an address, without brackets.
@@ -30,7 +34,7 @@ impl Url {
             self.host.clone()
         };
         let usual = if self.secure { 443 } else { 80 };
-        if self.port == usual {
+        if self.port == usual && self.scheme.is_none() {
             host
         } else {
             format!("{host}:{}", self.port)
@@ -42,6 +46,11 @@ impl Url {
     /// # Errors
     /// What is wrong, and what to write.
     pub fn parse(text: &str) -> Result<Self, (String, String)> {
+        Self::parse_with(text, None)
+    }
+
+    /// `other` is the name and default port of a scheme that is allowed beside those of HTTP and gRPC.
+    fn parse_with(text: &str, other: Option<(&str, u16)>) -> Result<Self, (String, String)> {
         let wrong = |what: &str, help: &str| Err((what.to_owned(), help.to_owned()));
         let example = "write `http://127.0.0.1:8080`";
         let whole = if text.contains("://") {
@@ -52,7 +61,9 @@ impl Url {
         let Ok(uri) = whole.parse::<http::Uri>() else {
             return wrong("this is no URL", example);
         };
+        let other = other.filter(|(name, _)| uri.scheme_str() == Some(name));
         let secure = match uri.scheme_str() {
+            _ if other.is_some() => false,
             Some("http" | "grpc") => false,
             Some("https" | "grpcs") => true,
             _ => return wrong("only http, https, grpc and grpcs are spoken here", example),
@@ -70,7 +81,7 @@ impl Url {
         if host.is_empty() {
             return wrong("this URL has no host", example);
         }
-        let usual = if secure { 443 } else { 80 };
+        let usual = other.map_or(if secure { 443 } else { 80 }, |(_, port)| port);
         let has_port = authority
             .as_str()
             .rsplit_once(']')
@@ -82,6 +93,7 @@ impl Url {
         };
         let path = uri.path_and_query().map_or("/", http::uri::PathAndQuery::as_str);
         Ok(Self {
+            scheme: other.map(|(name, _)| name.to_owned()),
             secure,
             host: host.to_owned(),
             port,
@@ -90,9 +102,24 @@ impl Url {
     }
 }
 
+/// The one of `schemes` that the `url` of `[target]` has. It is looked up first, because it decides how other keys are read.
+pub(crate) fn scheme_of(file: &[Entry], schemes: &[Scheme]) -> Option<Scheme> {
+    let Value::Table(target) = &file.iter().find(|entry| entry.key == "target")?.node.value else {
+        return None;
+    };
+    let Value::Text { text, .. } = &target.iter().find(|entry| entry.key == "url")?.node.value else {
+        return None;
+    };
+    let (name, _) = text.split_once("://")?;
+    schemes.iter().find(|scheme| scheme.name == name).copied()
+}
+
 impl FromValue for Url {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
-        let url = Self::parse(field.text(diagnostics)?);
+        let url = Self::parse_with(
+            field.text(diagnostics)?,
+            field.parent.scheme.map(|scheme| (scheme.name, scheme.port)),
+        );
         url.map_err(|(message, help)| {
             diagnostics
                 .at(&field.node.place, "F0204", message)
@@ -105,7 +132,10 @@ impl FromValue for Url {
 
 impl fmt::Display for Url {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let scheme = if self.secure { "https" } else { "http" };
+        let scheme = self
+            .scheme
+            .as_deref()
+            .unwrap_or(if self.secure { "https" } else { "http" });
         write!(f, "{scheme}://{}{}", self.authority(), self.path)
     }
 }
@@ -114,7 +144,11 @@ impl TryFrom<String> for Url {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        Self::parse(&text).map_err(|(problem, _)| problem)
+        // A stored URL was valid when it was written, and names its port if its scheme is another.
+        let other = text.split_once("://").map(|(name, _)| (name, 0));
+        Self::parse(&text)
+            .or_else(|_| Self::parse_with(&text, other))
+            .map_err(|(problem, _)| problem)
     }
 }
 

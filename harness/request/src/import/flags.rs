@@ -53,7 +53,7 @@ pub(super) type Flag = (&'static str, char, bool, Meaning);
 
 const NO_FORM: &str =
     "save the request from the browser as HAR, or write the body with `--data-binary @file`";
-const NO_PROXY: &str = "Tally asks the service itself: leave it out";
+const NO_PROXY: &str = "Tally connects to the service directly: leave it out";
 const NO_LOGIN: &str = "only a password that is sent with the request (`--basic`) is known here";
 
 #[rustfmt::skip]
@@ -95,7 +95,7 @@ const FLAGS: &[Flag] = &[
     ("digest", ' ', false, Not(NO_LOGIN)), ("ntlm", ' ', false, Not(NO_LOGIN)), ("negotiate", ' ', false, Not(NO_LOGIN)),
     ("anyauth", ' ', false, Not(NO_LOGIN)), ("aws-sigv4", ' ', true, Not(NO_LOGIN)),
     ("resolve", ' ', true, Not("write `--connect-to HOST:PORT:ADDRESS:PORT`")),
-    ("unix-socket", ' ', true, Not("services are asked by TCP")),
+    ("unix-socket", ' ', true, Not("Tally connects over TCP only")),
     ("http3", ' ', false, Not("HTTP/1.1 and HTTP/2 are spoken here: leave it out")),
 ];
 

@@ -25,7 +25,7 @@ struct Log {
 struct Entry {
     request: HarRequest,
     response: Option<HarResponse>,
-    /// Set by Chromium if the answer came from the cache.
+    /// Set by Chromium if the response came from the cache.
     #[serde(rename = "_fromCache")]
     from_cache: Option<IgnoredAny>,
 }
@@ -81,14 +81,14 @@ struct Body {
 pub fn har(source: &str) -> Result<Imported, Flaw> {
     let file: File = serde_json::from_str(source).map_err(|error| {
         let place = offset(source, error.line(), error.column());
-        let told = error.to_string();
-        let told = told.split(" at line ").next().unwrap_or_default().to_owned();
+        let reason = error.to_string();
+        let reason = reason.split(" at line ").next().unwrap_or_default().to_owned();
         let help = if error.is_eof() {
             "the file ends too early: save it from the browser again"
         } else {
             "save it from the browser again: Network, `Save all as HAR`"
         };
-        Flaw::new(place, place, format!("this is no HAR file: {told}"), help)
+        Flaw::new(place, place, format!("this is no HAR file: {reason}"), help)
     })?;
     let mut imported = Imported::default();
     let mut secrets = Secrets::default();
@@ -102,7 +102,7 @@ pub fn har(source: &str) -> Result<Imported, Flaw> {
         let reasons: Vec<&str> = imported.left_out.keys().copied().collect();
         let message = match &reasons[..] {
             [] => "there is no request in it".to_owned(),
-            reasons => format!("no request in it can be asked again: {}", reasons.join(", ")),
+            reasons => format!("none of its requests can be replayed: {}", reasons.join(", ")),
         };
         let help = "open the developer tools, load the page again, and save then";
         return Err(Flaw::new(0, 0, message, help));
@@ -120,18 +120,18 @@ fn offset(source: &str, line: usize, column: usize) -> usize {
 
 /// The request of an entry, or why there is none.
 fn taken(entry: Entry, secrets: &mut Secrets) -> Result<Recorded, &'static str> {
-    let asked = entry.request;
-    let url = parts(&asked.url.as_str().into()).map_err(|_| "not over http")?;
-    match entry.response.map(|answered| answered.status()) {
-        Some(..=0) => return Err("never answered"),
+    let sent = entry.request;
+    let url = parts(&sent.url.as_str().into()).map_err(|_| "not over http")?;
+    match entry.response.map(|response| response.status()) {
+        Some(..=0) => return Err("without a response"),
         Some(101) => return Err("a change to another protocol"),
-        Some(400..) => return Err("answered by an error"),
-        _ if entry.from_cache.is_some() => return Err("answered from the browser's memory"),
+        Some(400..) => return Err("with an error status"),
+        _ if entry.from_cache.is_some() => return Err("served from the browser's cache"),
         _ => {}
     }
-    let method = Method::new(&asked.method).ok_or("not over http")?;
+    let method = Method::new(&sent.method).ok_or("not over http")?;
     let mut headers = Vec::new();
-    for Pair { name, value } in asked.headers {
+    for Pair { name, value } in sent.headers {
         let name = name.trim();
         // `:authority` and the like are how HTTP/2 writes the first line.
         if name.starts_with(':') || is_of_the_connection(name) {
@@ -142,14 +142,14 @@ fn taken(entry: Entry, secrets: &mut Secrets) -> Result<Recorded, &'static str> 
     let has_type = headers
         .iter()
         .any(|(name, _)| name.eq_ignore_ascii_case("content-type"));
-    if let Some(body) = asked
+    if let Some(body) = sent
         .post_data
         .as_ref()
         .filter(|body| !has_type && !body.mime_type.is_empty())
     {
         put(&mut headers, "Content-Type", body.mime_type.as_str().into());
     }
-    let body = asked.post_data.map(content).transpose()?.flatten();
+    let body = sent.post_data.map(content).transpose()?.flatten();
     let body = body.map(|body| body.as_str().into());
     // Plain text always makes a valid template.
     recorded(method, url, headers, body, secrets).map_err(|_| "not readable")

@@ -70,14 +70,13 @@ impl BoundRequest {
         self.call.as_ref()
     }
 
-    /// The message of a gRPC call as the experiment writes it; none for other requests.
-    pub fn message_as_json(&self, values: &Values<'_>) -> Option<String> {
-        self.call.as_ref()?;
-        let mut json = String::new();
+    /// The body as the experiment writes it, before any encoding.
+    pub fn body_text(&self, values: &Values<'_>) -> String {
+        let mut text = String::new();
         if let Some(body) = &self.body {
-            body.write(values, &mut json);
+            body.write(values, &mut text);
         }
-        Some(json)
+        text
     }
 
     /// Whether the message is encoded per request, so that encoding may fail for some values.
@@ -86,11 +85,15 @@ impl BoundRequest {
     }
 
     /// Makes this the read-back of a load with these `requests` and this `capture`.
-    pub fn reads_back(&mut self, requests: &[Self], capture: Option<&BoundCheck>) {
+    pub fn reads_back<'a>(
+        &mut self,
+        requests: impl IntoIterator<Item = &'a Self>,
+        capture: Option<&BoundCheck>,
+    ) {
         self.captures_url = capture.is_some_and(BoundCheck::is_location);
         self.reference = self.path.after_captured(self.captures_url);
         if self.reference.is_some() {
-            self.bases = requests.iter().map(|request| request.path.clone()).collect();
+            self.bases = requests.into_iter().map(|request| request.path.clone()).collect();
             self.bases.dedup();
         }
     }

@@ -91,9 +91,9 @@ pub(super) fn file(bytes: &[u8]) -> Result<FileDescriptorProto, String> {
         "" => file.syntax = None,
         "proto2" | "proto3" => {}
         "editions" => {
-            let told = File::decode(bytes).map_err(|error| error.to_string())?;
-            let presence = told.options.and_then(|options| options.features?.presence);
-            settle(&mut file.message_type, &told.messages, presence);
+            let declared = File::decode(bytes).map_err(|error| error.to_string())?;
+            let presence = declared.options.and_then(|options| options.features?.presence);
+            settle(&mut file.message_type, &declared.messages, presence);
             file.syntax = Some("proto3".to_owned());
         }
         other => return Err(format!("the syntax `{}` is not known", other.escape_debug())),
@@ -102,15 +102,15 @@ pub(super) fn file(bytes: &[u8]) -> Result<FileDescriptorProto, String> {
 }
 
 /// Marks the fields that can be absent, which is every one unless it, its message or its file says otherwise.
-fn settle(messages: &mut [DescriptorProto], told: &[DeclaredFeatures], presence: Option<i32>) {
-    for (message, told) in messages.iter_mut().zip(told) {
-        let own = told
+fn settle(messages: &mut [DescriptorProto], declared: &[DeclaredFeatures], presence: Option<i32>) {
+    for (message, declared) in messages.iter_mut().zip(declared) {
+        let own = declared
             .options
             .as_ref()
             .and_then(|options| options.features?.presence);
         let presence = own.or(presence);
-        for (field, told) in message.field.iter_mut().zip(&told.fields) {
-            let own = told
+        for (field, declared) in message.field.iter_mut().zip(&declared.fields) {
+            let own = declared
                 .options
                 .as_ref()
                 .and_then(|options| options.features?.presence);
@@ -119,6 +119,6 @@ fn settle(messages: &mut [DescriptorProto], told: &[DeclaredFeatures], presence:
                 && !matches!(field.r#type(), Type::Message | Type::Group);
             field.proto3_optional = (is_plain && own.or(presence) != Some(IMPLICIT)).then_some(true);
         }
-        settle(&mut message.nested_type, &told.nested, presence);
+        settle(&mut message.nested_type, &declared.nested, presence);
     }
 }

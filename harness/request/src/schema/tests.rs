@@ -91,9 +91,9 @@ proptest! {
     }
 }
 
-/// An answer includes every plain field, even with the default value, which is not sent on the wire.
+/// A response includes every plain field, even with the default value, which is not sent on the wire.
 #[test]
-fn an_answer_has_its_defaults() {
+fn a_response_has_its_defaults() {
     let json = create().read(&[0x0a, 1, b'a', 0x1a, 2, 0x10, 1]).unwrap();
     assert_eq!(json["amount"], "0");
     assert_eq!(json["state"], "NEW");
@@ -105,7 +105,7 @@ fn an_answer_has_its_defaults() {
 /// A body that does not fit is reported with the field and the alternatives.
 #[test]
 fn a_body_that_does_not_fit_names_its_field() {
-    for (body, told) in [
+    for (body, expected) in [
         (
             r#"{"kez": "a"}"#,
             "`shop.Order` has no field `kez`: did you mean `key`?",
@@ -124,25 +124,25 @@ fn a_body_that_does_not_fit_names_its_field() {
         ("[]", "shop.Order"),
     ] {
         let why = create().write(body, &mut Vec::new()).unwrap_err();
-        assert!(why.contains(told), "{body}: {why}");
+        assert!(why.contains(expected), "{body}: {why}");
     }
 }
 
 /// Only unary methods that are there can be called, by either way of writing their names.
 #[test]
-fn a_method_is_found_or_told() {
+fn a_method_is_found_or_the_reason_given() {
     let schema = Schema::decode(&descriptors(true)).unwrap();
     for name in ["shop.Orders/Create", "/shop.Orders/Create", "shop.Orders.Create"] {
         assert_eq!(schema.call(name).unwrap().path(), "/shop.Orders/Create");
     }
-    for (name, told) in [
+    for (name, expected) in [
         ("shop.Orders/Crate", "did you mean `Create`?"),
         ("shop.Order/Create", "did you mean `shop.Orders`?"),
-        ("shop.Orders/Watch", "only methods with one request"),
+        ("shop.Orders/Watch", "only unary methods"),
         ("Create", "write `GRPC shop.Orders/Create`"),
     ] {
         let flaw = schema.call(name).unwrap_err();
-        assert!(flaw.to_string().contains(told), "{name}: {flaw}");
+        assert!(flaw.to_string().contains(expected), "{name}: {flaw}");
     }
     let why = Schema::decode(&descriptors(false)).unwrap_err();
     assert!(why.contains("timestamp.proto"), "{why}");
@@ -150,7 +150,7 @@ fn a_method_is_found_or_told() {
 
 /// A check of what the type does not have can never hold.
 #[test]
-fn a_path_that_no_answer_has_is_told() {
+fn a_path_that_no_response_has_is_reported() {
     let lacks = |that: &str| {
         let check = Check::of_grpc(that).unwrap().bind(&Scope::default()).unwrap();
         check.never(&create())
@@ -163,7 +163,7 @@ fn a_path_that_no_answer_has_is_told() {
     ] {
         assert_eq!(lacks(fits), None, "{fits}");
     }
-    for (that, told) in [
+    for (that, expected) in [
         (
             "status == 'OK' && json('$.items[0].item_count') == 1",
             "in JSON it is `itemCount`",
@@ -171,7 +171,7 @@ fn a_path_that_no_answer_has_is_told() {
         ("count('$.item') == 1", "did you mean `items`?"),
     ] {
         let why = lacks(that).unwrap();
-        assert!(why.contains(told), "{that}: {why}");
+        assert!(why.contains(expected), "{that}: {why}");
     }
 }
 

@@ -173,6 +173,7 @@ fn refused(why: &str) -> TrialError {
 
 fn url(secure: bool, host: String, port: i32) -> Url {
     Url {
+        scheme: None,
         secure,
         host,
         port: port as u16,

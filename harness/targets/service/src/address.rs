@@ -3,10 +3,12 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, ToSocketAddrs as _};
 use std::time::Duration;
 
-use tally_clients::{CodecFactory, Endpoint, Tls, TlsFiles};
+use tally_clients::{Endpoint, Tls, TlsFiles};
 use tally_config::{Program, Service, Url};
 
 use tally_trial::TrialError;
+
+use crate::protocol;
 
 /// The service's addresses, the likeliest first. Only addresses that may receive load are returned.
 pub(crate) fn addresses(service: &Service, url: &Url) -> Result<Vec<SocketAddr>, TrialError> {
@@ -21,7 +23,7 @@ pub(crate) fn addresses(service: &Service, url: &Url) -> Result<Vec<SocketAddr>,
             }
             let found = (url.host.as_str(), url.port).to_socket_addrs();
             found
-                .map_err(|error| TrialError::Setup(format!("nobody knows where `{}` is: {error}", url.host)))?
+                .map_err(|error| TrialError::Setup(format!("cannot resolve `{}`: {error}", url.host)))?
                 .collect()
         }
     };
@@ -44,12 +46,12 @@ pub(crate) fn must_be_free(service: &Service, addresses: &[SocketAddr]) -> Resul
             .iter()
             .filter(|program| program.name == service.asked())
             .flat_map(Program::words);
-        let is_told = words.any(|word| {
+        let is_given = words.any(|word| {
             word.text()
                 .split(|c: char| !c.is_ascii_digit())
                 .any(|number| number == port)
         });
-        if is_told && TcpStream::connect_timeout(address, Duration::from_secs(1)).is_ok() {
+        if is_given && TcpStream::connect_timeout(address, Duration::from_secs(1)).is_ok() {
             return Err(TrialError::Setup(format!(
                 "another program already listens on {address}: end it, or leave `command` out to test that one"
             )));
@@ -87,7 +89,8 @@ fn elsewhere(host: &str) -> TrialError {
 /// How to talk to the service at one of its addresses.
 pub(crate) fn endpoint(service: &Service, url: &Url, address: SocketAddr) -> Result<Endpoint, TrialError> {
     let connection = &service.connection;
-    let security = if url.secure {
+    let is_secure = protocol::by_scheme(service).map_or(url.secure, |(_, scheme)| scheme.is_secure);
+    let security = if is_secure {
         let files = TlsFiles {
             authorities: connection
                 .authorities
@@ -112,11 +115,7 @@ pub(crate) fn endpoint(service: &Service, url: &Url, address: SocketAddr) -> Res
         address,
         others: Vec::new(),
         security,
-        codec: if connection.http2 {
-            CodecFactory::http2()
-        } else {
-            CodecFactory::http1()
-        },
+        codec: protocol::of(service).codec(connection),
     })
 }
 
@@ -157,8 +156,8 @@ mod tests {
         for host in ["192.0.2.1", "[2001:db8::1]", "0.0.0.0", "shop.invalid"] {
             assert!(!allowed("", host), "{host}");
         }
-        let told = elsewhere("192.0.2.1").to_string();
-        assert!(told.contains("--allow-host 192.0.2.1"), "{told}");
+        let message = elsewhere("192.0.2.1").to_string();
+        assert!(message.contains("--allow-host 192.0.2.1"), "{message}");
         assert!(allowed("\"192.0.2.1\"", "192.0.2.1"));
         assert!(!allowed("\"192.0.2.1\"", "192.0.2.2"));
     }

@@ -177,6 +177,7 @@ fn published(name: &str, inspected: &Value, wanted: Option<&String>) -> Result<U
     };
     let port = binding["HostPort"].as_str().and_then(|port| port.parse().ok());
     Ok(Url {
+        scheme: None,
         secure: false,
         host: host.to_owned(),
         port: port.ok_or_else(|| TrialError::Setup(format!("Docker names no port in {binding}")))?,

@@ -203,11 +203,11 @@ fn targets(service: &Service, named: &Path, authority: Option<&str>) -> Result<V
     }) {
         Some((other, authority)) => Err(TrialError::input(
             format!(
-                "{shown}: line {} asks {}, not {authority}",
+                "{shown}: line {} is for {}, not {authority}",
                 other.line,
                 other.host.escape_debug()
             ),
-            "a load asks one service: give each of them a file of its own",
+            "a load goes to one service: give each service its own file",
         )),
         None => Ok(all.into_iter().map(|target| target.request).collect()),
     }

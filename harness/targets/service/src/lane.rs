@@ -21,7 +21,7 @@ impl<'a> Numbers<'a> {
         let mut next = vec![0; plan.loads.len()];
         let several = plan.loads.len() > 1;
         let ordinals = if several {
-            let place = |shot: tally_config::ScheduledRequest<'_>| {
+            let place = |shot: tally_config::PlannedRequest<'_>| {
                 let next: &mut u32 = &mut next[shot.load as usize];
                 *next += 1;
                 *next - 1
@@ -84,7 +84,7 @@ impl<'a> Requests<'a> {
             None => Loop::Open,
             Some(place) => Loop::Closed {
                 users: self.share.len(self.numbers.plan.closed[place].users.into()) as u32,
-                wait_for_answer: false,
+                wait_for_result: false,
             },
         }
     }

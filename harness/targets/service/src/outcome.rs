@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use tally_clients::{Exchange, Failure, Response, SendError, Sent};
 use tally_history::{Cause, Completion, Found, Observed, Op, Outcome, RequestRecord, Timing, Transcript};
-use tally_request::{Answer, BoundCheck, Call, Headers, Meaning, Status, Values, Verdict, canonical};
+use tally_request::{Answer, BoundCheck, Meaning, Status, Values, Verdict, canonical};
 
+use crate::protocol::PreparedRequest;
 use crate::requests::{BoundLoad, BoundLoads, ReadBackCheck, RequestPosition};
-use crate::{grpc_answer, transcript};
+use crate::transcript;
 
 /// Maximum length of a value that is captured from a response.
 const MAX_CAPTURE: usize = 1_024;
@@ -32,7 +33,7 @@ pub fn complete(loads: &BoundLoads, which: RequestPosition, exchange: &Exchange)
     let response = exchange.response.as_ref();
     let (mut done, captured) = match response {
         Some(response) => loads.values(which, |values| responded(loads, which, sent, response, values)),
-        None => (unanswered(sent), String::new()),
+        None => (without_response(sent), String::new()),
     };
     done.attempts = u32::from(sent.attempts);
     done.resent = u32::from(sent.resent);
@@ -45,7 +46,7 @@ pub fn complete(loads: &BoundLoads, which: RequestPosition, exchange: &Exchange)
     if sent.sent_ns.is_some() && (register.is_some() || done.outcome != Outcome::Ok) {
         done.transcript = Some(Transcript {
             request: loads.as_sent(which),
-            response: describe(exchange, loads.call(which)),
+            response: describe(exchange, loads.request(which)),
         });
     }
     let op = Op {
@@ -75,7 +76,7 @@ fn failure(sent: &Sent) -> (Cause, &'static str) {
     }
 }
 
-fn unanswered(sent: &Sent) -> Completion {
+fn without_response(sent: &Sent) -> Completion {
     let outcome = match sent.error {
         Some(SendError::NeverSent | SendError::Refused) => Outcome::Fail,
         Some(SendError::Unknown) | None => Outcome::Unknown,
@@ -100,8 +101,8 @@ fn responded(
     response: &Response,
     values: &Values<'_>,
 ) -> (Completion, String) {
-    let (load, call) = (loads.asking(which.load), loads.call(which));
-    let status = status(response, call);
+    let (load, request) = (loads.load(which.load), loads.request(which));
+    let status = request.protocol.status(response);
     let is_expected = load
         .checks
         .iter()
@@ -114,8 +115,8 @@ fn responded(
     };
     let mut done = Completion::new(Outcome::Ok, status.http(), timing);
     let is_error = status.meaning() != Meaning::Done;
-    if is_error && call.is_some() {
-        done.code = Some(status.to_string());
+    if is_error {
+        done.code = request.protocol.error(response).0;
     }
     if load.read_value().is_some() && status.is_gone() {
         done.observed = Some(Observed::Absent);
@@ -123,7 +124,7 @@ fn responded(
     // Of the redirects, only 303 says that the request was carried out (RFC 9110, section 15.4); a 302 may lead to a login page.
     let is_redirect = matches!(status, Status::Http(300..=302 | 305..=399));
     let confirms = !is_error && (!is_redirect || is_expected);
-    let examine = |took| examine(load, response, call, took, values, confirms);
+    let examine = |took| examine(load, response, request, took, values, confirms);
     let examined = if is_error && !is_expected {
         Err(Objection::Status)
     } else if let Some(objection) = unfollowed(loads, response).filter(|_| !is_expected) {
@@ -134,7 +135,7 @@ fn responded(
     let objection = match examined {
         Ok((captured, observed)) => {
             done.unconfirmed = !confirms;
-            done.owed = confirms && !load.again.is_empty();
+            done.owed = confirms && !load.read_backs.is_empty();
             done.observed = done.observed.or(observed);
             return (done, captured);
         }
@@ -157,10 +158,8 @@ fn responded(
         }
         Objection::Undecided(why) => (Cause::Undecided, why),
     };
-    if let Some(message) = call
-        .map(|_| grpc_answer::text(response))
-        .filter(|text| !text.is_empty())
-    {
+    let (_, message) = request.protocol.error(response);
+    if !message.is_empty() {
         reason = format!("{reason}: {}", transcript::excerpt(&message));
     }
     (done.cause, done.reason) = (Some(cause), Some(reason));
@@ -171,20 +170,24 @@ fn responded(
 fn examine(
     load: &BoundLoad,
     response: &Response,
-    call: Option<&Call>,
+    request: &PreparedRequest,
     took: Duration,
     values: &Values<'_>,
     confirms: bool,
 ) -> Result<(String, Option<Observed>), Objection> {
-    if call.is_none() && load.checks.is_empty() && load.capture.is_none() && load.read_value().is_none() {
+    if load.checks.is_empty() && load.capture.is_none() && load.read_value().is_none() {
+        request
+            .protocol
+            .validate(&request.bound, response)
+            .map_err(Objection::Undecided)?;
         return Ok((String::new(), None));
     }
-    let examined = with_answer(response, call, took, |answer| {
-        apply(&load.checks, answer, values)?;
+    let examined = request.decode(response, took, |decoded| {
+        apply(&load.checks, decoded, values)?;
         if !confirms {
             return Ok((String::new(), None));
         }
-        let extract = |value: &BoundCheck| value.extract(answer, values).map_err(Objection::Undecided);
+        let extract = |value: &BoundCheck| value.extract(decoded, values).map_err(Objection::Undecided);
         let observed = load.read_value().map(extract).transpose()?;
         let observed = observed.map(|value| match value {
             Some(value) => Observed::Value(canonical(&value).into_owned()),
@@ -206,10 +209,14 @@ fn examine(
 }
 
 /// The first check that fails; otherwise the first that cannot be evaluated.
-fn apply(checks: &[(String, BoundCheck)], answer: &Answer<'_>, values: &Values<'_>) -> Result<(), Objection> {
+fn apply(
+    checks: &[(String, BoundCheck)],
+    decoded: &Answer<'_>,
+    values: &Values<'_>,
+) -> Result<(), Objection> {
     let mut undecided = None;
     for (name, check) in checks {
-        match check.judge(answer, values) {
+        match check.judge(decoded, values) {
             Verdict::Passed => {}
             Verdict::Undecided(why) => undecided = undecided.or(Some(format!("`{name}`: {why}"))),
             Verdict::Gone(why) | Verdict::Failed(why) | Verdict::NotJson(why) => {
@@ -243,8 +250,8 @@ pub(crate) fn found(check: &ReadBackCheck, exchange: &Exchange, values: &Values<
     let Some(response) = &exchange.response else {
         return (Found::Unknown, failure(&exchange.sent).1.to_owned());
     };
-    let call = check.request.call();
-    let status = status(response, call);
+    let request = &check.request;
+    let status = request.protocol.status(response);
     let is_expected = check.that.expects_for(status, values);
     if status.is_gone() && !is_expected {
         return (Found::Gone, format!("the status is {status}"));
@@ -254,9 +261,9 @@ pub(crate) fn found(check: &ReadBackCheck, exchange: &Exchange, values: &Values<
         return (Found::Unknown, why);
     }
     let judge = |took| {
-        let judged = with_answer(response, call, took, |answer| {
-            let count = check.count.as_ref().map(|count| count.count(answer, values));
-            weigh(check.that.judge(answer, values), count)
+        let judged = request.decode(response, took, |decoded| {
+            let count = check.count.as_ref().map(|count| count.count(decoded, values));
+            weigh(check.that.judge(decoded, values), count)
         });
         judged.unwrap_or_else(|why| (Found::Unknown, why))
     };
@@ -284,52 +291,20 @@ fn weigh(verdict: Verdict, count: Option<Result<Option<f64>, String>>) -> (Found
     }
 }
 
-fn status(response: &Response, call: Option<&Call>) -> Status {
-    match call {
-        Some(_) => Status::Grpc(grpc_answer::code(response)),
-        None => Status::Http(response.status()),
-    }
-}
-
 /// The response of an exchange as evidence.
-pub(crate) fn describe(exchange: &Exchange, call: Option<&Call>) -> String {
+pub(crate) fn describe(exchange: &Exchange, request: &PreparedRequest) -> String {
     let Some(response) = &exchange.response else {
         return failure(&exchange.sent).1.to_owned();
     };
-    let body = with_answer(response, call, Duration::ZERO, |answer| {
-        transcript::excerpt(&answer.text())
+    let body = request.decode(response, Duration::ZERO, |decoded| {
+        transcript::excerpt(&decoded.text())
     });
     let location = response.header("location").map(transcript::excerpt);
     let location = location.map(|location| format!(" [location: {location}]"));
-    let (status, location) = (status(response, call), location.unwrap_or_default());
+    let (status, location) = (request.protocol.status(response), location.unwrap_or_default());
     format!("{status}{location} {}", body.unwrap_or_default())
         .trim_end()
         .to_owned()
-}
-
-/// Calls `with` on the decoded response; `call` is set for gRPC.
-///
-/// # Errors
-/// If it is no valid response to a gRPC call.
-fn with_answer<T>(
-    response: &Response,
-    call: Option<&Call>,
-    took: Duration,
-    with: impl FnOnce(&Answer<'_>) -> T,
-) -> Result<T, String> {
-    if let Some(call) = call {
-        return grpc_answer::with_answer(response, call, took, with);
-    }
-    let headers: &Headers<'_> = &|name| response.header(name);
-    Ok(match response.body() {
-        Ok(body) => with(&Answer::new(response.status(), headers, &body, took)),
-        Err(error) => with(&Answer::undecodable(
-            response.status(),
-            headers,
-            error.to_string(),
-            took,
-        )),
-    })
 }
 
 #[cfg(test)]

@@ -1,40 +1,37 @@
-//! Connects to a service: finds the address that answers, and whether the service is ready.
+//! Connects to a service: finds the address that responds, and whether the service is ready.
 
 use std::net::SocketAddr;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use tally_clients::{Endpoint, Options, Response, fetch};
+use tally_clients::{Endpoint, Options, Response};
 use tally_config::{Experiment, Service, Url};
 use tally_programs::State;
-use tally_request::{Call, Code, Meaning, Request, Scope, Status, Values};
+use tally_request::Scope;
 
+use crate::protocol::{self, PreparedRequest, grpc};
 use crate::requests::flawed;
-use crate::{address, grpc_answer, schema, sender};
+use crate::{address, schema, sender};
 use tally_trial::TrialError;
 
-/// How long one question whether the service is ready may take, if its requests have a shorter timeout.
+/// How long one probe may take, if its requests have a shorter timeout.
 const MIN_TIMEOUT: Duration = Duration::from_secs(1);
-/// The standard health check. A server need not implement it: any gRPC answer shows that the server is up.
-const HEALTH: &str = "GRPC grpc.health.v1.Health/Check";
 
-/// The addresses of a service, and the request that asks whether it is ready.
+/// The addresses of a service, and its readiness probe.
 #[derive(Debug)]
 pub(crate) struct Probe {
     /// One for each address that the service may have.
     endpoints: Vec<Endpoint>,
-    /// The first that answered, with the others that get load.
+    /// The first that responded, with the others that get load.
     chosen: OnceLock<Endpoint>,
-    ready: Vec<u8>,
+    request: PreparedRequest,
     /// At least the timeout of other requests, or a slow service would never be ready.
     timeout: Duration,
-    /// The method that the probe calls, if it is a gRPC call.
-    call: Option<Call>,
     /// The generator options for the first address.
     options: Options,
-    /// Any answer will do.
-    undemanding: bool,
-    /// The program that is asked; others are ready when they take connections.
+    /// Whether the experiment names no probe of its own.
+    is_default: bool,
+    /// The program that gets the load; others are ready when they take connections.
     program: String,
 }
 
@@ -53,42 +50,28 @@ impl Probe {
         let Some(first) = endpoints.first().cloned() else {
             return Err(TrialError::Setup(format!("{url} has no address")));
         };
-        let usual = || {
-            let line = if service.is_called() { HEALTH } else { "GET /" };
-            Request::parse(line).map_err(|flaw| flawed("a request", flaw))
-        };
-        let request = match &service.ready {
-            Some(request) => request.clone(),
-            None => usual()?,
-        };
+        let request = service
+            .ready
+            .clone()
+            .map_or_else(|| protocol::of(service).probe(), Ok);
+        let request = request.map_err(|flaw| flawed("a request", flaw))?;
         let timeout = service.connection.timeout.max(MIN_TIMEOUT);
         let mut scope = Scope {
             timeout,
             ..scope.clone()
         };
-        if request.line() == HEALTH {
+        if request.line() == grpc::HEALTH {
             scope.schema = Some(schema::health()?);
         }
-        let request = request.bind(&scope, &url.authority(), &service.headers);
+        let request = PreparedRequest::new(&request, service, &scope, &url.authority());
         let request = request.map_err(|flaw| flawed("`ready` of [target]", flaw))?;
-        let mut ready = Vec::new();
-        request.write(
-            &Values {
-                id: "ready",
-                n: 0,
-                row: &[],
-                captured: "",
-            },
-            &mut ready,
-        );
         Ok(Self {
             endpoints,
             chosen: OnceLock::new(),
-            ready,
+            request,
             timeout,
-            call: request.call().cloned(),
             options: sender::options(experiment, service, first, None),
-            undemanding: service.ready.is_none(),
+            is_default: service.ready.is_none(),
             program: service
                 .programs
                 .last()
@@ -125,7 +108,7 @@ impl Probe {
         Err(why)
     }
 
-    /// Asks whether the service is ready, at every address until one answers.
+    /// Probes the service at every address until one responds.
     pub(crate) fn ask(&self) -> Result<(), String> {
         let chosen = self.chosen.get();
         let is_used = |endpoint: &&Endpoint| {
@@ -135,13 +118,13 @@ impl Probe {
         };
         let mut why: Vec<String> = Vec::new();
         for endpoint in self.endpoints.iter().filter(is_used) {
-            match fetch(endpoint, &self.ready, self.timeout) {
-                Ok(answer) => {
-                    self.judge(&answer)?;
+            match self.fetch(endpoint) {
+                Ok(response) => {
+                    self.judge(&response)?;
                     self.chosen.get_or_init(|| self.with_others(endpoint));
                     return Ok(());
                 }
-                Err(error) => why.push(error.to_string()),
+                Err(error) => why.push(error),
             }
         }
         Err(why.join("; "))
@@ -153,8 +136,8 @@ impl Probe {
             other.address != first.address && other.address.is_ipv4() == first.address.is_ipv4()
         };
         let if_ready = |other: &Endpoint| {
-            let answer = fetch(other, &self.ready, self.timeout).map_err(|error| error.to_string());
-            let ready = answer.and_then(|answer| self.judge(&answer));
+            let response = self.fetch(other);
+            let ready = response.and_then(|response| self.judge(&response));
             let ready = ready.inspect_err(|why| {
                 tracing::warn!("{} gets no load, because it is not ready: {why}", other.address);
             });
@@ -162,8 +145,8 @@ impl Probe {
         };
         let others = std::thread::scope(|scope| {
             let others = self.endpoints.iter().filter(is_other);
-            let asking: Vec<_> = others.map(|other| scope.spawn(move || if_ready(other))).collect();
-            asking
+            let probing: Vec<_> = others.map(|other| scope.spawn(move || if_ready(other))).collect();
+            probing
                 .into_iter()
                 .filter_map(|thread| thread.join().ok().flatten())
                 .collect()
@@ -174,38 +157,16 @@ impl Probe {
         }
     }
 
-    /// Whether an answer says that the service is ready; if not, why.
-    fn judge(&self, answer: &Response) -> Result<(), String> {
-        let Some(call) = &self.call else {
-            let is_ready = self.undemanding || answer.status() < 400;
-            let why = || format!("it answers with status {}", answer.status());
-            return is_ready.then_some(()).ok_or_else(why);
-        };
-        if !grpc_answer::speaks(answer) {
-            return Err(format!(
-                "it speaks HTTP/2, but not gRPC: the status is {}, and there is none of gRPC",
-                answer.status()
-            ));
-        }
-        let code = grpc_answer::code(answer);
-        if code != Code::OK {
-            let text = grpc_answer::text(answer);
-            // A server that has no health service, or denies access to it, is still up.
-            let is_there = self.undemanding && Status::Grpc(code).meaning() != Meaning::Unknown;
-            return is_there
-                .then_some(())
-                .ok_or_else(|| format!("it answers with {}: {text}", code.name()));
-        }
-        if self.undemanding {
-            let health = grpc_answer::with_answer(answer, call, Duration::ZERO, |answer| {
-                let status = answer.json().and_then(|json| json.get("status"));
-                status.and_then(|status| status.as_str()).map(str::to_owned)
-            })?;
-            match health.as_deref() {
-                Some("SERVING") | None => {}
-                Some(other) => return Err(format!("it says of itself that it is {other}")),
-            }
-        }
-        Ok(())
+    fn fetch(&self, endpoint: &Endpoint) -> Result<Response, String> {
+        self.request
+            .fetch(endpoint, "ready", self.timeout)
+            .map_err(|error| error.to_string())
+    }
+
+    /// Whether a response shows that the service is ready; if not, why.
+    fn judge(&self, response: &Response) -> Result<(), String> {
+        self.request
+            .protocol
+            .is_ready(&self.request.bound, response, self.is_default)
     }
 }

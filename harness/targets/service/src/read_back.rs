@@ -14,7 +14,6 @@ use tally_trial::TrialError;
 use crate::outcome::{describe, found};
 use crate::recorder::{AckedWrite, Recorder};
 use crate::requests::{BoundLoads, ReadBackCheck};
-use crate::transcript;
 pub(crate) use network::Network;
 
 /// The pause between two rounds doubles from the first of these to the second.
@@ -143,7 +142,7 @@ impl Reader<'_> {
                 None => self.recorder.newest(usize::MAX, is_own),
             };
             let began = self.transport.now();
-            for (index, check) in (0..).zip(&load.again) {
+            for (index, check) in (0..).zip(&load.read_backs) {
                 let pass = Pass {
                     index,
                     check,
@@ -244,9 +243,9 @@ impl Reader<'_> {
         if captured.is_empty() {
             return true;
         }
-        let checked = self
-            .loads
-            .values_after(write.which, &captured, |values| pass.check.request.check(values));
+        let checked = self.loads.values_after(write.which, &captured, |values| {
+            pass.check.request.bound.check(values)
+        });
         if let (Err(flaw), false) = (&checked, pass.early) {
             let line = ReadBack {
                 n: u64::from(write.which.n),
@@ -296,10 +295,10 @@ impl Reader<'_> {
         if found != Found::Kept || write.missed {
             line.sent = sent;
             line.transcript = Some(Transcript {
-                request: self.loads.values_after(write.which, &captured, |values| {
-                    transcript::request(&check.request, values)
-                }),
-                response: describe(exchange, check.request.call()),
+                request: self
+                    .loads
+                    .values_after(write.which, &captured, |values| check.request.transcript(values)),
+                response: describe(exchange, &check.request),
             });
         }
         if found != Found::Kept {

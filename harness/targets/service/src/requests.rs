@@ -12,15 +12,15 @@ use tally_request::{
 };
 
 use crate::inputs::{self, Input};
+use crate::protocol::PreparedRequest;
 use crate::rows::Rows;
-use crate::transcript;
 use tally_trial::TrialError;
 
 /// A check that reads back acknowledged requests.
 #[derive(Debug)]
 pub(crate) struct ReadBackCheck {
     pub(crate) name: String,
-    pub(crate) request: BoundRequest,
+    pub(crate) request: PreparedRequest,
     pub(crate) that: BoundCheck,
     pub(crate) count: Option<BoundCheck>,
     /// How long a write may take to appear.
@@ -30,14 +30,14 @@ pub(crate) struct ReadBackCheck {
 /// The requests of one load, with everything resolved that is the same for all of them.
 #[derive(Debug)]
 pub(crate) struct BoundLoad {
-    requests: Vec<BoundRequest>,
+    requests: Vec<PreparedRequest>,
     /// As the experiment has them, for the record.
     lines: Vec<String>,
     rows: Rows,
-    /// The checks on its answers, each with its name.
+    /// The checks on its responses, each with its name.
     pub(crate) checks: Vec<(String, BoundCheck)>,
-    pub(crate) again: Vec<ReadBackCheck>,
-    /// The value to capture from an answer for reading back.
+    pub(crate) read_backs: Vec<ReadBackCheck>,
+    /// The value to capture from a response for reading back.
     pub(crate) capture: Option<BoundCheck>,
     register: Option<Bound>,
 }
@@ -63,7 +63,7 @@ enum Bound {
 #[derive(Debug, Default)]
 pub struct BoundLoads {
     pub(crate) loads: Vec<BoundLoad>,
-    /// Whether redirects are followed; if so, a redirect as the final answer is one that could not be followed.
+    /// Whether redirects are followed; if so, a redirect as the final response is one that could not be followed.
     pub(crate) follows: bool,
     /// Host and port of the service.
     authority: String,
@@ -119,7 +119,7 @@ fn messages(request: &BoundRequest, rows: &Rows, requests: u64) -> Result<(), Fl
     }
 }
 
-/// Refuses a check for which no answer to any of `calls` has what it asks for.
+/// Refuses a check for which no response to any of `calls` has what it asks for.
 fn holds<'a>(
     name: &str,
     check: &BoundCheck,
@@ -128,7 +128,7 @@ fn holds<'a>(
     let missing: Option<Vec<String>> = calls.map(|call| check.never(call)).collect();
     match missing.and_then(|missing| missing.into_iter().next()) {
         Some(why) => Err(TrialError::input(
-            format!("the check `{name}` asks for what no answer has"),
+            format!("the check `{name}` refers to a field that no response has"),
             format!("{why}; names are those of JSON"),
         )),
         None => Ok(()),
@@ -196,7 +196,7 @@ impl BoundLoads {
             .zip(inputs);
         for (((load, ask), planned), input) in all {
             let Input {
-                requests: asked,
+                requests: templates,
                 rows,
             } = input;
             let scope = Scope {
@@ -204,8 +204,8 @@ impl BoundLoads {
                 ..scope.clone()
             };
             let place = |what: &str| format!("{what} of the load `{}`", load.name);
-            let requests = asked.iter().map(|request| {
-                let bound = request.bind(&scope, authority, &service.headers);
+            let requests = templates.iter().map(|request| {
+                let bound = PreparedRequest::new(request, service, &scope, authority);
                 bound.map_err(|flaw| flawed(&place("the request"), flaw))
             });
             let checks = service.checks_of(&load.name, false).map(|check| {
@@ -224,16 +224,14 @@ impl BoundLoads {
                 captures: capture.is_some(),
                 ..scope.clone()
             };
-            let again = service.checks_of(&load.name, true).filter_map(|check| {
+            let read_backs = service.checks_of(&load.name, true).filter_map(|check| {
                 let after = check.after.as_ref()?;
                 let wrong = |flaw| flawed(&place(&format!("the check `{}`", check.name)), flaw);
                 Some((|| {
                     Ok(ReadBackCheck {
                         name: check.name.clone(),
                         within: after.within.unwrap_or(plan.phases.drain),
-                        request: after
-                            .request
-                            .bind(&later, authority, &service.headers)
+                        request: PreparedRequest::new(&after.request, service, &later, authority)
                             .map_err(wrong)?,
                         that: check.that.bind(&later).map_err(wrong)?,
                         count: after
@@ -245,26 +243,35 @@ impl BoundLoads {
                     })
                 })())
             });
-            let requests: Vec<BoundRequest> = requests.collect::<Result<_, _>>()?;
-            let mut again: Vec<ReadBackCheck> = again.collect::<Result<_, TrialError>>()?;
-            for check in &mut again {
-                check.request.reads_back(&requests, capture.as_ref());
+            let requests: Vec<PreparedRequest> = requests.collect::<Result<_, _>>()?;
+            let mut read_backs: Vec<ReadBackCheck> = read_backs.collect::<Result<_, TrialError>>()?;
+            for check in &mut read_backs {
+                check
+                    .request
+                    .bound
+                    .reads_back(requests.iter().map(|request| &request.bound), capture.as_ref());
             }
-            for request in requests.iter().chain(again.iter().map(|again| &again.request)) {
-                let fits = messages(request, &rows, planned.requests);
+            for request in requests
+                .iter()
+                .chain(read_backs.iter().map(|check| &check.request))
+            {
+                let fits = messages(&request.bound, &rows, planned.requests);
                 fits.map_err(|flaw| flawed(&place("a request"), flaw))?;
             }
-            for again in &again {
-                let asked = again.request.call().into_iter();
-                holds(&again.name, &again.that, asked)?;
+            for check in &read_backs {
+                holds(&check.name, &check.that, check.request.bound.call().into_iter())?;
             }
             let checks: Vec<_> = checks.collect::<Result<_, TrialError>>()?;
             for (name, check) in &checks {
-                holds(name, check, requests.iter().filter_map(BoundRequest::call))?;
+                holds(
+                    name,
+                    check,
+                    requests.iter().filter_map(|request| request.bound.call()),
+                )?;
             }
             loads.push(BoundLoad {
                 requests,
-                lines: asked.iter().map(Request::line).collect(),
+                lines: templates.iter().map(Request::line).collect(),
                 checks,
                 register: match &ask.register {
                     None => None,
@@ -273,7 +280,7 @@ impl BoundLoads {
                         Some(bound.map_err(|flaw| flawed(&place("`reads` or `writes`"), flaw))?)
                     }
                 },
-                again,
+                read_backs,
                 capture,
                 rows,
             });
@@ -302,16 +309,16 @@ impl BoundLoads {
         scheme.eq_ignore_ascii_case(other) || !host.eq_ignore_ascii_case(&self.authority)
     }
 
-    pub(crate) fn asking(&self, load: u16) -> &BoundLoad {
+    pub(crate) fn load(&self, load: u16) -> &BoundLoad {
         &self.loads[usize::from(load)]
     }
 
-    /// Calls `with` the values of a request that has no answer yet.
+    /// Calls `with` the values of a request that has no response yet.
     pub(crate) fn values<T>(&self, which: RequestPosition, with: impl FnOnce(&Values<'_>) -> T) -> T {
         self.values_after(which, "", with)
     }
 
-    /// Calls `with` on a request's values, including the value captured from its answer. The request's id is the same on every
+    /// Calls `with` on a request's values, including the value captured from its response. The request's id is the same on every
     /// call.
     pub(crate) fn values_after<T>(
         &self,
@@ -323,14 +330,14 @@ impl BoundLoads {
         with(&Values {
             id: &id,
             n: u64::from(which.n),
-            row: self.asking(which.load).rows.row(u64::from(which.ordinal)),
+            row: self.load(which.load).rows.row(u64::from(which.ordinal)),
             captured,
         })
     }
 
     /// What a request does to a key, if its load has `reads` or `writes`.
     pub(crate) fn register_op(&self, which: RequestPosition) -> Option<RegisterOp> {
-        let register = self.asking(which.load).register.as_ref()?;
+        let register = self.load(which.load).register.as_ref()?;
         self.values(which, |values| {
             let text = |template: &BoundTemplate| {
                 let mut text = String::new();
@@ -347,8 +354,8 @@ impl BoundLoads {
         })
     }
 
-    fn request(&self, which: RequestPosition) -> &BoundRequest {
-        let requests = &self.asking(which.load).requests;
+    pub(crate) fn request(&self, which: RequestPosition) -> &PreparedRequest {
+        let requests = &self.load(which.load).requests;
         &requests[which.ordinal as usize % requests.len()]
     }
 
@@ -359,17 +366,12 @@ impl BoundLoads {
 
     /// A request as evidence.
     pub(crate) fn as_sent(&self, which: RequestPosition) -> String {
-        self.values(which, |values| transcript::request(self.request(which), values))
-    }
-
-    /// What a request calls, if it is a gRPC call.
-    pub(crate) fn call(&self, which: RequestPosition) -> Option<&Call> {
-        self.request(which).call()
+        self.values(which, |values| self.request(which).transcript(values))
     }
 
     /// `POST /orders`.
     pub(crate) fn line(&self, which: RequestPosition) -> &str {
-        let lines = &self.asking(which.load).lines;
+        let lines = &self.load(which.load).lines;
         &lines[which.ordinal as usize % lines.len()]
     }
 }

@@ -52,7 +52,7 @@ impl Rows {
                     "{} has more than {MOST} rows, or needs more than 1 GiB of memory",
                     data.file.display()
                 );
-                return Err(TrialError::input(what, "take a part of it: rows go round"));
+                return Err(TrialError::input(what, "use a part of it: rows are reused"));
             }
         }
         if rows.is_empty() {
@@ -61,7 +61,7 @@ impl Rows {
         }
         if data.order == RowOrder::Queue && requests > rows.len() as u64 {
             let what = format!(
-                "{} has {} rows for {requests} requests, each of which wants its own",
+                "{} has {} rows for {requests} requests, each of which needs its own",
                 data.file.display(),
                 rows.len()
             );

@@ -31,10 +31,10 @@ fn beside(copy: &Path) -> PathBuf {
     copy.with_added_extension("binpb")
 }
 
-/// Writes into `copies`, where a run keeps the files that its experiment names, what is needed to play it without the imports of its source.
+/// Writes into `copies`, where a run keeps the files that its experiment names, what is needed to run it without the imports of its source.
 ///
 /// # Errors
-/// If writing fails. Mistakes in the source are reported later, when the trial is played.
+/// If writing fails. Mistakes in the source are reported later, when the trial is run.
 pub fn keep_imports(service: &Service, copies: &Path) -> std::io::Result<()> {
     let Some(proto) = service.proto.as_ref().filter(|proto| is_source(&proto.file)) else {
         return Ok(());
@@ -97,7 +97,7 @@ fn compile(service: &Service, proto: &Proto) -> Result<Schema, TrialError> {
         } else if error.to_string().contains("found 'edition'") {
             EDITION
         } else {
-            "mend it there"
+            "fix it in that file"
         };
         // Only the `Debug` form of the error has the line number.
         TrialError::input(format!("{shown}: {error:?}"), help)

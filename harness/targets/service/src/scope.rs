@@ -58,6 +58,7 @@ pub(crate) fn own_url(service: &Service, scope: &Scope) -> Result<Url, TrialErro
         ));
     };
     Ok(Url {
+        scheme: None,
         secure: false,
         host: "127.0.0.1".to_owned(),
         port: *port,

@@ -165,7 +165,7 @@ impl LoadDriver {
                 emit(Event::Answer(answer));
                 // An open loop waits for no answer.
                 for lane in self.lanes.iter().filter(|lane| !lane.is_open()) {
-                    if !lane.control.answered(id) {
+                    if !lane.control.on_result(id) {
                         tracing::warn!("the generator's queue of answers is full: a user may wait in vain");
                     }
                 }

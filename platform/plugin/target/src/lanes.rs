@@ -206,7 +206,7 @@ pub(crate) fn of(plan: &Arc<Plan>, address: &Address, share: Share) -> std::io::
         let users = share.len(u64::from(load.users)) as u32;
         let mode = Loop::Closed {
             users,
-            wait_for_answer: true,
+            wait_for_result: true,
         };
         add(from, mode, NOTICED)?;
     }

@@ -52,7 +52,7 @@ impl Transport for Network {
         let options = Options {
             mode: Loop::Closed {
                 users: pace.readers.min(count as u32),
-                wait_for_answer: false,
+                wait_for_result: false,
             },
             start,
             connections_max: pace.readers as usize,

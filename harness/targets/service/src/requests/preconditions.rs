@@ -40,7 +40,7 @@ pub(super) fn check(
                 ));
             }
         }
-        for (check, bound) in service.checks_of(name, true).zip(&loads.asking(load).again) {
+        for (check, bound) in service.checks_of(name, true).zip(&loads.load(load).read_backs) {
             let is_shared = check
                 .after
                 .as_ref()
@@ -55,7 +55,7 @@ pub(super) fn check(
                 !read.insert(bytes)
             };
             if let Some(which) = requests().find(is_repeated) {
-                let request = loads.values(which, |values| transcript::request(&bound.request, values));
+                let request = loads.values(which, |values| bound.request.transcript(values));
                 return Err(TrialError::input(
                     format!(
                         "the check `{}` sends `{request}` for several writes, and wants another value for each",

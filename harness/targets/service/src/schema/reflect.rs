@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tally_clients::{Endpoint, fetch};
+use tally_clients::Endpoint;
 use tally_config::{Service, Url};
-use tally_request::{Code, Files, Request, Schema, Scope, Template, Values};
+use tally_request::{Code, Files, Request, Schema, Scope, Template};
 
-use crate::grpc_answer;
+use crate::protocol::{PreparedRequest, grpc};
 use tally_trial::TrialError;
 
-/// How long one answer may take, if other calls have a shorter timeout.
+/// How long one response may take, if other calls have a shorter timeout.
 const MIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum files to fetch by reflection; a server with more needs its `.proto` files.
 const MOST: usize = 2_000;
@@ -26,9 +26,9 @@ pub(crate) fn ask(
     endpoint: &Endpoint,
     scope: &Scope,
 ) -> Result<Schema, TrialError> {
-    let mut told = Err(String::new());
+    let mut reason = String::new();
     for version in VERSIONS {
-        let asking = BoundLoad {
+        let reflection = Reflection {
             service,
             url,
             endpoint,
@@ -39,19 +39,22 @@ pub(crate) fn ask(
             },
             line: format!("GRPC grpc.reflection.{version}.ServerReflection/ServerReflectionInfo"),
         };
-        match asking.schema() {
-            Err(Refusal::Unknown) => told = Err("it has no reflection".to_owned()),
+        match reflection.schema() {
+            Err(Refusal::Unknown) => reason = "it has no reflection".to_owned(),
             Err(Refusal::Other(why)) => {
-                told = Err(why);
+                reason = why;
                 break;
             }
             Ok(schema) => return Ok(schema),
         }
     }
-    told.map_err(|why| TrialError::input(format!("{url} does not tell its methods: {why}"), HELP))
+    Err(TrialError::input(
+        format!("{url} does not describe its methods: {reason}"),
+        HELP,
+    ))
 }
 
-/// Why a question has no answer.
+/// Why a query failed.
 enum Refusal {
     /// The server does not know the service.
     Unknown,
@@ -64,7 +67,7 @@ impl From<String> for Refusal {
     }
 }
 
-struct BoundLoad<'a> {
+struct Reflection<'a> {
     service: &'a Service,
     url: &'a Url,
     endpoint: &'a Endpoint,
@@ -72,11 +75,11 @@ struct BoundLoad<'a> {
     line: String,
 }
 
-impl BoundLoad<'_> {
+impl Reflection<'_> {
     /// All files of all services, and what they import.
     fn schema(&self) -> Result<Schema, Refusal> {
-        let answer = self.question(&json!({ "listServices": "*" }))?;
-        let services = answer
+        let response = self.query(&json!({ "listServices": "*" }))?;
+        let services = response
             .pointer("/listServicesResponse/service")
             .and_then(Value::as_array);
         let names = services
@@ -87,24 +90,24 @@ impl BoundLoad<'_> {
         for name in names.filter(|name| !name.starts_with("grpc.reflection.")) {
             self.take(&json!({ "fileContainingSymbol": name }), &mut files)?;
         }
-        let mut asked = BTreeSet::new();
-        let next = |files: &Files, asked: &BTreeSet<String>| {
-            let missing = files.missing().find(|name| !asked.contains(*name));
+        let mut requested = BTreeSet::new();
+        let next = |files: &Files, requested: &BTreeSet<String>| {
+            let missing = files.missing().find(|name| !requested.contains(*name));
             missing.map(str::to_owned)
         };
-        while let Some(missing) = next(&files, &asked) {
+        while let Some(missing) = next(&files, &requested) {
             self.take(&json!({ "fileByFilename": missing }), &mut files)?;
-            asked.insert(missing);
-            if asked.len() > MOST {
+            requested.insert(missing);
+            if requested.len() > MOST {
                 return Err(format!("it has more than {MOST} files").into());
             }
         }
         Ok(files.reflected_schema()?)
     }
 
-    fn take(&self, question: &Value, files: &mut Files) -> Result<(), Refusal> {
-        let answer = self.question(question)?;
-        let found = answer
+    fn take(&self, query: &Value, files: &mut Files) -> Result<(), Refusal> {
+        let response = self.query(query)?;
+        let found = response
             .pointer("/fileDescriptorResponse/fileDescriptorProto")
             .and_then(Value::as_array);
         for file in found.into_iter().flatten().filter_map(Value::as_str) {
@@ -113,40 +116,27 @@ impl BoundLoad<'_> {
         Ok(())
     }
 
-    fn question(&self, question: &Value) -> Result<Value, Refusal> {
+    fn query(&self, query: &Value) -> Result<Value, Refusal> {
         let flaw = |flaw: tally_request::Flaw| Refusal::Other(flaw.to_string());
         let mut request = Request::parse(&self.line).map_err(flaw)?;
-        request.body = Some(Template::literal(&question.to_string()));
-        let request = request
-            .bind(&self.scope, &self.url.authority(), &self.service.headers)
-            .map_err(flaw)?;
-        let mut bytes = Vec::new();
-        request.write(
-            &Values {
-                id: "methods",
-                n: 0,
-                row: &[],
-                captured: "",
-            },
-            &mut bytes,
-        );
-        let answer = fetch(self.endpoint, &bytes, self.scope.timeout).map_err(|error| error.to_string())?;
-        let Some(call) = request.call() else {
-            return Err(Refusal::Unknown);
-        };
-        match grpc_answer::code(&answer) {
-            Code::OK => {}
-            Code::UNIMPLEMENTED => return Err(Refusal::Unknown),
-            code => return Err(format!("{}: {}", code.name(), grpc_answer::text(&answer)).into()),
+        request.body = Some(Template::literal(&query.to_string()));
+        let request =
+            PreparedRequest::new(&request, self.service, &self.scope, &self.url.authority()).map_err(flaw)?;
+        let response = request
+            .fetch(self.endpoint, "methods", self.scope.timeout)
+            .map_err(|error| error.to_string())?;
+        match request.protocol.error(&response) {
+            _ if grpc::code(&response) == Code::UNIMPLEMENTED => return Err(Refusal::Unknown),
+            (Some(code), text) => return Err(format!("{code}: {text}").into()),
+            (None, _) => {}
         }
-        let json =
-            grpc_answer::with_answer(&answer, call, self.scope.timeout, |answer| answer.json().cloned())?;
-        let json = json.ok_or_else(|| "its answer cannot be read".to_owned())?;
+        let json = request.decode(&response, self.scope.timeout, |decoded| decoded.json().cloned())?;
+        let json = json.ok_or_else(|| "its response cannot be read".to_owned())?;
         match json
             .pointer("/errorResponse/errorMessage")
             .and_then(Value::as_str)
         {
-            Some(why) => Err(format!("asked for {question}, it says: {why}").into()),
+            Some(why) => Err(format!("the query {query} failed: {why}").into()),
             None => Ok(json),
         }
     }

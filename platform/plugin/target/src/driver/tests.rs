@@ -112,5 +112,5 @@ fn a_lone_users_answer_is_not_crowded_out() {
         }
         drop(events);
     });
-    assert!(lane.control.answered(2_000), "there is room for its own");
+    assert!(lane.control.on_result(2_000), "there is room for its own");
 }

@@ -1,0 +1,185 @@
+//! The protocols that a service may speak. A new one is a file in `protocol/` and a line in [`PROTOCOLS`].
+
+pub(crate) mod grpc;
+mod http;
+#[cfg(test)]
+mod line;
+
+use std::fmt::Debug;
+use std::time::Duration;
+
+use tally_clients::{CodecFactory, Endpoint, FetchError, Response, fetch};
+use tally_config::{Connection, Service};
+use tally_request::{Answer, BoundRequest, Flaw, Headers, Meaning, Request, Scheme, Scope, Status, Values};
+
+use crate::transcript::excerpt;
+
+const PROTOCOLS: &[&dyn Protocol] = &[
+    &http::Http,
+    &grpc::Grpc,
+    #[cfg(test)]
+    &line::Line,
+];
+
+/// How requests are written, and what responses mean. The defaults suit a codec that reports the nearest HTTP status.
+pub(crate) trait Protocol: Debug + Sync {
+    /// The URL schemes that select it. The HTTP family needs none: it is the default.
+    fn schemes(&self) -> &'static [Scheme] {
+        &[]
+    }
+
+    /// Its wire format.
+    fn codec(&self, connection: &Connection) -> CodecFactory;
+
+    /// The readiness probe, if the experiment has none.
+    fn probe(&self) -> Result<Request, Flaw>;
+
+    /// Appends a request as the codec takes it; nothing if it cannot be written with these values.
+    fn write(&self, request: &BoundRequest, values: &Values<'_>, out: &mut Vec<u8>);
+
+    /// A request on one line, as evidence.
+    fn transcript(&self, request: &BoundRequest, values: &Values<'_>) -> String {
+        excerpt(&request.body_text(values))
+    }
+
+    /// The outcome rule: the [meaning](Status::meaning) of this status says whether the request took effect, did not, or may have.
+    fn status(&self, response: &Response) -> Status {
+        Status::Http(response.status())
+    }
+
+    /// The protocol's own name for an error status, and the server's explanation, which may be empty.
+    fn error(&self, _response: &Response) -> (Option<String>, String) {
+        (None, String::new())
+    }
+
+    /// Fails if a response is not a valid one to `request`, whatever the checks say.
+    fn validate(&self, _request: &BoundRequest, _response: &Response) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Calls `with` once, on the response as checks see it, unless it is [invalid](Self::validate).
+    fn decode(
+        &self,
+        _request: &BoundRequest,
+        response: &Response,
+        took: Duration,
+        with: &mut dyn FnMut(&Answer<'_>),
+    ) -> Result<(), String> {
+        let headers: &Headers<'_> = &|name| response.header(name);
+        match response.body() {
+            Ok(body) => with(&Answer::new(response.status(), headers, &body, took)),
+            Err(error) => with(&Answer::undecodable(
+                response.status(),
+                headers,
+                error.to_string(),
+                took,
+            )),
+        }
+        Ok(())
+    }
+
+    /// Whether the response to a probe shows that the service is ready; if not, why. To the default probe any response does.
+    fn is_ready(&self, _probe: &BoundRequest, response: &Response, is_default: bool) -> Result<(), String> {
+        match self.status(response) {
+            status if is_default || status.meaning() == Meaning::Done => Ok(()),
+            status => Err(format!("it responds with status {status}")),
+        }
+    }
+}
+
+/// The URL schemes that experiment files may use beside those of HTTP and gRPC.
+pub fn schemes() -> Vec<Scheme> {
+    PROTOCOLS
+        .iter()
+        .flat_map(|protocol| protocol.schemes())
+        .copied()
+        .collect()
+}
+
+/// The protocol that the service's URL selects, with its scheme; none for the HTTP family.
+pub(crate) fn by_scheme(service: &Service) -> Option<(&'static dyn Protocol, Scheme)> {
+    let name = service.url.as_ref()?.scheme.as_deref()?;
+    let mut all = PROTOCOLS
+        .iter()
+        .flat_map(|protocol| protocol.schemes().iter().map(|scheme| (*protocol, *scheme)));
+    all.find(|(_, scheme)| scheme.name == name)
+}
+
+/// The protocol of the service's connections.
+pub(crate) fn of(service: &Service) -> &'static dyn Protocol {
+    select(service, service.is_called())
+}
+
+/// gRPC is selected by the request, not by the URL: the same connection can carry other HTTP/2 requests.
+fn select(service: &Service, is_call: bool) -> &'static dyn Protocol {
+    match by_scheme(service) {
+        Some((protocol, _)) => protocol,
+        None if is_call => &grpc::Grpc,
+        None => &http::Http,
+    }
+}
+
+/// A request that is ready to be written again and again, with its protocol.
+#[derive(Debug)]
+pub(crate) struct PreparedRequest {
+    pub(crate) protocol: &'static dyn Protocol,
+    pub(crate) bound: BoundRequest,
+}
+
+impl PreparedRequest {
+    /// Resolves what is the same for all requests to `authority`.
+    pub(crate) fn new(
+        request: &Request,
+        service: &Service,
+        scope: &Scope,
+        authority: &str,
+    ) -> Result<Self, Flaw> {
+        Ok(Self {
+            protocol: select(service, request.is_call()),
+            bound: request.bind(scope, authority, &service.headers)?,
+        })
+    }
+
+    pub(crate) fn write(&self, values: &Values<'_>, out: &mut Vec<u8>) {
+        self.protocol.write(&self.bound, values, out);
+    }
+
+    pub(crate) fn transcript(&self, values: &Values<'_>) -> String {
+        self.protocol.transcript(&self.bound, values)
+    }
+
+    /// Sends it outside the load, with `id` as its only value.
+    pub(crate) fn fetch(
+        &self,
+        endpoint: &Endpoint,
+        id: &str,
+        timeout: Duration,
+    ) -> Result<Response, FetchError> {
+        let mut bytes = Vec::new();
+        self.write(
+            &Values {
+                id,
+                n: 0,
+                row: &[],
+                captured: "",
+            },
+            &mut bytes,
+        );
+        fetch(endpoint, &bytes, timeout)
+    }
+
+    /// See [`Protocol::decode`].
+    pub(crate) fn decode<T>(
+        &self,
+        response: &Response,
+        took: Duration,
+        with: impl Fn(&Answer<'_>) -> T,
+    ) -> Result<T, String> {
+        let mut result = None;
+        self.protocol
+            .decode(&self.bound, response, took, &mut |decoded| {
+                result = Some(with(decoded))
+            })?;
+        result.ok_or_else(|| "the response cannot be decoded".to_owned())
+    }
+}

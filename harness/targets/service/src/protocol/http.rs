@@ -1,0 +1,76 @@
+//! HTTP/1.1 and HTTP/2.
+
+use tally_clients::CodecFactory;
+use tally_config::Connection;
+use tally_request::{BoundRequest, Flaw, Request, Values};
+
+use super::Protocol;
+use crate::transcript::excerpt;
+
+/// Headers that are the same for every request, or follow from its body.
+const ROUTINE: [&str; 10] = [
+    "host",
+    "user-agent",
+    "accept",
+    "accept-encoding",
+    "content-length",
+    "content-type",
+    "te",
+    "grpc-timeout",
+    "grpc-accept-encoding",
+    "connection",
+];
+/// Headers whose values are never shown.
+const CREDENTIALS: [&str; 3] = ["authorization", "proxy-authorization", "cookie"];
+
+#[derive(Debug)]
+pub(super) struct Http;
+
+impl Protocol for Http {
+    fn codec(&self, connection: &Connection) -> CodecFactory {
+        if connection.http2 {
+            CodecFactory::http2()
+        } else {
+            CodecFactory::http1()
+        }
+    }
+
+    fn probe(&self) -> Result<Request, Flaw> {
+        Request::parse("GET /")
+    }
+
+    fn write(&self, request: &BoundRequest, values: &Values<'_>, out: &mut Vec<u8>) {
+        request.write(values, out);
+    }
+
+    fn transcript(&self, request: &BoundRequest, values: &Values<'_>) -> String {
+        transcript(request, values, None)
+    }
+}
+
+/// `PUT /orders/7 [x-tenant: a] {"amount": 7}`, from the bytes that are sent for these values; `text` stands for a binary body.
+pub(super) fn transcript(request: &BoundRequest, values: &Values<'_>, text: Option<&str>) -> String {
+    let mut bytes = Vec::new();
+    request.write(values, &mut bytes);
+    let sent = String::from_utf8_lossy(&bytes);
+    let (head, body) = sent.split_once("\r\n\r\n").unwrap_or((&sent, ""));
+    let mut lines = head.lines();
+    let line = lines.next().unwrap_or_default();
+    let mut shown = excerpt(line.strip_suffix(" HTTP/1.1").unwrap_or(line));
+    for (name, value) in lines.filter_map(|line| line.split_once(": ")) {
+        let is_among = |names: &[&str]| names.iter().any(|known| known.eq_ignore_ascii_case(name));
+        if !is_among(&ROUTINE) {
+            let value = if is_among(&CREDENTIALS) {
+                "***".to_owned()
+            } else {
+                excerpt(value)
+            };
+            shown += &format!(" [{name}: {value}]");
+        }
+    }
+    let body = excerpt(text.unwrap_or(body));
+    if !body.is_empty() {
+        shown += &format!(" {body}");
+    }
+    shown
+}
