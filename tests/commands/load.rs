@@ -101,7 +101,7 @@ fn responses_are_decoded() {
         assert!(told.out.contains(reason), "{path}: {}", told.out);
     }
     let told = load(&sandbox, &url("/long"), &[]).expect(3);
-    assert!(told.out.contains("max_answer"), "{}", told.out);
+    assert!(told.out.contains("max_response"), "{}", told.out);
     let file = sandbox.path("long.toml").display().to_string();
     load(&sandbox, &url("/long"), &["--save", &file]).expect(0);
     let longer = "target.max_answer=\"4MiB\"";

@@ -7,7 +7,7 @@ use std::fmt::{self, Debug};
 use std::sync::Arc;
 
 /// Why a response over [`Link::response_limit`] is rejected. The engine tells it from a malformed one by this text.
-pub const TOO_LARGE: &str = "the response is larger than `max_answer` allows";
+pub const TOO_LARGE: &str = "the response is larger than `max_response` allows";
 
 /// The protocol state of one connection. It runs on the sending thread, so it must not block.
 ///

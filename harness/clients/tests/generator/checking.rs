@@ -127,7 +127,7 @@ fn what_is_no_response_is_handed_over_as_none() {
             (None, true)
         ]
     );
-    assert!(report.malformed_reason.unwrap().contains("max_answer"));
+    assert!(report.malformed_reason.unwrap().contains("max_response"));
 }
 
 /// A server that closes connections while nobody uses them, as at a reload, costs no request, though each is tried only once.
