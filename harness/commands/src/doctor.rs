@@ -9,6 +9,8 @@ use clap::Args;
 use serde::Serialize;
 
 use crate::global::Global;
+use tally_config::Format;
+use tally_core::{Capability, KindInfo};
 use tally_output::{Exit, Output};
 
 /// The flags of `tally doctor`.
@@ -71,18 +73,16 @@ const PROCESS_TABLE: &str = "process table";
 const LOOPBACK: &str = "loopback";
 
 /// Every kind of fault, with the check that it needs and that did not succeed, if any.
-fn faults(works: &dyn Fn(&str) -> bool) -> Vec<(&'static str, Option<&'static str>)> {
-    let fault = |(kind, needs_a_cluster): (&'static str, bool)| {
-        let needs: &[&str] = if needs_a_cluster {
-            &[KUBERNETES]
-        } else if kind.starts_with("disk-") || kind == "power-loss" {
-            &[FUSE, PROCESS_TABLE, LOOPBACK]
-        } else {
-            &[PROCESS_TABLE, LOOPBACK]
+fn faults(format: &Format, works: &dyn Fn(&str) -> bool) -> Vec<(&'static str, Option<&'static str>)> {
+    let fault = |kind: KindInfo| {
+        let checks: &[&str] = match kind.needs {
+            Capability::Pods | Capability::Workload => &[KUBERNETES],
+            Capability::Disk => &[FUSE, PROCESS_TABLE, LOOPBACK],
+            _ => &[PROCESS_TABLE, LOOPBACK],
         };
-        (kind, needs.iter().copied().find(|check| !works(check)))
+        (kind.name, checks.iter().copied().find(|check| !works(check)))
     };
-    tally_config::fault_kinds().map(fault).collect()
+    format.fault_kinds().map(fault).collect()
 }
 
 /// Checks this machine, or the permissions on a cluster, and reports what is missing. `extra` makes a plug-in's checks.
@@ -126,7 +126,7 @@ pub fn run(args: &Doctor, extra: &dyn Fn() -> Vec<Finding>, global: &Global, out
             .iter()
             .any(|finding| finding.check == check && finding.state == State::Ok)
     };
-    for (kind, lacking) in faults(&works) {
+    for (kind, lacking) in faults(&tally_runner::registry().format, &works) {
         let (mark, needs) = match lacking {
             None => ("ok      ", String::new()),
             Some(check) => ("limited ", format!("needs {check}, see above")),
@@ -346,7 +346,7 @@ mod tests {
     #[test]
     fn a_fault_works_only_if_what_it_needs_does() {
         let without = |missing: &str| -> Vec<&str> {
-            let all = faults(&|check| check != missing).into_iter();
+            let all = faults(tally_faults::format(), &|check| check != missing).into_iter();
             all.filter_map(|(kind, lacking)| lacking.map(|_| kind)).collect()
         };
         let cluster = without(KUBERNETES);

@@ -4,7 +4,6 @@ use std::path::Path;
 
 use serde_json::json;
 use tally_config::Experiment;
-use tally_core::FaultAction as _;
 use tally_kubernetes_target::Permission;
 use tally_output::{Exit, Output};
 use tally_trial::TrialError;

@@ -3,10 +3,7 @@
 use tally_base::nanos;
 use tally_workloads::{Arrivals, Fingerprint, Pattern, Span, Stream};
 
-use crate::fault::schedule;
-use crate::{
-    ClosedLoad, Experiment, Format, Load, MAX_SHOTS, Payload, Plan, PlannedFault, PlannedLoad, Schedule,
-};
+use crate::{ClosedLoad, Experiment, Format, Load, MAX_SHOTS, Payload, Plan, PlannedLoad, Schedule, fault};
 
 /// How many requests of each closed-loop user a fingerprint covers.
 const FINGERPRINTED_PER_USER: usize = 20;
@@ -23,7 +20,12 @@ impl Plan {
             loads: Vec::with_capacity(experiment.loads.len()),
             schedule: Schedule::default(),
             closed: Vec::new(),
-            faults: faults(experiment),
+            faults: fault::plan(
+                &experiment.faults,
+                experiment.seed,
+                experiment.phases.warmup,
+                experiment.phases.measure,
+            ),
             fingerprint: String::new(),
         };
         for (index, load) in (0..).zip(&experiment.loads) {
@@ -96,41 +98,4 @@ fn add_requests(experiment: &Experiment, index: u32, load: &Load, format: &Forma
             payloads.as_mut().map(|next| next(due)).unwrap_or_default(),
         );
     }
-}
-
-fn faults(experiment: &Experiment) -> Vec<PlannedFault> {
-    let warmup = experiment.phases.warmup;
-    let mut faults: Vec<PlannedFault> = experiment
-        .faults
-        .iter()
-        .flat_map(|fault| {
-            let times = schedule::times(experiment, fault).into_iter().enumerate();
-            times.map(move |(time, at)| (fault, time, at))
-        })
-        .map(|(fault, time, at)| {
-            let start = warmup.saturating_add(at);
-            let name = match fault.every {
-                Some(_) => format!("{}#{}", fault.name, time + 1),
-                None => fault.name.clone(),
-            };
-            PlannedFault {
-                kind: fault.kind.clone(),
-                role: fault.role,
-                pick: fault.pick,
-                operation: fault.operation,
-                member: fault.member,
-                schedule: fault.schedule.clone(),
-                part: fault.part.clone(),
-                program: fault.program.clone(),
-                among: fault.among.clone(),
-                start: nanos(start),
-                end: nanos(start.saturating_add(fault.length)),
-                phase: crate::Phase::Measure,
-                choice: Stream::new(experiment.seed, &name, "fault").word(),
-                name,
-            }
-        })
-        .collect();
-    faults.sort_by_key(|fault| fault.start);
-    faults
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tally_workloads::Pattern;
 
 use crate::units::{say_duration, say_number};
-use crate::{Experiment, Explanation, FaultKind, Format, Phases, Plan, When, role_name};
+use crate::{Experiment, Explanation, Format, Phases, Plan, When};
 
 /// Bytes on disk per request, compressed; the budget of the run directory.
 const BYTES_PER_REQUEST: u64 = 120;
@@ -81,7 +81,7 @@ fn write(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut String
     }
     write_arms(experiment, out)?;
     write!(out, "\n{}", target.target)?;
-    timeline(experiment, plan, out)?;
+    timeline(experiment, plan, format, out)?;
     writeln!(out, "\nRequests of one trial")?;
     for (planned, sends) in plan.loads.iter().zip(&target.loads) {
         let count = match planned.pattern {
@@ -131,7 +131,7 @@ fn write(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut String
     Ok(())
 }
 
-fn timeline(experiment: &Experiment, plan: &Plan, out: &mut String) -> std::fmt::Result {
+fn timeline(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut String) -> std::fmt::Result {
     let Phases {
         warmup,
         measure,
@@ -161,23 +161,21 @@ fn timeline(experiment: &Experiment, plan: &Plan, out: &mut String) -> std::fmt:
             ));
         }
     }
+    let target = format.fault_target(experiment.service());
     for fault in &plan.faults {
-        let whom = match (fault.role, fault.operation) {
-            _ if let Some(member) = fault.member => member.to_string(),
-            _ if fault.among.len() > 1 => format!("{} of {}", fault.pick.name(), fault.among.join(", ")),
-            _ if fault.program.is_some() => fault.program.clone().unwrap_or_default(),
-            (tally_model::FaultType::ControlPlane, _) => match &fault.part {
-                Some(part) => format!("the {part}"),
-                None => "the control plane".to_owned(),
-            },
-            (role, Some(operation)) => format!("{} {} of {operation}", fault.pick.name(), role_name(role)),
-            (role, None) => format!("{} {}", fault.pick.name(), role_name(role)),
+        let victims = target
+            .map(|target| target.describe(&fault.selector))
+            .unwrap_or_default();
+        let (what, details) = (
+            format!("{}: {} {victims}", fault.name, fault.kind.name()),
+            fault.kind.details(),
+        );
+        let line = if details.is_empty() {
+            what
+        } else {
+            format!("{what} ({details})")
         };
-        let (kind, more) = (fault.kind.name(), fault.kind.says());
-        lines.push((
-            Duration::from_nanos(fault.start),
-            format!("{}: {kind} {whom}{more}", fault.name),
-        ));
+        lines.push((Duration::from_nanos(fault.start), line));
         lines.push((Duration::from_nanos(fault.end), format!("{}: over", fault.name)));
     }
     let stop = warmup.saturating_add(measure);
@@ -207,18 +205,11 @@ fn spoilers(experiment: &Experiment, plan: &Plan, target: Explanation) -> Vec<St
         "a metric of an expectation has no data".to_owned(),
     ];
     for fault in &experiment.faults {
-        reasons.push(match &fault.kind {
-            FaultKind::Command(commands) if commands.proof.is_empty() => {
-                format!(
-                    "`{}` has no `proof`: nobody can tell whether it took effect",
-                    fault.name
-                )
-            }
-            _ => format!(
-                "`{}` cannot be shown to have taken effect, or to be healed",
-                fault.name
-            ),
-        });
+        let why = fault
+            .kind
+            .unprovable()
+            .unwrap_or("cannot be shown to have taken effect, or to be healed");
+        reasons.push(format!("`{}` {why}", fault.name));
     }
     for load in &plan.closed {
         reasons.push(format!(

@@ -2,14 +2,18 @@
 
 use std::fmt::Debug;
 
+use tally_core::KindInfo;
 use tally_request::Scheme;
 
 use crate::diagnose::Diagnostics;
+use crate::fault_family::{self, FaultEntry};
+use crate::fault_target::FaultTarget;
 use crate::keys::{Addition, Reader, Word};
 use crate::schedule::Payload;
-use crate::{ClosedLoad, Experiment, Extension, Load, Metric};
+use crate::{ClosedLoad, Experiment, Extension, Load, Metric, Service};
 
-/// The experiment files that a build of Tally understands. The default has no plug-in, so every file needs a `[target]`.
+/// The experiment files that a build of Tally understands. The default has no kinds of fault and no plug-in, so every
+/// file needs a `[target]`.
 #[derive(Clone, Debug, Default)]
 pub struct Format {
     /// The plug-in that reads files without `[target]`.
@@ -18,14 +22,40 @@ pub struct Format {
     pub(crate) additions: Vec<Addition>,
     /// The URL schemes of protocols outside the HTTP family.
     pub(crate) schemes: Vec<Scheme>,
+    /// The kinds of fault.
+    pub(crate) faults: Vec<FaultEntry>,
 }
 
 impl Format {
-    /// Adds a plug-in and its keys.
+    /// Adds kinds of fault and their keys.
+    pub fn with_faults(mut self, families: &[FaultEntry]) -> Self {
+        self.faults.extend(families);
+        self.additions.extend(fault_family::additions(&self.faults));
+        self
+    }
+
+    /// Every kind of fault.
+    pub fn fault_kinds(&self) -> impl Iterator<Item = KindInfo> + Clone {
+        self.faults.iter().flat_map(|family| family.kinds).copied()
+    }
+
+    /// The target of faults: `service`, or the plug-in's system if there is none.
+    pub(crate) fn fault_target<'a>(&self, service: Option<&'a Service>) -> Option<&'a dyn FaultTarget> {
+        match service {
+            Some(Service {
+                workload: Some(workload),
+                ..
+            }) => Some(workload),
+            Some(service) => Some(service),
+            None => Some(self.plugin?.fault_target()),
+        }
+    }
+
+    /// Adds a plug-in with its keys and its kinds of fault.
     pub fn with_plugin(mut self, plugin: &'static dyn Plugin) -> Self {
         self.additions.extend(plugin.keys());
         self.plugin = Some(plugin);
-        self
+        self.with_faults(plugin.fault_kinds())
     }
 
     /// The metrics that expectations can use, in the order of the manual.
@@ -57,11 +87,18 @@ impl Format {
         other
     }
 
-    /// Checks the plug-in's fields of an experiment that was read from JSON.
+    /// Prepares an experiment that was read from JSON for a run: restores the actions of its faults, and checks the plug-in's fields.
     ///
     /// # Errors
     /// If they cannot be decoded.
-    pub fn check_stored(&self, experiment: &Experiment) -> Result<(), String> {
+    pub fn restore(&self, experiment: &mut Experiment) -> Result<(), String> {
+        for fault in &mut experiment.faults {
+            let kind = self
+                .faults
+                .iter()
+                .find_map(|family| (family.restore)(fault.kind.stored()));
+            fault.kind = kind.ok_or_else(|| format!("the fault `{}` is of an unknown kind", fault.name))?;
+        }
         self.plugin
             .map_or(Ok(()), |plugin| plugin.check_stored(experiment))
     }
@@ -77,6 +114,12 @@ pub trait Plugin: Debug + Sync {
 
     /// The metrics that it adds.
     fn metrics(&self) -> &'static [Metric];
+
+    /// Its own kinds of fault.
+    fn fault_kinds(&self) -> &'static [FaultEntry];
+
+    /// Its system as a target of faults.
+    fn fault_target(&self) -> &'static dyn FaultTarget;
 
     /// Reads its top-level keys. For a service, it refuses them and returns its defaults.
     fn read_target(&self, file: &Reader, is_service: bool, diagnostics: &mut Diagnostics) -> Extension;
@@ -96,7 +139,7 @@ pub trait Plugin: Debug + Sync {
         diagnostics: &mut Diagnostics,
     );
 
-    /// See [`Format::check_stored`].
+    /// Checks its fields of an experiment that was read from JSON.
     ///
     /// # Errors
     /// If its fields cannot be decoded.

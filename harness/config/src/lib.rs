@@ -14,6 +14,8 @@ mod experiment;
 mod explain;
 mod extension;
 mod fault;
+mod fault_family;
+mod fault_target;
 mod format;
 mod keys;
 mod load;
@@ -37,22 +39,21 @@ pub use expectation::{Comparison, Condition, MetricRef, Sample, Term, Unit, Verd
 pub use experiment::{Experiment, Phases, Safety, Target};
 pub use explain::explain;
 pub use extension::Extension;
-pub use fault::{
-    Clock, Command, Disk, Fault, FaultKind, LOAD, Lie, MACHINE, Neighbour, Network, NetworkFailure, Pick,
-    Way, fault_kinds, role_name,
-};
+pub use fault::Fault;
+pub use fault_family::{FaultEntry, FaultFamily, FaultTable};
+pub use fault_target::{FaultTarget, SelectorKeys, overlap_by_name};
 pub use format::{Explanation, Format, Plugin};
 pub use keys::{
     Addition, CustomKind, DAY, Field, Flat, FromValue, HOUR, Key, Kind, Reader, Section, Table, Word,
     defaults, join, optional, required,
 };
 pub use load::Load;
-pub use plan::{ClosedLoad, MAX_CLOSED_SERVICE, MAX_SHOTS, Phase, Plan, PlannedFault, PlannedLoad};
+pub use plan::{ClosedLoad, MAX_CLOSED_SERVICE, MAX_SHOTS, Plan, PlannedLoad};
 pub use read::{MAX_FILE_BYTES, parse, parse_variant, parse_with};
 pub use schedule::{Payload, PlannedRequest, Schedule};
 pub use schema::schema;
 pub use service::{
-    COPIES, CommandLine, Connection, Data, Managed, NEEDS_TARGET, Program, Proto, ReadBack, Register,
+    COPIES, CommandLine, Connection, Data, LOAD, Managed, NEEDS_TARGET, Program, Proto, ReadBack, Register,
     RequestSpec, RowOrder, Runtime, Service, ServiceCheck, Url, Workload, WorkloadKind, WorkloadName,
 };
 pub use share::Share;

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use tally_base::nanos;
-use tally_model::{FaultType, NodeId, Operation};
+use tally_core::FaultSpec;
 use tally_workloads::{Fingerprint, Pattern};
 
-use crate::{Extension, FaultKind, Phases, Pick, Schedule};
+use crate::{Extension, Phases, Schedule};
 
 /// The most requests of one trial.
 pub const MAX_SHOTS: u64 = 5_000_000;
@@ -33,7 +33,7 @@ pub struct Plan {
     /// Closed loads, whose requests come when answers do.
     pub closed: Vec<ClosedLoad>,
     /// Faults in the order they start.
-    pub faults: Vec<PlannedFault>,
+    pub faults: Vec<FaultSpec>,
     /// Equal exactly when the workloads are: see [`Plan::workload_fingerprint`].
     pub fingerprint: String,
 }
@@ -65,64 +65,6 @@ pub struct ClosedLoad {
     /// See [`crate::Load::extension`].
     #[serde(flatten)]
     pub extension: Extension,
-}
-
-/// Which phase of a trial.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Phase {
-    /// Load, not measured.
-    Warmup,
-    /// Load and faults, measured.
-    Measure,
-    /// No new requests.
-    Drain,
-}
-
-/// A fault of a plan.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PlannedFault {
-    /// Its name; for a repeated fault with the number of the occurrence: `crash#2`.
-    pub name: String,
-    /// The kind of fault.
-    pub kind: FaultKind,
-    /// The role of the victims.
-    pub role: FaultType,
-    /// How many victims are hit.
-    pub pick: Pick,
-    /// Only at sets of this operation.
-    pub operation: Option<Operation>,
-    /// The victim, if the file names it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub member: Option<NodeId>,
-    /// Only this role of the control plane.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub part: Option<String>,
-    /// A program of the tested service, or labels of a workload's pods (the workload's name for any of them); `role` has no
-    /// effect then.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub program: Option<String>,
-    /// Programs from which `pick` selects some; empty if `program` names the only one.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub among: Vec<String>,
-    /// The schedule that drew it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub schedule: Option<String>,
-    /// When it is injected.
-    pub start: u64,
-    /// When it has to be healed.
-    pub end: u64,
-    /// In which phase it starts.
-    pub phase: Phase,
-    /// Selects the victims: candidates in order, starting at `choice` modulo their number.
-    pub choice: u64,
-}
-
-impl PlannedFault {
-    /// Whether this is its name in the file, without the number of the occurrence.
-    pub fn is_of(&self, name: &str) -> bool {
-        self.name.split('#').next() == Some(name)
-    }
 }
 
 impl Plan {
@@ -161,7 +103,7 @@ impl Plan {
         hash.add_fact("work", &work.to_string());
         hash.add_fact("phases", &format!("{:?}", self.phases));
         for fault in &self.faults {
-            hash.add_fact("fault", &format!("{fault:?}"));
+            hash.add_fact("fault", &serde_json::json!(fault).to_string());
         }
         hash.finish()
     }

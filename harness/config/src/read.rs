@@ -2,7 +2,6 @@
 
 mod faults;
 mod top;
-mod workload;
 
 pub(crate) use top::FileKeys;
 

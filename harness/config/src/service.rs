@@ -2,6 +2,7 @@
 
 mod check;
 mod request;
+mod route;
 mod runtime;
 mod target;
 mod url;
@@ -22,7 +23,7 @@ pub(crate) use check::{CheckKeys, read_checks};
 pub use check::{ReadBack, ServiceCheck};
 pub(crate) use request::RequestKeys;
 pub use request::{CommandLine, Data, Register, RequestSpec, RowOrder};
-pub(crate) use runtime::keys_for;
+pub use route::LOAD;
 pub use runtime::{Managed, Runtime};
 pub(crate) use target::{ProgramKeys, TargetKeys, read_target};
 pub use url::Url;

@@ -1,5 +1,6 @@
 //! Checks values against each other: the schedule, limits, and numbers of requests.
 
+mod faults;
 mod metrics;
 mod service;
 
@@ -8,37 +9,30 @@ use std::time::Duration;
 use tally_workloads::Pattern;
 
 use crate::diagnose::{Diagnostics, Place};
-use crate::fault::schedule;
 use crate::keys::Reader;
 use crate::plan::MAX_SHOTS;
 use crate::units::say_duration;
-use crate::{Experiment, Fault, Function, role_name};
+use crate::{Experiment, Format, Function};
 
 /// The fewest trials that give a 95 % confidence interval by order statistics (`1 - 2/2^n >= 0.95`).
 const FEWEST_TRIALS: u32 = 6;
-/// The most occurrences of one fault in a trial.
-const MOST_TIMES: usize = 100;
 
 /// The places in the file of values that are checked against each other.
 #[derive(Default)]
 pub(crate) struct Places {
     pub(crate) trials: Place,
     pub(crate) loads: Vec<Reader>,
-    pub(crate) fault_tables: Vec<Reader>,
-    pub(crate) faults: Vec<FaultPlaces>,
+    pub(crate) faults: Vec<Reader>,
     pub(crate) expectations: Vec<Place>,
 }
 
-/// The places of a fault's values.
-pub(crate) struct FaultPlaces {
-    pub(crate) name: Place,
-    pub(crate) at: Place,
-    pub(crate) length: Place,
-    pub(crate) every: Place,
-}
-
 /// Checks the parts of an experiment that could be read.
-pub(crate) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
+pub(crate) fn check(
+    experiment: &Experiment,
+    format: &Format,
+    places: &Places,
+    diagnostics: &mut Diagnostics,
+) {
     unique(
         "load",
         experiment.loads.iter().map(|load| &load.name),
@@ -48,16 +42,13 @@ pub(crate) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
     unique(
         "fault",
         experiment.faults.iter().map(|fault| &fault.name),
-        places.faults.iter().map(|p| p.name.clone()),
+        places.faults.iter().map(|table| table.place_of("name")),
         diagnostics,
     );
     bursts(experiment, places, diagnostics);
-    for (fault, place) in experiment.faults.iter().zip(&places.faults) {
-        one_fault(experiment, fault, place, diagnostics);
-        again(fault, experiment.phases.measure, place, diagnostics);
-        schedule::check(experiment, fault, &place.every, diagnostics);
+    if let Some(target) = format.fault_target(experiment.service()) {
+        faults::check(experiment, target, &places.faults, diagnostics);
     }
-    overlaps(experiment, places, diagnostics);
     amount(experiment, places, diagnostics);
     if let Some(service) = experiment.service() {
         service::check(experiment, service, places, diagnostics);
@@ -101,138 +92,6 @@ fn bursts(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostic
                 .label("cut off")
                 .help(format!("at most {left} are left after `at`"));
         }
-    }
-}
-
-fn one_fault(experiment: &Experiment, fault: &Fault, place: &FaultPlaces, diagnostics: &mut Diagnostics) {
-    let (phases, end) = (experiment.phases, fault.at.saturating_add(fault.length));
-    if fault.at >= phases.measure {
-        diagnostics
-            .at(
-                &place.at,
-                "F0601",
-                format!(
-                    "`{}` begins {} into a measure phase of {}",
-                    fault.name,
-                    say_duration(fault.at),
-                    say_duration(phases.measure)
-                ),
-            )
-            .label("outside of the measure phase")
-            .help("`at` counts from the start of the measure phase");
-    } else if end > phases.measure {
-        diagnostics
-            .at(
-                &place.length,
-                "F0601",
-                format!(
-                    "`{}` ends after the measure phase of {}",
-                    fault.name,
-                    say_duration(phases.measure)
-                ),
-            )
-            .label("outside of the measure phase")
-            .help(format!(
-                "at most {} are left after `at`",
-                say_duration(phases.measure.saturating_sub(fault.at))
-            ));
-    }
-    if fault.length > experiment.safety.max_fault {
-        diagnostics
-            .at(
-                &place.length,
-                "F0901",
-                format!(
-                    "`{}` lasts longer than {}",
-                    fault.name,
-                    say_duration(experiment.safety.max_fault)
-                ),
-            )
-            .label("not allowed")
-            .help("shorten it, or raise `max_fault` in [safety]");
-    }
-}
-
-fn overlaps(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
-    let measure = experiment.phases.measure;
-    for (index, (fault, place)) in experiment.faults.iter().zip(&places.faults).enumerate() {
-        let same = |other: &&Fault| {
-            let operations =
-                fault.operation.is_none() || other.operation.is_none() || fault.operation == other.operation;
-            let programs = other.program == fault.program
-                || other.among.iter().any(|program| fault.among.contains(program));
-            let members = fault
-                .member
-                .zip(other.member)
-                .is_none_or(|(own, theirs)| own == theirs);
-            other.role == fault.role && programs && operations && members && !fault.shares_schedule(other)
-        };
-        let end = |other: &Fault, at: Duration| at.saturating_add(other.length);
-        // The end of the first occurrence of `other` that overlaps an occurrence of this fault.
-        let meets = |other: &Fault| {
-            let mut times = other.times(measure).take(MOST_TIMES);
-            times.find_map(|theirs| {
-                let mut own = fault.times(measure).take(MOST_TIMES);
-                own.any(|at| theirs < end(fault, at) && at < end(other, theirs))
-                    .then(|| end(other, theirs))
-            })
-        };
-        let mut earlier = experiment.faults[..index].iter().filter(same);
-        if let Some((other, over)) = earlier.find_map(|other| Some((other, meets(other)?))) {
-            diagnostics
-                .at(
-                    &place.at,
-                    "F0602",
-                    format!(
-                        "`{}` overlaps `{}`, which also hits {}",
-                        fault.name,
-                        other.name,
-                        match &fault.program {
-                            Some(program) => format!("`{program}`"),
-                            None => format!("a {}", role_name(fault.role)),
-                        }
-                    ),
-                )
-                .label("their effects could not be told apart")
-                .help(format!(
-                    "begin at {} or later, or give each {} of its own",
-                    say_duration(over),
-                    if fault.program.is_some() {
-                        "a `program`"
-                    } else {
-                        "an `operation`"
-                    }
-                ));
-        }
-    }
-}
-
-/// Refuses a fault that is repeated before it ends, or too often.
-fn again(fault: &Fault, measure: Duration, place: &FaultPlaces, diagnostics: &mut Diagnostics) {
-    let Some(every) = fault.every else { return };
-    if every <= fault.length {
-        diagnostics
-            .at(
-                &place.every,
-                "F0602",
-                format!(
-                    "`{}` lasts {} and comes again after {}",
-                    fault.name,
-                    say_duration(fault.length),
-                    say_duration(every)
-                ),
-            )
-            .label("it would never be over")
-            .help("write more than `for`, and leave time to recover");
-    } else if fault.times(measure).nth(MOST_TIMES).is_some() {
-        diagnostics
-            .at(
-                &place.every,
-                "F0605",
-                format!("`{}` would come more than {MOST_TIMES} times", fault.name),
-            )
-            .label("too often")
-            .help("write a longer time, or shorten `measure`");
     }
 }
 

@@ -29,9 +29,7 @@ pub struct Meaning {
 /// The topic headings for the values of keys.
 const TOPICS: &[(&str, &str)] = &[
     ("fault.kind", "Kinds of faults"),
-    ("fault.role", "Whom a fault hits"),
     ("fault.pick", "How many a fault hits"),
-    ("fault.part", "Parts of the control plane"),
     ("load.pattern", "Load patterns"),
 ];
 

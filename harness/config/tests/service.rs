@@ -1,6 +1,6 @@
 //! Experiments with a service of the user's own.
 
-use tally_config::{Format, Plan, parse};
+use tally_config::{Plan, parse};
 
 const ORDERS: &str = r#"
 version = 1
@@ -37,24 +37,28 @@ that = "lost == 0 && success_rate >= 60% && answer_gap < 5s"
 /// Everything that a service needs is read, and goes through JSON unchanged, as a stored run has it.
 #[test]
 fn a_service_is_read_whole() {
-    let experiment = parse(ORDERS, &Format::default()).unwrap();
+    let experiment = parse(ORDERS, tally_faults::format()).unwrap();
     let service = experiment.service().unwrap();
     assert_eq!(service.programs[0].name, "service");
     assert_eq!(service.asks[0].requests[0].line(), "POST /orders");
     assert_eq!(service.checks_of("create", false).count(), 1);
     assert_eq!(service.checks_of("create", true).count(), 1);
-    assert_eq!(experiment.faults[0].program.as_deref(), Some("service"));
-    let plan = Plan::expand(&experiment, &Format::default());
+    assert_eq!(experiment.faults[0].selector.program.as_deref(), Some("service"));
+    let plan = Plan::expand(&experiment, tally_faults::format());
     assert_eq!(plan.schedule.len(), 220);
     let text = serde_json::to_string(&experiment).unwrap();
     let again: tally_config::Experiment = serde_json::from_str(&text).unwrap();
     assert_eq!(again, experiment);
-    let other = parse(&ORDERS.replace("POST /orders", "PUT /orders"), &Format::default()).unwrap();
+    let other = parse(
+        &ORDERS.replace("POST /orders", "PUT /orders"),
+        tally_faults::format(),
+    )
+    .unwrap();
     assert_ne!(
-        Plan::expand(&other, &Format::default()).fingerprint,
+        Plan::expand(&other, tally_faults::format()).fingerprint,
         plan.fingerprint
     );
-    let words = tally_config::explain(&experiment, &Format::default());
+    let words = tally_config::explain(&experiment, tally_faults::format());
     assert!(
         words.contains("POST /orders, with the rows of users.csv round and round"),
         "{words}"
@@ -111,7 +115,7 @@ fn what_does_not_fit_is_told_at_its_place() {
     ] {
         let text = ORDERS.replacen(old, new, 1);
         assert_ne!(text, ORDERS, "{old}");
-        let diagnostics = parse(&text, &Format::default()).unwrap_err();
+        let diagnostics = parse(&text, tally_faults::format()).unwrap_err();
         let found = diagnostics.iter().find(|problem| {
             let span = problem
                 .span
@@ -128,7 +132,7 @@ fn what_does_not_fit_is_told_at_its_place() {
 fn without_a_plugin_a_file_needs_a_target() {
     let text = "version = 1\nname = 'x'\nphases = { measure = '1s' }\n\
                 load = [{ name = 'a', pattern = 'constant', rate = '5/s', request = 'GET /' }]";
-    let diagnostics = parse(text, &Format::default()).unwrap_err();
+    let diagnostics = parse(text, tally_faults::format()).unwrap_err();
     let messages: Vec<&str> = diagnostics.iter().map(|found| found.message.as_str()).collect();
     assert_eq!(messages, ["`[target]` is missing in the file"]);
 }

@@ -1,6 +1,6 @@
 //! Experiments with a workload on Kubernetes.
 
-use tally_config::{FaultKind, Format, Plan, parse};
+use tally_config::{Plan, parse};
 
 const CHECKOUT: &str = r#"
 version = 1
@@ -28,7 +28,7 @@ for = "10s"
 /// A first question may go to a pod that has just left, and take its whole timeout. There must be time for another.
 #[test]
 fn a_workload_is_asked_again_after_a_timeout() {
-    let service = parse(CHECKOUT, &Format::default())
+    let service = parse(CHECKOUT, tally_faults::format())
         .unwrap()
         .service()
         .unwrap()
@@ -40,7 +40,7 @@ fn a_workload_is_asked_again_after_a_timeout() {
 #[test]
 fn a_workload_is_read_whole() {
     let experiment =
-        parse(CHECKOUT, &Format::default()).unwrap_or_else(|diagnostics| panic!("{diagnostics:#?}"));
+        parse(CHECKOUT, tally_faults::format()).unwrap_or_else(|diagnostics| panic!("{diagnostics:#?}"));
     let service = experiment.service();
     let workload = service.and_then(|service| service.workload.as_ref());
     let Some(workload) = workload else {
@@ -51,17 +51,17 @@ fn a_workload_is_read_whole() {
         (workload.min_ready, &workload.contexts[..]),
         (2, &["kind-shop".to_owned()][..])
     );
-    let fault = &Plan::expand(&experiment, &Format::default()).faults[0];
+    let fault = &Plan::expand(&experiment, tally_faults::format()).faults[0];
     assert_eq!(
-        (&fault.kind, fault.program.as_deref()),
-        (&FaultKind::PodDelete, Some("app=checkout"))
+        (fault.kind.name(), fault.selector.program.as_deref()),
+        ("pod-delete", Some("app=checkout"))
     );
     let stored = serde_json::to_value(&experiment).ok();
     assert_eq!(
         stored.and_then(|stored| serde_json::from_value(stored).ok()),
         Some(experiment.clone())
     );
-    let words = tally_config::explain(&experiment, &Format::default());
+    let words = tally_config::explain(&experiment, tally_faults::format());
     assert!(
         words.contains("it is shop/deployment/checkout on kind-shop"),
         "{words}"
@@ -72,15 +72,11 @@ fn a_workload_is_read_whole() {
 /// Every kind of fault that applies to a workload is read, and the error for any other kind lists them all.
 #[test]
 fn a_workload_suffers_what_a_cluster_can_do() {
-    let read = |kind: &str| parse(&CHECKOUT.replacen("pod-delete", kind, 1), &Format::default());
-    for (name, kind) in [
-        ("pod-delete", FaultKind::PodDelete),
-        ("evict", FaultKind::Evict),
-        ("node-kill", FaultKind::NodeKill),
-    ] {
+    let read = |kind: &str| parse(&CHECKOUT.replacen("pod-delete", kind, 1), tally_faults::format());
+    for name in ["pod-delete", "evict", "node-kill"] {
         let faults = read(name).map(|experiment| experiment.faults);
         assert!(
-            matches!(&faults, Ok(faults) if faults[0].kind == kind),
+            matches!(&faults, Ok(faults) if faults[0].kind.name() == name),
             "{faults:#?}"
         );
         let refused = read("kill").err().unwrap_or_default();
@@ -125,7 +121,7 @@ fn what_a_workload_cannot_have_is_refused() {
     ] {
         let text = CHECKOUT.replacen(from, to, 1);
         assert_ne!(text, CHECKOUT, "{from}");
-        let diagnostics = parse(&text, &Format::default()).err().unwrap_or_default();
+        let diagnostics = parse(&text, tally_faults::format()).err().unwrap_or_default();
         assert!(
             diagnostics
                 .iter()
@@ -140,14 +136,14 @@ fn what_a_workload_cannot_have_is_refused() {
 fn arms_are_read_and_counted() {
     let experiment = parse(
         include_str!("../../../examples/kubernetes/arms.toml"),
-        &Format::default(),
+        tally_faults::format(),
     )
     .unwrap();
     assert_eq!(
         experiment.compare.as_ref().unwrap().changes[1][0].0,
         "target.manifest"
     );
-    let told = tally_config::explain(&experiment, &Format::default());
+    let told = tally_config::explain(&experiment, tally_faults::format());
     assert!(
         told.contains("8 trials of each of 2 arms, 24 min in all"),
         "{told}"

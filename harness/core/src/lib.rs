@@ -4,7 +4,6 @@
 //! needs. [`run_faults`] runs each fault at its time and records its six steps. If the effect or the end of a fault cannot be
 //! confirmed, the run is inconclusive.
 
-mod busy;
 mod capability;
 mod context;
 mod fault;
@@ -14,7 +13,6 @@ mod primitive;
 mod schedule;
 mod selector;
 
-pub use busy::CpuLoad;
 pub use capability::{Built, Capabilities, Capability, Injector};
 pub use context::{Context, Silent};
 pub use fault::{Fault, FaultError};

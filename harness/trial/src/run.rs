@@ -230,8 +230,8 @@ impl Running<'_> {
         if trial.is_cancelled() {
             return Vec::new();
         }
-        let (faults, capabilities) = (trial.plan.fault_specs(), self.deployment.capabilities());
-        tally_core::run_faults(&faults, &capabilities, trial.start().start, trial, &|fault| {
+        let (faults, capabilities) = (&trial.plan.faults, self.deployment.capabilities());
+        tally_core::run_faults(faults, &capabilities, trial.start().start, trial, &|fault| {
             trial.runner.fault_ended(fault);
             // The receiver may have failed; that is reported at the end.
             let _ = on_fault.send(fault.clone());

@@ -2,7 +2,6 @@
 
 use std::ops::Deref;
 use std::sync::Arc;
-use std::time::Duration;
 
 use tally_request::Scheme;
 
@@ -331,11 +330,6 @@ impl Reader {
 
     /// The documented name of the value of a key of [`Kind::Choice`].
     pub fn choice(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<&'static str> {
-        self.get(name, diagnostics)
-    }
-
-    /// [`Reader::get`] for a duration.
-    pub fn duration(&self, name: &str, diagnostics: &mut Diagnostics) -> Option<Duration> {
         self.get(name, diagnostics)
     }
 }

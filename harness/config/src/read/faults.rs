@@ -1,123 +1,137 @@
-//! `[[fault]]` of a service.
+//! `[[fault]]`: the keys of every fault. Its target reads the victims, and its kind reads the rest.
 
-pub(super) mod platform;
+use std::time::Duration;
 
-use tally_history::Subject;
-use tally_model::FaultType;
+use tally_core::{Capability, KindInfo, Pick, Selector};
 
-use crate::diagnose::{Diagnostics, one_of};
-use crate::keys::Reader;
-use crate::{Fault, FaultKind, MACHINE, Neighbour, Pick, Service};
+use crate::diagnose::{Diagnostics, quoted};
+use crate::keys::{DAY, Flat, Kind, Reader};
+use crate::{Fault, FaultEntry, FaultTable, FaultTarget, Format, SelectorKeys, Service, keys};
 
-/// Reads a fault of a service: of its programs or of their network.
-pub(crate) fn of_service(reader: &Reader, service: &Service, diagnostics: &mut Diagnostics) -> Option<Fault> {
-    let name = reader.get::<String>("name", diagnostics);
-    let kind = FaultKind::read(reader, Subject::Service, diagnostics);
-    let help = "name one of the programs with `program`, or leave it out";
-    reader.refuse(
-        &["role", "operation", "part", "member", "selector"],
-        help,
-        diagnostics,
-    );
-    let (at, length) = (
-        reader.duration("at", diagnostics),
-        reader.duration("for", diagnostics),
-    );
-    let every = reader.duration("every", diagnostics);
-    let is_way = matches!(kind, Some(FaultKind::Network(_)));
-    let among = match &kind {
-        Some(FaultKind::Neighbour(Neighbour::Busy(_))) => vec![MACHINE.to_owned()],
-        _ => among(reader, service, is_way, diagnostics),
-    };
-    let pick = pick(reader, &among, diagnostics);
-    match &kind {
-        Some(kind) if service.runtime_injects(kind) => {}
-        Some(kind)
-            if service.programs.is_empty() && FaultKind::plain(kind.name(), Subject::Service).is_some() =>
-        {
-            diagnostics
-                .at(
-                    &reader.place,
-                    "F0701",
-                    format!("`{}` needs a target that Tally can stop", kind.name()),
-                )
-                .label("nobody to hit")
-                .help(format!("give `[target]` a `{}`; with only a `url`, use a fault of the network: `kind = \"silence\"`", crate::service::keys_for(kind.name()).join("` or a `")));
-        }
-        Some(kind) => kind.check(reader, service, &among, diagnostics),
-        None => {}
+/// What the fault log calls the victim of a fault that hits the whole host.
+const HOST: &str = "this machine";
+
+keys! {
+    pub(crate) struct FaultKeys in "[[fault]]" {
+        /// The name of the fault; expectations refer to it.
+        name: Option<String> = Kind::Name, required;
+        /// Its victims.
+        victims: Flat<SelectorKeys>;
+        /// When it begins, counted from the start of the measure phase.
+        at: Option<Duration> = Kind::duration(0, DAY), required;
+        /// How long it lasts. Always needed, so that every fault ends.
+        length as "for": Option<Duration> = Kind::duration(1, DAY), required;
+        /// Repeats the fault until the measure phase ends; this is the time from start to start. Default: once.
+        every: Option<Duration> = Kind::duration(1, DAY);
+        /// Faults with the same schedule, `at` and `every` take turns: each time, one of them is drawn from the seed.
+        schedule: Option<String> = Kind::Name;
     }
+    @instead {
+        "does" => "`kind` says what is done; leave it out",
+        "type" => "`kind` says what is broken: `kind = \"kill\"`",
+        "target" => "`program` says which program is hit",
+        "start" => "`at` says when it begins: `at = \"5s\"`",
+        "duration" => "`for` says how long it lasts: `for = \"1s\"`",
+    }
+}
+
+/// Reads a fault of `service`, or of the plug-in's system if there is none.
+pub(super) fn read(
+    table: &Reader,
+    service: Option<&Service>,
+    format: &Format,
+    diagnostics: &mut Diagnostics,
+) -> Option<Fault> {
+    let target = format.fault_target(service)?;
+    let keys = FaultKeys::read(table, diagnostics)?;
+    let found = supported_kind(table, target, format, diagnostics);
+    let info = found.map(|(_, kind)| kind);
+    let selector = select(table, keys.victims.0, info, target, format, diagnostics);
+    let (family, kind) = found?;
+    let fault = FaultTable {
+        table,
+        kind,
+        selector: selector.as_ref(),
+        capabilities: target.capabilities(),
+        service: service.filter(|service| service.workload.is_none()),
+    };
+    let mut foreign: Vec<&str> = format
+        .faults
+        .iter()
+        .flat_map(|other| other.keys)
+        .map(|key| key.name)
+        .collect();
+    foreign.retain(|name| family.keys.iter().all(|own| own.name != *name));
+    foreign.sort_unstable();
+    foreign.dedup();
+    fault.refuse_for_kind(&foreign, diagnostics);
     Some(Fault {
-        name: name?,
-        kind: kind?,
-        role: FaultType::ControlPlane,
-        pick,
-        operation: None,
-        member: None,
-        part: None,
-        program: (!among.is_empty()).then(|| among.join(", ")),
-        among,
-        at: at?,
-        length: length?,
-        every,
-        schedule: reader.get::<String>("schedule", diagnostics),
+        kind: (family.parse)(&fault, diagnostics)?,
+        name: keys.name?,
+        selector: selector?,
+        at: keys.at?,
+        length: keys.length?,
+        every: keys.every,
+        schedule: keys.schedule,
     })
 }
 
-/// The distinct programs that can be hit; empty if one of them does not exist, which is reported.
-fn among(reader: &Reader, service: &Service, is_way: bool, diagnostics: &mut Diagnostics) -> Vec<String> {
-    let programs = service.programs.iter().map(|program| program.name.as_str());
-    // Network faults also work for a `url`, although Tally did not start that service.
-    let mut known: Vec<&str> = programs.collect();
-    if is_way && !known.contains(&service.asked()) {
-        known.push(service.asked());
+/// Reads `kind`, and refuses one whose capability the target lacks.
+fn supported_kind<'a>(
+    table: &Reader,
+    target: &dyn FaultTarget,
+    format: &'a Format,
+    diagnostics: &mut Diagnostics,
+) -> Option<(&'a FaultEntry, KindInfo)> {
+    let name = table.choice("kind", diagnostics)?;
+    let is_supported = |kind: &KindInfo| target.capabilities().contains(&kind.needs);
+    let found = format.faults.iter().find_map(|family| {
+        let kind = family
+            .kinds
+            .iter()
+            .find(|kind| kind.name == name && is_supported(kind))?;
+        Some((family, *kind))
+    });
+    if found.is_none() {
+        let supported = format.fault_kinds().filter(is_supported).map(|kind| kind.name);
+        let written = table.node("kind")?.text()?;
+        table
+            .invalid(
+                "kind",
+                "F0210",
+                format!("`{written}` is not supported for {}", target.noun()),
+                diagnostics,
+            )
+            .label("not for this target")
+            .help(format!("it can be hit by {}", quoted(supported, ", ")));
     }
-    if !reader.has("program") {
-        let asked = known.last().copied().unwrap_or_else(|| service.asked());
-        return vec![asked.to_owned()];
-    }
-    let mut among: Vec<String> = Vec::new();
-    for name in reader
-        .get::<Vec<String>>("program", diagnostics)
-        .iter()
-        .flatten()
-        .map(String::as_str)
-    {
-        if !known.contains(&name) {
-            diagnostics
-                .at(
-                    &reader.place_of("program"),
-                    "F0507",
-                    format!("no program is named `{name}`"),
-                )
-                .label("refers to nothing")
-                .help(one_of(name, known));
-            return Vec::new();
-        }
-        if among.iter().all(|known| known != name) {
-            among.push(name.to_owned());
-        }
-    }
-    among
+    found
 }
 
-/// Reads how many of the programs are hit, which must be at least one.
-fn pick(reader: &Reader, among: &[String], diagnostics: &mut Diagnostics) -> Pick {
-    let pick = match reader.choice("pick", diagnostics) {
-        Some("minority") => Pick::Minority,
-        Some("majority") => Pick::Majority,
-        Some("all") => Pick::All,
-        _ => Pick::One,
-    };
-    if !among.is_empty() && pick.of(among.len()) == 0 {
-        diagnostics
-            .at(
-                &reader.place_of("pick"),
-                "F0210",
-                format!("a minority of {} program(s) is none", among.len()),
-            )
-            .label("nobody to hit")
-            .help("name three or more: `program = [\"a\", \"b\", \"c\"]`");
+/// Reads the victims, and refuses the keys by which other targets select theirs.
+fn select(
+    table: &Reader,
+    keys: SelectorKeys,
+    kind: Option<KindInfo>,
+    target: &dyn FaultTarget,
+    format: &Format,
+    diagnostics: &mut Diagnostics,
+) -> Option<Selector> {
+    let mut foreign: Vec<&str> = SelectorKeys::SECTION.keys.iter().map(|key| key.name).collect();
+    foreign.extend(
+        format
+            .fault_target(None)
+            .iter()
+            .flat_map(|plugin| plugin.selector_keys().0),
+    );
+    foreign.sort_unstable();
+    foreign.dedup();
+    if kind.is_some_and(|kind| kind.needs == Capability::Host) {
+        table.refuse(&foreign, "it hits the whole host: leave it out", diagnostics);
+        return Some(Selector::among(vec![HOST.to_owned()], Pick::One));
     }
-    pick
+    let (own, hint) = target.selector_keys();
+    foreign.retain(|name| !own.contains(name));
+    table.refuse(&foreign, hint, diagnostics);
+    target.select(keys, kind, table, diagnostics)
 }

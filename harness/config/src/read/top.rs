@@ -1,17 +1,16 @@
 //! The top level of the file.
 
-use super::{faults, workload};
+use super::faults::{self, FaultKeys};
 use crate::compare::{self, CompareKeys};
 use crate::diagnose::{Diagnostics, Place};
 use crate::document::{Document, Value};
 use crate::expect::{self, ExpectKeys};
-use crate::fault::keys::FAULT;
 use crate::keys::{Flat, Kind, Reader, Table, defaults};
 use crate::load::{self, LoadKeys};
 use crate::overrides::Scope;
 use crate::service::{self, CheckKeys, NEEDS_TARGET, ProgramKeys, RequestKeys, TargetKeys, WorkloadSafety};
-use crate::validate::{self, FaultPlaces, Places};
-use crate::{Experiment, Extension, Fault, Format, Load, Phases, Safety, Service, Target, keys};
+use crate::validate::{self, Places};
+use crate::{Experiment, Extension, Format, Load, Phases, Safety, Service, Target, keys};
 
 keys! {
     pub(crate) struct FileKeys in "the file" {
@@ -36,7 +35,7 @@ keys! {
         /// Conditions that your service's responses must meet.
         check: Vec<Table<CheckKeys>>;
         /// The faults to inject.
-        fault: Vec<Reader> = Kind::Tables(&FAULT);
+        fault: Vec<Reader> = Kind::Tables(FaultKeys::SECTION);
         /// Conditions on metrics that the run must meet.
         expect: Vec<Table<ExpectKeys>>;
         /// The arms that `tally run` compares.
@@ -116,7 +115,14 @@ pub(super) fn read(
     } else {
         &keys.fault[..]
     };
-    let faults = read_faults(fault_tables, service.as_ref(), &mut places, diagnostics);
+    let read_fault = |table: &Reader| {
+        Some((
+            faults::read(table, service.as_ref(), format, diagnostics)?,
+            table.clone(),
+        ))
+    };
+    let faults;
+    (faults, places.faults) = fault_tables.iter().filter_map(read_fault).unzip();
     // Invalid faults still count as known names, so that one mistake is reported once.
     let fault_names: Vec<&str> = keys
         .fault
@@ -162,9 +168,9 @@ pub(super) fn read(
         plugin.derive_settings(&mut experiment);
     }
     if let Some(plugin) = plugin {
-        plugin.validate(&experiment, &phases, &places.fault_tables, diagnostics);
+        plugin.validate(&experiment, &phases, &places.faults, diagnostics);
     }
-    validate::check(&experiment, &places, diagnostics);
+    validate::check(&experiment, format, &places, diagnostics);
     Some(experiment)
 }
 
@@ -214,36 +220,6 @@ fn read_loads(
         });
     }
     loads
-}
-
-fn read_faults(
-    tables: &[Reader],
-    service: Option<&Service>,
-    places: &mut Places,
-    diagnostics: &mut Diagnostics,
-) -> Vec<Fault> {
-    let mut faults = Vec::new();
-    for table in tables {
-        let fault = match service {
-            Some(Service {
-                workload: Some(workload),
-                ..
-            }) => workload::fault(table, workload, diagnostics),
-            Some(service) => faults::of_service(table, service, diagnostics),
-            None => faults::platform::read(table, diagnostics),
-        };
-        if let Some(fault) = fault {
-            places.faults.push(FaultPlaces {
-                name: table.place_of("name"),
-                at: table.place_of("at"),
-                length: table.place_of("for"),
-                every: table.place_of("every"),
-            });
-            places.fault_tables.push(table.clone());
-            faults.push(fault);
-        }
-    }
-    faults
 }
 
 fn read_safety(

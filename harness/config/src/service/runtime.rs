@@ -92,10 +92,12 @@ pub(crate) fn read(top: &Reader, table: &Reader, diagnostics: &mut Diagnostics) 
     })
 }
 
-/// The keys of `[target]` with which a fault of this kind can be injected.
-pub(crate) fn keys_for(kind: &str) -> Vec<&'static str> {
-    let able = ALL.iter().filter(|(runtime, _)| runtime.faults().contains(&kind));
-    std::iter::once("command")
-        .chain(able.map(|(_, keys)| keys[0]))
-        .collect()
+impl Runtime {
+    /// The keys of `[target]` with which a fault of this kind can be injected.
+    pub fn keys_for(kind: &str) -> Vec<&'static str> {
+        let able = ALL.iter().filter(|(runtime, _)| runtime.faults().contains(&kind));
+        std::iter::once("command")
+            .chain(able.map(|(_, keys)| keys[0]))
+            .collect()
+    }
 }

@@ -1,6 +1,6 @@
 //! Experiments and requests for the tests of judging.
 
-use tally_config::{Experiment, Format, Plan};
+use tally_config::{Experiment, Plan};
 use tally_history::{Completion, Observed, Op, Outcome, RegisterOp, RequestRecord, Timing};
 
 /// A program with one load and a read-back check, so that expectations may name `lost` and `wrong`.
@@ -26,8 +26,8 @@ pub(super) fn experiment(warmup: &str, tables: &str) -> (Experiment, Plan) {
     let text = format!(
         "version = 1\nname = 'case'\nseed = 11\nphases = {{ warmup = '{warmup}', measure = '20s', drain = '40s' }}\n{tables}"
     );
-    let experiment = tally_config::parse(&text, &Format::default()).unwrap();
-    let plan = Plan::expand(&experiment, &Format::default());
+    let experiment = tally_config::parse(&text, tally_faults::format()).unwrap();
+    let plan = Plan::expand(&experiment, tally_faults::format());
     (experiment, plan)
 }
 

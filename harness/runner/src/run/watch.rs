@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 
 use tally_checkers::{AuditLimit, Options};
 use tally_clients::is_valid;
-use tally_config::{Expectation, Experiment, Plan, PlannedFault, When};
+use tally_config::{Expectation, Experiment, Plan, When};
+use tally_core::FaultSpec;
 use tally_history::{Analysis, FaultRecord, InvalidReason, Result, TrialReader, TrialValidity};
 use tally_reports::ExpectationLine;
 
@@ -284,8 +285,8 @@ fn report(checked: Result<()>) {
 }
 
 /// The record of a fault that has not ended.
-fn in_effect_since_due(fault: &PlannedFault) -> FaultRecord {
-    let (kind, role) = (fault.kind.name(), tally_config::role_name(fault.role));
+fn in_effect_since_due(fault: &FaultSpec) -> FaultRecord {
+    let (kind, role) = (fault.kind.name(), fault.selector.name());
     FaultRecord {
         requested: Some(fault.start),
         ..FaultRecord::planned(&fault.name, kind, role, fault.start, u64::MAX - fault.start)

@@ -6,7 +6,7 @@ use kube::core::DynamicObject;
 use kube::{Api, ResourceExt};
 use serde_json::Value;
 use tally_config::{Fault, Service, Workload};
-use tally_core::{FaultAction as _, PodFault, Primitive};
+use tally_core::{PodFault, Primitive};
 use tally_trial::TrialError;
 
 use crate::autoscaler::{Autoscalers, Kind, most};
@@ -109,7 +109,7 @@ fn selects_pods(
     fault: &Fault,
 ) -> Result<(), TrialError> {
     let whole = workload.object.to_string();
-    let Some(labels) = fault.program.as_ref().filter(|labels| **labels != whole) else {
+    let Some(labels) = fault.selector.program.as_ref().filter(|labels| **labels != whole) else {
         return Ok(());
     };
     let api: Api<Pod> = Api::namespaced(server.client.clone(), &workload.object.namespace);

@@ -1,7 +1,7 @@
 //! Which programs get a disk that can fail, and whether this machine can mount one. All others write to the real disk.
 
 use tally_config::{Experiment, Fault};
-use tally_core::{FaultAction as _, Primitive};
+use tally_core::Primitive;
 use tally_trial::TrialError;
 
 fn faults(experiment: &Experiment) -> impl Iterator<Item = &Fault> {
@@ -10,7 +10,7 @@ fn faults(experiment: &Experiment) -> impl Iterator<Item = &Fault> {
 }
 
 pub(crate) fn may_be_hit(experiment: &Experiment, program: &str) -> bool {
-    faults(experiment).any(|fault| fault.among.iter().any(|name| name == program))
+    faults(experiment).any(|fault| fault.selector.among.iter().any(|name| name == program))
 }
 
 /// Refuses a fault of a disk where there is no FUSE.

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use serde_json::Value;
 use tally_config::{Managed, Service, Url};
-use tally_core::{FaultAction as _, Primitive, ProcessFault};
+use tally_core::{Primitive, ProcessFault};
 use tally_programs::Commands;
 use tally_trial::{Deployment, Target, Trial, TrialError};
 

@@ -7,9 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tally_config::{Plan, Service};
-use tally_core::{
-    Built, Capabilities, FaultAction as _, Injection, Injector, NetworkFault, Primitive, ProcessFault,
-};
+use tally_core::{Built, Capabilities, Injection, Injector, NetworkFault, Primitive, ProcessFault};
 use tally_programs::{Action, CommandFault, Commands, ProgramFault, Programs, State};
 use tally_request::{Scope, Template};
 use tally_trial::TrialError;
@@ -112,7 +110,7 @@ pub(crate) fn commands(
         let Some(Primitive::Command(commands)) = fault.kind.primitive() else {
             continue;
         };
-        let program = fault.among.iter().find(|name| {
+        let program = fault.selector.among.iter().find(|name| {
             let mut programs = service.programs.iter();
             programs.any(|program| program.name == **name)
         });

@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 
 use tally_config::{LOAD, Plan, Service};
-use tally_core::{FaultAction as _, Primitive};
+use tally_core::Primitive;
 use tally_programs::reserve_port;
 use tally_proxy::{Proxy, Route};
 use tally_request::Scope;
@@ -39,13 +39,13 @@ impl ProxiedRoutes {
     ) -> Result<Self, TrialError> {
         let is_affected = |from: &str, to: &str| {
             plan.faults.iter().any(|fault| match fault.kind.primitive() {
-                Some(Primitive::Network(network)) => network.may_affect(from, to, &fault.among),
+                Some(Primitive::Network(network)) => network.may_affect(from, to, &fault.selector.among),
                 _ => false,
             })
         };
         let trouble = |error: std::io::Error| TrialError::Setup(format!("no way can be opened: {error}"));
         let (mut all, mut routes) = (Vec::new(), Vec::new());
-        for (from, to) in service.ways() {
+        for (from, to) in service.routes() {
             if !is_affected(from, to) {
                 continue;
             }

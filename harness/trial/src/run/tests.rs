@@ -43,9 +43,9 @@ impl Scripted {
 
     /// Returns how the trial ended, the calls, and the names in the stored fault log.
     fn trial(&self, agents: Option<Agents>) -> (Ended, String, Vec<String>) {
-        let experiment = tally_config::parse(EXPERIMENT, &tally_config::Format::default()).unwrap();
+        let experiment = tally_config::parse(EXPERIMENT, tally_faults::format()).unwrap();
         let (plan, runs) = (
-            Arc::new(Plan::expand(&experiment, &tally_config::Format::default())),
+            Arc::new(Plan::expand(&experiment, tally_faults::format())),
             tempfile::tempdir().unwrap(),
         );
         let start = RunStart {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use tally_config::{Experiment, WorkloadName};
 use tally_model::{Limits, Scaling};
 use tally_platform_config::PlatformExperiment;
+use tally_platform_config::{CLUSTER_ONLY, LOCAL_ONLY, MemberSelector};
 
 use tally_output::{Exit, Output};
 use tally_platform_target::{Location, own_policy};
@@ -110,7 +111,7 @@ fn elsewhere(workload: &WorkloadName, target: Location) -> Option<Idle> {
 /// Faults that exist only on this machine.
 fn local_faults(experiment: &Experiment) -> impl Iterator<Item = Idle> {
     let faults = experiment.faults.iter();
-    let faults = faults.filter(|fault| fault.kind.needs_this_machine());
+    let faults = faults.filter(|fault| LOCAL_ONLY.contains(&fault.kind.info().needs));
     faults.map(|fault| {
         let (name, kind) = (&fault.name, fault.kind.name());
         (
@@ -122,17 +123,18 @@ fn local_faults(experiment: &Experiment) -> impl Iterator<Item = Idle> {
 
 /// Faults that exist only on a cluster.
 fn cluster_faults(experiment: &Experiment) -> impl Iterator<Item = Idle> {
-    let faults = experiment.faults.iter();
-    let faults = faults.filter(|fault| fault.kind.needs_a_cluster() || fault.part.is_some());
-    faults.map(|fault| {
-        let what = match &fault.part {
+    experiment.faults.iter().filter_map(|fault| {
+        let what = match MemberSelector::of(&fault.selector).and_then(|members| members.part) {
             Some(part) => format!("a {part} of its own"),
-            None => format!("kind `{}`", fault.kind.name()),
+            None if CLUSTER_ONLY.contains(&fault.kind.info().needs) => {
+                format!("kind `{}`", fault.kind.name())
+            }
+            None => return None,
         };
-        (
+        Some((
             format!("fault `{}` needs {what}, which is only on a cluster", fault.name),
             "run it with --target kind".to_owned(),
-        )
+        ))
     })
 }
 

@@ -90,9 +90,9 @@ fn trial(run: &str, number: u32, global: &Global, output: &Output) -> Result<Pla
         })?;
     let facts: Facts = recorded.simulation().map_err(unreadable)?;
     let recorded: Plan = plan_of(&run, recorded).map_err(unreadable)?;
-    let stored = run.resolved().map_err(unreadable)?;
+    let mut stored = run.resolved().map_err(unreadable)?;
     tally_platform_config::format()
-        .check_stored(&stored)
+        .restore(&mut stored)
         .map_err(|error| {
             (
                 Exit::BadInput,

@@ -15,7 +15,7 @@ pub(crate) struct Settings {
     pub(crate) policies: Vec<Scaler>,
 }
 
-/// `Format::check_stored` refuses an experiment whose settings cannot be decoded, so the defaults are never a guess.
+/// `Format::restore` refuses an experiment whose settings cannot be decoded, so the defaults are never a guess.
 fn settings(experiment: &Experiment) -> &Settings {
     static DEFAULT: LazyLock<Settings> = LazyLock::new(Settings::default);
     experiment.extension().get().unwrap_or_else(|_| &*DEFAULT)

@@ -1,16 +1,307 @@
-//! What faults mean for the platform's settings, and the other way round.
+//! Faults of the platform: its capabilities, its own kinds, the members that a fault selects, and the settings that faults need.
 
-use tally_config::{Diagnostics, Experiment, Fault, FaultKind, Reader, role_name, say_duration};
-use tally_model::{FaultType, Protocol};
+mod clock;
+mod corrupt;
 
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tally_config::{
+    Diagnostics, Experiment, Fault, FaultEntry, FaultTarget, Kind, NEEDS_TARGET, Reader, SelectorKeys, keys,
+    overlap_by_name, say_duration,
+};
+use tally_core::Capability::{Disk, Host, Partition, Pods, Processes, Traffic};
+use tally_core::{Capability, KindInfo, Pick, Primitive, Selector};
+use tally_model::{FaultType, NodeId, Operation, Protocol};
+
+pub use clock::Clock;
+pub use corrupt::{Corrupt, Lie};
+
+use self::clock::CLOCK;
+use self::corrupt::LIES;
 use crate::experiment::PlatformExperiment;
+
+/// The kinds of fault that only the platform has.
+pub(crate) const KINDS: &[FaultEntry] = &[FaultEntry::of::<Corrupt>(), FaultEntry::of::<Clock>()];
+
+/// The capabilities that the platform has only on this host: not on a cluster, and not in virtual time.
+pub const LOCAL_ONLY: &[Capability] = &[Disk, Host, CLOCK];
+/// The capabilities that it has only on a cluster.
+pub const CLUSTER_ONLY: &[Capability] = &[Pods];
+
+/// The kinds of fault that may hit all members of a role at once: accepted requests survive them.
+const HITS_ALL: &[&str] = &["kill", "pause", "slow"];
+
+const ROLES: Kind = Kind::Choice {
+    of: &[
+        ("worker", "A process that computes tasks."),
+        ("leader", "The replica that leads its set."),
+        ("follower", "A replica that does not lead."),
+        (
+            "control-plane",
+            "The gateway, the scheduler, the queues and everything else that every request passes.",
+        ),
+    ],
+    aliases: &[],
+    instead: &[("node", "`kind = \"node-kill\"` kills the victim's node")],
+};
+const OPERATIONS: Kind = Kind::Choice {
+    of: &[
+        ("add", "Additions."),
+        ("sub", "Subtractions."),
+        ("mul", "Multiplications."),
+        ("div", "Divisions."),
+    ],
+    aliases: &[("+", "add"), ("-", "sub"), ("*", "mul"), ("/", "div")],
+    instead: &[],
+};
+const PARTS: Kind = Kind::choice(&[
+    ("gateway", "Accepts requests and returns their answers."),
+    ("scheduler", "Splits expressions and hands out tasks."),
+    ("fleet", "Starts and replaces sets of workers and replicas."),
+    ("admin", "Checks the health of all members, and reports faults."),
+    ("autoscaler", "Decides how many sets each operation has."),
+]);
+
+keys! {
+    pub(crate) struct MemberKeys in "[[fault]]" {
+        /// Which members of Tally's own platform are hit; needed there unless `member` names one.
+        role: Option<&'static str> = ROLES;
+        /// One member of Tally's own platform by name, in place of `role`: `add-1/worker`, `add-1/replica-2`.
+        member: Option<String>;
+        /// Only sets of this operation, by its name or its symbol.
+        operation: Option<&'static str> = OPERATIONS;
+        /// Which role of the control plane is hit, on a cluster. Default: all of them.
+        part: Option<String> = PARTS;
+    }
+}
+
+/// The platform's fields of a [`Selector`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberSelector {
+    /// The role of the victims.
+    pub role: FaultType,
+    /// Only in sets of this operation.
+    pub operation: Option<Operation>,
+    /// Only this member, whether it leads or not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub member: Option<NodeId>,
+    /// Only this role of the control plane, where its roles are pods of their own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub part: Option<String>,
+}
+
+impl MemberSelector {
+    /// The members that `selector` stands for; none if it names programs or the host.
+    pub fn of(selector: &Selector) -> Option<Self> {
+        Self::deserialize(&selector.plugin)
+            .ok()
+            .filter(|_| selector.program.is_none())
+    }
+
+    /// What the fault log calls the victims of `selector`.
+    pub fn logged_role(selector: &Selector) -> String {
+        match Self::of(selector) {
+            Some(Self {
+                member: Some(NodeId::Replica(..)),
+                ..
+            }) => "replica",
+            Some(members) => role_name(members.role),
+            None => selector.name(),
+        }
+        .to_owned()
+    }
+}
+
+/// The name of a role in files.
+const fn role_name(role: FaultType) -> &'static str {
+    match role {
+        FaultType::Worker => "worker",
+        FaultType::Leader => "leader",
+        FaultType::Follower => "follower",
+        FaultType::ControlPlane => "control-plane",
+    }
+}
+
+/// The platform as a target of faults.
+pub(crate) struct Members;
+
+impl FaultTarget for Members {
+    fn noun(&self) -> &'static str {
+        "Tally's own platform"
+    }
+
+    fn capabilities(&self) -> &'static [Capability] {
+        &[Processes, Traffic, Partition, LIES, Disk, Host, CLOCK, Pods]
+    }
+
+    fn selector_keys(&self) -> (&'static [&'static str], &'static str) {
+        (&["role", "member", "operation", "part", "pick"], NEEDS_TARGET)
+    }
+
+    fn select(
+        &self,
+        common: SelectorKeys,
+        kind: Option<KindInfo>,
+        table: &Reader,
+        diagnostics: &mut Diagnostics,
+    ) -> Option<Selector> {
+        if !table.has("role") && !table.has("member") {
+            table.lacks(
+                "`role` is missing in [[fault]]",
+                "add `role = \"worker\"`: which members are hit",
+                diagnostics,
+            );
+        }
+        let keys = MemberKeys::read(table, diagnostics)?;
+        let member = keys.member.and_then(|name| member(&name, table, diagnostics));
+        let roles = [
+            FaultType::Worker,
+            FaultType::Leader,
+            FaultType::Follower,
+            FaultType::ControlPlane,
+        ];
+        // The leader is not known before the run, so a named replica counts as a follower.
+        let role = roles
+            .into_iter()
+            .find(|role| Some(role_name(*role)) == keys.role)
+            .or(member.map(|member| match member {
+                NodeId::Worker(_) => FaultType::Worker,
+                NodeId::Replica(..) | NodeId::Control => FaultType::Follower,
+            }));
+        let is_allowed = match common.pick {
+            Pick::One | Pick::Minority => true,
+            Pick::Majority => role == Some(FaultType::Follower),
+            Pick::All => kind.is_some_and(|kind| HITS_ALL.contains(&kind.name)),
+        };
+        if !is_allowed {
+            table
+                .invalid(
+                    "pick",
+                    "F0210",
+                    format!("this fault cannot hit `{}`", common.pick.name()),
+                    diagnostics,
+                )
+                .label("too many")
+                .help(
+                    "a `majority` is of `role = \"follower\"`; only `kill`, `pause` and `slow` can hit `all`",
+                );
+        }
+        check_role(role?, kind.map(|kind| kind.needs), table, diagnostics);
+        let of_member = member.and_then(NodeId::set).map(|set| set.operation);
+        let operation = keys.operation.and_then(Operation::from_text).or(of_member);
+        let Value::Object(plugin) = json!(MemberSelector {
+            role: role?,
+            operation,
+            member,
+            part: keys.part
+        }) else {
+            return None;
+        };
+        Some(Selector {
+            pick: common.pick,
+            plugin,
+            ..Selector::default()
+        })
+    }
+
+    fn describe(&self, selector: &Selector) -> String {
+        let Some(MemberSelector {
+            role,
+            operation,
+            member,
+            part,
+        }) = MemberSelector::of(selector)
+        else {
+            return selector.name().to_owned();
+        };
+        let (pick, name) = (selector.pick.name(), role_name(role));
+        match (member, role, operation) {
+            (Some(member), ..) => member.to_string(),
+            (_, FaultType::ControlPlane, _) => format!("the {}", part.as_deref().unwrap_or("control plane")),
+            (.., Some(operation)) => format!("{pick} {name} of {operation}"),
+            _ => format!("{pick} {name}"),
+        }
+    }
+
+    fn overlap(&self, one: &Selector, other: &Selector) -> Option<(String, &'static str)> {
+        fn may_match<T: PartialEq>(one: Option<T>, other: Option<T>) -> bool {
+            one.zip(other).is_none_or(|(one, other)| one == other)
+        }
+        let Some((one, other)) = MemberSelector::of(one).zip(MemberSelector::of(other)) else {
+            return overlap_by_name(one, other);
+        };
+        let overlaps = one.role == other.role
+            && may_match(one.operation, other.operation)
+            && may_match(one.member, other.member);
+        overlaps.then(|| (format!("a {}", role_name(one.role)), "an `operation`"))
+    }
+}
+
+/// Reads the value of `member`.
+fn member(name: &str, table: &Reader, diagnostics: &mut Diagnostics) -> Option<NodeId> {
+    table.refuse(
+        &["role", "pick", "operation"],
+        "`member` says who is hit: leave it out",
+        diagnostics,
+    );
+    let member = name.parse().ok().filter(|member| *member != NodeId::Control);
+    if member.is_none() {
+        table
+            .invalid(
+                "member",
+                "F0301",
+                format!("`{}` is not the name of a member", name.escape_debug()),
+                diagnostics,
+            )
+            .label("here")
+            .help("write its set and its place there: `add-1/worker`, `add-1/replica-2`");
+    }
+    member
+}
+
+/// Refuses keys and capabilities that members with `role` do not have.
+fn check_role(role: FaultType, needs: Option<Capability>, table: &Reader, diagnostics: &mut Diagnostics) {
+    let control_plane = "for `role = \"control-plane\"`";
+    if role == FaultType::ControlPlane {
+        table.no_effect(
+            &["operation", "pick"],
+            control_plane,
+            "leave it out: there is one control plane",
+            diagnostics,
+        );
+        if matches!(needs, Some(Traffic | Partition)) {
+            diagnostics
+                .at(&table.key_place("kind"), "F0210", "only the network of workers and replicas can be broken")
+                .label("not for the control plane")
+                .help("`pause` makes the control plane unresponsive; cut off a `worker`, a `leader` or a `follower`");
+        }
+        return;
+    }
+    table.no_effect(
+        &["part"],
+        &format!("but {control_plane}"),
+        "leave it out, or select the control plane",
+        diagnostics,
+    );
+    if matches!(needs, Some(Disk | CLOCK)) {
+        table
+            .invalid(
+                "role",
+                "F0210",
+                "only the control plane has a disk and uses the wall clock",
+                diagnostics,
+            )
+            .label("has no such thing")
+            .help("write `role = \"control-plane\"`");
+    }
+}
 
 /// Whether a fault makes a member send wrong results.
 pub(crate) fn corrupts(experiment: &Experiment) -> bool {
     experiment
         .faults
         .iter()
-        .any(|fault| matches!(fault.kind, FaultKind::Corrupt | FaultKind::Lie(_)))
+        .any(|fault| fault.kind.downcast::<Corrupt>().is_some())
 }
 
 /// Whether a fault affects the links between members.
@@ -18,7 +309,7 @@ pub(crate) fn breaks_links(experiment: &Experiment) -> bool {
     experiment
         .faults
         .iter()
-        .any(|fault| matches!(fault.kind, FaultKind::Network(_)))
+        .any(|fault| matches!(fault.kind.primitive(), Some(Primitive::Network(_))))
 }
 
 /// Checks that the victim's role exists, and that interrupted work is redelivered before the trial ends.
@@ -29,8 +320,11 @@ pub(crate) fn validate(
     table: &Reader,
     diagnostics: &mut Diagnostics,
 ) {
+    let Some(MemberSelector { role, .. }) = MemberSelector::of(&fault.selector) else {
+        return;
+    };
     let platform = experiment.platform();
-    let (wait, key) = match fault.role {
+    let (wait, key) = match role {
         FaultType::ControlPlane => (platform.timing.visibility, "visibility"),
         FaultType::Worker | FaultType::Leader | FaultType::Follower => {
             (platform.timing.task_timeout, "task_timeout")
@@ -48,8 +342,8 @@ pub(crate) fn validate(
             say_duration(wait)
         ));
     }
-    if platform.protocol == Protocol::None && matches!(fault.role, FaultType::Leader | FaultType::Follower) {
-        let message = format!("there is no {} with `protocol = \"none\"`", role_name(fault.role));
+    if platform.protocol == Protocol::None && matches!(role, FaultType::Leader | FaultType::Follower) {
+        let message = format!("there is no {} with `protocol = \"none\"`", role_name(role));
         table
             .invalid("role", "F0701", message, diagnostics)
             .label("nobody has this role")

@@ -11,5 +11,6 @@ mod plugin;
 mod settings;
 
 pub use experiment::PlatformExperiment;
+pub use fault::{CLUSTER_ONLY, Clock, Corrupt, LOCAL_ONLY, Lie, MemberSelector};
 pub use plan::{MAX_CLOSED, PlatformPlan, user_requests};
 pub use plugin::{Platform, format, parse_live};

@@ -4,8 +4,8 @@ use std::sync::LazyLock;
 
 use tally_base::Diagnostic;
 use tally_config::{
-    Addition, ClosedLoad, Diagnostics, Experiment, Explanation, Extension, Format, Kind, Load, Metric,
-    Payload, Plugin, Reader, Word, optional,
+    Addition, ClosedLoad, Diagnostics, Experiment, Explanation, Extension, FaultEntry, FaultTarget, Format,
+    Kind, Load, Metric, Payload, Plugin, Reader, Word, optional,
 };
 use tally_expression::code;
 
@@ -22,7 +22,7 @@ pub struct Platform;
 
 /// The format of experiment files with the platform.
 pub fn format() -> &'static Format {
-    static FORMAT: LazyLock<Format> = LazyLock::new(|| Format::default().with_plugin(&Platform));
+    static FORMAT: LazyLock<Format> = LazyLock::new(|| tally_faults::format().clone().with_plugin(&Platform));
     &FORMAT
 }
 
@@ -62,11 +62,24 @@ impl Plugin for Platform {
             ),
             add("the file", None, LIVE, Kind::Changes, live),
             add("[[load]]", Some("request"), "expr", expr::KIND, expressions),
+            Addition {
+                table: "[[fault]]",
+                before: Some("program"),
+                keys: fault::MemberKeys::SECTION.keys.to_vec(),
+            },
         ]
     }
 
     fn metrics(&self) -> &'static [Metric] {
         tally_platform_history::metric::ALL
+    }
+
+    fn fault_kinds(&self) -> &'static [FaultEntry] {
+        fault::KINDS
+    }
+
+    fn fault_target(&self) -> &'static dyn FaultTarget {
+        &fault::Members
     }
 
     fn read_target(&self, file: &Reader, is_service: bool, diagnostics: &mut Diagnostics) -> Extension {
@@ -137,6 +150,8 @@ impl Plugin for Platform {
 
     fn topics(&self) -> &'static [(&'static str, &'static str)] {
         &[
+            ("fault.role", "Whom a fault hits"),
+            ("fault.part", "Parts of the control plane"),
             ("load.expr.kind", "Shapes of expressions"),
             ("platform.scaler", "Policies"),
             ("platform.protocol", "Protocols"),

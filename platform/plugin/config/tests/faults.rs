@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use tally_config::{FaultKind, LOAD, Pick, Plan, When, parse};
+use serde_json::json;
+use tally_config::{LOAD, Plan, When, parse};
+use tally_core::{Pick, Primitive};
 use tally_platform_config::{PlatformExperiment, format};
 
 /// A front end that connects to three members of a store, which connect to each other.
@@ -34,7 +36,10 @@ fn a_fault_comes_again_until_the_phase_ends() {
         experiment("kind = \"kill\"\nprogram = [\"a\", \"b\", \"c\"]\npick = \"majority\"\nevery = \"5s\"");
     let experiment = parse(&text, format()).unwrap();
     let fault = &experiment.faults[0];
-    assert_eq!((fault.pick, fault.among.len()), (Pick::Majority, 3));
+    assert_eq!(
+        (fault.selector.pick, fault.selector.among.len()),
+        (Pick::Majority, 3)
+    );
     let plan = Plan::expand(&experiment, format());
     let second = |nanos: u64| nanos / 1_000_000_000;
     let times: Vec<_> = plan
@@ -43,7 +48,7 @@ fn a_fault_comes_again_until_the_phase_ends() {
         .map(|fault| (fault.name.as_str(), second(fault.start)))
         .collect();
     assert_eq!(times, [("f#1", 3), ("f#2", 8), ("f#3", 13), ("f#4", 18)]);
-    assert_ne!(plan.faults[0].choice, plan.faults[1].choice);
+    assert_ne!(plan.faults[0].seed, plan.faults[1].seed);
     assert_eq!(plan.windows(&When::During(Some("f".to_owned()))).len(), 4);
     assert!(
         fault.times(Duration::from_secs(18)).count() == 4,
@@ -106,15 +111,15 @@ fn picks_are_of_those_that_there_are() {
 /// Programs on the same side of a partition still reach each other; a slow program is slow for its callers, but not in its own
 /// calls.
 #[test]
-fn a_fault_hurts_the_ways_that_it_says() {
+fn a_fault_affects_the_routes_that_it_says() {
     let hurt = |fault: &str, victims: &[&str]| -> Vec<String> {
         let experiment = parse(&experiment(fault), format()).unwrap();
         let service = experiment.service().unwrap();
-        let FaultKind::Network(network) = &experiment.faults[0].kind else {
+        let Some(Primitive::Network(network)) = experiment.faults[0].kind.primitive() else {
             panic!("{fault} is a fault of the network");
         };
-        let ways = service.ways().into_iter();
-        let hurt = ways.filter(|(from, to)| network.hurts(from, to, |name| victims.contains(&name)));
+        let routes = service.routes().into_iter();
+        let hurt = routes.filter(|(from, to)| network.affects(from, to, |name| victims.contains(&name)));
         hurt.map(|(from, to)| format!("{from}>{to}")).collect()
     };
     assert_eq!(LOAD, "");
@@ -200,19 +205,25 @@ fn a_fault_of_a_members_network_is_read() {
     );
 }
 
-/// Messages about an experiment with a fault, of Tally's own platform or of a service that `target` describes.
-fn told(target: &str, fault: &str) -> Vec<String> {
+/// An experiment with a fault, of Tally's own platform or of a service that `target` describes.
+fn with_fault(target: &str, fault: &str) -> String {
     let asks = if target.is_empty() {
         "expr = { kind = \"flat\" }"
     } else {
         "request = \"GET /\""
     };
-    let text = format!(
+    format!(
         "version = 1\nname = \"x\"\nphases = {{ measure = \"20s\", drain = \"60s\" }}\n{target}\n\
          [[load]]\nname = \"l\"\npattern = \"constant\"\nrate = \"5/s\"\n{asks}\n\
          [[fault]]\nname = \"f\"\nat = \"2s\"\nfor = \"1s\"\n{fault}\n"
-    );
-    let diagnostics = parse(&text, format()).err().unwrap_or_default();
+    )
+}
+
+/// The messages about it.
+fn messages(target: &str, fault: &str) -> Vec<String> {
+    let diagnostics = parse(&with_fault(target, fault), format())
+        .err()
+        .unwrap_or_default();
     diagnostics
         .iter()
         .map(|problem| problem.message.clone())
@@ -239,7 +250,7 @@ fn faults_of_the_machine_hit_what_is_on_it() {
         (HERE, "kind = \"busy\"".to_owned()),
         (PROGRAM, "kind = \"memory\"\nmost = \"64MiB\"".to_owned()),
     ] {
-        assert_eq!(told(target, &fault), [""; 0], "{fault}");
+        assert_eq!(messages(target, &fault), [""; 0], "{fault}");
     }
     for (target, fault, named) in [
         (
@@ -271,7 +282,7 @@ fn faults_of_the_machine_hit_what_is_on_it() {
             "`memory`",
         ),
         (PROGRAM, "kind = \"disk-full\"".to_owned(), "`disk-full`"),
-        (PROGRAM, "kind = \"memory\"".to_owned(), "`most`"),
+        (PROGRAM, "kind = \"memory\"".to_owned(), "`limit`"),
         (HERE, "kind = \"memory\"\nmost = \"64MiB\"".to_owned(), "`memory`"),
         (HERE, "kind = \"power-loss\"".to_owned(), "`power-loss`"),
         (
@@ -281,10 +292,84 @@ fn faults_of_the_machine_hit_what_is_on_it() {
         ),
         (AWAY, "kind = \"busy\"".to_owned(), "`busy`"),
     ] {
-        let told = told(target, &fault);
+        let told = messages(target, &fault);
         assert!(
             told.len() == 1 && told[0].contains(named),
             "{target} {fault}: {told:?}"
         );
+    }
+}
+
+/// A kind is stored and logged as in earlier releases, by its current names and by its released ones, and can be restored.
+#[test]
+fn kinds_keep_their_stored_form() {
+    const STORE: &str = "[target]\ncommand = [\"./x\", \"{{ folder }}\"]";
+    let network = |does: &str, way: &str| json!({ "network": { "does": does, "way": way } });
+    let (busy, memory) = (
+        json!({ "neighbour": { "busy": 1 } }),
+        json!({ "neighbour": { "memory": 1 << 20 } }),
+    );
+    for (target, keys, logged, stored) in [
+        (STORE, "'kill'", "kill", json!("kill")),
+        (
+            STORE,
+            "'silence'\nway = 'there'",
+            "silence",
+            network("silence", "there"),
+        ),
+        (
+            STORE,
+            "'blackhole'\ndirection = 'upstream'",
+            "silence",
+            network("silence", "there"),
+        ),
+        (
+            STORE,
+            "'blackhole'\ndirection = 'downstream'",
+            "silence",
+            network("silence", "back"),
+        ),
+        (STORE, "'half-open'", "half-open", network("half-open", "both")),
+        (STORE, "'busy'", "busy", busy.clone()),
+        ("", "'cpu-stress'", "busy", busy),
+        (STORE, "'memory'\nmost = '1MiB'", "memory", memory.clone()),
+        (STORE, "'memory'\nlimit = '1MiB'", "memory", memory),
+        (STORE, "'disk-full'", "disk-full", json!({ "disk": "full" })),
+        (
+            STORE,
+            "'command'\ndo = ['x']",
+            "command",
+            json!({ "command": { "do": ["x"] } }),
+        ),
+        (
+            "",
+            "'node-kill'\nrole = 'worker'",
+            "node-kill",
+            json!("node-kill"),
+        ),
+        ("", "'corrupt'\nrole = 'leader'", "corrupt", json!("corrupt")),
+        (
+            "",
+            "'corrupt'\nrole = 'leader'\nhow = 'mute'",
+            "corrupt",
+            json!({ "lie": "mute" }),
+        ),
+        (
+            "",
+            "'clock'\nrole = 'control-plane'\noffset = '-2s'",
+            "clock",
+            json!({ "clock": { "ahead": -2_000 } }),
+        ),
+    ] {
+        let written = json!(parse(&with_fault(target, &format!("kind = {keys}")), format()).unwrap());
+        let fault = &written["faults"][0];
+        assert_eq!(fault["kind"], stored, "{keys}");
+        assert!(
+            fault["role"].is_string() && fault["pick"] == "one" && fault.get("operation").is_some(),
+            "{fault}"
+        );
+        let mut restored = serde_json::from_value(written).unwrap();
+        format().restore(&mut restored).unwrap();
+        assert_eq!(restored.faults[0].kind.info().stored_name, logged);
     }
 }

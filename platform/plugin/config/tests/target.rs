@@ -39,8 +39,8 @@ fn a_service_does_not_depend_on_the_plugin() {
     );
     for (writer, reader) in [(formats[0], formats[1]), (formats[1], formats[0])] {
         let experiment = parse(SERVICE, writer).unwrap();
-        let stored: Experiment = serde_json::from_value(json!(experiment)).unwrap();
-        assert_eq!((reader.check_stored(&stored), &stored), (Ok(()), &experiment));
+        let mut stored: Experiment = serde_json::from_value(json!(experiment)).unwrap();
+        assert_eq!((reader.restore(&mut stored), &stored), (Ok(()), &experiment));
     }
 }
 
@@ -48,7 +48,7 @@ fn a_service_does_not_depend_on_the_plugin() {
 #[test]
 fn damaged_settings_are_reported() {
     let experiment = parse(format().templates()[1].1, format()).unwrap();
-    let check = |stored: Value| format().check_stored(&serde_json::from_value(stored).unwrap());
+    let check = |stored: Value| format().restore(&mut serde_json::from_value(stored).unwrap());
     assert_eq!(check(json!(experiment)), Ok(()));
     for path in ["/platform/protocol", "/loads/0/shape"] {
         let mut stored = json!(experiment);

@@ -18,6 +18,7 @@ use std::sync::Arc;
 use tally_core::{Built, Capabilities, DiskFault, Injection, Injector, NetworkFault, PodFault, ProcessFault};
 use tally_local::DiskOrClockFault;
 use tally_model::{Observation, PlatformConfig};
+use tally_platform_config::{Clock, Corrupt, MemberSelector};
 
 pub use action::{Action, MessageFault, Signal};
 use cluster::{ClusterFault, ClusterMembers, PodAction};
@@ -25,7 +26,7 @@ use control_plane::ControlPlaneFault;
 pub use impact::{Answered, explain};
 use local::{LocalFault, Supervisor};
 use member::MemberFault;
-pub use victims::{Selection, Victim, logged_role};
+pub use victims::{Selection, Victim};
 
 /// Where the platform runs.
 pub(crate) enum Site {
@@ -54,7 +55,7 @@ impl<'w> PlatformFaults<'w> {
             pods: Some(platform.clone()),
             commands: None,
             host: matches!(platform.site, Site::Local(_)),
-            role: Some(logged_role),
+            role: Some(MemberSelector::logged_role),
             plugin: Some(platform),
         }
     }
@@ -157,11 +158,13 @@ impl Injector<DiskFault> for PlatformFaults<'_> {
 
 impl Injector<dyn Any> for PlatformFaults<'_> {
     fn fault<'a>(&'a self, fault: &dyn Any, injection: Injection<'a>) -> Built<'a> {
-        if let Some(tally_config::FaultKind::Clock(clock)) = fault.downcast_ref() {
-            return self.control_plane(DiskOrClockFault::Clock(clock.ahead), injection);
+        if let Some(Clock { ahead }) = fault.downcast_ref() {
+            return self.control_plane(DiskOrClockFault::Clock(*ahead), injection);
         }
-        let role = Selection::of(self.config, &injection)?.role;
-        let action = fault.downcast_ref().and_then(|how| Action::corrupt(how, role));
+        let role = Selection::of(self.config, &injection)?.members.role;
+        let action = fault
+            .downcast_ref()
+            .map(|Corrupt { how }| Action::corrupt(*how, role));
         self.members(action, injection)
     }
 }

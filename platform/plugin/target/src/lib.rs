@@ -25,7 +25,7 @@ mod target;
 mod world;
 
 pub use attached::attached;
-pub use fault::{Action, Answered, MessageFault, Selection, Signal, Victim, explain, logged_role};
+pub use fault::{Action, Answered, MessageFault, Selection, Signal, Victim, explain};
 pub use location::Location;
 pub use ready::wait_until_ready;
 pub use rehearsal::{Rehearsed, rehearse};

@@ -5,7 +5,8 @@ use std::time::Duration;
 use tally_core::{FaultError, FaultSpec, Silent};
 use tally_history::{Effect, FaultRecord};
 use tally_model::{NodeId, PlatformConfig, SetState};
-use tally_platform_target::{Action, MessageFault, Selection, Signal, Victim, logged_role};
+use tally_platform_config::MemberSelector;
+use tally_platform_target::{Action, MessageFault, Selection, Signal, Victim};
 use tally_simulated::World;
 use tally_substrate::{Count, PodIndex};
 
@@ -43,11 +44,11 @@ impl Fault {
         let injection = spec.injection(&cx);
         let what = Selection::of(platform, &injection).and_then(|selection| {
             let unsupported = || format!("`{}` cannot be done in virtual time", spec.kind.name());
-            let action = Action::of(&spec.kind, selection.role).ok_or_else(unsupported)?;
+            let action = Action::of(&spec.kind, selection.members.role).ok_or_else(unsupported)?;
             Ok((selection, action))
         });
         let record = FaultRecord {
-            role: logged_role(&spec.selector),
+            role: MemberSelector::logged_role(&spec.selector),
             ..injection.record()
         };
         Self {

@@ -88,7 +88,7 @@ pub(crate) fn play(
     let zero = TrialStart(world.now());
     let tag = format!("{}-{}", setup.tag, setup.number);
     world.play(timeline(setup.plan, &tag));
-    let faults = setup.plan.fault_specs().into_iter();
+    let faults = setup.plan.faults.iter().cloned();
     let faults = faults.map(|spec| Fault::new(spec, setup.platform)).collect();
     let mut stage = SimulatedRunner {
         setup: &setup,

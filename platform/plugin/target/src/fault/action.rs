@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tally_core::{Direction, FaultKind, NetworkFailure, NetworkFault, Primitive, ProcessFault};
 use tally_model::FaultType;
+use tally_platform_config::{Corrupt, Lie as How};
 use tally_roles::lies::Lie;
 use tally_substrate::{Count, Flow, LinkConditions, NetworkFailure as Link, NodeNetworkFault};
 
@@ -57,7 +58,7 @@ impl Action {
         match kind.primitive() {
             Some(Primitive::Process(fault)) => Self::process(fault),
             Some(Primitive::Network(fault)) => Self::network(&fault),
-            _ => Self::corrupt(kind.downcast()?, role),
+            _ => Some(Self::corrupt(kind.downcast::<Corrupt>()?.how, role)),
         }
     }
 
@@ -105,21 +106,19 @@ impl Action {
         }))
     }
 
-    pub(super) fn corrupt(how: &tally_config::FaultKind, role: FaultType) -> Option<Self> {
-        use tally_config::{FaultKind as K, Lie as Corrupt};
-        Some(Self::Messages(MessageFault::Lie(match how {
+    pub(super) fn corrupt(how: How, role: FaultType) -> Self {
+        Self::Messages(MessageFault::Lie(match how {
             // A worker needs no lie: a signal makes it compute wrong results.
-            K::Corrupt if role == FaultType::Worker => return Some(Self::Signal(Signal::Corrupt)),
-            K::Corrupt => Lie::Wrong,
-            K::Lie(Corrupt::Equivocate) => Lie::Twin(HALF),
-            K::Lie(Corrupt::Replay) => Lie::Replay,
-            K::Lie(Corrupt::Forge) => Lie::Forge,
-            K::Lie(Corrupt::Mute) => Lie::Mute,
-            K::Lie(Corrupt::Slow) => Lie::Slow(LATE),
-            K::Lie(Corrupt::Withhold) => Lie::Withhold,
-            K::Lie(Corrupt::Flood) => Lie::Flood,
-            _ => return None,
-        })))
+            How::Wrong if role == FaultType::Worker => return Self::Signal(Signal::Corrupt),
+            How::Wrong => Lie::Wrong,
+            How::Equivocate => Lie::Twin(HALF),
+            How::Replay => Lie::Replay,
+            How::Forge => Lie::Forge,
+            How::Mute => Lie::Mute,
+            How::Slow => Lie::Slow(LATE),
+            How::Withhold => Lie::Withhold,
+            How::Flood => Lie::Flood,
+        }))
     }
 }
 

@@ -82,7 +82,7 @@ impl<'a> ClusterFault<'a> {
 
     /// The pods of the control plane: only those of the selected role, if there is one.
     fn control_plane(&self) -> Result<Vec<PodVictim>, FaultError> {
-        let part = self.selection.part.as_deref();
+        let part = self.selection.members.part.as_deref();
         let wanted = |pod: &PodFact| match part {
             Some(part) => pod.component == part,
             None => CONTROL.contains(&pod.component.as_str()),
@@ -207,7 +207,7 @@ fn lost(pods: &[PodFact], before: &PodFact) -> Option<String> {
 
 impl Fault for ClusterFault<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
-        self.hit = if self.selection.role == FaultType::ControlPlane {
+        self.hit = if self.selection.members.role == FaultType::ControlPlane {
             self.control_plane()?
         } else {
             self.members()?

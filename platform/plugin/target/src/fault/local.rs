@@ -157,7 +157,7 @@ impl<'a> LocalFault<'a> {
 
 impl Fault for LocalFault<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
-        let sets = if self.selection.role == FaultType::ControlPlane {
+        let sets = if self.selection.members.role == FaultType::ControlPlane {
             Vec::new()
         } else {
             self.supervisor.sets()?

@@ -7,9 +7,9 @@ use std::time::Duration;
 use rand::SeedableRng;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
-use serde::Deserialize;
-use tally_core::{FaultError, Injection, Pick, Selector};
+use tally_core::{FaultError, Injection, Pick};
 use tally_model::{FaultType, MemberRole, NodeId, Operation, PlatformConfig, SetRecord, SetState};
+use tally_platform_config::MemberSelector;
 
 use crate::gateway::Client;
 
@@ -42,42 +42,16 @@ pub(super) fn current_sets(gateway: SocketAddr) -> Result<Vec<SetRecord>, FaultE
 }
 
 /// The members that a fault hits.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Selection {
-    /// Their role.
-    pub role: FaultType,
-    /// Only in sets of this operation.
-    operation: Option<Operation>,
-    /// Only this member, whether it leads or not.
-    member: Option<NodeId>,
-    /// Only this role of the control plane, where its roles are pods of their own.
-    pub(super) part: Option<String>,
+    /// The candidates.
+    pub members: MemberSelector,
     /// The maximum number of victims.
-    #[serde(skip)]
     count: usize,
-    #[serde(skip)]
     seed: u64,
 }
 
-/// What the fault log calls the victims of a selector.
-pub fn logged_role(selector: &Selector) -> String {
-    match Selection::read(selector) {
-        Ok(_) if selector.program.is_some() => selector.name(),
-        Ok(Selection {
-            member: Some(NodeId::Replica(..)),
-            ..
-        }) => "replica",
-        Ok(selection) => tally_config::role_name(selection.role),
-        Err(_) => "",
-    }
-    .to_owned()
-}
-
 impl Selection {
-    fn read(selector: &Selector) -> Result<Self, FaultError> {
-        Self::deserialize(&selector.plugin).map_err(FaultError::of)
-    }
-
     /// The victims of an injection: no more than the platform must tolerate, unless the file asks for more.
     ///
     /// # Errors
@@ -93,7 +67,7 @@ impl Selection {
         Ok(Self {
             count,
             seed: injection.seed,
-            ..Self::read(injection.selector)?
+            members: MemberSelector::of(injection.selector).ok_or_else(|| injection.unsupported())?,
         })
     }
 
@@ -101,10 +75,12 @@ impl Selection {
     #[cfg(test)]
     pub(super) const fn with_role(role: FaultType, count: usize) -> Self {
         Self {
-            role,
-            operation: None,
-            member: None,
-            part: None,
+            members: MemberSelector {
+                role,
+                operation: None,
+                member: None,
+                part: None,
+            },
             count,
             seed: 3,
         }
@@ -115,8 +91,8 @@ impl Selection {
     /// # Errors
     /// If there is no such member.
     pub fn choose(&self, sets: &[SetRecord]) -> Result<Vec<Victim>, FaultError> {
-        let wanted = self.operation;
-        let role = match self.role {
+        let wanted = self.members.operation;
+        let role = match self.members.role {
             FaultType::ControlPlane => {
                 let pod = "control-plane".to_owned();
                 return Ok(vec![Victim {
@@ -143,7 +119,7 @@ impl Selection {
         for set in ready {
             let mut members: Vec<_> = set
                 .members()
-                .filter(|member| match self.member {
+                .filter(|member| match self.members.member {
                     Some(named) => member.node == named,
                     None => set.role_of(member.node) == Some(role),
                 })
@@ -164,7 +140,7 @@ impl Selection {
             }
         }
         if victims.is_empty() {
-            if let Some(named) = self.member {
+            if let Some(named) = self.members.member {
                 return Err(FaultError(format!("{named} is in no ready set")));
             }
             let of = wanted.map_or(String::new(), |operation| format!(" of operation {operation}"));
@@ -258,7 +234,7 @@ mod tests {
     fn a_member_is_hit_by_its_name() {
         let sets = [set(0, SetState::Ready), set(1, SetState::Ready)];
         let mut named = Selection::with_role(FaultType::Follower, 1);
-        named.member = "add-1/replica-1".parse().ok();
+        named.members.member = "add-1/replica-1".parse().ok();
         assert_eq!(named.choose(&sets).unwrap()[0].pod, "add-1-replica-1-2");
         assert!(named.choose(&sets[..1]).is_err());
     }

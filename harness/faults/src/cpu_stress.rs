@@ -7,9 +7,68 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use rustix::time::{ClockId, clock_gettime};
+use serde::{Deserialize, Serialize};
+use tally_config::{Diagnostics, FaultFamily, FaultTable, Key, Kind, Service, Word, keys};
+use tally_core::{Built, Capabilities, Capability, Fault, FaultAction, FaultError, Injection, KindInfo};
 use tally_history::Effect;
 
-use crate::{Fault, FaultError, Injection};
+const CPU_STRESS: KindInfo = KindInfo::new(
+    "cpu-stress",
+    Capability::Host,
+    "A noisy neighbour keeps `cores` CPUs of this host busy, which leaves less CPU time for everything else on it.",
+)
+.released_as("busy");
+
+keys! {
+    #[derive(Serialize, Deserialize)]
+    pub(crate) struct CpuStress in "[[fault]]" {
+        /// cpu-stress: how many CPUs are kept busy.
+        #[serde(rename = "busy")]
+        cores: u32 = Kind::integer(1, 1_024), default 1;
+    }
+}
+
+impl FaultFamily for CpuStress {
+    const KINDS: &[KindInfo] = &[CPU_STRESS];
+    const KEYS: &[Key] = Self::SECTION.keys;
+    const INSTEAD: &[Word] = &[("cpu", "`cpu-stress` keeps CPUs busy")];
+    const STORED_AS: Option<&str> = Some("neighbour");
+
+    fn parse(fault: &FaultTable<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        if fault.service.is_some_and(|service| !is_on_this_host(service)) {
+            fault.needs_local_service(diagnostics);
+        }
+        Self::read(fault, diagnostics)
+    }
+}
+
+fn is_on_this_host(service: &Service) -> bool {
+    // The loopback addresses: 127.0.0.0/8 and ::1 (RFC 6890).
+    let is_loopback = |host: &str| host == "localhost" || host == "::1" || host.starts_with("127.");
+    let url = service.url.as_ref();
+    !service.programs.is_empty() || url.map_or(service.managed.is_some(), |url| is_loopback(&url.host))
+}
+
+impl FaultAction for CpuStress {
+    fn info(&self) -> KindInfo {
+        CPU_STRESS
+    }
+
+    fn build<'a>(&self, on: &'a Capabilities<'_>, injection: Injection<'a>) -> Built<'a> {
+        if !on.host {
+            return Err(injection.unsupported());
+        }
+        Ok(Box::new(CpuLoad::new(self.cores, injection)))
+    }
+
+    fn details(&self) -> String {
+        format!("{} CPU{}", self.cores, if self.cores == 1 { "" } else { "s" })
+    }
+
+    fn only_delays(&self) -> bool {
+        true
+    }
+}
 
 /// The CPU time that proves that a thread is running.
 const SEEN: Duration = Duration::from_millis(10);
@@ -17,8 +76,7 @@ const SEEN: Duration = Duration::from_millis(10);
 const EFFECT: Duration = Duration::from_secs(10);
 
 /// The threads that keep CPUs busy.
-#[derive(Debug)]
-pub struct CpuLoad<'a> {
+struct CpuLoad<'a> {
     injection: Injection<'a>,
     cores: u32,
     /// Each with the nanoseconds of CPU time that it has used.
@@ -27,8 +85,7 @@ pub struct CpuLoad<'a> {
 }
 
 impl<'a> CpuLoad<'a> {
-    /// Uses `cores` CPUs.
-    pub fn new(cores: u32, injection: Injection<'a>) -> Self {
+    fn new(cores: u32, injection: Injection<'a>) -> Self {
         Self {
             injection,
             cores,
@@ -126,7 +183,7 @@ impl Drop for CpuLoad<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Selector, Silent};
+    use tally_core::{Selector, Silent};
 
     /// The threads use CPU time, report how much, and stop at the end.
     #[test]

@@ -1,0 +1,163 @@
+//! Checks the times of faults: against the phases, the safety limit and each other.
+
+use std::time::Duration;
+
+use crate::diagnose::Diagnostics;
+use crate::keys::Reader;
+use crate::units::say_duration;
+use crate::{Experiment, Fault, FaultTarget};
+
+/// The most occurrences of one fault in a trial.
+const MAX_OCCURRENCES: usize = 100;
+
+/// `tables` are those of the experiment's faults.
+pub(super) fn check(
+    experiment: &Experiment,
+    target: &dyn FaultTarget,
+    tables: &[Reader],
+    diagnostics: &mut Diagnostics,
+) {
+    let (all, measure) = (&experiment.faults, experiment.phases.measure);
+    for (index, (fault, table)) in all.iter().zip(tables).enumerate() {
+        within_limits(fault, experiment, table, diagnostics);
+        repetition(fault, measure, table, diagnostics);
+        schedule(fault, all, measure, table, diagnostics);
+        let overlap = all[..index]
+            .iter()
+            .filter(|other| !fault.shares_schedule(other))
+            .find_map(|other| {
+                Some((
+                    other,
+                    target.overlap(&fault.selector, &other.selector)?,
+                    end_of_overlap(fault, other, measure)?,
+                ))
+            });
+        if let Some((other, (victims, key), end)) = overlap {
+            let message = format!(
+                "`{}` overlaps `{}`, which also hits {victims}",
+                fault.name, other.name
+            );
+            table
+                .invalid("at", "F0602", message, diagnostics)
+                .label("their effects could not be told apart")
+                .help(format!(
+                    "begin at {} or later, or give each {key} of its own",
+                    say_duration(end)
+                ));
+        }
+    }
+}
+
+fn within_limits(fault: &Fault, experiment: &Experiment, table: &Reader, diagnostics: &mut Diagnostics) {
+    let (name, measure, longest) = (
+        &fault.name,
+        experiment.phases.measure,
+        experiment.safety.max_fault,
+    );
+    let [at, phase, left] = [fault.at, measure, measure.saturating_sub(fault.at)].map(say_duration);
+    if fault.at >= measure {
+        table
+            .invalid(
+                "at",
+                "F0601",
+                format!("`{name}` begins {at} into a measure phase of {phase}"),
+                diagnostics,
+            )
+            .label("outside of the measure phase")
+            .help("`at` counts from the start of the measure phase");
+    } else if fault.at.saturating_add(fault.length) > measure {
+        table
+            .invalid(
+                "for",
+                "F0601",
+                format!("`{name}` ends after the measure phase of {phase}"),
+                diagnostics,
+            )
+            .label("outside of the measure phase")
+            .help(format!("at most {left} are left after `at`"));
+    }
+    if fault.length > longest {
+        table
+            .invalid(
+                "for",
+                "F0901",
+                format!("`{name}` lasts longer than {}", say_duration(longest)),
+                diagnostics,
+            )
+            .label("not allowed")
+            .help("shorten it, or raise `max_fault` in [safety]");
+    }
+}
+
+/// Refuses a fault that is repeated before it ends, or too often.
+fn repetition(fault: &Fault, measure: Duration, table: &Reader, diagnostics: &mut Diagnostics) {
+    let (name, Some(every)) = (&fault.name, fault.every) else {
+        return;
+    };
+    if every <= fault.length {
+        let [length, every] = [fault.length, every].map(say_duration);
+        table
+            .invalid(
+                "every",
+                "F0602",
+                format!("`{name}` lasts {length} and comes again after {every}"),
+                diagnostics,
+            )
+            .label("it would never be over")
+            .help("write more than `for`, and leave time to recover");
+    } else if fault.times(measure).nth(MAX_OCCURRENCES).is_some() {
+        table
+            .invalid(
+                "every",
+                "F0605",
+                format!("`{name}` would come more than {MAX_OCCURRENCES} times"),
+                diagnostics,
+            )
+            .label("too often")
+            .help("write a longer time, or shorten `measure`");
+    }
+}
+
+/// Refuses a schedule that has nothing to draw from, or no time for each member.
+fn schedule(fault: &Fault, all: &[Fault], measure: Duration, table: &Reader, diagnostics: &mut Diagnostics) {
+    let Some(name) = &fault.schedule else { return };
+    let (members, slots) = fault.slots(all, measure);
+    let (first, count) = (members[0], members.len());
+    let slots = slots.take(count).count();
+    let (message, help) = if count == 1 {
+        (
+            format!("schedule `{name}` has only this fault"),
+            "give another fault the same `schedule`, or leave it out",
+        )
+    } else if fault.every.is_none() || (fault.at, fault.every) != (first.at, first.every) {
+        (
+            format!("the faults of schedule `{name}` do not share their times"),
+            "give all of them the same `at` and `every`",
+        )
+    } else if slots < count && fault.name == first.name {
+        (
+            format!("schedule `{name}` has {count} faults and time for {slots}"),
+            "shorten `every`, or lengthen `measure`",
+        )
+    } else {
+        return;
+    };
+    table
+        .invalid("every", "F0602", message, diagnostics)
+        .label("in this schedule")
+        .help(help);
+}
+
+/// The end of the first occurrence of `other` that overlaps one of `fault`.
+fn end_of_overlap(fault: &Fault, other: &Fault, measure: Duration) -> Option<Duration> {
+    let spans = |fault: &Fault| {
+        let length = fault.length;
+        fault
+            .times(measure)
+            .take(MAX_OCCURRENCES)
+            .map(move |at| at..at.saturating_add(length))
+    };
+    let first =
+        spans(other).find(|theirs| spans(fault).any(|own| theirs.start < own.end && own.start < theirs.end));
+    first.map(|span| span.end)
+}

@@ -1,0 +1,279 @@
+//! Network faults.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tally_config::{
+    Diagnostics, FaultFamily, FaultTable, HOUR, Key, Kind, Service, Word, keys, one_of, say_duration,
+};
+use tally_core::{Capability, Direction, FaultAction, KindInfo, NetworkFailure, NetworkFault, Primitive};
+
+const SLOW: KindInfo = KindInfo::new(
+    "slow",
+    Capability::Traffic,
+    "The link to the victim is slow or lossy: by `delay`, `jitter`, `loss` and other keys, one or several.",
+);
+const BLACKHOLE: KindInfo = KindInfo::new(
+    "blackhole",
+    Capability::Traffic,
+    "Nothing reaches the victim, and no connection breaks. What was sent meanwhile arrives at the end.",
+)
+.released_as("silence");
+const PARTITION: KindInfo = KindInfo::new(
+    "partition",
+    Capability::Partition,
+    "Like `blackhole`, and nothing from the victim reaches others either. Victims still reach each other.",
+);
+const REFUSE: KindInfo = KindInfo::new(
+    "refuse",
+    Capability::Connections,
+    "Connections to the program are reset and new ones refused, as if nothing were listening.",
+);
+const RESET: KindInfo = KindInfo::new(
+    "reset",
+    Capability::Connections,
+    "Connections to the program are reset, and new ones as soon as they are made.",
+);
+const HALF_OPEN: KindInfo = KindInfo::new(
+    "half-open",
+    Capability::Connections,
+    "The program loses every open connection, and its clients find out only at the end.",
+);
+
+const DIRECTIONS: Kind = Kind::Choice {
+    of: &[
+        ("both", "Traffic to and from the victim."),
+        ("upstream", "Traffic to the victim: it receives nothing."),
+        (
+            "downstream",
+            "Traffic from the victim: it handles requests, but its responses are affected.",
+        ),
+    ],
+    aliases: &[("there", "upstream"), ("back", "downstream")],
+    instead: &[],
+};
+
+keys! {
+    struct Keys in "[[fault]]" {
+        /// Only connections that this program opens. Default: all, including those of the load.
+        from: Option<String> = Kind::Name;
+        /// slow, blackhole: which traffic is affected.
+        direction: &'static str = DIRECTIONS, default "both", alias "way";
+        /// slow: how much longer a round trip takes.
+        delay: Option<Duration> = Kind::duration(1, HOUR);
+        /// slow: the largest deviation from `delay`, drawn uniformly. Default: none.
+        jitter: Option<Duration> = Kind::duration(1, HOUR);
+        /// slow: bytes per second in each direction, for all connections together: `64KiB`.
+        bandwidth: Option<u64> = Kind::size(1, 1 << 40);
+        /// slow: the share of packets that are lost. TCP retransmits them, so clients see a stall of 200 ms, doubled on each further loss. Messages of Tally's own platform are lost for good.
+        loss: Option<f64> = Kind::number(0.0001, 0.9);
+        /// slow, on Tally's own platform: the share of messages that arrive twice.
+        duplicate: Option<f64> = Kind::number(0.0001, 1.0);
+        /// slow, on Tally's own platform: the share of messages that are held for 20 ms, so that later ones overtake them.
+        reorder: Option<f64> = Kind::number(0.0001, 1.0);
+    }
+}
+
+/// The keys that only `slow` takes.
+const OF_SLOW: &[&str] = &["delay", "jitter", "bandwidth", "loss", "duplicate", "reorder"];
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Network(NetworkFault);
+
+impl FaultFamily for Network {
+    const KINDS: &[KindInfo] = &[SLOW, BLACKHOLE, PARTITION, REFUSE, RESET, HALF_OPEN];
+    const KEYS: &[Key] = Keys::SECTION.keys;
+    const INSTEAD: &[Word] = &[
+        ("net", "`slow` has delay, bandwidth and loss"),
+        ("latency", "`slow` has delay, jitter, bandwidth and loss"),
+        ("delay", "`slow` has delay, jitter, bandwidth and loss"),
+    ];
+    const STORED_AS: Option<&str> = Some("network");
+
+    fn parse(fault: &FaultTable<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let (unusable, help): (&[&str], _) = if fault.capabilities.contains(&Capability::Connections) {
+            (
+                &["duplicate", "reorder"],
+                "TCP delivers every byte once and in order: `jitter` and `loss` make bytes late",
+            )
+        } else if fault.capabilities.contains(&Capability::Traffic) {
+            (
+                &["bandwidth", "from"],
+                "members exchange messages, each with all others: `delay` and `loss` make that slow",
+            )
+        } else {
+            (&["from"], "a pod is cut off from all others: leave it out")
+        };
+        fault.refuse(unusable, help, diagnostics);
+        let before = diagnostics.count();
+        let keys = Keys::read(fault, diagnostics)?;
+        let failure = match fault.kind {
+            SLOW if diagnostics.count() > before => return None,
+            SLOW => slow(&keys, fault, diagnostics)?,
+            BLACKHOLE => NetworkFailure::Blackhole,
+            PARTITION => NetworkFailure::Partition,
+            REFUSE => NetworkFailure::Refuse,
+            RESET => NetworkFailure::Reset,
+            _ => NetworkFailure::HalfOpen,
+        };
+        if fault.kind != SLOW {
+            fault.refuse(
+                OF_SLOW,
+                "it belongs to `kind = \"slow\"`: leave it out",
+                diagnostics,
+            );
+        }
+        if fault.kind.needs != Capability::Traffic {
+            fault.refuse(
+                &["direction"],
+                "it belongs to `slow` and `blackhole`: leave it out",
+                diagnostics,
+            );
+        }
+        let direction = match keys.direction {
+            "upstream" => Direction::Upstream,
+            "downstream" => Direction::Downstream,
+            _ => Direction::Both,
+        };
+        let network = NetworkFault {
+            failure,
+            direction,
+            from: keys.from,
+        };
+        if let Some(service) = fault.service {
+            check_routes(&network, service, fault, diagnostics);
+        }
+        Some(Self(network))
+    }
+}
+
+fn slow(keys: &Keys, fault: &FaultTable<'_>, diagnostics: &mut Diagnostics) -> Option<NetworkFailure> {
+    if !OF_SLOW.iter().any(|key| fault.has(key)) {
+        fault.lacks(
+            "nothing is slow here",
+            "add `delay = \"50ms\"` or `loss = 0.01`",
+            diagnostics,
+        );
+        return None;
+    }
+    if keys.jitter > keys.delay {
+        fault
+            .invalid(
+                "jitter",
+                "F0205",
+                "the jitter is more than the delay",
+                diagnostics,
+            )
+            .label("nothing arrives before it was sent")
+            .help("write at most the `delay`");
+        return None;
+    }
+    let per_million = |share: Option<f64>| (share.unwrap_or_default() * 1e6).round() as u32;
+    Some(NetworkFailure::Slow {
+        delay: keys.delay.unwrap_or_default(),
+        jitter: keys.jitter.unwrap_or_default(),
+        bandwidth: keys.bandwidth,
+        loss: per_million(keys.loss),
+        duplicate: per_million(keys.duplicate),
+        reorder: per_million(keys.reorder),
+    })
+}
+
+/// Refuses a fault that would affect no connection of a service.
+fn check_routes(
+    network: &NetworkFault,
+    service: &Service,
+    fault: &FaultTable<'_>,
+    diagnostics: &mut Diagnostics,
+) {
+    let candidates = fault.candidates();
+    let Some(to) = candidates.first() else { return };
+    let names: Vec<&str> = service
+        .programs
+        .iter()
+        .map(|program| program.name.as_str())
+        .collect();
+    if let Some(from) = network.from.as_deref().filter(|from| !names.contains(from)) {
+        fault
+            .invalid(
+                "from",
+                "F0507",
+                format!("no program is named `{from}`"),
+                diagnostics,
+            )
+            .label("refers to nothing")
+            .help(one_of(from, names));
+    } else if !service
+        .routes()
+        .iter()
+        .any(|(from, to)| network.may_affect(from, to, candidates))
+    {
+        fault
+            .invalid(
+                "program",
+                "F0701",
+                format!("no such connection to `{to}` passes through Tally"),
+                diagnostics,
+            )
+            .label("it would have no effect")
+            .help(format!(
+                "have the program that connects to it find it by `{{{{ port.{to} }}}}` in its command"
+            ));
+    }
+}
+
+impl FaultAction for Network {
+    fn info(&self) -> KindInfo {
+        match self.0.failure {
+            NetworkFailure::Slow { .. } => SLOW,
+            NetworkFailure::Blackhole => BLACKHOLE,
+            NetworkFailure::Partition => PARTITION,
+            NetworkFailure::Refuse => REFUSE,
+            NetworkFailure::Reset => RESET,
+            NetworkFailure::HalfOpen => HALF_OPEN,
+        }
+    }
+
+    fn primitive(&self) -> Option<Primitive> {
+        Some(Primitive::Network(self.0.clone()))
+    }
+
+    fn details(&self) -> String {
+        let mut parts = Vec::new();
+        if let NetworkFailure::Slow {
+            delay,
+            jitter,
+            bandwidth,
+            loss,
+            duplicate,
+            reorder,
+        } = self.0.failure
+        {
+            let times = [(delay, "more for a round trip"), (jitter, "of jitter")].into_iter();
+            parts.extend(
+                times
+                    .filter(|(time, _)| !time.is_zero())
+                    .map(|(time, what)| format!("{} {what}", say_duration(time))),
+            );
+            parts.extend(bandwidth.map(|bytes| format!("{bytes} bytes per second")));
+            let shares = [
+                (loss, "lost"),
+                (duplicate, "duplicated"),
+                (reorder, "out of order"),
+            ]
+            .into_iter();
+            parts.extend(
+                shares
+                    .filter(|(share, _)| *share > 0)
+                    .map(|(share, what)| format!("{} % {what}", f64::from(share) / 10_000.0)),
+            );
+        }
+        match self.0.direction {
+            Direction::Both => {}
+            Direction::Upstream => parts.push("only upstream".to_owned()),
+            Direction::Downstream => parts.push("only downstream".to_owned()),
+        }
+        parts.extend(self.0.from.as_ref().map(|from| format!("only from {from}")));
+        parts.join(", ")
+    }
+}

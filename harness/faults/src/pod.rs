@@ -1,0 +1,66 @@
+//! Faults that Kubernetes carries out.
+
+use serde::{Deserialize, Serialize};
+use tally_config::{Diagnostics, FaultFamily, FaultTable};
+use tally_core::{Capability, FaultAction, KindInfo, PodFault, Primitive};
+
+const DELETE: KindInfo = KindInfo::new(
+    "pod-delete",
+    Capability::Pods,
+    "The pod is deleted; needs a cluster.",
+);
+const EVICT: KindInfo = KindInfo::new(
+    "evict",
+    Capability::Workload,
+    "The pod of a workload is evicted, as when its node is drained; a PodDisruptionBudget may forbid it.",
+);
+const ROLLOUT: KindInfo = KindInfo::new(
+    "rollout",
+    Capability::Workload,
+    "All pods of a workload are replaced in turn, as for a new version.",
+);
+const NODE_KILL: KindInfo = KindInfo::new(
+    "node-kill",
+    Capability::Pods,
+    "The victim's node is killed, and restarted at the end; needs a kind cluster.",
+);
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Pod(PodFault);
+
+impl FaultFamily for Pod {
+    const KINDS: &[KindInfo] = &[DELETE, EVICT, ROLLOUT, NODE_KILL];
+    const STORED_AS: Option<&str> = None;
+
+    fn parse(fault: &FaultTable<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        if fault.kind == ROLLOUT {
+            fault.refuse(
+                &["selector"],
+                "this fault hits the whole workload: leave it out",
+                diagnostics,
+            );
+        }
+        let all = [
+            PodFault::PodDelete,
+            PodFault::Evict,
+            PodFault::Rollout,
+            PodFault::NodeKill,
+        ];
+        all.into_iter().map(Self).find(|pod| pod.info() == fault.kind)
+    }
+}
+
+impl FaultAction for Pod {
+    fn info(&self) -> KindInfo {
+        match self.0 {
+            PodFault::PodDelete => DELETE,
+            PodFault::Evict => EVICT,
+            PodFault::Rollout => ROLLOUT,
+            PodFault::NodeKill => NODE_KILL,
+        }
+    }
+
+    fn primitive(&self) -> Option<Primitive> {
+        Some(Primitive::Pod(self.0))
+    }
+}

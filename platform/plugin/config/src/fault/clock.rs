@@ -1,0 +1,73 @@
+//! `clock`: skews the wall clock of the platform's control plane.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tally_config::{DAY, Diagnostics, FaultFamily, FaultTable, Key, keys, parse_duration, say_duration};
+use tally_core::{Built, Capabilities, Capability, FaultAction, Injection, KindInfo};
+
+pub(super) const CLOCK: Capability = Capability::Plugin("clock");
+
+keys! {
+    struct Keys in "[[fault]]" {
+        /// clock: how far the clock is ahead, `1h`, or behind, `-1h`; at most a day.
+        offset: Option<String>;
+    }
+}
+
+/// The fault `clock`.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Clock {
+    /// How many milliseconds the clock is ahead; behind, if negative.
+    pub ahead: i64,
+}
+
+impl FaultFamily for Clock {
+    const KINDS: &[KindInfo] = &[KindInfo::new(
+        "clock",
+        CLOCK,
+        "The platform's control plane is restarted with a wall clock that is off by `offset`, and again with the right one at the end.",
+    )];
+    const KEYS: &[Key] = Keys::SECTION.keys;
+
+    fn parse(fault: &FaultTable<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        const HELP: &str =
+            "write how far the clock is ahead or behind: `offset = \"1h\"`, `offset = \"-1h\"`";
+        fault.require("offset", HELP, diagnostics);
+        let text = Keys::read(fault, diagnostics)?.offset?;
+        let (sign, size) = text.strip_prefix('-').map_or((1, &*text), |size| (-1, size));
+        let millis = parse_duration(size).map(|size| size.as_millis());
+        let millis = millis.filter(|millis| (1_000..=DAY.into()).contains(millis));
+        if millis.is_none() {
+            let message = format!(
+                "a clock cannot be off by `{}`: the range is 1s to 24h",
+                text.escape_debug()
+            );
+            fault
+                .invalid("offset", "F0205", message, diagnostics)
+                .label("out of bounds")
+                .help(HELP);
+        }
+        Some(Self {
+            ahead: sign * millis? as i64,
+        })
+    }
+}
+
+impl FaultAction for Clock {
+    fn info(&self) -> KindInfo {
+        Self::KINDS[0]
+    }
+
+    fn build<'a>(&self, on: &'a Capabilities<'_>, injection: Injection<'a>) -> Built<'a> {
+        on.of_plugin(self, injection)
+    }
+
+    fn details(&self) -> String {
+        let side = if self.ahead < 0 { "behind" } else { "ahead" };
+        format!(
+            "{} {side}",
+            say_duration(Duration::from_millis(self.ahead.unsigned_abs()))
+        )
+    }
+}
