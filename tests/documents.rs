@@ -60,7 +60,7 @@ fn pages() -> Vec<(String, String)> {
 
 /// Words that are paths in this repository, without those that have a placeholder.
 fn places(text: &str) -> impl Iterator<Item = &str> {
-    let rooms = [
+    let directories = [
         "platform/",
         "harness/",
         "workloads/",
@@ -87,7 +87,7 @@ fn places(text: &str) -> impl Iterator<Item = &str> {
     let words = words.map(|word| word.split("::").next().unwrap_or(word));
     let words = words.map(|word| word.split('#').next().unwrap_or(word));
     words.filter(move |word| {
-        rooms.iter().any(|room| word.starts_with(room)) && !word.contains(['*', '<', '{'])
+        directories.iter().any(|top| word.starts_with(top)) && !word.contains(['*', '<', '{'])
     })
 }
 
@@ -136,10 +136,10 @@ fn commands<'a>(text: &'a str, name: &str) -> Vec<&'a str> {
 fn described<'a>(schema: &'a Value, path: &[&str]) -> Option<(&'a Value, bool)> {
     let (first, rest) = path.split_first()?;
     if let Some(key) = schema["properties"].get(*first) {
-        let mut needed = schema["required"].as_array().into_iter().flatten();
-        let is_needed = needed.any(|name| name.as_str() == Some(*first));
+        let mut required = schema["required"].as_array().into_iter().flatten();
+        let is_required = required.any(|name| name.as_str() == Some(*first));
         return if rest.is_empty() {
-            Some((key, is_needed))
+            Some((key, is_required))
         } else {
             described(key, rest)
         };
@@ -149,8 +149,8 @@ fn described<'a>(schema: &'a Value, path: &[&str]) -> Option<(&'a Value, bool)> 
     inner.find_map(|inner| described(inner, path))
 }
 
-/// What a key takes, in a few words.
-fn takes(key: &Value) -> String {
+/// A key's type, in a few words. The schema's choices include aliases, so only those in `documented` are listed.
+fn type_of(key: &Value, documented: &[(&str, &str)]) -> String {
     let patterns = [
         ("|s|m|h)$", "a duration"),
         ("/(s|m|h)$", "a rate"),
@@ -165,10 +165,16 @@ fn takes(key: &Value) -> String {
         return (*words).to_owned();
     }
     if let Some(names) = key["enum"].as_array() {
-        let names = names.iter().map(|name| match name.as_str() {
-            Some(name) => format!("`{name}`"),
-            None => format!("`{name}`"),
-        });
+        let is_documented = |name: &&Value| {
+            documented.is_empty() || documented.iter().any(|(word, _)| name.as_str() == Some(*word))
+        };
+        let names = names
+            .iter()
+            .filter(is_documented)
+            .map(|name| match name.as_str() {
+                Some(name) => format!("`{name}`"),
+                None => format!("`{name}`"),
+            });
         return names.collect::<Vec<_>>().join(", ");
     }
     if key["oneOf"][0]["pattern"].is_string() {
@@ -179,7 +185,7 @@ fn takes(key: &Value) -> String {
         Some("boolean") => "`true` or `false`".to_owned(),
         Some("array") => "a list".to_owned(),
         Some("object") => "a table".to_owned(),
-        Some(_) => "a text".to_owned(),
+        Some(_) => "a string".to_owned(),
         None => "a table or a list".to_owned(),
     }
 }
@@ -190,15 +196,15 @@ fn reference() -> String {
     let schema = tally_config::schema(tally_platform_config::format());
     let mut names = tally_config::vocabulary(tally_platform_config::format());
     names.sort_by_key(|name| !name.is_key());
-    let (mut text, mut topic, mut told) = (String::new(), "", BTreeSet::new());
+    let (mut text, mut topic, mut listed) = (String::new(), "", BTreeSet::new());
     for name in &names {
-        if !name.is_key() && !told.insert((name.name, name.help)) {
+        if !name.is_key() && !listed.insert((name.name, name.help)) {
             continue;
         }
         if name.topic != topic {
             topic = &name.topic;
             let head = if name.is_key() {
-                "| key | takes | meaning |\n|---|---|---|"
+                "| key | type | meaning |\n|---|---|---|"
             } else {
                 "| name | meaning |\n|---|---|"
             };
@@ -207,11 +213,15 @@ fn reference() -> String {
         let help = name.help.replace('|', "\\|");
         let row = if name.is_key() {
             let path: Vec<&str> = name.place.split('.').collect();
-            let Some((key, is_needed)) = described(&schema, &path) else {
+            let Some((key, is_required)) = described(&schema, &path) else {
                 panic!("the schema lacks `{}`", name.place);
             };
-            let needed = if is_needed { "Needed. " } else { "" };
-            format!("| `{}` | {} | {needed}{help} |\n", name.name, takes(key))
+            let required = if is_required { "Required. " } else { "" };
+            format!(
+                "| `{}` | {} | {required}{help} |\n",
+                name.name,
+                type_of(key, name.values)
+            )
         } else {
             format!("| `{}` | {help} |\n", name.name)
         };
@@ -237,7 +247,7 @@ fn every_name_of_experiments_is_on_its_page() {
     let missing: Vec<&str> = wanted.lines().filter(|line| !found.contains(*line)).collect();
     assert!(
         found == wanted,
-        "docs/reference/experiment-file.md is not what the program reads; TALLY_BLESS=1 writes its tables anew. Missing:\n{}",
+        "docs/reference/experiment-file.md does not match the parser; TALLY_BLESS=1 regenerates its tables. Missing:\n{}",
         missing.join("\n")
     );
 }
