@@ -1,124 +1,199 @@
-//! Charts as SVG, each drawn twice: for wide and for narrow windows, so that text keeps its size on a phone.
+//! Charts as SVG. Each panel is drawn for wide and for narrow windows, so that text keeps its size on a phone.
 
 mod arms;
 mod axis;
 mod curve;
 mod differences;
 mod faults;
-mod ink;
 mod latency;
 mod line;
 mod overview;
-mod platform;
+mod palette;
 mod plot;
-mod policies;
-mod rates;
 mod rows;
+mod throughput;
 mod workload;
 
 use serde::Serialize;
 
-pub(crate) use arms::{Trials, latency as latency_of_arms, workers};
+pub(crate) use arms::latency as latency_of_arms;
+pub use arms::{longest_trial, median_over_time, median_per_second, per_arm};
+pub use axis::Axis;
 pub(crate) use curve::{lag, percentiles};
-pub(crate) use differences::{forest, reaction};
-pub(crate) use faults::Band;
-pub(crate) use latency::{bears_p99, latency};
+pub(crate) use differences::forest;
+use faults::Band;
+pub(crate) use latency::{latency, supports_p99};
+pub use line::{Line, Mark, Point, per_row, thin, values};
 pub(crate) use overview::overview;
-pub(crate) use platform::{depth, live_hpa, sets};
-pub(crate) use policies::{Multiples, bracketed, judged, workers_of_policies};
-pub(crate) use rates::rates;
+pub use palette::Style;
+pub use plot::small_panel;
+use plot::{Plot, Size};
+pub use rows::{Row, Rows};
+pub(crate) use throughput::throughput;
 pub(crate) use workload::pods;
 
 use crate::error::Error;
-use axis::Axis;
-use ink::Ink;
-use line::{Line, Mark};
-use plot::{Plot, Size};
+use crate::run_report::TrialReport;
+use crate::table::Table;
 
-/// Truncates `text` to `most` characters; the last is an ellipsis if it was longer.
-fn cut(text: &str, most: usize) -> String {
-    let text = crate::clean::clean(text);
-    if text.chars().count() <= most {
-        return text;
-    }
-    let kept: String = text.chars().take(most - 1).collect();
-    kept + "\u{2026}"
-}
+/// The most rows in the data table of a chart.
+pub const ROWS: usize = 120;
+/// The most faults drawn behind a chart; more would hide it.
+const BANDS: usize = 24;
 
-/// Most rows of the table behind a chart.
-const ROWS: usize = 120;
-
-/// One drawing, in both sizes.
+/// A chart, ready for a page.
 #[derive(Debug, Serialize)]
-pub(crate) struct Panel {
-    /// Shown above it; empty if the chart has only one.
-    pub label: String,
-    /// `<svg>` content for wide windows, with its `viewBox`.
-    pub wide: Drawing,
-    /// The same for narrow windows.
-    pub narrow: Drawing,
+pub struct Chart {
+    title: String,
+    description: String,
+    arrangement: Arrangement,
+    pub(crate) panels: Vec<Panel>,
+    pub(crate) legend: Vec<LegendEntry>,
+    data: Option<Table>,
+    data_note: String,
 }
 
-/// What stands between `<svg>` and `</svg>`, and how large it is.
+/// How the panels of a chart are laid out.
+#[derive(Clone, Copy, Debug, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Arrangement {
+    /// One above the other, below a caption.
+    Stacked,
+    /// The same at the top of a page: the legend comes first, and there is no caption.
+    Opening,
+    /// Small panels side by side.
+    Multiples,
+}
+
+impl Chart {
+    /// `description` says what it shows and what stands out, also for those who cannot see it.
+    pub fn new(
+        title: impl Into<String>,
+        description: impl Into<String>,
+        panels: Vec<Panel>,
+        legend: Vec<LegendEntry>,
+    ) -> Self {
+        Self {
+            title: title.into(),
+            description: description.into(),
+            arrangement: Arrangement::Stacked,
+            panels,
+            legend,
+            data: None,
+            data_note: String::new(),
+        }
+    }
+
+    /// Adds its data as a table, with a note on what a row covers.
+    pub fn data(mut self, table: Table, note: Option<String>) -> Self {
+        (self.data, self.data_note) = (Some(table), note.unwrap_or_default());
+        self
+    }
+
+    /// Changes the arrangement.
+    pub fn arranged(self, arrangement: Arrangement) -> Self {
+        Self { arrangement, ..self }
+    }
+}
+
+/// One plot of a chart.
+#[derive(Debug, Serialize)]
+pub struct Panel {
+    label: String,
+    /// For wide and for narrow windows, or one for both.
+    pub(crate) drawings: Vec<Drawing>,
+}
+
+impl Panel {
+    fn new(
+        label: &str,
+        heights: [u32; 2],
+        draw: impl Fn(Size) -> Result<Drawing, Error>,
+    ) -> Result<Self, Error> {
+        Ok(Self {
+            label: label.to_owned(),
+            drawings: vec![draw(Size::wide(heights[0]))?, draw(Size::narrow(heights[1]))?],
+        })
+    }
+}
+
+/// The size and the content of an `<svg>` element.
 #[derive(Debug, Serialize)]
 pub(crate) struct Drawing {
-    pub width: u32,
-    pub height: u32,
-    pub body: String,
+    pub(crate) width: u32,
+    pub(crate) height: u32,
+    body: String,
 }
 
-/// An entry of the legend.
+/// An entry of a legend.
 #[derive(Debug, Serialize)]
-pub(crate) struct Key {
-    /// CSS class of the legend's sample.
-    pub class: String,
-    /// `line`, `area` or `mark`.
-    pub shape: &'static str,
-    pub text: String,
+pub struct LegendEntry {
+    class: String,
+    shape: &'static str,
+    pub(crate) text: String,
 }
 
-/// The numbers behind a chart.
-#[derive(Debug, Serialize)]
-pub(crate) struct Table {
-    pub head: Vec<String>,
-    pub rows: Vec<Vec<String>>,
-    /// What one row stands for, if not one measurement.
-    pub note: String,
+impl LegendEntry {
+    /// The entry for a line.
+    pub fn line(style: Style, text: &str) -> Self {
+        Self {
+            class: style.class("s"),
+            ..Self::filled(style, "line", text)
+        }
+    }
+
+    /// The entry for an `area`, a `dot` or a `triangle`.
+    pub fn filled(style: Style, shape: &'static str, text: &str) -> Self {
+        Self {
+            class: style.class("f"),
+            shape,
+            text: text.to_owned(),
+        }
+    }
 }
 
-/// A chart, ready for the page.
-#[derive(Debug, Serialize)]
-pub(crate) struct Chart {
-    /// Unique in the page.
-    pub id: String,
-    pub title: String,
-    /// What it shows and what stands out, for those who cannot see it.
-    pub desc: String,
-    pub panels: Vec<Panel>,
-    pub keys: Vec<Key>,
-    pub table: Table,
-}
-
-/// What every chart over time of one trial shares.
-#[derive(Debug)]
-pub(crate) struct Timeline {
-    /// Prefix of ids.
-    pub trial: u32,
-    /// Length in seconds, at least 1.
+/// The time axis and the background that all charts of a trial share.
+#[derive(Debug, Default)]
+pub struct Timeline {
+    /// Its length in seconds, at least 1.
     pub end: f64,
-    /// What was not measured: warm-up and drain, in seconds.
-    pub outside: Vec<(f64, f64)>,
-    /// The faults.
-    pub bands: Vec<Band>,
+    /// Warm-up and drain, in seconds.
+    outside: Vec<(f64, f64)>,
+    bands: Vec<Band>,
 }
 
 impl Timeline {
-    fn id(&self, name: &str) -> String {
-        format!("t{}-{name}", self.trial)
+    /// The timeline of a trial, up to its last request or sample.
+    pub fn of(trial: &TrialReport) -> Self {
+        let sampled = trial.samples.last().map_or(0.0, |sample| sample.at as f64 / 1e9);
+        Self::until(Some(trial), sampled.max(trial.summary.seconds.len() as f64))
     }
 
-    /// Draws a panel over this time axis.
-    fn panel(
+    fn until(trial: Option<&TrialReport>, end: f64) -> Self {
+        let end = end.clamp(1.0, 86_400.0);
+        let outside = trial
+            .and_then(TrialReport::measure_phase)
+            .into_iter()
+            .flat_map(|span| {
+                let (from, to) = (span.from as f64 / 1e9, span.to as f64 / 1e9);
+                [(0.0, from.min(end)), (to.min(end), end)]
+            });
+        let faults = trial.into_iter().flat_map(|trial| &trial.faults).take(BANDS);
+        Self {
+            end,
+            outside: outside.filter(|(from, to)| to - from > 0.001).collect(),
+            bands: faults
+                .enumerate()
+                .map(|(index, fault)| Band::of(index, fault, end))
+                .collect(),
+        }
+    }
+
+    /// Draws a panel over this time axis, with its `heights` in a wide and in a narrow window.
+    ///
+    /// # Errors
+    /// If it cannot be drawn, which is a bug.
+    pub fn panel(
         &self,
         label: &str,
         heights: [u32; 2],
@@ -126,55 +201,26 @@ impl Timeline {
         lines: &[Line],
         marks: &[Mark],
     ) -> Result<Panel, Error> {
-        let draw = |size: Size| {
+        Panel::new(label, heights, |size| {
+            let x = Axis::time(self.end, size.time_ticks());
             Plot {
-                size,
-                x: &Axis::time(self.end, size.time_ticks()),
-                y,
                 outside: &self.outside,
                 bands: &self.bands,
-                lines,
                 marks,
-                level: None,
+                ..Plot::new(size, &x, y, lines)
             }
             .draw()
-        };
-        Ok(Panel {
-            label: label.to_owned(),
-            wide: draw(Size::wide(heights[0]))?,
-            narrow: draw(Size::narrow(heights[1]))?,
         })
     }
 
-    /// The legend: `lines`, plus entries for the background bands.
-    fn keys(&self, lines: impl IntoIterator<Item = Key>) -> Vec<Key> {
-        let mut keys: Vec<Key> = lines.into_iter().collect();
-        keys.extend(faults::keys(&self.bands));
-        if !self.outside.is_empty() {
-            keys.push(Key {
-                class: Ink::Outside.class("f"),
-                shape: "area",
-                text: "not measured (warm-up, drain)".into(),
-            });
-        }
-        keys
-    }
-}
-
-impl Key {
-    fn line(ink: Ink, text: &str) -> Self {
-        Self {
-            class: ink.class("s"),
-            shape: "line",
-            text: text.to_owned(),
-        }
+    /// A legend of `lines` and of the background.
+    pub fn legend(&self, lines: impl IntoIterator<Item = LegendEntry>) -> Vec<LegendEntry> {
+        let entries = lines.into_iter().chain(faults::legend(&self.bands));
+        entries.chain(self.unmeasured()).collect()
     }
 
-    fn mark(ink: Ink, shape: &'static str, text: &str) -> Self {
-        Self {
-            class: ink.class("f"),
-            shape,
-            text: text.to_owned(),
-        }
+    fn unmeasured(&self) -> Option<LegendEntry> {
+        (!self.outside.is_empty())
+            .then(|| LegendEntry::filled(Style::Outside, "area", "not measured (warm-up, drain)"))
     }
 }

@@ -1,226 +1,164 @@
-//! Compares several arms: their results, how certain the differences are, and whether the arms can be compared at all.
+//! Compares arms: their results, how certain the differences are, and whether the arms can be compared at all.
 //!
-//! The trial is the unit: requests of one trial are not independent, so every number is computed per trial and arms are compared
-//! over trials. The first arm is what the others are compared with.
+//! The trial is the unit: requests of one trial are not independent, so every metric is computed per trial and arms are compared
+//! over trials. The first arm is the baseline.
 
-mod calibration;
-mod expected;
 mod fairness;
-mod headline;
-mod input;
-mod number;
-mod reaction;
 mod sentence;
-mod statistics;
-mod table;
-mod workload;
 
 use std::collections::BTreeSet;
 
-use serde::{Deserialize, Serialize};
-use tally_history::SCHEMA_VERSION;
+use tally_history::{Document, Extra, RunReader, SCHEMA_VERSION, describe_changes};
 
-pub use calibration::{Calibration, CalibrationError};
-pub use expected::{Expected, Outcome};
-pub(crate) use fairness::duration;
-pub use fairness::{Differing, Unfair, fair};
-pub use headline::Unit;
-use headline::{FAULT_METRICS, PLATFORM_METRICS};
-pub(crate) use headline::{METRICS, sets};
-pub(crate) use input::Entry;
-pub use input::{ComparedRun, Contestant, scaler_name};
-pub use number::{Difference, Estimate, Number, Verdict};
-pub(crate) use number::{NOISE, Values, estimate, missing};
-pub use reaction::{Part, Reached, Reaction};
-pub(crate) use sentence::{list, safety};
-pub use statistics::{Interval, median, median_interval};
-pub(crate) use table::{DifferenceRow, difference_rows};
-use workload::WORKLOAD_METRICS;
+use crate::arm::{Arm, ArmTrials, ComparedRun, ComparedTrial};
+use crate::comparison::{ArmResult, Comparison, ExpectationOutcome, ExpectationResults, Pairing, TrialLine};
+use crate::metric::{self, ComparedMetric, FAULT_METRICS, METRICS, MetricResult, Values, WORKLOAD_METRICS};
+use crate::plugin::{Plugins, Sections, Subject};
+use crate::run_report::{Correctness, RunReport, TrialReport};
+use crate::service::{claimant, sections_of};
+pub use fairness::{NotComparable, check_comparable, duration};
+pub use sentence::{safety, title};
 
-/// A comparison, as `results.json` has it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Comparison {
-    /// `tally_history::SCHEMA_VERSION`.
-    pub schema_version: u32,
-    /// Name of the experiment.
-    pub name: String,
-    /// For people; says so if an autoscaler of Kubernetes is a model here.
-    pub title: String,
-    /// What was found, in plain sentences.
-    pub sentences: Vec<String>,
-    /// Whether services of the user's own are compared, which have neither worker sets nor layers.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub of_service: bool,
-    /// How trials belong together: `paired` or `unpaired`.
-    pub pairing: Pairing,
-    /// The arms; the first is what the others are compared with.
-    pub arms: Vec<Arm>,
-    /// The experiment's expectations, with their result on each arm.
-    #[serde(default)]
-    pub expectations: Vec<Expected>,
-    /// The headline table.
-    pub numbers: Vec<Number>,
-    /// Settings that differ between the arms: what is compared.
-    pub settings: Vec<Differing>,
-    /// Simulated arms compared with their real counterparts.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub calibrations: Vec<Calibration>,
-    /// Facts of machine and program that differ.
-    pub environment: Vec<Differing>,
-    /// What to know before believing the numbers.
-    pub notes: Vec<String>,
-}
+/// For each arm, the trials that are compared.
+type Matched<'a> = Vec<Vec<ComparedTrial<'a>>>;
 
-/// How the trials of different arms belong together.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Pairing {
-    /// Trials of one pair had the same plan, and each plan was played once on each arm (or in turns).
-    Paired,
-    /// Trials do not belong together.
-    Unpaired,
-}
-
-/// One arm.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Arm {
-    /// Its name.
-    pub label: String,
-    /// The policy that drove it, or the Kubernetes object that did: `hpa-cpu`, `hpa-queue`, `kubelet`.
-    pub scaler: String,
-    /// Its trials that are compared.
-    pub trials: Vec<TrialLine>,
-    /// Answers that were lost, wrong, doubled or in conflict, over all trials; none if a trial was not checked.
-    pub unsafe_answers: Option<u64>,
-    /// Accepted requests, over all trials.
-    pub accepted: u64,
-    /// Nine stages of its scale-ups, over all trials.
-    pub reaction: Reaction,
-}
-
-/// One trial that is compared.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TrialLine {
-    /// Its run.
-    pub run: String,
-    /// The page of that run, as a link from the folder of the comparison; none if it was not written to a folder.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub page: Option<String>,
-    /// Its seed.
-    pub seed: u64,
-    /// Its plan.
-    pub plan: String,
-    /// The verdict of its run.
-    pub verdict: String,
-    /// Whether the trial counts; if not, none of its numbers is compared.
-    pub valid: bool,
-    /// Why the trial does not count.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub void: Option<String>,
+impl ComparedRun {
+    /// Reads a run that has its results.
+    ///
+    /// # Errors
+    /// If a file is missing (the run crashed, or was not judged) or damaged.
+    pub fn read(id: &str, run: &RunReader, plugins: Plugins<'_>) -> tally_history::Result<Self> {
+        let mut report: RunReport = run.document(Document::Results)?;
+        report.attach(run, plugins)?;
+        let record = run.record();
+        Ok(Self {
+            id: id.to_owned(),
+            seed: record.seed,
+            plan: record.plan.clone(),
+            target: record.target.clone(),
+            settings: run.resolved()?,
+            environment: run.environment()?,
+            report,
+            directory: run.directory().to_owned(),
+            page: None,
+            changed: describe_changes(&run.changed()?),
+        })
+    }
 }
 
 impl Comparison {
-    /// Compares arms, each with at least one run. `interleaved` says that they were played in turns, so that the nth trials of one
-    /// plan belong together.
+    /// Compares arms, each with at least one run. If they were `interleaved`, the nth trials of one plan are a pair.
     ///
     /// # Errors
-    /// If the arms differ in what must be equal, each field by name.
-    pub fn of(contestants: &[Contestant], interleaved: bool) -> Result<Self, Unfair> {
-        let settings = fairness::settings(contestants);
-        let (entries, notes) = common(contestants);
-        let (settings, entries) = match (settings, entries) {
-            (Ok(settings), Ok(entries)) => (settings, entries),
-            (settings, entries) => {
-                let problems = settings.err().into_iter().chain(entries.err());
-                return Err(Unfair {
-                    problems: problems.flat_map(|unfair| unfair.problems).collect(),
-                });
+    /// Names every field that must be equal on all arms and is not.
+    pub fn of(arms: &[Arm], interleaved: bool, plugins: Plugins<'_>) -> Result<Self, NotComparable> {
+        let subject = sections_of_arms(arms, plugins).subject();
+        let (settings, (entries, notes)) = match (fairness::settings(arms, plugins), common(arms, subject)) {
+            (Ok(settings), Ok(common)) => (settings, common),
+            (settings, common) => {
+                let problems = settings.err().into_iter().flat_map(|error| error.problems);
+                let problems = problems.chain(common.err()).collect();
+                return Err(NotComparable { problems });
             }
         };
-        let place = |entry: &Entry<'_>| (entry.seed(), entry.plan().to_owned(), entry.nth);
-        let places = |trials: &Vec<Entry<'_>>| -> Vec<_> { trials.iter().map(place).collect() };
+        let place = |entry: &ComparedTrial<'_>| (entry.seed(), entry.plan().to_owned(), entry.nth);
+        let places = |trials: &Vec<ComparedTrial<'_>>| -> Vec<_> { trials.iter().map(place).collect() };
         let equal = entries.iter().all(|trials| places(trials) == places(&entries[0]));
-        // If a plan was played several times, only the order of play can pair its runs across arms.
+        // If a plan ran several times, only the order of the runs can pair its runs across arms.
         let repeated = entries.iter().any(|trials| {
-            let plans: BTreeSet<&str> = trials.iter().map(Entry::plan).collect();
+            let plans: BTreeSet<&str> = trials.iter().map(ComparedTrial::plan).collect();
             plans.len() < trials.len()
         });
         let paired = equal && (interleaved || !repeated);
-        let faulty = |entry: &Entry<'_>| !entry.trial.summary.faults.is_empty();
-        let of_service = entries.iter().flatten().all(|entry| entry.trial.is_of_service());
-        let of_platform: &[_] = if of_service { &[] } else { &PLATFORM_METRICS };
-        let has_pods = entries
-            .iter()
-            .flatten()
-            .all(|entry| entry.trial.workload.is_some());
-        let of_workload: &[_] = if has_pods { &WORKLOAD_METRICS } else { &[] };
-        let of_faults: &[_] = if entries.iter().flatten().any(faulty) {
-            &FAULT_METRICS[usize::from(of_service)..]
-        } else {
-            &[]
-        };
-        let metrics = METRICS
-            .iter()
-            .chain(of_platform)
-            .chain(of_workload)
-            .chain(of_faults);
-        let values = |metric| -> Values { entries.iter().map(|trials| values(trials, metric)).collect() };
-        let all: Vec<Values> = metrics.clone().map(values).collect();
-        let families = number::families(&all);
-        let number = |(metric, values)| Number::of(metric, values, paired, &families);
-        let numbers: Vec<Number> = metrics.zip(all).map(number).collect();
-        let arms: Vec<Arm> = contestants
-            .iter()
-            .zip(&entries)
-            .map(|(contestant, trials)| arm(contestant, trials))
-            .collect();
-        let first = contestants.first().and_then(|first| first.runs.first());
-        let name = first.map_or_else(String::new, |run| run.report.name.clone());
+        let labels: Vec<&str> = arms.iter().map(|arm| arm.label.as_str()).collect();
+        let runs = || arms.iter().flat_map(|arm| &arm.runs);
+        let changed = runs().filter_map(|run| Some(format!("{}: {}.", run.id, run.changed.as_ref()?)));
+        let result = |(arm, trials): (&Arm, &Vec<_>)| arm_result(arm, trials, subject);
         let mut comparison = Self {
             schema_version: SCHEMA_VERSION,
-            title: sentence::title(
-                first.map_or("", |run| run.report.title.as_str()),
-                &name,
-                contestants,
-            ),
-            name,
+            name: runs()
+                .next()
+                .map(|run| run.report.name.clone())
+                .unwrap_or_default(),
+            title: title(&arms[0], &labels),
             sentences: Vec::new(),
-            of_service,
+            of_service: claimant(plugins, all_trials(arms)).is_none(),
             pairing: if paired {
                 Pairing::Paired
             } else {
                 Pairing::Unpaired
             },
-            arms,
-            expectations: expected::expected(contestants, &entries),
-            numbers,
+            arms: arms.iter().zip(&entries).map(result).collect(),
+            expectations: expectations(arms, &entries),
+            numbers: metrics(&entries, paired, subject),
             settings,
-            calibrations: calibration::calibrations(contestants, &entries),
-            environment: fairness::environment(contestants),
-            notes,
+            environment: fairness::environment(arms),
+            notes: changed.chain(notes).collect(),
+            extra: Extra::default(),
         };
-        let runs = contestants.iter().flat_map(|arm| &arm.runs);
-        let changed = runs.filter_map(|run| Some(format!("{}: {}.", run.id, run.changed.as_ref()?)));
-        comparison.notes.splice(0..0, changed);
+        let valid = only_valid(arms, entries);
+        for plugin in plugins {
+            plugin.complete_comparison(&mut comparison, &valid);
+        }
         comparison.notes.extend(sentence::notes(&comparison, interleaved));
-        comparison.sentences = sentence::sentences(&comparison);
+        comparison.sentences = sentence::sentences(&comparison, subject.cost);
         Ok(comparison)
     }
 }
 
-/// A void trial has no value.
-fn values(trials: &[Entry<'_>], metric: &headline::Metric) -> Vec<Option<f64>> {
-    let value = |entry: &Entry<'_>| {
-        let value = entry.counts().then(|| (metric.of)(entry.trial)).flatten();
-        value.filter(|value| value.is_finite())
+fn all_trials(arms: &[Arm]) -> impl Iterator<Item = &TrialReport> + Clone {
+    let runs = arms.iter().flat_map(|arm| &arm.runs);
+    runs.flat_map(|run| &run.report.trials)
+}
+
+/// The sections for the system that `arms` tested.
+pub(crate) fn sections_of_arms<'a>(arms: &[Arm], plugins: Plugins<'a>) -> &'a dyn Sections {
+    sections_of(plugins, all_trials(arms))
+}
+
+/// The trials of every arm whose timings are compared.
+pub fn valid_trials<'a>(arms: &'a [Arm], plugins: Plugins<'_>) -> Vec<ArmTrials<'a>> {
+    let common = common(arms, sections_of_arms(arms, plugins).subject());
+    only_valid(arms, common.unwrap_or_default().0)
+}
+
+fn only_valid<'a>(arms: &'a [Arm], entries: Matched<'a>) -> Vec<ArmTrials<'a>> {
+    let valid = |(arm, mut trials): (&'a Arm, Vec<ComparedTrial<'a>>)| {
+        trials.retain(ComparedTrial::is_valid);
+        ArmTrials { arm, trials }
     };
-    trials.iter().map(value).collect()
+    arms.iter().zip(entries).map(valid).collect()
+}
+
+fn metrics(entries: &Matched<'_>, paired: bool, subject: &Subject) -> Vec<MetricResult> {
+    let trials = || entries.iter().flatten().map(|entry| entry.trial);
+    let mut metrics: Vec<&ComparedMetric> = METRICS.iter().chain(subject.metrics).collect();
+    if trials().all(|trial| trial.workload.is_some()) {
+        metrics.extend(&WORKLOAD_METRICS);
+    }
+    if trials().any(|trial| !trial.summary.faults.is_empty()) {
+        metrics.extend(subject.fault_metrics.iter().chain(&FAULT_METRICS));
+    }
+    let values = |metric: &&ComparedMetric| -> Values {
+        // An invalid trial has no value.
+        let value = |entry: &ComparedTrial<'_>| {
+            (metric.of)(entry.trial).filter(|value| entry.is_valid() && value.is_finite())
+        };
+        entries
+            .iter()
+            .map(|trials| trials.iter().map(value).collect())
+            .collect()
+    };
+    let all: Vec<Values> = metrics.iter().map(values).collect();
+    let families = metric::families(&all);
+    let result = |(metric, values)| MetricResult::of(metric, values, paired, &families);
+    metrics.into_iter().zip(all).map(result).collect()
 }
 
 /// For each arm, the trials whose plan and number all other arms have too, in the same order; and notes on those left out.
-fn common(contestants: &[Contestant]) -> (Result<Vec<Vec<Entry<'_>>>, Unfair>, Vec<String>) {
-    let all: Vec<Vec<Entry<'_>>> = contestants.iter().map(Contestant::entries).collect();
-    let plans = |entries: &Vec<Entry<'_>>| -> BTreeSet<(u64, String)> {
+fn common<'a>(arms: &'a [Arm], subject: &Subject) -> Result<(Matched<'a>, Vec<String>), String> {
+    let all: Matched<'a> = arms.iter().map(|arm| arm.trials(subject.name)).collect();
+    let plans = |entries: &Vec<ComparedTrial<'_>>| -> BTreeSet<(u64, String)> {
         entries
             .iter()
             .map(|entry| (entry.seed(), entry.plan().to_owned()))
@@ -231,43 +169,33 @@ fn common(contestants: &[Contestant]) -> (Result<Vec<Vec<Entry<'_>>>, Unfair>, V
         shared = shared.intersection(&plans(entries)).cloned().collect();
     }
     if shared.is_empty() {
-        let shown = contestants.iter().zip(&all).map(|(arm, entries)| {
+        let shown = arms.iter().zip(&all).map(|(arm, entries)| {
             let plans: BTreeSet<&str> = entries.iter().map(|entry| short(entry.plan())).collect();
             let plans: Vec<&str> = plans.into_iter().take(4).collect();
-            format!(
-                "{} on {}",
-                if plans.is_empty() {
-                    "none".to_owned()
-                } else {
-                    plans.join(" / ")
-                },
-                arm.label
-            )
+            let plans = if plans.is_empty() {
+                "none".to_owned()
+            } else {
+                plans.join(" / ")
+            };
+            format!("{plans} on {}", arm.label)
         });
-        let shown: Vec<String> = shown.collect();
-        let problem = format!(
-            "no workload fingerprint (`plan`) is common to all arms: {}",
-            shown.join(", ")
-        );
-        return (
-            Err(Unfair {
-                problems: vec![problem],
-            }),
-            Vec::new(),
-        );
+        let shown = shown.collect::<Vec<_>>().join(", ");
+        return Err(format!(
+            "no workload fingerprint (`plan`) is common to all arms: {shown}"
+        ));
     }
     let (mut kept, mut notes) = (Vec::new(), Vec::new());
-    for (contestant, entries) in contestants.iter().zip(all) {
+    for (arm, entries) in arms.iter().zip(all) {
         let before = entries.len();
-        let alike = contestant.played() - before;
+        let alike = arm.trial_count() - before;
         if alike > 0 {
             notes.push(format!(
-                "{alike} of {} trials of {} were drawn like another one (virtual time, the same seed) and tell nothing new: each draw counts once.",
-                contestant.played(),
-                contestant.label
+                "{alike} of {} trials of {} repeat another one (same seed, in virtual time) and are left out.",
+                arm.trial_count(),
+                arm.label
             ));
         }
-        let mut entries: Vec<Entry<'_>> = entries
+        let mut entries: Vec<ComparedTrial<'_>> = entries
             .into_iter()
             .filter(|entry| shared.contains(&(entry.seed(), entry.plan().to_owned())))
             .collect();
@@ -275,57 +203,81 @@ fn common(contestants: &[Contestant]) -> (Result<Vec<Vec<Entry<'_>>>, Unfair>, V
             notes.push(format!(
                 "{} of {before} trials of {} are left out: not every arm has their plan.",
                 before - entries.len(),
-                contestant.label
+                arm.label
             ));
         }
-        entries.sort_by(|a, b| (a.asked(), a.nth).cmp(&(b.asked(), b.nth)));
+        entries.sort_by(|a, b| (a.draw(), a.nth).cmp(&(b.draw(), b.nth)));
         kept.push(entries);
     }
-    workload::mark_unequal_starts(&mut kept);
-    (Ok(kept), notes)
+    mark_unequal_starts(&mut kept);
+    Ok((kept, notes))
 }
 
-/// The first letters of a fingerprint.
+/// The first characters of a fingerprint.
 pub(crate) fn short(plan: &str) -> &str {
     plan.get(..12).unwrap_or(plan)
 }
 
-/// The trials of every arm whose times are compared.
-pub(crate) fn compared(contestants: &[Contestant]) -> Vec<Vec<Entry<'_>>> {
-    let mut arms = common(contestants).0.unwrap_or_default();
-    for trials in &mut arms {
-        trials.retain(Entry::counts);
+/// Invalidates each trial that began with another number of ready pods than its partner in the baseline.
+fn mark_unequal_starts(arms: &mut [Vec<ComparedTrial<'_>>]) {
+    let Some((first, others)) = arms.split_first_mut() else {
+        return;
+    };
+    for entry in others.iter_mut().flatten() {
+        let partner = first
+            .iter()
+            .find(|partner| (partner.draw(), partner.nth) == (entry.draw(), entry.nth));
+        if let (Some(own), Some(other)) = (entry.first_pods(), partner.and_then(ComparedTrial::first_pods)) {
+            entry.unequal_start = (own != other).then_some([own, other]);
+        }
     }
-    arms
 }
 
-fn arm(contestant: &Contestant, trials: &[Entry<'_>]) -> Arm {
+fn arm_result(arm: &Arm, trials: &[ComparedTrial<'_>], subject: &Subject) -> ArmResult {
     let found = || trials.iter().filter_map(|entry| entry.trial.correctness.as_ref());
-    // Without a read-back, it is unknown whether a service kept its data.
-    let known = || found().filter(|found| !found.is_of_service() || found.reads > 0);
-    let broken = known().map(crate::Correctness::not_kept);
-    Arm {
-        label: contestant.label.clone(),
-        scaler: contestant.scaler(),
-        trials: trials
-            .iter()
-            .map(|entry| TrialLine {
-                run: entry.run.id.clone(),
-                page: entry.run.page.clone(),
-                seed: entry.seed(),
-                plan: entry.plan().to_owned(),
-                verdict: entry.run.report.verdict.clone(),
-                valid: entry.counts(),
-                void: entry.void(),
-            })
-            .collect(),
-        unsafe_answers: (known().count() == trials.len()).then(|| broken.sum()),
+    let known = || found().filter(|found| !subject.needs_read_back || found.reads > 0);
+    let line = |entry: &ComparedTrial<'_>| TrialLine {
+        run: entry.run.id.clone(),
+        page: entry.run.page.clone(),
+        seed: entry.seed(),
+        plan: entry.plan().to_owned(),
+        verdict: entry.run.report.verdict.clone(),
+        valid: entry.is_valid(),
+        void: entry.invalid_reason(),
+    };
+    ArmResult {
+        label: arm.label.clone(),
+        trials: trials.iter().map(line).collect(),
+        unsafe_answers: (known().count() == trials.len()).then(|| known().map(Correctness::not_kept).sum()),
         accepted: found().map(|found| found.accepted).sum(),
-        reaction: Reaction::of(
-            trials
-                .iter()
-                .filter(|entry| entry.counts())
-                .map(|entry| entry.trial),
-        ),
+        extra: Extra::default(),
     }
+}
+
+/// Every expectation of any run that is compared, in the order in which they first appear.
+fn expectations(arms: &[Arm], entries: &Matched<'_>) -> Vec<ExpectationResults> {
+    let mut all: Vec<ExpectationResults> = Vec::new();
+    for (index, (arm, trials)) in arms.iter().zip(entries).enumerate() {
+        // A run with several trials evaluated them together.
+        let is_compared = |run: &&ComparedRun| trials.iter().any(|entry| std::ptr::eq(entry.run, *run));
+        for run in arm.runs.iter().filter(is_compared) {
+            for line in &run.report.expectations {
+                let known = all
+                    .iter()
+                    .position(|one| one.text == line.text && one.when == line.when);
+                let at = known.unwrap_or(all.len());
+                all.extend(known.is_none().then(|| ExpectationResults {
+                    text: line.text.clone(),
+                    when: line.when.clone(),
+                    arms: vec![Vec::new(); arms.len()],
+                }));
+                all[at].arms[index].push(ExpectationOutcome {
+                    run: run.id.clone(),
+                    held: line.held,
+                    shown: line.shown.clone(),
+                });
+            }
+        }
+    }
+    all
 }

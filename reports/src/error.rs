@@ -5,13 +5,19 @@ use plotters::drawing::DrawingAreaErrorKind;
 /// Why a report could not be made.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A chart could not be drawn; a bug of ours.
+    /// A chart could not be drawn; a bug in Tally.
     #[error("cannot draw a chart: {0}")]
     Chart(String),
-    /// The template and what is put into it do not fit; a bug of ours.
+    /// A template does not match its values; a bug in Tally.
     #[error("cannot fill in the page")]
     Template(#[from] minijinja::Error),
-    /// The page came out larger than a page may be.
+    /// The OpenMetrics encoder failed.
+    #[error("cannot encode the metrics")]
+    Encoding(#[from] std::fmt::Error),
+    /// Several runs were to be rendered as one page.
+    #[error("a page shows one run; name only one")]
+    OneRunOnly,
+    /// The page exceeds its size limit.
     #[error("the page would have {bytes} bytes, more than {limit}; report fewer trials at once")]
     TooLarge {
         /// The size that the page would have.

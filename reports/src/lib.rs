@@ -1,41 +1,44 @@
-//! Renders a run as text, Markdown and one self-contained HTML page: the verdict first, then the evidence.
+//! Reports on a run and on a comparison of runs.
 //!
-//! Everything is a pure function of a [`RunReport`]: the same report gives the same bytes, so what a run directory holds can be
-//! rendered again years later. The page needs no network and no script; its charts are drawn here as SVG.
+//! `sections` writes each section once, into a [`Document`]; the files in `format` render it. A report is a pure function of the
+//! stored results, so a run directory can be rendered again at any time. A plug-in adds sections through [`Sections`].
 
-mod chart;
-mod clean;
+mod arm;
+pub mod chart;
 mod compare;
+mod comparison;
+mod document;
 mod error;
-mod evaluation;
-mod html;
-mod junit;
-mod live_hpa;
-mod markdown;
-mod openmetrics;
+mod format;
+mod metric;
 mod phrase;
-mod policies;
+mod plugin;
 mod run_report;
-mod text;
-mod unit;
-mod workload;
+mod sections;
+mod service;
+mod statistics;
+mod table;
+pub mod unit;
 
-pub use clean::clean;
-pub use compare::{
-    Arm, Calibration, CalibrationError, ComparedRun, Comparison, Contestant, Difference, Differing, Estimate,
-    Expected, Interval, Number, Outcome, Pairing, Part, Reached, Reaction, TrialLine, Unfair, Unit, Verdict,
-    fair, median, median_interval, scaler_name,
+pub use arm::{Arm, ArmTrials, ComparedRun, ComparedTrial};
+pub use compare::{NotComparable, check_comparable, duration, safety, title, valid_trials};
+pub use comparison::{
+    ArmResult, Comparison, Differing, ExpectationOutcome, ExpectationResults, Pairing, TrialLine,
 };
+pub use document::{Detail, Document};
 pub use error::Error;
-pub use evaluation::{Evaluation, EvaluationSection};
-pub use html::{MOST_BYTES, comparison_html, evaluation_html, html, policies_html};
-pub use junit::{JunitFound, JunitSuite, junit};
-pub use live_hpa::{Agreement, LiveAutoscaler, LiveLook};
-pub use markdown::{comparison_markdown, evaluation_markdown, evaluation_summary, markdown};
-pub use openmetrics::{MeasuredRun, openmetrics};
-pub use policies::{Curves, PolicyArm, PolicyCase, PolicyComparison, PolicyRun};
+pub use format::html::{MOST_BYTES, comparison_html, html, to_html, to_svg};
+pub use format::junit::{JunitFound, JunitSuite, junit};
+pub use format::markdown::{comparison_markdown, markdown, to_markdown};
+pub use format::text::{comparison_text, grid, text, to_text};
+pub use format::{FORMATS, Format, MeasuredRun, Options};
+pub use metric::{ComparedMetric, Difference, Estimate, MetricResult, Significance, Unit};
+pub use plugin::{Plugins, Sections, Slot, Subject};
 pub use run_report::{
-    AgentFacts, Correctness, ExpectationLine, GeneratorFacts, Memory, RunReport, TrialReport, Violation,
-    Warning,
+    AgentFacts, Attachment, Correctness, ExpectationLine, GeneratorFacts, Memory, RunReport, TrialReport,
+    Violation, Warning,
 };
-pub use text::{comparison_text, grid, hpa_text, policies_text, text};
+pub use sections::overview_chart;
+pub use service::violation_row;
+pub use statistics::{Interval, median, median_interval};
+pub use table::{Layout, Table, Text, Tone, named_row, sanitize};

@@ -1,25 +1,26 @@
-//! Everything a report says about one run, as plain data; the caller fills it in and stores it as `results.json`.
+//! The results of one run, as `results.json` stores them.
 
+use std::any::Any;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use tally_history::{
-    CheckResult, Draw, FaultRecord, InvalidReason, RunReader, Step, Summary, TrialValidity, Validity,
-    WorkloadSummary, independent, is_default,
+    CheckResult, Draw, Extra, FaultRecord, InvalidReason, Sample, Step, Summary, TrialValidity, Validity,
+    Window, WorkloadSummary, independent, is_default,
 };
-use tally_model::Observation;
-use tally_platform_history::PlatformReader as _;
 
-use crate::live_hpa::LiveAutoscaler;
+use crate::table::{Text, Tone};
+use crate::unit;
 
-/// One run, judged. All durations are nanoseconds, all moments nanoseconds since the trial began.
+/// The results of a run. Durations are in nanoseconds; times are nanoseconds since the start of the trial.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RunReport {
     /// `tally_history::SCHEMA_VERSION`.
     pub schema_version: u32,
     /// Name of the experiment: `burst`.
     pub name: String,
-    /// Its title for people; empty if it has none.
+    /// Its title; empty if it has none.
     pub title: String,
     /// `NAME/STAMP`.
     pub run_id: String,
@@ -39,27 +40,27 @@ pub struct RunReport {
     pub expectations: Vec<ExpectationLine>,
     /// The trials, in order.
     pub trials: Vec<TrialReport>,
-    /// What the reader should know before believing the numbers.
+    /// What to know before trusting the numbers.
     pub warnings: Vec<Warning>,
     /// The machine and the program: name and value.
     pub environment: Vec<(String, String)>,
     /// The data directories of programs that were kept: those of trials that did not pass, or all with `--keep-data`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub data: Vec<String>,
-    /// Commands to go on with.
+    /// Suggested next commands.
     pub next: Vec<String>,
-    /// The command that makes this run again.
+    /// The command that repeats this run.
     pub repro: String,
 }
 
-/// One expectation and what became of it.
+/// One expectation and its result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExpectationLine {
     /// As written: `p99(latency) < 800ms`.
     pub text: String,
     /// The window it is about: `always`, `steady`, `during:kill-leader`; empty is `always`.
     pub when: String,
-    /// Whether it held; none if that cannot be told.
+    /// Whether it held; none if it could not be evaluated.
     pub held: Option<bool>,
     /// What was measured: `911 ms`, `0 of 12,031`, or why nothing was.
     pub shown: String,
@@ -73,39 +74,61 @@ pub struct TrialReport {
     /// The trial's seed and plan; none in older reports, where those of the run apply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub draw: Option<Draw>,
-    /// Why it does not count, beside a late generator; see [`TrialReport::standing`].
+    /// Why it is invalid, apart from a late generator; see [`TrialReport::standing`].
     #[serde(default, skip_serializing_if = "TrialValidity::counts")]
     pub void: TrialValidity,
-    /// Counts, latencies, seconds, windows, layers.
+    /// Counts and latencies, per window and per second.
     pub summary: Summary,
-    /// The platform's state over time. Not stored again: `series.jsonl` has it, see [`RunReport::attach`].
-    #[serde(skip)]
-    pub samples: Vec<tally_platform_history::LayerSample>,
-    /// The platform's observations. Not stored again: `events.jsonl` has them.
+    /// Samples over time. They are stored only in `series.jsonl`; see [`RunReport::attach`].
     #[serde(default, skip_serializing)]
-    pub events: Vec<Observation>,
-    /// The ledgers of the faults.
+    pub samples: Vec<Sample>,
+    /// What a plug-in has read from other files of the trial.
+    #[serde(skip)]
+    pub attachment: Attachment,
+    /// The fault log.
     pub faults: Vec<FaultRecord>,
-    /// What the checker found; none if it did not look.
+    /// What the checker found; none if it did not run.
     pub correctness: Option<Correctness>,
-    /// Its live autoscalers beside the model of them; none in most runs.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub autoscalers: Vec<LiveAutoscaler>,
-    /// What became of a workload on Kubernetes; none if something else was tested.
+    /// How a Kubernetes workload scaled; none if something else was tested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workload: Option<WorkloadSummary>,
     /// How well the generator kept its schedule.
     pub generator: GeneratorFacts,
-    /// Highest resident memory, per kind of process.
+    /// Peak resident memory, per kind of process.
     pub memory: Vec<Memory>,
+    /// The fields of plug-ins.
+    #[serde(flatten)]
+    pub extra: Extra,
+}
+
+/// A value of a plug-in's own type. It is not part of the results, so it never makes two reports unequal.
+#[derive(Clone, Debug, Default)]
+pub struct Attachment(Option<Arc<dyn Any + Send + Sync>>);
+
+impl Attachment {
+    /// Holds `value`.
+    pub fn new(value: impl Any + Send + Sync) -> Self {
+        Self(Some(Arc::new(value)))
+    }
+
+    /// The value, if it has this type.
+    pub fn get<T: Any>(&self) -> Option<&T> {
+        self.0.as_deref()?.downcast_ref()
+    }
+}
+
+impl PartialEq for Attachment {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
 }
 
 /// What the checker found.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Correctness {
-    /// Known to be accepted.
+    /// Requests known to be accepted.
     pub accepted: u64,
-    /// With an outcome.
+    /// Requests with an outcome.
     pub answered: u64,
     /// Accepted, and no outcome.
     pub lost: u64,
@@ -114,7 +137,7 @@ pub struct Correctness {
     pub overdue: u64,
     /// One request with two ids or two outcome records, or one id for two requests.
     pub duplicated: u64,
-    /// Not what the arithmetic gives.
+    /// Not the expected value.
     pub wrong: u64,
     /// Two different outcomes.
     pub conflicting: u64,
@@ -122,26 +145,19 @@ pub struct Correctness {
     pub unexpected: u64,
     /// A later read that shows nothing or something else.
     pub non_monotonic: u64,
-    /// For a user's service: answers that failed a check and were neither refusals nor failures. None for Tally's platform.
+    /// For a user's service: responses with a good status that failed a check. None for the system of a plug-in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unmet: Option<u64>,
     /// Outcomes that were read again and compared. For a service: read-backs of acknowledged requests, and reads of keys.
     #[serde(default)]
     pub reads: u64,
-    /// For a service: acknowledged requests that were not kept, counted by the fault that is blamed.
+    /// For a service: acknowledged requests that were lost or corrupted, by the fault that is blamed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub by_fault: BTreeMap<String, u64>,
-    /// Certificates verified, all signatures each.
-    pub certificates_audited: u64,
-    /// Certificates there were.
-    pub certificates_total: u64,
-    /// What the audit found, by name.
-    #[serde(default)]
-    pub flaws: BTreeMap<String, u64>,
     /// Gaps in the record itself, in words.
     #[serde(default)]
     pub gaps: Vec<String>,
-    /// Findings in words, the first few: `request 17: answered 12, the arithmetic gives 13`.
+    /// Descriptions of the first few violations.
     #[serde(default)]
     pub examples: Vec<String>,
     /// For a service: acknowledged writes that a read-back missed, and a later one found.
@@ -153,6 +169,9 @@ pub struct Correctness {
     /// For a service: the first of `examples` again, with their evidence.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub violations: Vec<Violation>,
+    /// The fields of plug-ins.
+    #[serde(flatten)]
+    pub extra: Extra,
 }
 
 /// One violation, and the operations that prove it.
@@ -164,7 +183,7 @@ pub struct Violation {
     pub request: Option<u64>,
     /// What is wrong.
     pub detail: String,
-    /// In the order of time.
+    /// In time order.
     pub evidence: Vec<Step>,
 }
 
@@ -177,15 +196,8 @@ impl std::fmt::Display for Violation {
     }
 }
 
-impl TrialReport {
-    /// See [`Correctness::is_of_service`].
-    pub fn is_of_service(&self) -> bool {
-        self.correctness.as_ref().is_some_and(Correctness::is_of_service)
-    }
-}
-
 impl Correctness {
-    /// Answers that cannot be relied on.
+    /// Requests that were lost, wrong, duplicated or conflicting.
     pub const fn not_kept(&self) -> u64 {
         self.lost + self.wrong + self.duplicated + self.conflicting
     }
@@ -197,38 +209,53 @@ impl Correctness {
             .any(|result| result.validity == Validity::CannotTell)
     }
 
-    /// The examples that are not among `violations`.
-    pub(crate) fn other_examples(&self) -> &[String] {
-        self.examples.get(self.violations.len()..).unwrap_or_default()
-    }
-
-    /// Whether a service of the user's own was tested, which has neither layers nor certificates.
-    pub const fn is_of_service(&self) -> bool {
-        self.unmet.is_some()
+    /// The result in one line: `✓ clean: of 30 acknowledged, 0 lost, 0 wrong`.
+    pub fn summary<'a>(
+        &self,
+        violations: u64,
+        verb: &str,
+        counts: impl Iterator<Item = (u64, &'a str)>,
+    ) -> Text {
+        let mut checkers = self.checkers.iter();
+        let badge = if violations > 0 || checkers.any(|result| result.validity == Validity::Violated) {
+            Text::badge(Tone::Bad, "violated")
+        } else if self.cannot_tell() {
+            Text::badge(Tone::Doubtful, "cannot tell")
+        } else {
+            Text::badge(Tone::Good, "clean")
+        };
+        let counts: Vec<String> = counts
+            .map(|(count, name)| format!("{} {name}", unit::count(count)))
+            .collect();
+        badge.then(format!(
+            "of {} {verb}, {}",
+            unit::count(self.accepted),
+            counts.join(", ")
+        ))
     }
 }
 
 /// How well the generator kept its schedule.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct GeneratorFacts {
-    /// Median lag: from due to handed to the kernel.
+    /// Median lag: from the scheduled time until the request was handed to the kernel.
     pub lag_p50: u64,
     /// 99th percentile.
     pub lag_p99: u64,
     /// 99.9th percentile, which is compared with the bound.
     pub lag_p999: u64,
-    /// Longest.
+    /// Maximum.
     pub lag_max: u64,
-    /// Most that the 99.9th percentile may be: the larger of 5 ms and 10 % of the measured p99.
+    /// The limit for the 99.9th percentile: the larger of 5 ms and 10 % of the measured p99.
     pub bound: u64,
     /// Whether it was within the bound.
     pub valid: bool,
     /// Whether the generator ran with realtime priority.
     pub realtime: bool,
-    /// Requests sent by the generator's second thread, because the first was held up.
+    /// Requests sent by the generator's second thread, because the first was delayed.
     #[serde(default)]
     pub relieved: u64,
-    /// Processor time of the generator, in seconds.
+    /// CPU time of the generator, in seconds.
     pub cpu_seconds: f64,
     /// Each agent on its own; none if the harness sent everything itself. The figures above are of all together.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -248,7 +275,7 @@ pub struct AgentFacts {
     pub lag_p99: u64,
     /// 99.9th percentile.
     pub lag_p999: u64,
-    /// Longest.
+    /// Maximum.
     pub lag_max: u64,
 }
 
@@ -257,11 +284,11 @@ pub struct AgentFacts {
 pub struct Memory {
     /// The kind of process: `control plane`.
     pub label: String,
-    /// Resident bytes at the highest.
+    /// Peak resident bytes.
     pub bytes: u64,
 }
 
-/// Something to know before believing the numbers.
+/// Something to know before trusting the numbers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Warning {
     /// Stable name: `generator-late`.
@@ -276,7 +303,12 @@ pub struct Warning {
 pub(crate) const SIMULATED: &str = "sim";
 
 impl TrialReport {
-    /// Whether it counts, and if not, why.
+    /// The measure phase.
+    pub fn measure_phase(&self) -> Option<Window> {
+        self.summary.window("")?.spans.first().copied()
+    }
+
+    /// Whether it is valid, and if not, why.
     pub fn standing(&self) -> TrialValidity {
         let late = (!self.generator.valid).then_some(InvalidReason::GeneratorLate);
         TrialValidity::with(self.void.reasons().iter().copied().chain(late))
@@ -290,36 +322,5 @@ impl RunReport {
         independent(counting.collect(), |trial| {
             (self.target == SIMULATED).then_some(&trial.draw)
         })
-    }
-
-    /// Fills in samples, observations and fault ledgers from the run directory, for a report read back from `results.json`.
-    ///
-    /// # Errors
-    /// If a file is missing or damaged; a torn tail is not an error.
-    pub fn attach(&mut self, run: &RunReader) -> tally_history::Result<()> {
-        for reader in run.trials()? {
-            let Some(trial) = self
-                .trials
-                .iter_mut()
-                .find(|trial| trial.number == reader.number())
-            else {
-                continue;
-            };
-            trial.samples = reader
-                .series()?
-                .0
-                .iter()
-                .map(tally_platform_history::LayerSample::of)
-                .collect();
-            trial.events = reader.events()?.0;
-            trial.faults = reader.faults()?.0;
-        }
-        Ok(())
-    }
-
-    /// How many expectations held, failed, and could not be evaluated.
-    pub(crate) fn tally(&self) -> [usize; 3] {
-        [Some(true), Some(false), None]
-            .map(|held| self.expectations.iter().filter(|line| line.held == held).count())
     }
 }

@@ -1,7 +1,7 @@
-//! Numbers for people: three significant digits, a unit, commas between thousands.
+//! Formats numbers for reading: three significant digits, a unit, commas between thousands.
 
 /// `41.2 ms`, `911 ms`, `4.21 s`, `2 min 05 s`; three significant digits below 100 s.
-pub(crate) fn nanos(nanos: u64) -> String {
+pub fn nanos(nanos: u64) -> String {
     const LADDER: [(f64, &str); 4] = [(1.0, "ns"), (1e3, "\u{b5}s"), (1e6, "ms"), (1e9, "s")];
     if nanos == 0 {
         return "0 s".into();
@@ -23,12 +23,12 @@ pub(crate) fn nanos(nanos: u64) -> String {
 }
 
 /// A moment since the trial began, to the millisecond: `30.002 s`.
-pub(crate) fn moment(nanos: u64) -> String {
+pub fn moment(nanos: u64) -> String {
     format!("{:.3} s", nanos as f64 / 1e9)
 }
 
 /// Three significant digits without trailing zeros after the point, never an exponent.
-pub(crate) fn digits(value: f64) -> String {
+pub fn digits(value: f64) -> String {
     if !value.is_finite() {
         return "unknown".into();
     }
@@ -48,7 +48,7 @@ fn thousands(value: f64) -> String {
 }
 
 /// `12,031`.
-pub(crate) fn count(count: u64) -> String {
+pub fn count(count: u64) -> String {
     let plain = count.to_string();
     let mut text = String::with_capacity(plain.len() + plain.len() / 3);
     for (index, digit) in plain.chars().enumerate() {
@@ -61,7 +61,7 @@ pub(crate) fn count(count: u64) -> String {
 }
 
 /// `12.3 MiB`.
-pub(crate) fn bytes(bytes: u64) -> String {
+pub fn bytes(bytes: u64) -> String {
     const UNITS: [&str; 5] = ["B", "KiB", "MiB", "GiB", "TiB"];
     let mut value = bytes as f64;
     let mut unit = 0;
@@ -73,7 +73,7 @@ pub(crate) fn bytes(bytes: u64) -> String {
 }
 
 /// `0.4 %`; `none` if `whole` is 0. A share is never rounded up to 100 % or down to 0 %.
-pub(crate) fn share(part: u64, whole: u64) -> String {
+pub fn share(part: u64, whole: u64) -> String {
     if whole == 0 {
         return "none".into();
     }
@@ -89,6 +89,25 @@ pub(crate) fn share(part: u64, whole: u64) -> String {
                 .trim_end_matches('.')
         ),
         _ => format!("{} %", digits(percent)),
+    }
+}
+
+/// `a, b and c`.
+pub fn list(names: &[impl AsRef<str>]) -> String {
+    let names: Vec<&str> = names.iter().map(AsRef::as_ref).collect();
+    match names.as_slice() {
+        [] => String::new(),
+        [one] => (*one).to_owned(),
+        [most @ .., last] => format!("{} and {last}", most.join(", ")),
+    }
+}
+
+/// `1 trial`, `2 trials`, `3 policies`.
+pub fn plural(number: usize, noun: &str) -> String {
+    match (number, noun.strip_suffix('y')) {
+        (1, _) => format!("1 {noun}"),
+        (_, Some(stem)) => format!("{} {stem}ies", count(number as u64)),
+        (_, None) => format!("{} {noun}s", count(number as u64)),
     }
 }
 

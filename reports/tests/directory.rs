@@ -1,11 +1,10 @@
 //! A report that is stored in a run directory and made again from it.
 
-#[path = "support/synthetic.rs"]
-mod synthetic;
-
 use tally_history::{Document, Environment, HistoryError, RunReader, RunStart, RunStatus, RunWriter};
-use tally_platform_history::PlatformWriter as _;
-use tally_reports::{RunReport, html, text};
+use tally_reports::RunReport;
+
+use crate::render::{html, text};
+use crate::{PLUGINS, synthetic};
 
 /// Stores `report` as the caller does: raw files while the run goes on, `results.json` after.
 fn store(root: &std::path::Path, report: &RunReport) -> Result<(), HistoryError> {
@@ -27,10 +26,7 @@ fn store(root: &std::path::Path, report: &RunReport) -> Result<(), HistoryError>
     for trial in &report.trials {
         let mut writer = run.trial(trial.number)?;
         for sample in &trial.samples {
-            writer.sample(&sample.clone().into())?;
-        }
-        for event in &trial.events {
-            writer.event(event)?;
+            writer.sample(sample)?;
         }
         for fault in &trial.faults {
             writer.fault(fault)?;
@@ -48,16 +44,12 @@ fn a_stored_run_gives_the_same_report_again() {
     let root = tempfile::tempdir().unwrap();
     let mut report = synthetic::run(60);
     report.trials.push(synthetic::trial(2, 40));
+    report.trials[0].samples.push(tally_history::Sample::default());
     store(root.path(), &report).unwrap();
     let run = RunReader::open(root.path(), "latest").unwrap();
     let mut stored: RunReport = run.document(Document::Results).unwrap();
-    assert!(
-        stored
-            .trials
-            .iter()
-            .all(|trial| trial.samples.is_empty() && trial.events.is_empty())
-    );
-    stored.attach(&run).unwrap();
+    assert!(stored.trials.iter().all(|trial| trial.samples.is_empty()));
+    stored.attach(&run, PLUGINS).unwrap();
     assert_eq!(stored, report);
     assert_eq!(html(&stored).unwrap(), html(&report).unwrap());
     assert_eq!(text(&stored, 80, true), text(&report, 80, true));

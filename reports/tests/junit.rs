@@ -1,14 +1,10 @@
 //! JUnit XML as CI systems read it.
 
-#[path = "support/arms.rs"]
-#[allow(dead_code, reason = "shared with tests that use more of it")]
-mod arms;
-#[path = "support/synthetic.rs"]
-#[allow(dead_code, reason = "shared with tests that use more of it")]
-mod synthetic;
+use tally_reports::{JunitFound, JunitSuite, junit};
 
-use arms::three;
-use tally_reports::{Comparison, JunitFound, JunitSuite, junit};
+use crate::arms::three;
+use crate::render::compare;
+use crate::synthetic;
 
 fn suite<'a>(name: &'a str, report: Option<&'a tally_reports::RunReport>) -> JunitSuite<'a> {
     JunitSuite {
@@ -93,17 +89,17 @@ fn every_arm_is_a_suite_with_its_own_expectations() {
     arms[2].runs[0].report.expectations.clear();
     arms[2].runs[1].report.expectations.clear();
     arms[2].runs[2].report.expectations.clear();
-    let comparison = Comparison::of(&arms, true).unwrap();
+    let comparison = compare(&arms);
     let names = ["burst: hpa", "burst: kalman", "burst: threshold"].map(str::to_owned);
     let text = junit(&JunitSuite::of_arms(&comparison, &names, 9.0)).unwrap();
     assert_eq!(text.matches("<testsuite ").count(), 3, "{text}");
     assert_eq!(text.matches("<testcase ").count(), 5 + 5 + 1, "{text}");
-    for told in [
+    for part in [
         "<testcase classname=\"burst: hpa\" name=\"p99(latency) &lt; 150ms (steady)\"",
         "failed in all 3 trials: 156 ms",
         "failed in 1 of 3 trials: 156 ms",
         "INCONCLUSIVE: 1 of 3 trials did not pass",
     ] {
-        assert!(text.contains(told), "{told}: {text}");
+        assert!(text.contains(part), "{part}: {text}");
     }
 }

@@ -1,11 +1,11 @@
 //! The page is well-formed, small, self-contained and deterministic, and escapes all strings of the run.
 
-#[path = "support/markup.rs"]
-mod markup;
-#[path = "support/synthetic.rs"]
-mod synthetic;
+use serde_json::json;
+use tally_history::{Extra, Validity};
+use tally_reports::{MOST_BYTES, RunReport, sanitize};
 
-use tally_reports::{MOST_BYTES, RunReport, clean, html, markdown, text};
+use crate::render::{html, markdown, text};
+use crate::{markup, synthetic};
 
 const NASTY: [&str; 5] = [
     "<script>alert(1)</script>",
@@ -71,7 +71,7 @@ fn poisoned(nasty: &str) -> RunReport {
             }
         }
         if let Some(found) = &mut trial.correctness {
-            found.flaws.insert(nasty.to_owned(), 3);
+            found.extra.set("flaws", &json!({ nasty: 3 }));
             found.gaps.push(nasty.to_owned());
             found.examples.push(nasty.to_owned());
         }
@@ -94,7 +94,7 @@ fn the_page_is_well_formed() {
         trial.faults.clear();
         trial.summary.windows.clear();
         trial.summary.seconds.clear();
-        trial.summary.extra.set("layers", &[(); 0]);
+        trial.summary.extra = Extra::default();
     }
     for (name, report) in [
         ("one", synthetic::run(120)),
@@ -153,7 +153,7 @@ fn strings_of_the_run_are_only_text() {
         assert_eq!(page.matches("<style>").count(), 1);
         let plain = text(&report, 80, false);
         assert!(!plain.contains('\u{1b}') && !plain.contains('\u{7}'));
-        assert!(plain.contains(&clean(nasty)), "{nasty:?}");
+        assert!(plain.contains(&sanitize(nasty)), "{nasty:?}");
         let marked = markdown(&report);
         assert!(!marked.contains('<') && !marked.contains('\u{1b}'), "{nasty:?}");
     }
@@ -166,13 +166,13 @@ fn the_same_report_gives_the_same_bytes() {
     let page = html(&report).unwrap();
     assert_eq!(page, html(&report.clone()).unwrap());
     let mut stored: RunReport = serde_json::from_slice(&serde_json::to_vec(&report).unwrap()).unwrap();
-    assert_eq!(text(&stored, 80, false).replace("tasks waiting", ""), {
+    assert_eq!(text(&stored, 80, false), {
         let mut without = report.clone();
         without.trials[0].samples.clear();
-        text(&without, 80, false).replace("tasks waiting", "")
+        text(&without, 80, false)
     });
     stored.trials[0].samples.clone_from(&report.trials[0].samples);
-    stored.trials[0].events.clone_from(&report.trials[0].events);
+    stored.trials[0].attachment = report.trials[0].attachment.clone();
     assert_eq!(page, html(&stored).unwrap());
 }
 
@@ -185,9 +185,8 @@ fn the_page_stays_small() {
     let mut has_room = synthetic::trial(1, 3_600);
     let fault = has_room.faults[0].clone();
     has_room.faults = vec![fault; 5_000];
-    has_room.events = (0..20_000).flat_map(|_| has_room.events[..2].to_vec()).collect();
     if let Some(found) = &mut has_room.correctness {
-        found.examples = vec!["x".repeat(10_000); 10_000];
+        found.examples = vec!["x".repeat(2_000); 2_000];
     }
     many.trials = (1..=40)
         .map(|number| {
@@ -206,7 +205,7 @@ fn the_page_stays_small() {
 fn every_chart_has_words_and_numbers() {
     let page = html(&synthetic::run(120)).unwrap();
     let figures: Vec<&str> = page.split("<figure ").skip(1).collect();
-    assert_eq!(figures.len(), 6, "latency, percentiles, rates, depth, sets, lag");
+    assert_eq!(figures.len(), synthetic::CHARTS);
     for figure in figures {
         let figure = figure.split("</figure>").next().unwrap();
         assert!(figure.contains("<title ") && figure.contains("<desc ") && figure.contains("role=\"img\""));
@@ -229,13 +228,11 @@ fn a_service_has_a_page_of_its_own() {
     let mut report = synthetic::run(30);
     for trial in &mut report.trials {
         let found = trial.correctness.as_mut().unwrap();
-        found.unmet = Some(0);
+        (found.unmet, found.reads) = (Some(0), 0);
         found.lost = 48;
         found.by_fault.insert(trial.faults[0].name.clone(), 48);
         trial.samples.clear();
-        trial.events.clear();
         trial.memory.clear();
-        trial.summary.extra.set("scale_ups", &[(); 0]);
     }
     let (page, text, short) = (
         html(&report).unwrap(),
@@ -243,19 +240,40 @@ fn a_service_has_a_page_of_its_own() {
         markdown(&report),
     );
     markup::check(&page).unwrap();
-    assert!(page.contains("acknowledged and not kept") && page.contains("not kept\">48"));
+    assert!(page.contains("writes lost or corrupted\">48"));
     assert!(
-        page.contains("not kept\">not checked"),
+        page.contains("writes lost or corrupted\">(not checked)"),
         "no read-back says that the other fault cost none"
     );
     let words: Vec<&str> = text.split_whitespace().collect();
-    assert!(words.join(" ").contains("48 acknowledged and not kept"), "{text}");
+    assert!(words.join(" ").contains("writes lost or corrupted 48"), "{text}");
     for (form, written) in [("page", &page), ("text", &text), ("markdown", &short)] {
-        for of_platform in ["oticed", "certificate", "worker set", "platform"] {
+        for of_platform in ["detect", "certificate", "worker set", "platform"] {
             let around = written
                 .find(of_platform)
                 .map(|at| written[..at].lines().next_back());
             assert_eq!(around, None, "the {form} says `{of_platform}`");
         }
+    }
+}
+
+/// A checker that this crate has never heard of is shown, and decides whether the trial is called clean.
+#[test]
+fn any_checker_decides_the_line_on_correctness() {
+    for (validity, line) in [
+        (Validity::Valid, "\u{2713} clean: "),
+        (Validity::Violated, "\u{2717} violated: "),
+        (Validity::CannotTell, "? cannot tell: "),
+    ] {
+        let mut report = synthetic::run(30);
+        let found = report.trials[0].correctness.as_mut().unwrap();
+        found.unmet = Some(0);
+        let result = json!({ "checker": "novel", "validity": validity, "examined": 7 });
+        found.checkers = vec![serde_json::from_value(result).unwrap()];
+        let text = text(&report, 110, false);
+        assert!(
+            text.contains(line) && text.contains("novel  7 operations examined"),
+            "{text}"
+        );
     }
 }

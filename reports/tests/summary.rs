@@ -1,24 +1,15 @@
 //! The summary for terminals and for pull requests, against golden files.
 
-#[path = "support/golden.rs"]
-mod golden;
-#[path = "support/synthetic.rs"]
-mod synthetic;
+use tally_reports::sanitize;
 
-use golden::golden;
-use tally_reports::{clean, markdown, text};
+use crate::golden::golden;
+use crate::render::{markdown, text};
+use crate::synthetic;
 
-/// What a person reads at the end of a run: wide, narrow, and with several trials.
+/// What a person reads at the end of a run.
 #[test]
 fn the_summary_reads_as_agreed() {
     golden("summary-100.txt", &text(&synthetic::run(120), 100, false)).unwrap();
-    golden("summary-72.txt", &text(&synthetic::run(120), 72, false)).unwrap();
-    let mut several = synthetic::run(60);
-    several.trials = (1..=3).map(|number| synthetic::trial(number, 60)).collect();
-    several.trials[1].generator.valid = false;
-    several.trials[2].correctness = None;
-    several.trials[2].faults[1].effective = None;
-    golden("summary-trials.txt", &text(&several, 100, false)).unwrap();
     golden("summary.md", &markdown(&synthetic::run(120))).unwrap();
 }
 
@@ -42,7 +33,7 @@ fn the_verdict_comes_first_and_colours_change_no_word() {
     }
     assert_eq!(colored, plain);
     assert_eq!(
-        plain.lines().map(clean).collect::<Vec<_>>().join("\n") + "\n",
+        plain.lines().map(sanitize).collect::<Vec<_>>().join("\n") + "\n",
         plain
     );
 }

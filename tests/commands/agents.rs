@@ -101,7 +101,7 @@ fn agents_together_send_the_plan_once() {
     sandbox.tally(&["check", "latest"]).expect(0);
     let told = sandbox.tally(&["report", "latest"]).expect(0).out;
     assert!(
-        told.contains("of the 3 that told theirs") && told.contains("agent 2: "),
+        told.contains("of the 3 that reported theirs") && told.contains("agent 2: "),
         "{told}"
     );
     sandbox.is_deserted();

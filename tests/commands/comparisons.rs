@@ -224,11 +224,12 @@ fn a_comparison_names_the_arm_that_failed() {
         "2",
     ];
     let told = sandbox.tally(&line).expect(1).out;
+    let words = told.split_whitespace().collect::<Vec<_>>().join(" ");
     for part in [
-        "failed on fixed-1 in all 2 trials: p90(latency) = ",
-        "held on fixed-3",
+        "failed in all 2 trials p90(latency) < 1s on fixed-1 p90(latency) = ",
+        "held p90(latency) < 1s on fixed-3",
     ] {
-        assert!(told.contains(part), "{part}: {told}");
+        assert!(words.contains(part), "{part}: {told}");
     }
     let way = told
         .lines()

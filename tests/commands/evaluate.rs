@@ -75,7 +75,10 @@ fn an_interrupted_evaluation_resumes() {
         "--target kind",
         "](dependent.svg)",
         "| Dependent expressions: p99 latency |",
-        &format!("{trials} trial(s) of each arm. Nothing was lost"),
+        &format!(
+            "{trials} trial{} of each arm. Nothing was lost",
+            if trials == "1" { "" } else { "s" }
+        ),
     ] {
         assert!(markdown.contains(part), "{part}: {markdown}");
     }

@@ -65,7 +65,7 @@ fn reason(exit: Exit, report: &RunReport) -> String {
             sentence[..end].trim_end_matches('.').to_owned()
         }
     };
-    tally_reports::clean(&said)
+    tally_reports::sanitize(&said)
 }
 
 /// The lines of all experiments, if there are several and they were not printed one by one.

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use crate::global::Global;
-use clap::{Args, ValueEnum};
+use clap::Args;
 use tally_output::{Exit, Output};
-use tally_runner::comparison::{Form, gather, present};
+use tally_runner::comparison::{gather, present};
 
 /// The flags of `tally compare`.
 #[derive(Debug, Args)]
@@ -19,15 +19,8 @@ pub(crate) struct Compare {
     #[arg(long, value_name = "DIR")]
     pub(crate) into: Option<PathBuf>,
     /// Print this instead of the text.
-    #[arg(long, value_enum)]
-    pub(crate) format: Option<Summary>,
-}
-
-/// What a comparison is printed as.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Summary {
-    /// For a pull request, or the summary of a CI job.
-    Markdown,
+    #[arg(long, value_parser = crate::report::formats(|format| format.comparison.is_some()))]
+    pub(crate) format: Option<&'static tally_reports::Format>,
 }
 
 /// Compares runs and comparisons that are stored.
@@ -72,8 +65,7 @@ pub(crate) fn run(args: &Compare, global: &Global, output: &Output) -> Exit {
             return Exit::Environment;
         }
     };
-    let form = args.format.map_or(Form::Text, |Summary::Markdown| Form::Markdown);
-    let (exit, comparison) = present(gathered, &directory, form, output);
+    let (exit, comparison) = present(gathered, &directory, args.format, output);
     if let Some(comparison) = comparison {
         output.document(&serde_json::json!({
             "exit_code": exit.code(), "directory": directory, "comparison": comparison,

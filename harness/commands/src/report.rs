@@ -2,10 +2,12 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, ValueEnum};
+use clap::Args;
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use serde_json::json;
 use tally_history::{Analysis, Document, RunReader};
-use tally_reports::{MeasuredRun, RunReport, Warning, markdown, openmetrics};
+use tally_reports::{FORMATS, Format, MeasuredRun, RunReport, Warning};
+use tally_runner::registry;
 
 use crate::global::Global;
 use tally_output::{Exit, Output};
@@ -20,17 +22,15 @@ pub(crate) struct Report {
     #[arg(long, value_name = "FILE")]
     pub(crate) html: Option<PathBuf>,
     /// Print this instead of the text and the page.
-    #[arg(long, value_enum, conflicts_with = "html")]
-    pub(crate) format: Option<Format>,
+    #[arg(long, value_parser = formats(|_| true), conflicts_with = "html")]
+    pub(crate) format: Option<&'static Format>,
 }
 
-/// What a report is printed as.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Format {
-    /// For a pull request, or the summary of a CI job.
-    Markdown,
-    /// For Prometheus: requests by outcome, latency and lag as histograms.
-    Openmetrics,
+/// Parses `--format`, with the formats that are `offered` as its values.
+pub(crate) fn formats(offered: fn(&Format) -> bool) -> impl TypedValueParser<Value = &'static Format> {
+    let offered = FORMATS.iter().filter(|format| offered(format));
+    let values = offered.map(|format| PossibleValue::new(format.name).help(format.help));
+    PossibleValuesParser::new(values).try_map(|name| Format::named(&name).ok_or("unknown format"))
 }
 
 /// How runs are named.
@@ -64,25 +64,23 @@ pub(crate) fn run(args: &Report, global: &Global, output: &Output) -> Exit {
 }
 
 /// Prints runs in another format, as one document.
-fn print(args: &Report, format: Format, global: &Global, output: &Output) -> Exit {
-    let read = |wanted: &String| stored(wanted, global, output);
-    let printed = args
-        .runs
-        .iter()
-        .map(read)
-        .collect::<Result<Vec<_>, _>>()
-        .and_then(|runs| match format {
-            Format::Markdown => Ok(runs
-                .iter()
-                .map(|(_, report)| markdown(report))
-                .collect::<Vec<_>>()
-                .join("\n")),
-            Format::Openmetrics => {
-                let measured = runs.into_iter().map(|(run, report)| measured(&run, report));
-                let measured = measured.collect::<Result<Vec<_>, _>>()?;
-                openmetrics(&measured).map_err(|error| error.to_string())
-            }
-        });
+fn print(args: &Report, format: &Format, global: &Global, output: &Output) -> Exit {
+    let read = |wanted: &String| {
+        let (run, mut report) = stored(wanted, global, output)?;
+        if format.needs_histograms {
+            return measured(&run, report);
+        }
+        report
+            .attach(&run, &registry().reports)
+            .map_err(|error| error.to_string())?;
+        Ok(MeasuredRun {
+            report,
+            times: Vec::new(),
+        })
+    };
+    let options = registry().report_options().color(output.is_colored());
+    let runs = args.runs.iter().map(read).collect::<Result<Vec<_>, String>>();
+    let printed = runs.and_then(|runs| (format.runs)(&runs, options).map_err(|error| error.to_string()));
     match printed {
         Ok(text) => {
             output.line(text.trim_end());
@@ -103,7 +101,7 @@ fn measured(run: &RunReader, report: RunReport) -> Result<MeasuredRun, String> {
     for reader in run.trials().map_err(|error| error.to_string())? {
         let trial = report.trials.iter().find(|trial| trial.number == reader.number());
         if let Some(window) = trial.and_then(|trial| trial.summary.window("always")) {
-            let analysis = Analysis::read(&reader, tally_runner::registry().history.plugins(), threads)
+            let analysis = Analysis::read(&reader, registry().history.plugins(), threads)
                 .map_err(|error| error.to_string())?;
             times.push((reader.number(), analysis.distributions(&window.spans)));
         }
@@ -135,9 +133,12 @@ fn stored(wanted: &str, global: &Global, output: &Output) -> Result<(RunReader, 
 
 fn one(wanted: &str, args: &Report, global: &Global, output: &Output) -> Result<String, String> {
     let (run, mut report) = stored(wanted, global, output)?;
-    report.attach(&run).map_err(|error| error.to_string())?;
-    output.line(&tally_reports::text(&report, 110, output.is_colored()));
-    let page = tally_reports::html(&report).map_err(|error| error.to_string())?;
+    report
+        .attach(&run, &registry().reports)
+        .map_err(|error| error.to_string())?;
+    let options = registry().report_options().color(output.is_colored());
+    output.line(&tally_reports::text(&report, options));
+    let page = tally_reports::html(&report, options).map_err(|error| error.to_string())?;
     let place = match &args.html {
         Some(file) => {
             std::fs::write(file, page).map_err(|error| format!("{}: {error}", file.display()))?;

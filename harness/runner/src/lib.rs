@@ -4,7 +4,6 @@
 
 pub mod comparison;
 pub mod hpa_settings;
-pub mod live_hpa;
 mod registry;
 pub mod run;
 

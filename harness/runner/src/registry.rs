@@ -9,11 +9,18 @@ pub struct Registry {
     pub history: tally_checkers::Registry,
     /// The tables and keys of experiment files.
     pub format: tally_config::Format,
+    /// The plug-ins of reports.
+    pub reports: Vec<&'static dyn tally_reports::Sections>,
 }
 
 static REGISTRY: OnceLock<Registry> = OnceLock::new();
 
 impl Registry {
+    /// The default options of reports, with these plug-ins.
+    pub fn report_options(&self) -> tally_reports::Options<'_> {
+        tally_reports::Options::new(&self.reports)
+    }
+
     /// Makes this the registry of the process. Only the first call has an effect.
     pub fn install(self) {
         let _ = REGISTRY.set(self);

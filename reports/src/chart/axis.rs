@@ -1,4 +1,4 @@
-//! Axes: where a value stands, and labels at round values.
+//! Axes: the position of a value, and labels at round values.
 
 use std::ops::Range;
 
@@ -18,7 +18,7 @@ enum Scale {
 
 /// One axis.
 #[derive(Clone, Debug)]
-pub(crate) struct Axis {
+pub struct Axis {
     scale: Scale,
     /// The ends of the axis, as positions on its scale.
     pub(crate) from: f64,
@@ -65,7 +65,7 @@ impl Axis {
     }
 
     /// From 0 to `end` seconds, however short, with at most `most` steps.
-    pub(crate) fn span(end: f64, most: usize) -> Self {
+    pub fn span(end: f64, most: usize) -> Self {
         let magnitude = 10f64.powf((end / most as f64).log10().floor());
         let steps = [1.0, 2.0, 5.0, 10.0].map(|factor| factor * magnitude);
         let step = steps
@@ -84,7 +84,7 @@ impl Axis {
     }
 
     /// From 0 to at least `max`, in whole numbers.
-    pub(crate) fn counts(max: f64) -> Self {
+    pub fn counts(max: f64) -> Self {
         let max = if max.is_finite() { max.max(1.0) } else { 1.0 };
         let magnitude = 10f64.powf((max / 4.0).log10().floor());
         let step = [1.0, 2.0, 5.0, 10.0]
@@ -174,7 +174,7 @@ impl Axis {
     }
 
     /// A logarithmic axis of ratios that holds all of `values`, centred on 1; with fewer labels if `narrow`.
-    pub(crate) fn factors(values: impl IntoIterator<Item = f64>, narrow: bool) -> Self {
+    pub fn factors(values: impl IntoIterator<Item = f64>, narrow: bool) -> Self {
         const NAMED: [(f64, &str); 8] = [
             (1.1, "10 %"),
             (1.5, "1.5x"),

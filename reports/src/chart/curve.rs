@@ -3,17 +3,17 @@
 use tally_history::{Quantiles, Summary};
 
 use super::axis::SHARES;
-use super::line::Point;
-use super::{Axis, Chart, Error, Ink, Key, Line, Panel, Plot, Size, Table, Timeline};
+use super::{Axis, Chart, Error, LegendEntry, Line, Panel, Plot, Point, Style, values};
 use crate::phrase;
 use crate::run_report::GeneratorFacts;
+use crate::table::{Table, named_row};
 use crate::unit;
 
-/// Windows that get a curve of their own if anything was answered in them.
+/// Windows that get a curve of their own if any request in them succeeded.
 const WINDOWS: [&str; 4] = ["always", "steady", "during", "after"];
 
-/// Latency from the median to the slowest ten-thousandth, by window; none if nothing was answered.
-pub(crate) fn percentiles(time: &Timeline, summary: &Summary) -> Result<Option<Chart>, Error> {
+/// Latency from p50 to p99.99, by window; none if no request succeeded.
+pub(crate) fn percentiles(summary: &Summary) -> Result<Option<Chart>, Error> {
     let curves: Vec<(String, Quantiles)> = WINDOWS
         .into_iter()
         .filter_map(|name| summary.window(name))
@@ -25,28 +25,14 @@ pub(crate) fn percentiles(time: &Timeline, summary: &Summary) -> Result<Option<C
     let Some((_, whole)) = curves.first() else {
         return Ok(None);
     };
-    let known = points(whole);
-    let told = [("50", "Half of the answers"), ("99", "99 %")].map(|(name, share)| {
-        let value = known.iter().find(|(known, _)| *known == name);
-        let value = value.and_then(|(_, point)| point.1);
-        value.map_or_else(String::new, |value| {
-            format!("{share} came within {}, ", unit::nanos(value as u64))
-        })
-    });
-    let desc = format!(
-        "{}the longest took {}. To the right: ever rarer requests.",
-        told.concat(),
-        unit::nanos(whole.max)
-    );
-    chart(time.id("curve"), "Latency by percentile", desc, &curves, None).map(Some)
+    let time = |share, nanos| phrase::percentile(whole.count, share, nanos);
+    let [p50, p99, max] = [time(0.5, whole.p50), time(0.99, whole.p99), time(0.0, whole.max)];
+    let description = format!("The tail is on the right. p50: {p50}, p99: {p99}, max: {max}.");
+    chart("Latency by percentile", description, &curves, None).map(Some)
 }
 
 /// The generator's lag beside its bound; none if nothing was sent.
-pub(crate) fn lag(
-    time: &Timeline,
-    summary: &Summary,
-    facts: &GeneratorFacts,
-) -> Result<Option<Chart>, Error> {
+pub(crate) fn lag(summary: &Summary, facts: &GeneratorFacts) -> Result<Option<Chart>, Error> {
     let Some(window) = summary.window("always").filter(|window| window.lag.count > 0) else {
         return Ok(None);
     };
@@ -54,17 +40,16 @@ pub(crate) fn lag(
     if window.latency.count > 0 {
         curves.push(("latency, for comparison".to_owned(), window.latency));
     }
-    let desc = format!(
-        "How late requests were sent. 99.9 % within {}, longest {}; the bound for the former is {}, so the trial is {}.",
+    let description = format!(
+        "How late requests were sent. p99.9: {}, max: {}. The limit for p99.9 is {}, so the generator was {}.",
         unit::nanos(facts.lag_p999),
         unit::nanos(facts.lag_max),
         unit::nanos(facts.bound),
-        if facts.valid { "valid" } else { "void" }
+        if facts.valid { "on time" } else { "late" }
     );
     chart(
-        time.id("lag"),
         "Send lag of the generator",
-        desc,
+        description,
         &curves,
         Some(facts.bound),
     )
@@ -101,81 +86,54 @@ fn curve(quantiles: &Quantiles) -> Vec<Point> {
 }
 
 fn chart(
-    id: String,
     title: &str,
-    desc: String,
+    description: String,
     curves: &[(String, Quantiles)],
     bound: Option<u64>,
 ) -> Result<Chart, Error> {
     let lines: Vec<Line> = curves
         .iter()
         .enumerate()
-        .map(|(n, (_, quantiles))| Line::straight(Ink::series(n), curve(quantiles)))
+        .map(|(n, (_, quantiles))| Line::straight(Style::series(n), curve(quantiles)))
         .collect();
-    let values = lines
-        .iter()
-        .flat_map(|line| line.points.iter().filter_map(|point| point.1));
-    let y = Axis::durations(values.chain(bound.map(|bound| bound as f64)));
-    let draw = |size: Size| {
+    let level = bound.map(|bound| bound as f64);
+    let y = Axis::durations(values(&lines).chain(level));
+    let panel = Panel::new("", [240, 220], |size| {
+        let x = Axis::nines(size.is_narrow());
         Plot {
-            size,
-            x: &Axis::nines(size.is_narrow()),
-            y: &y,
-            outside: &[],
-            bands: &[],
-            lines: &lines,
-            marks: &[],
-            level: bound.map(|bound| bound as f64),
+            level,
+            ..Plot::new(size, &x, &y, &lines)
         }
         .draw()
-    };
-    let mut keys: Vec<Key> = curves
+    })?;
+    let mut legend: Vec<LegendEntry> = curves
         .iter()
         .enumerate()
-        .map(|(n, (name, _))| Key::line(Ink::series(n), name))
+        .map(|(n, (name, _))| LegendEntry::line(Style::series(n), name))
         .collect();
-    keys.extend(
-        bound.map(|bound| Key::line(Ink::Bound, &format!("bound for 99.9 %: {}", unit::nanos(bound)))),
+    legend.extend(
+        bound.map(|bound| {
+            LegendEntry::line(Style::Bound, &format!("limit for p99.9: {}", unit::nanos(bound)))
+        }),
     );
-    Ok(Chart {
-        id,
-        title: title.to_owned(),
-        desc,
-        panels: vec![Panel {
-            label: String::new(),
-            wide: draw(Size::wide(240))?,
-            narrow: draw(Size::narrow(220))?,
-        }],
-        keys,
-        table: table(curves),
-    })
+    let note = "Percentiles with too few requests are left out; each curve ends at the maximum.";
+    Ok(Chart::new(title, description, vec![panel], legend).data(table(curves), Some(note.into())))
 }
 
 fn table(curves: &[(String, Quantiles)]) -> Table {
-    let mut head = vec!["percentile".to_owned()];
-    head.extend(curves.iter().map(|(name, _)| name.clone()));
-    let known: Vec<Vec<(&str, Point)>> = curves.iter().map(|(_, quantiles)| points(quantiles)).collect();
-    let row = |name: &'static str| {
-        let cell = |points: &Vec<(&str, Point)>| {
-            let found = points.iter().find(|(known, _)| *known == name);
-            found
-                .and_then(|(_, point)| point.1)
-                .map_or_else(|| "too few".into(), |value| unit::nanos(value as u64))
-        };
-        let mut cells = vec![format!("{name} %")];
-        cells.extend(known.iter().map(cell));
-        cells
+    let cell = |quantiles: &Quantiles, name: &str| {
+        let found = points(quantiles).into_iter().find(|(known, _)| *known == name);
+        let value = found.and_then(|(_, point)| point.1);
+        value.map_or_else(|| "too few".into(), |value| unit::nanos(value as u64))
     };
-    let mut rows: Vec<Vec<String>> = SHARES.into_iter().map(|(_, name)| row(name)).collect();
-    let longest = curves.iter().map(|(_, quantiles)| unit::nanos(quantiles.max));
-    rows.push(std::iter::once("longest".to_owned()).chain(longest).collect());
-    Table {
-        head,
-        rows,
-        note:
-            "Percentiles that less than one request would decide are left out; a curve ends with the longest."
-                .into(),
-    }
+    let all = || curves.iter().map(|(_, quantiles)| quantiles);
+    let rows =
+        SHARES.map(|(_, name)| named_row(format!("p{name}"), all().map(|quantiles| cell(quantiles, name))));
+    let max = named_row("max", all().map(|quantiles| unit::nanos(quantiles.max)));
+    let head = ["percentile"]
+        .into_iter()
+        .chain(curves.iter().map(|(name, _)| name.as_str()));
+    Table::new(head, rows.into_iter().chain([max]))
 }
 
 #[cfg(test)]

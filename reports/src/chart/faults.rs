@@ -2,21 +2,21 @@
 
 use tally_history::FaultRecord;
 
-use super::Key;
-use super::ink::Ink;
+use super::LegendEntry;
+use super::palette::Style;
 
 /// One fault's window, in seconds.
 #[derive(Clone, Debug)]
 pub(crate) struct Band {
-    /// `F1`: its number in the ledger.
+    /// `F1`: its number in the fault log.
     pub(crate) label: String,
     /// Its name.
     name: String,
     pattern: u8,
-    /// When it was asked for.
-    pub(crate) asked: f64,
+    /// When it was requested.
+    pub(crate) requested: f64,
     /// From the confirmed effect to the confirmed healing, or to the end if it was not healed; none if it never took effect.
-    pub(crate) felt: Option<(f64, f64)>,
+    pub(crate) active: Option<(f64, f64)>,
     /// Both ends, as far as they were seen.
     pub(crate) edges: Vec<f64>,
 }
@@ -35,21 +35,21 @@ impl Band {
                 "pause" => 1,
                 _ => 2,
             },
-            asked: seconds(fault.requested.unwrap_or(fault.planned)),
-            felt: effective.map(|from| (from, healed.unwrap_or(end).max(from))),
+            requested: seconds(fault.requested.unwrap_or(fault.planned)),
+            active: effective.map(|from| (from, healed.unwrap_or(end).max(from))),
             edges: effective.map_or_else(Vec::new, |from| {
                 [Some(from), healed].into_iter().flatten().collect()
             }),
         }
     }
 
-    pub(crate) const fn ink(&self) -> Ink {
-        Ink::Band(self.pattern)
+    pub(crate) const fn style(&self) -> Style {
+        Style::Band(self.pattern)
     }
 
     /// The position of its label.
     pub(crate) fn start(&self) -> f64 {
-        self.felt.map_or(self.asked, |(from, _)| from)
+        self.active.map_or(self.requested, |(from, _)| from)
     }
 }
 
@@ -57,26 +57,17 @@ impl Band {
 const NAMED: usize = 12;
 
 /// The legend entries for the fault windows.
-pub(super) fn keys(bands: &[Band]) -> Vec<Key> {
-    let mut keys: Vec<Key> = bands
-        .iter()
-        .take(NAMED)
-        .map(|band| Key {
-            class: band.ink().class("f"),
-            shape: "area",
-            text: format!("{} {}", band.label, band.name),
-        })
-        .collect();
+pub(super) fn legend(bands: &[Band]) -> Vec<LegendEntry> {
+    let entry =
+        |band: &Band| LegendEntry::filled(band.style(), "area", &format!("{} {}", band.label, band.name));
+    let mut legend: Vec<LegendEntry> = bands.iter().take(NAMED).map(entry).collect();
     if bands.len() > NAMED {
-        keys.push(Key {
-            class: Ink::Band(2).class("f"),
-            shape: "area",
-            text: format!("and {} more, see the ledger", bands.len() - NAMED),
-        });
+        let more = format!("and {} more, see the fault log", bands.len() - NAMED);
+        legend.push(LegendEntry::filled(Style::Band(2), "area", &more));
     }
     if !bands.is_empty() {
-        keys.push(Key::line(Ink::Asked, "fault asked for"));
-        keys.push(Key::line(Ink::Edge, "seen to take effect, seen to be healed"));
+        legend.push(LegendEntry::line(Style::Requested, "fault requested"));
+        legend.push(LegendEntry::line(Style::Edge, "observed effect and healing"));
     }
-    keys
+    legend
 }

@@ -1,16 +1,17 @@
-//! Latency over time: median, longest and, where there are requests enough, 99th percentile of every second.
+//! Latency over time: p50, max and, if there are enough requests, p99 of every second.
 
 use tally_history::{Second, is_decided};
 
 use super::line::{Point, per_row};
-use super::{Axis, Chart, Error, Ink, Key, Line, ROWS, Table, Timeline};
+use super::{Axis, Chart, Error, LegendEntry, Line, ROWS, Style, Timeline, values};
+use crate::table::Table;
 use crate::unit;
 
 /// A per-second series: its name, its colour and its value.
-type Series = (&'static str, Ink, fn(&Second) -> u64);
+type Series = (&'static str, Style, fn(&Second) -> u64);
 
-/// Whether a typical second has enough answers for its 99th percentile to differ from its maximum.
-pub(crate) fn bears_p99<'a>(seconds: impl IntoIterator<Item = &'a Second>) -> bool {
+/// Whether a typical second has enough responses for its 99th percentile to differ from its maximum.
+pub(crate) fn supports_p99<'a>(seconds: impl IntoIterator<Item = &'a Second>) -> bool {
     let answered = seconds.into_iter().map(|second| second.answered);
     let (mut sum, mut count) = (0, 0);
     for answered in answered.filter(|answered| *answered > 0) {
@@ -21,11 +22,11 @@ pub(crate) fn bears_p99<'a>(seconds: impl IntoIterator<Item = &'a Second>) -> bo
 }
 
 fn series(seconds: &[Second]) -> Vec<Series> {
-    let mut series: Vec<Series> = vec![("p50", Ink::series(0), |second| second.p50)];
-    if bears_p99(seconds) {
-        series.push(("p99", Ink::series(1), |second| second.p99));
+    let mut series: Vec<Series> = vec![("p50", Style::series(0), |second| second.p50)];
+    if supports_p99(seconds) {
+        series.push(("p99", Style::series(1), |second| second.p99));
     }
-    series.push(("longest", Ink::series(2), |second| second.max));
+    series.push(("max", Style::series(2), |second| second.max));
     series
 }
 
@@ -35,43 +36,40 @@ pub(crate) fn latency(time: &Timeline, seconds: &[Second]) -> Result<Chart, Erro
     let points = |of: fn(&Second) -> u64| -> Vec<Point> {
         let point = |second: &Second| {
             let value = of(second);
-            // In the middle of its second; a second without answers has no latency.
+            // In the middle of its second; a second without responses has no latency.
             (second.second as f64 + 0.5, (value > 0).then_some(value as f64))
         };
         seconds.iter().map(point).collect()
     };
     let lines: Vec<Line> = series
         .iter()
-        .map(|(_, ink, of)| Line::straight(*ink, points(*of)))
+        .map(|(_, style, of)| Line::straight(*style, points(*of)))
         .collect();
-    let values = lines
-        .iter()
-        .flat_map(|line| line.points.iter().filter_map(|point| point.1));
-    let y = Axis::durations(values);
-    Ok(Chart {
-        id: time.id("latency"),
-        title: "Latency over time".into(),
-        desc: describe(seconds),
-        panels: vec![time.panel("", [300, 240], &y, &lines, &[])?],
-        keys: time.keys(series.iter().map(|(name, ink, _)| Key::line(*ink, name))),
-        table: table(seconds, &series),
-    })
+    let panel = time.panel("", [300, 240], &Axis::durations(values(&lines)), &lines, &[])?;
+    let legend = time.legend(
+        series
+            .iter()
+            .map(|(name, style, _)| LegendEntry::line(*style, name)),
+    );
+    let each = per_row(seconds.len(), ROWS);
+    let note = (each > 1).then(|| format!("Each row has the highest values of {each} seconds."));
+    let chart = Chart::new("Latency over time", describe(seconds), vec![panel], legend);
+    Ok(chart.data(table(seconds, &series, each), note))
 }
 
 fn describe(seconds: &[Second]) -> String {
-    let base = "Answered requests by the second in which they were due, from due to answered, on a logarithmic scale.";
+    let base = "Successful requests by their scheduled second, on a logarithmic scale.";
     match seconds.iter().max_by_key(|second| second.max) {
         Some(worst) if worst.max > 0 => format!(
-            "{base} The longest took {} and was due in second {}.",
+            "{base} The slowest took {} and was scheduled in second {}.",
             unit::nanos(worst.max),
             unit::count(worst.second)
         ),
-        _ => format!("{base} Nothing was answered."),
+        _ => format!("{base} No request succeeded."),
     }
 }
 
-fn table(seconds: &[Second], series: &[Series]) -> Table {
-    let each = per_row(seconds.len(), ROWS);
+fn table(seconds: &[Second], series: &[Series], each: usize) -> Table {
     let row = |group: &[Second]| {
         let most = |(_, _, of): &Series| {
             let value = group.iter().map(of).max().unwrap_or(0);
@@ -82,27 +80,21 @@ fn table(seconds: &[Second], series: &[Series]) -> Table {
             }
         };
         let from = format!("{} s", group.first().map_or(0, |second| second.second));
-        std::iter::once(from).chain(series.iter().map(most)).collect()
+        std::iter::once(from)
+            .chain(series.iter().map(most))
+            .collect::<Vec<String>>()
     };
     let names = series.iter().map(|(name, ..)| *name);
-    Table {
-        head: std::iter::once("from").chain(names).map(str::to_owned).collect(),
-        rows: seconds.chunks(each).map(row).collect(),
-        note: if each > 1 {
-            format!("One row is {each} seconds; each number is the highest of its seconds.")
-        } else {
-            String::new()
-        },
-    }
+    Table::new(["from"].into_iter().chain(names), seconds.chunks(each).map(row))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Thirty requests a second have a median and a longest; a 99th percentile needs a hundred.
+    /// Thirty requests a second have a p50 and a max; a p99 needs a hundred.
     #[test]
-    fn what_so_few_requests_cannot_bear_is_not_drawn() {
+    fn p99_is_drawn_only_with_enough_requests() {
         let drawn = |answered: u64| {
             let second = |second| Second {
                 second,
@@ -114,14 +106,12 @@ mod tests {
             };
             let seconds: Vec<Second> = (0..9).map(second).collect();
             let time = Timeline {
-                trial: 1,
                 end: 9.0,
-                outside: Vec::new(),
-                bands: Vec::new(),
+                ..Timeline::default()
             };
-            latency(&time, &seconds).unwrap().table.head.join(" ")
+            latency(&time, &seconds).unwrap().data.unwrap().head.join(" ")
         };
-        assert_eq!(drawn(30), "from p50 longest");
-        assert_eq!(drawn(100), "from p50 p99 longest");
+        assert_eq!(drawn(30), "from p50 max");
+        assert_eq!(drawn(100), "from p50 p99 max");
     }
 }

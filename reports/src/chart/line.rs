@@ -1,50 +1,59 @@
 //! Thins the lines of a chart, so that the page of any trial stays small but no peak disappears.
 
-use super::ink::Ink;
+use super::palette::Style;
 
 /// A point: seconds (or whatever runs to the right), and a value if there is one.
-pub(crate) type Point = (f64, Option<f64>);
+pub type Point = (f64, Option<f64>);
 
 /// A series.
 #[derive(Clone, Debug)]
-pub(crate) struct Line {
-    pub(crate) ink: Ink,
-    pub(crate) points: Vec<Point>,
+pub struct Line {
+    pub(super) style: Style,
+    pub(super) points: Vec<Point>,
     /// True if a value holds until the next one.
-    pub(crate) steps: bool,
+    pub(super) steps: bool,
 }
 
 impl Line {
     /// Straight from point to point.
-    pub(crate) fn straight(ink: Ink, points: Vec<Point>) -> Self {
+    pub fn straight(style: Style, points: Vec<Point>) -> Self {
         Self {
-            ink,
+            style,
             points,
             steps: false,
         }
     }
 
     /// A value holds until the next one.
-    pub(crate) fn stepped(ink: Ink, points: Vec<Point>) -> Self {
+    pub fn stepped(style: Style, points: Vec<Point>) -> Self {
         Self {
-            ink,
+            style,
             points,
             steps: true,
         }
     }
 }
 
+/// The values of all points of `lines`.
+pub fn values(lines: &[Line]) -> impl Iterator<Item = f64> {
+    let points = lines.iter().flat_map(|line| &line.points);
+    points.filter_map(|point| point.1)
+}
+
 /// A mark on a chart.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Mark {
-    pub(crate) ink: Ink,
-    pub(crate) at: f64,
-    pub(crate) value: f64,
+pub struct Mark {
+    /// Its style.
+    pub style: Style,
+    /// Its time in seconds.
+    pub at: f64,
+    /// Its height.
+    pub value: f64,
 }
 
 /// `points` in at most `groups` groups, each as its lowest and its highest value in the order in which they came. A group without
 /// a value stays a gap.
-pub(crate) fn thin(points: &[Point], groups: usize) -> Vec<Point> {
+pub fn thin(points: &[Point], groups: usize) -> Vec<Point> {
     if points.len() <= groups * 2 {
         return points.to_vec();
     }
@@ -71,7 +80,7 @@ pub(crate) fn thin(points: &[Point], groups: usize) -> Vec<Point> {
 }
 
 /// How many of `count` items to merge per row so that a table has at most `most` rows.
-pub(crate) fn per_row(count: usize, most: usize) -> usize {
+pub fn per_row(count: usize, most: usize) -> usize {
     count.div_ceil(most).max(1)
 }
 

@@ -1,4 +1,4 @@
-//! The frame every chart stands in: bands behind, grid, axes, lines, marks, and the numbers of the faults above.
+//! Draws a plot of lines: the background, grid, axes, lines and marks, and the numbers of the faults above it.
 
 use plotters::backend::SVGBackend;
 use plotters::chart::{ChartBuilder, ChartContext};
@@ -10,15 +10,15 @@ use plotters::style::{Color, IntoFont, ShapeStyle, TextStyle};
 
 use super::axis::Axis;
 use super::faults::Band;
-use super::ink::{Ink, with_classes};
 use super::line::{Line, Mark, Point, thin};
-use super::{Drawing, Error};
+use super::palette::{Style, with_classes};
+use super::{Drawing, Error, Panel};
 
 type Context<'a, 'b> = ChartContext<'a, SVGBackend<'b>, Cartesian2d<Axis, Axis>>;
 type Root<'b> = DrawingArea<SVGBackend<'b>, Shift>;
 
 /// Font size; plotters divides by 1.24, so this comes out as 12 pixels.
-const LETTERS: f64 = 12.0 * 1.24;
+const FONT_SIZE: f64 = 12.0 * 1.24;
 /// Room above for the numbers of faults.
 const HEAD: u32 = 18;
 
@@ -69,7 +69,34 @@ pub(crate) struct Plot<'a> {
     pub(crate) level: Option<f64>,
 }
 
-impl Plot<'_> {
+/// A small panel of `lines` over `end` seconds, for [`Arrangement::Multiples`](super::Arrangement::Multiples).
+///
+/// # Errors
+/// If it cannot be drawn, which is a bug.
+pub fn small_panel(label: &str, end: f64, y: &Axis, lines: &[Line]) -> Result<Panel, Error> {
+    let size = Size::narrow(130);
+    let drawing = Plot::new(size, &Axis::time(end, size.time_ticks()), y, lines).draw()?;
+    Ok(Panel {
+        label: label.to_owned(),
+        drawings: vec![drawing],
+    })
+}
+
+impl<'a> Plot<'a> {
+    /// Only lines.
+    pub(crate) const fn new(size: Size, x: &'a Axis, y: &'a Axis, lines: &'a [Line]) -> Self {
+        Self {
+            size,
+            x,
+            y,
+            outside: &[],
+            bands: &[],
+            lines,
+            marks: &[],
+            level: None,
+        }
+    }
+
     /// Draws it.
     pub(crate) fn draw(&self) -> Result<Drawing, Error> {
         let mut svg = String::new();
@@ -101,11 +128,11 @@ impl Plot<'_> {
     fn mesh(chart: &mut Context) -> Result<(), Error> {
         chart
             .configure_mesh()
-            .axis_style(Ink::Axis.color())
-            .bold_line_style(Ink::Grid.color())
-            .light_line_style(Ink::Grid.color().mix(0.0))
+            .axis_style(Style::Axis.color())
+            .bold_line_style(Style::Grid.color())
+            .light_line_style(Style::Grid.color().mix(0.0))
             .disable_x_mesh()
-            .label_style(letters())
+            .label_style(font())
             .set_all_tick_mark_size(4)
             .draw()?;
         Ok(())
@@ -115,28 +142,28 @@ impl Plot<'_> {
     fn behind(&self, chart: &mut Context) -> Result<(), Error> {
         let bottom = self.y.from;
         let top = self.y.to;
-        let filled = |ink: Ink, from: f64, to: f64| {
+        let filled = |style: Style, from: f64, to: f64| {
             let from = self.x.place(from)?;
             let to = self.x.place(to)?;
-            (from < to).then(|| Rectangle::new([(from, bottom), (to, top)], ink.color().filled()))
+            (from < to).then(|| Rectangle::new([(from, bottom), (to, top)], style.color().filled()))
         };
         chart.draw_series(
             self.outside
                 .iter()
-                .filter_map(|(from, to)| filled(Ink::Outside, *from, *to)),
+                .filter_map(|(from, to)| filled(Style::Outside, *from, *to)),
         )?;
         chart.draw_series(self.bands.iter().filter_map(|band| {
-            let (from, to) = band.felt?;
-            filled(band.ink(), from, to)
+            let (from, to) = band.active?;
+            filled(band.style(), from, to)
         }))?;
-        let upright = |ink: Ink, at: f64| {
+        let upright = |style: Style, at: f64| {
             let at = self.x.place(at)?;
-            Some(PathElement::new([(at, bottom), (at, top)], stroke(ink)))
+            Some(PathElement::new([(at, bottom), (at, top)], stroke(style)))
         };
         chart.draw_series(self.bands.iter().flat_map(|band| {
-            let asked = upright(Ink::Asked, band.asked);
-            let edges = band.edges.iter().filter_map(|at| upright(Ink::Edge, *at));
-            asked.into_iter().chain(edges).collect::<Vec<_>>()
+            let requested = upright(Style::Requested, band.requested);
+            let edges = band.edges.iter().filter_map(|at| upright(Style::Edge, *at));
+            requested.into_iter().chain(edges).collect::<Vec<_>>()
         }))?;
         Ok(())
     }
@@ -154,12 +181,12 @@ impl Plot<'_> {
         chart.draw_series(
             runs.iter()
                 .filter(lone)
-                .map(|run| Circle::new(run[0], 2, line.ink.color().filled())),
+                .map(|run| Circle::new(run[0], 2, line.style.color().filled())),
         )?;
         chart.draw_series(
             runs.iter()
                 .filter(|run| run.len() > 1)
-                .map(|run| PathElement::new(run.clone(), stroke(line.ink))),
+                .map(|run| PathElement::new(run.clone(), stroke(line.style))),
         )?;
         Ok(())
     }
@@ -168,23 +195,23 @@ impl Plot<'_> {
     fn above(&self, chart: &mut Context) -> Result<(), Error> {
         if let Some(level) = self.level.and_then(|level| self.y.place(level)) {
             let across = [(self.x.from, level), (self.x.to, level)];
-            chart.draw_series([PathElement::new(across, stroke(Ink::Bound))])?;
+            chart.draw_series([PathElement::new(across, stroke(Style::Bound))])?;
         }
         let place = |mark: &Mark| Some((self.x.place(mark.at)?, self.y.place(mark.value)?));
-        let of = |ink: Ink| {
+        let of = |style: Style| {
             self.marks
                 .iter()
-                .filter(move |mark| mark.ink == ink)
+                .filter(move |mark| mark.style == style)
                 .filter_map(place)
         };
         chart.draw_series(
-            of(Ink::Decision).map(|at| TriangleMarker::new(at, 5, Ink::Decision.color().filled())),
+            of(Style::Decision).map(|at| TriangleMarker::new(at, 5, Style::Decision.color().filled())),
         )?;
-        chart.draw_series(of(Ink::Ready).map(|at| Circle::new(at, 3, Ink::Ready.color().filled())))?;
+        chart.draw_series(of(Style::Ready).map(|at| Circle::new(at, 3, Style::Ready.color().filled())))?;
         Ok(())
     }
 
-    /// The numbers of the faults, side by side where their windows touch; those without room are in the ledger.
+    /// The numbers of the faults, side by side where their windows touch; those without room are in the fault log.
     fn numbers(&self, root: &Root, chart: &Context) -> Result<(), Error> {
         let mut free = 0;
         for band in self.bands {
@@ -198,18 +225,18 @@ impl Plot<'_> {
                 break;
             }
             free = x + width + 4;
-            root.draw(&Text::new(band.label.clone(), (x, 2), letters()))?;
+            root.draw(&Text::new(band.label.clone(), (x, 2), font()))?;
         }
         Ok(())
     }
 }
 
-pub(super) fn letters() -> TextStyle<'static> {
-    ("sans-serif", LETTERS).into_font().color(&Ink::Text.color())
+pub(super) fn font() -> TextStyle<'static> {
+    ("sans-serif", FONT_SIZE).into_font().color(&Style::Text.color())
 }
 
-pub(super) fn stroke(ink: Ink) -> ShapeStyle {
-    ink.color().stroke_width(1)
+pub(super) fn stroke(style: Style) -> ShapeStyle {
+    style.color().stroke_width(1)
 }
 
 /// The corners of a line whose values hold until the next.

@@ -7,8 +7,8 @@ use plotters::element::{Circle, PathElement, Rectangle};
 use plotters::style::Color;
 
 use super::axis::Axis;
-use super::ink::{Ink, with_classes};
-use super::plot::{letters, stroke};
+use super::palette::{Style, with_classes};
+use super::plot::{font, stroke};
 use super::{Drawing, Error, Panel, Size};
 
 /// Pixels of one row.
@@ -20,42 +20,55 @@ const NAMES: [usize; 2] = [28, 14];
 
 /// One row.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Row {
-    pub(crate) name: String,
+pub struct Row {
+    /// Its label.
+    pub name: String,
     /// A line from one value to another, with the dot on it.
-    pub(crate) interval: Option<(f64, f64)>,
-    pub(crate) dots: Vec<(f64, Ink)>,
+    pub interval: Option<(f64, f64)>,
+    /// Single values.
+    pub dots: Vec<(f64, Style)>,
     /// Bars side by side.
-    pub(crate) bars: Vec<(f64, f64, Ink)>,
+    pub bars: Vec<(f64, f64, Style)>,
 }
 
 /// Rows over one axis.
 #[derive(Debug)]
-pub(crate) struct Rows<'a> {
-    pub(crate) rows: &'a [Row],
+pub struct Rows<'a> {
+    /// From top to bottom.
+    pub rows: &'a [Row],
     /// The axis for a wide and for a narrow window.
-    pub(crate) x: [&'a Axis; 2],
+    pub x: [&'a Axis; 2],
     /// Shaded from one value to another.
-    pub(crate) shaded: Option<(f64, f64)>,
+    pub shaded: Option<(f64, f64)>,
     /// A line from top to bottom.
-    pub(crate) upright: Option<f64>,
+    pub upright: Option<f64>,
+}
+
+/// Truncates `text` to `most` characters; the last is an ellipsis if it was longer.
+fn truncated(text: &str, most: usize) -> String {
+    let text = crate::table::sanitize(text);
+    if text.chars().count() <= most {
+        return text;
+    }
+    let kept: String = text.chars().take(most - 1).collect();
+    kept + "\u{2026}"
 }
 
 impl Rows<'_> {
     /// Draws them in both sizes.
-    pub(crate) fn panel(&self, label: &str) -> Result<Panel, Error> {
-        let height = self.rows.len() as u32 * ROW + FRAME;
-        Ok(Panel {
-            label: label.to_owned(),
-            wide: self.draw(Size::wide(height))?,
-            narrow: self.draw(Size::narrow(height))?,
+    ///
+    /// # Errors
+    /// If they cannot be drawn, which is a bug.
+    pub fn panel(&self, label: &str) -> Result<Panel, Error> {
+        Panel::new(label, [self.rows.len() as u32 * ROW + FRAME; 2], |size| {
+            self.draw(size)
         })
     }
 
     fn draw(&self, size: Size) -> Result<Drawing, Error> {
         let narrow = usize::from(size.is_narrow());
         let x = self.x[narrow];
-        let cut = |row: &Row| super::cut(&row.name, NAMES[narrow]);
+        let cut = |row: &Row| truncated(&row.name, NAMES[narrow]);
         let y = Axis::names(self.rows.iter().map(cut));
         let mut svg = String::new();
         {
@@ -68,27 +81,27 @@ impl Rows<'_> {
                 .build_cartesian_2d(x.clone(), y.clone())?;
             chart
                 .configure_mesh()
-                .axis_style(Ink::Axis.color())
-                .bold_line_style(Ink::Grid.color())
-                .light_line_style(Ink::Grid.color().mix(0.0))
+                .axis_style(Style::Axis.color())
+                .bold_line_style(Style::Grid.color())
+                .light_line_style(Style::Grid.color().mix(0.0))
                 .disable_y_mesh()
-                .label_style(letters())
+                .label_style(font())
                 .set_all_tick_mark_size(4)
                 .draw()?;
             let shaded = self.shaded.and_then(|(from, to)| x.place(from).zip(x.place(to)));
             chart.draw_series(shaded.map(|(from, to)| {
-                Rectangle::new([(from, y.from), (to, y.to)], Ink::Outside.color().filled())
+                Rectangle::new([(from, y.from), (to, y.to)], Style::Outside.color().filled())
             }))?;
             let upright = self.upright.and_then(|at| x.place(at));
             chart.draw_series(
-                upright.map(|at| PathElement::new([(at, y.from), (at, y.to)], stroke(Ink::Edge))),
+                upright.map(|at| PathElement::new([(at, y.from), (at, y.to)], stroke(Style::Edge))),
             )?;
             for (place, row) in y.places().zip(self.rows) {
-                chart.draw_series(row.bars.iter().filter_map(|(from, to, ink)| {
+                chart.draw_series(row.bars.iter().filter_map(|(from, to, style)| {
                     let (from, to) = (x.place(*from)?, x.place(*to)?);
                     Some(Rectangle::new(
                         [(from, place - 0.3), (to, place + 0.3)],
-                        ink.color().filled(),
+                        style.color().filled(),
                     ))
                 }))?;
                 let line = row
@@ -97,10 +110,10 @@ impl Rows<'_> {
                 chart.draw_series(line.into_iter().flat_map(|(low, high)| {
                     let ends = [low, high].map(|end| [(end, place - 0.2), (end, place + 0.2)]);
                     [[(low, place), (high, place)], ends[0], ends[1]]
-                        .map(|path| PathElement::new(path, stroke(Ink::Series(5))))
+                        .map(|path| PathElement::new(path, stroke(Style::Series(5))))
                 }))?;
-                chart.draw_series(row.dots.iter().filter_map(|(at, ink)| {
-                    Some(Circle::new((x.place(*at)?, place), 4, ink.color().filled()))
+                chart.draw_series(row.dots.iter().filter_map(|(at, style)| {
+                    Some(Circle::new((x.place(*at)?, place), 4, style.color().filled()))
                 }))?;
             }
             root.present()?;

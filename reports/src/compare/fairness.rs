@@ -2,49 +2,29 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::input::{ComparedRun, Contestant, scaler_name};
+use crate::arm::{Arm, ComparedRun};
+use crate::comparison::Differing;
+use crate::plugin::{Plugins, Subject};
 
-/// Settings that must be equal on all arms, by their path in `resolved.json`. The workload itself is compared by its
-/// fingerprint.
-const SHARED: [&str; 7] = [
-    "phases",
-    "faults",
-    "platform.bounds",
-    "platform.limits",
-    "platform.replicas",
-    "platform.timing",
-    "platform.work",
-];
-/// Exceptions within the shared settings: they belong to a policy and may differ.
-const OF_THE_POLICY: [&str; 2] = ["platform.timing.scale_tick", "platform.timing.scale_down_after"];
-/// Settings that say nothing about the platform under test.
-const SILENT: [&str; 8] = [
+/// Settings that must be equal on all arms, by their path in `resolved.json`. The workload is compared by its fingerprint.
+const SHARED: [&str; 2] = ["phases", "faults"];
+/// Settings that say nothing about the system under test.
+const IGNORED: [&str; 7] = [
     "name",
     "title",
     "seed",
     "trials",
-    "platform.seed",
     "loads",
     "expectations",
     "compare",
 ];
 
-/// A setting, or a fact of the machine, with its value on each arm.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Differing {
-    /// `platform.scaler`, `kernel`.
-    pub name: String,
-    /// Per arm; several values of one arm stand beside each other.
-    pub values: Vec<String>,
-}
-
 /// Why arms are not compared.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("these runs cannot be compared: {}", .problems.join("; "))]
-pub struct Unfair {
+pub struct NotComparable {
     /// Every reason, each with the field and its values.
     pub problems: Vec<String>,
 }
@@ -53,11 +33,52 @@ pub struct Unfair {
 ///
 /// # Errors
 /// Every field that must be equal and is not.
-pub fn fair(arms: &[(&str, Vec<&Value>)]) -> Result<Vec<Differing>, Unfair> {
-    let per_arm: Vec<_> = arms
+pub fn check_comparable(
+    arms: &[(&str, Vec<&Value>)],
+    plugins: Plugins<'_>,
+) -> Result<Vec<Differing>, NotComparable> {
+    let leaves = |settings: &&Value| normalized(settings, None, plugins);
+    let per_arm = arms
         .iter()
-        .map(|(_, runs)| gathered(runs.iter().map(|settings| flat(settings))))
-        .collect();
+        .map(|(label, runs)| (*label, gathered(runs.iter().map(leaves))));
+    check(per_arm, plugins)
+}
+
+/// The same for stored runs.
+pub(super) fn settings(arms: &[Arm], plugins: Plugins<'_>) -> Result<Vec<Differing>, NotComparable> {
+    let per_arm = arms.iter().map(|arm| {
+        let runs = arm
+            .runs
+            .iter()
+            .map(|run| normalized(&run.settings, Some(arm), plugins));
+        (arm.label.as_str(), gathered(runs))
+    });
+    check(per_arm, plugins)
+}
+
+fn normalized(settings: &Value, arm: Option<&Arm>, plugins: Plugins<'_>) -> Vec<(String, String)> {
+    let mut settings = settings.clone();
+    for plugin in plugins {
+        plugin.normalize_settings(&mut settings, arm);
+    }
+    flat(&settings)
+}
+
+/// Every value that the runs of an arm have, by path.
+type Gathered = BTreeMap<String, BTreeSet<String>>;
+
+fn check<'a>(
+    arms: impl Iterator<Item = (&'a str, Gathered)>,
+    plugins: Plugins<'_>,
+) -> Result<Vec<Differing>, NotComparable> {
+    let (labels, per_arm): (Vec<&str>, Vec<Gathered>) = arms.unzip();
+    let paths = |own: &[&'static str], of: fn(&Subject) -> &'static [&'static str]| -> Vec<&str> {
+        let added = plugins.iter().flat_map(|plugin| of(plugin.subject()));
+        own.iter().chain(added).copied().collect()
+    };
+    let shared = paths(&SHARED, |subject| subject.shared_settings);
+    let varying = paths(&[], |subject| subject.varying_settings);
+    let ignored = paths(&IGNORED, |subject| subject.ignored_settings);
     let (mut differing, mut problems) = (Vec::new(), Vec::new());
     for one in differences(&per_arm) {
         // Arms may differ in the role that a fault hits: that compares the cost of losing a leader with that of losing a worker.
@@ -65,60 +86,33 @@ pub fn fair(arms: &[(&str, Vec<&Value>)]) -> Result<Vec<Differing>, Unfair> {
             .name
             .strip_prefix("faults.")
             .is_some_and(|rest| rest.split('.').skip(1).eq(["role"]));
-        if is_under(&one.name, &SHARED) && !is_under(&one.name, &OF_THE_POLICY) && !is_victim {
-            let named = arms.iter().zip(&one.values);
+        if is_under(&one.name, &shared) && !is_under(&one.name, &varying) && !is_victim {
+            let named = labels.iter().zip(&one.values);
             let values: Vec<String> = named
-                .map(|((label, _), value)| format!("{value} on {label}"))
+                .map(|(label, value)| format!("{value} on {label}"))
                 .collect();
             problems.push(format!("`{}` differs: {}", one.name, values.join(", ")));
-        } else if !is_under(&one.name, &SILENT) {
+        } else if !is_under(&one.name, &ignored) {
             differing.push(one);
         }
     }
     if problems.is_empty() {
         Ok(differing)
     } else {
-        Err(Unfair { problems })
+        Err(NotComparable { problems })
     }
 }
 
-/// Checks the settings of stored runs as `fair` does.
-pub(crate) fn settings(contestants: &[Contestant]) -> Result<Vec<Differing>, Unfair> {
-    let shown = |arm: &Contestant, run: &ComparedRun| {
-        let mut settings = run.settings.clone();
-        if let (Some(baseline), Some(scaler)) =
-            (arm.live_baseline(), settings.pointer_mut("/platform/scaler"))
-        {
-            *scaler = match baseline {
-                "kubelet" => "none (a Deployment)",
-                "hpa-cpu" => "live HPA (CPU)",
-                _ => "live HPA (queue depth)",
-            }
-            .into();
-        }
-        settings
-    };
-    let all: Vec<Vec<Value>> = contestants
-        .iter()
-        .map(|arm| arm.runs.iter().map(|run| shown(arm, run)).collect())
-        .collect();
-    let labelled = contestants.iter().zip(&all);
-    let arms: Vec<(&str, Vec<&Value>)> = labelled
-        .map(|(arm, runs)| (arm.label.as_str(), runs.iter().collect()))
-        .collect();
-    fair(&arms)
-}
-
-/// Facts of machine and program that differ between arms.
-pub(crate) fn environment(contestants: &[Contestant]) -> Vec<Differing> {
+/// The differences between the environments of the arms.
+pub(super) fn environment(arms: &[Arm]) -> Vec<Differing> {
     let facts = |run: &ComparedRun| {
         let mut facts = flat(&serde_json::to_value(&run.environment).unwrap_or_default());
-        // Load is different at any two moments, and has a row of its own.
+        // The load average differs between any two runs.
         facts.retain(|(name, _)| !name.starts_with("load_") && name != "schema_version");
         facts.push(("target".to_owned(), run.target.clone()));
         facts
     };
-    let per_arm: Vec<_> = contestants
+    let per_arm: Vec<_> = arms
         .iter()
         .map(|arm| gathered(arm.runs.iter().map(facts)))
         .collect();
@@ -133,19 +127,18 @@ fn is_under(name: &str, prefixes: &[&str]) -> bool {
     prefixes.iter().any(below)
 }
 
-/// Every value of every name.
-fn gathered(all: impl Iterator<Item = Vec<(String, String)>>) -> BTreeMap<String, BTreeSet<String>> {
-    let mut gathered: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+fn gathered(all: impl Iterator<Item = Vec<(String, String)>>) -> Gathered {
+    let mut gathered = Gathered::new();
     for (name, value) in all.flatten() {
         gathered.entry(name).or_default().insert(value);
     }
     gathered
 }
 
-fn differences(per_arm: &[BTreeMap<String, BTreeSet<String>>]) -> Vec<Differing> {
+fn differences(per_arm: &[Gathered]) -> Vec<Differing> {
     let names: BTreeSet<&String> = per_arm.iter().flat_map(BTreeMap::keys).collect();
     let row = |name: &String| {
-        let value = |arm: &BTreeMap<String, BTreeSet<String>>| match arm.get(name) {
+        let value = |arm: &Gathered| match arm.get(name) {
             Some(values) => values.iter().cloned().collect::<Vec<_>>().join(" / "),
             None => "none".to_owned(),
         };
@@ -175,8 +168,6 @@ fn walk(value: &Value, path: String, leaves: &mut Vec<(String, String)>) {
         }
     };
     match value {
-        // A policy is known by one name, whether it has values or not.
-        scaler if path == "platform.scaler" => leaves.push((path, scaler_name(scaler))),
         Value::Object(fields) => {
             if let Some(nanos) = duration(value) {
                 leaves.push((path, crate::unit::nanos(nanos)));
@@ -218,7 +209,7 @@ fn walk(value: &Value, path: String, leaves: &mut Vec<(String, String)>) {
 }
 
 /// A `std::time::Duration` as serde writes it, in nanoseconds.
-pub(crate) fn duration(value: &Value) -> Option<u64> {
+pub fn duration(value: &Value) -> Option<u64> {
     let fields = value.as_object().filter(|fields| fields.len() == 2)?;
     let secs = fields.get("secs")?.as_u64()?;
     let nanos = fields.get("nanos")?.as_u64()?;

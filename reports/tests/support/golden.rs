@@ -11,7 +11,7 @@ pub(crate) fn golden(name: &str, made: &str) -> std::io::Result<()> {
     let expected = std::fs::read_to_string(&path)?;
     assert_eq!(
         made, expected,
-        "{name} differs; TALLY_GOLDEN=write cargo test -p tally-reports, then read the difference"
+        "{name} differs; run the test with TALLY_GOLDEN=write, then read the difference"
     );
     Ok(())
 }

@@ -1,29 +1,34 @@
-//! A made-up run: 120 seconds with a burst, a killed leader and a paused worker. Everything follows from `seconds`.
+//! A synthetic run of a service, with a burst, a killed leader and a paused worker. Everything follows from `seconds`.
 
-use std::collections::BTreeMap;
-
+use serde_json::{Value, json};
 use tally_history::{
-    Counts, Effect, Extra, FaultRecord, FaultTimes, Quantiles, Second, Summary, TrialValidity, Window,
-    WindowSummary,
+    CheckResult, Counts, Effect, Extra, FaultRecord, FaultTimes, Quantiles, Second, Summary, TrialValidity,
+    Validity, Window, WindowSummary,
 };
-use tally_model::{Instant, Observation, Operation, SetId, Step};
-use tally_platform_history::LayerSample as Sample;
-use tally_platform_history::{LayerTimes, scale_ups};
-use tally_reports::{Correctness, ExpectationLine, GeneratorFacts, Memory, RunReport, TrialReport, Warning};
+use tally_reports::{
+    Attachment, Correctness, ExpectationLine, GeneratorFacts, Memory, RunReport, TrialReport, Warning,
+};
 
-const SECOND: u64 = 1_000_000_000;
-const MS: u64 = 1_000_000;
+/// What reports call the system under test.
+pub(crate) const SUBJECT: &str = "service";
+/// The charts of a trial: latency, percentiles, throughput and lag.
+pub(crate) const CHARTS: usize = 4;
+/// The panels of the first chart of a comparison.
+pub(crate) const PANELS: &[&str] = &["load", "latency"];
+
+pub(crate) const SECOND: u64 = 1_000_000_000;
+pub(crate) const MS: u64 = 1_000_000;
 
 /// A pseudorandom number below `below`, the same for the same `n`.
-fn noise(n: u64, below: u64) -> u64 {
+pub(crate) fn noise(n: u64, below: u64) -> u64 {
     let mut x = n.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ 0x5DEE_CE66;
     x ^= x >> 31;
     x = x.wrapping_mul(0xBF58_476D_1CE4_E5B9);
     (x ^ (x >> 27)) % below
 }
 
-/// How strongly second `s` of `seconds` feels the burst: 0 to 1.
-fn burst(s: u64, seconds: u64) -> f64 {
+/// How strongly second `s` of `seconds` is affected by the burst: 0 to 1.
+pub(crate) fn burst(s: u64, seconds: u64) -> f64 {
     let at = s as f64 / seconds as f64;
     if (0.25..0.5).contains(&at) { 1.0 } else { 0.0 }
 }
@@ -61,25 +66,6 @@ fn second(s: u64, seconds: u64) -> Second {
         p50,
         p99,
         max: p99 + noise(s + 4, 90 * MS),
-    }
-}
-
-fn sample(n: u64, seconds: u64) -> Sample {
-    let s = n / 2;
-    let busy = burst(s, seconds);
-    let early = s as f64 / (seconds as f64) < 0.33;
-    let depth =
-        |share: u64| ((busy * if early { 120.0 } else { 12.0 }) as u64 + noise(n + share, 4)) * share / 4;
-    let grown = if busy > 0.0 && !early { 4 } else { 1 };
-    let starting = if busy > 0.0 && early { 3 } else { 0 };
-    Sample {
-        at: n * SECOND / 2,
-        visible: [depth(4), depth(1), depth(2), depth(1)],
-        in_flight: [2, 1, 1, 0],
-        ready: [grown, 1, grown.min(2), 1],
-        starting: [starting, 0, starting.min(1), 0],
-        pending: 12 + depth(4),
-        rss: [48 << 20, 21 << 20, 73 << 20],
     }
 }
 
@@ -129,7 +115,7 @@ fn faults(seconds: u64) -> Vec<FaultRecord> {
     ]
 }
 
-fn quantiles(count: u64, p50: u64) -> Quantiles {
+pub(crate) fn quantiles(count: u64, p50: u64) -> Quantiles {
     Quantiles {
         count,
         min: p50 / 3,
@@ -153,25 +139,16 @@ fn window(name: &str, seconds: &[Second], from: u64, to: u64, p50: u64) -> Windo
     };
     let sum = |of: fn(&Second) -> u64| inside().map(of).sum::<u64>();
     let counts = Counts {
-        undecided: 0,
-        resent: 0,
         offered: sum(|s| s.offered),
         sent: sum(|s| s.offered),
         late: 3,
-        dropped: 0,
         refused: sum(|s| s.refused),
         accepted: sum(|s| s.offered) - sum(|s| s.refused),
         answered: sum(|s| s.answered),
         failed: sum(|s| s.failed),
-        extra: Extra::default(),
-        timeout: 0,
         recovered: 4,
+        ..Counts::default()
     };
-    let mut extra = Extra::default();
-    extra.set("view_changes", &u64::from(name == "always" || name == "during"));
-    extra.set("queue_wait", &quantiles(counts.answered, 3 * MS));
-    extra.set("dag_wait", &quantiles(counts.answered, p50));
-    extra.set("critical_path", &quantiles(counts.answered, 5 * MS));
     WindowSummary {
         failures: Vec::new(),
         name: name.into(),
@@ -186,29 +163,13 @@ fn window(name: &str, seconds: &[Second], from: u64, to: u64, p50: u64) -> Windo
         lag: quantiles(counts.sent, 90_000),
         first_byte: quantiles(counts.sent, 2 * MS),
         counts,
-        extra,
+        extra: Extra::default(),
     }
 }
 
 fn summary(seconds: u64) -> Summary {
     let all: Vec<Second> = (0..seconds).map(|s| second(s, seconds)).collect();
     let part = |share: f64| (seconds as f64 * share) as u64;
-    let layer = |(n, operation)| LayerTimes {
-        operation,
-        queue_wait: quantiles(9_000 - n as u64 * 2_000, (2 + 3 * n as u64) * MS),
-        compute: quantiles(9_000 - n as u64 * 2_000, 24 * MS),
-        operations: None,
-    };
-    let mut extra = Extra::default();
-    extra.set(
-        "layers",
-        &Operation::ALL
-            .into_iter()
-            .enumerate()
-            .map(layer)
-            .collect::<Vec<_>>(),
-    );
-    extra.set("scale_ups", &scale_ups(&events(seconds)));
     Summary {
         schema_version: 1,
         torn: false,
@@ -235,40 +196,31 @@ fn summary(seconds: u64) -> Summary {
                 answer_gap: Some(97 * MS),
             },
         ],
-        extra,
+        extra: Extra::default(),
     }
 }
 
-/// One scale-up of a layer from 1 to `sets` sets, and back.
-fn grown(operation: Operation, sets: u32, seconds: u64, events: &mut Vec<Observation>) {
-    let at = |share: f64| Instant::from_nanos((seconds as f64 * share * 1e9) as u64);
-    let layer = |share: f64, step: Step| Observation::new(at(share), step).with_operation(operation);
-    let wants = |share: f64, sets: u32| layer(share, Step::Decision).with_value(f64::from(sets));
-    events.push(wants(0.0, 1));
-    events.push(layer(0.25, Step::Onset));
-    events.push(layer(0.251, Step::OverThreshold));
-    events.push(layer(0.26, Step::MetricVisible));
-    events.push(wants(0.26, 2));
-    events.push(wants(0.28, sets));
-    for number in 1..sets {
-        let set = SetId { operation, number };
-        let later = 0.001 * f64::from(number);
-        events.push(Observation::new(at(0.281 + later), Step::CallAccepted).with_set(set));
-        events.push(Observation::new(at(0.321 + later), Step::PodStarted).with_set(set));
-        events.push(Observation::new(at(0.33 + later), Step::SetReady).with_set(set));
-        events.push(Observation::new(at(0.335 + later), Step::FirstAnswer).with_set(set));
-    }
-    events.push(layer(0.4, Step::BacklogDrained));
-    events.push(wants(0.52, 2));
-    events.push(wants(0.58, 1));
+/// The settings of an arm, as far as comparisons read them.
+pub(crate) fn settings(label: &str) -> Value {
+    let time = |nanos: u64| json!({ "secs": 0, "nanos": nanos });
+    json!({
+        "name": "burst", "seed": 42, "phases": { "warmup": time(3), "measure": time(4), "drain": time(5) },
+        "service": { "programs": [{ "name": "service", "command": [label] }] },
+    })
 }
 
-fn events(seconds: u64) -> Vec<Observation> {
-    let mut events = Vec::new();
-    grown(Operation::Add, 4, seconds, &mut events);
-    grown(Operation::Mul, 2, seconds, &mut events);
-    events.sort_by_key(|event| event.at);
-    events
+/// Multiplies the latencies of a trial by `factor`, and by `noise`.
+pub(crate) fn slow_down(trial: &mut TrialReport, factor: f64, noise: f64) {
+    let windows = trial.summary.windows.iter_mut().map(|window| &mut window.latency);
+    let of_windows = windows.map(|times| [&mut times.p50, &mut times.p99, &mut times.max]);
+    let of_seconds = trial
+        .summary
+        .seconds
+        .iter_mut()
+        .map(|one| [&mut one.p50, &mut one.p99, &mut one.max]);
+    for nanos in of_windows.chain(of_seconds).flatten() {
+        *nanos = (*nanos as f64 * factor * noise) as u64;
+    }
 }
 
 /// One trial of `seconds` seconds.
@@ -278,18 +230,24 @@ pub(crate) fn trial(number: u32, seconds: u64) -> TrialReport {
         draw: None,
         void: TrialValidity::default(),
         summary: summary(seconds),
-        samples: (0..seconds * 2).map(|n| sample(n, seconds)).collect(),
-        events: events(seconds),
+        samples: Vec::new(),
+        attachment: Attachment::default(),
         faults: faults(seconds),
         correctness: Some(Correctness {
             accepted: 12_031,
             answered: 12_019,
-            certificates_audited: 4_000,
-            certificates_total: 31_044,
-            flaws: BTreeMap::new(),
+            unmet: Some(0),
+            reads: 12_031,
+            checkers: vec![CheckResult {
+                checker: "durability".into(),
+                validity: Validity::Valid,
+                examined: 12_031,
+                doubt: None,
+                metrics: Vec::new(),
+            }],
             ..Correctness::default()
         }),
-        autoscalers: Vec::new(),
+        extra: Extra::default(),
         workload: None,
         generator: GeneratorFacts {
             lag_p50: 90_000,
@@ -337,15 +295,15 @@ pub(crate) fn run(seconds: u64) -> RunReport {
         plan: "7c1e90ab".into(),
         verdict: "FAIL".into(),
         exit_code: 1,
-        sentence: "Every answer was right and none was lost, but the slowest hundredth took longer than allowed while no fault \
-                   was felt. The killed leader was replaced within 2.13 s."
+        sentence: "Every response was correct and no write was lost, but the p99 latency outside the faults exceeded its limit. The killed \
+                   leader was replaced within 2.13 s."
             .into(),
         expectations: vec![
             expectation("lost == 0", "always", Some(true), "0 of 12,031 accepted"),
             expectation("wrong == 0 && conflicting == 0 && duplicated == 0", "measure", Some(true), "0, 0, 0"),
             expectation("p99(latency) < 150ms", "steady", Some(false), "156 ms"),
             expectation("time_to_recover(kill-leader) < 5s", "", Some(true), "2.13 s"),
-            expectation("time_to_recover(pause-worker) < 5s", "", None, "the fault was never made up for"),
+            expectation("time_to_recover(pause-worker) < 5s", "", None, "no recovery was observed"),
         ],
         trials: vec![trial(1, seconds)],
         warnings: vec![Warning {
@@ -355,7 +313,7 @@ pub(crate) fn run(seconds: u64) -> RunReport {
         }],
         environment: [
             ("tally", "0.1.0, release, commit 4fe6d63"),
-            ("processor", "2 x Example CPU at 2.8 GHz"),
+            ("CPU", "2 x Example CPU at 2.8 GHz"),
             ("kernel", "Linux 6.12.1"),
             ("load before", "0.31"),
         ]

@@ -202,7 +202,7 @@ fn must_be_fair(arms: &[Arm], experiments: &[Vec<Experiment>], output: &Output) 
         .zip(&settings)
         .map(|(arm, settings)| (arm.label.as_str(), vec![settings]))
         .collect();
-    let Err(unfair) = tally_reports::fair(&labelled) else {
+    let Err(unfair) = tally_reports::check_comparable(&labelled, &tally_runner::registry().reports) else {
         return must_ask_the_same(arms, experiments, output);
     };
     for problem in &unfair.problems {

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::Value;
 use tally_history::{ComparisonReader, RunReader};
-use tally_reports::{ComparedRun, Contestant};
+use tally_reports::{Arm, ComparedRun};
 
 /// A problem with one of the runs.
 #[derive(Debug)]
@@ -20,7 +20,7 @@ pub struct Missing {
 #[derive(Debug)]
 pub struct Gathered {
     /// The arms, in the order in which they were named.
-    pub arms: Vec<Contestant>,
+    pub arms: Vec<Arm>,
     /// True if all runs come from one comparison whose trials alternated.
     pub interleaved: bool,
     /// Trials of a comparison without results.
@@ -99,7 +99,7 @@ fn find(root: &Path, name: &str, alone: bool) -> Result<Stored, String> {
 
 fn read(root: &Path, name: &str) -> Result<ComparedRun, String> {
     let run = RunReader::open(root, name).map_err(|error| error.to_string())?;
-    ComparedRun::read(&run.id(), &run).map_err(|error| error.to_string())
+    ComparedRun::read(&run.id(), &run, &crate::registry().reports).map_err(|error| error.to_string())
 }
 
 /// The runs of a comparison by arm; if a label is given, the arms get that name.
@@ -122,7 +122,10 @@ fn contained(comparison: &ComparisonReader, label: Option<&str>, left_out: &mut 
                 .and_then(|place| {
                     RunReader::open(&place, &place.display().to_string()).map_err(|error| error.to_string())
                 })
-                .and_then(|run| ComparedRun::read(&shown, &run).map_err(|error| error.to_string()));
+                .and_then(|run| {
+                    ComparedRun::read(&shown, &run, &crate::registry().reports)
+                        .map_err(|error| error.to_string())
+                });
             match run {
                 Ok(run) if !run.report.trials.is_empty() => found.push(Found {
                     label: Some(name.clone()),
@@ -138,13 +141,13 @@ fn contained(comparison: &ComparisonReader, label: Option<&str>, left_out: &mut 
     found
 }
 
-fn arms(found: Vec<Found>) -> Vec<Contestant> {
+fn arms(found: Vec<Found>) -> Vec<Arm> {
     let labels = labels(&found);
-    let mut arms: Vec<Contestant> = Vec::new();
+    let mut arms: Vec<Arm> = Vec::new();
     for (found, label) in found.into_iter().zip(labels) {
         match arms.iter_mut().find(|arm| arm.label == label) {
             Some(arm) => arm.runs.push(found.run),
-            None => arms.push(Contestant {
+            None => arms.push(Arm {
                 label,
                 runs: vec![found.run],
             }),
@@ -181,13 +184,11 @@ fn labels(found: &[Found]) -> Vec<String> {
     labels
 }
 
-/// The default label of a run: its policy, or the name of its experiment if it tests a service.
+/// The default label of a run: the one that a plug-in gives it, or the name of its experiment.
 fn name(run: &ComparedRun) -> String {
-    if run.settings["service"].is_null() {
-        run.scaler()
-    } else {
-        run.report.name.clone()
-    }
+    let mut plugins = crate::registry().reports.iter();
+    let label = plugins.find_map(|plugin| plugin.default_label(run));
+    label.unwrap_or_else(|| run.report.name.clone())
 }
 
 /// The settings that make two runs trials of one arm: those of the platform without the seed, or of the service.

@@ -3,28 +3,20 @@
 use std::path::{Component, Path, PathBuf};
 
 use tally_history::write_documents;
-use tally_reports::{Comparison, Contestant, comparison_html, comparison_markdown, comparison_text};
+use tally_reports::{Arm, Comparison, Format, comparison_html, comparison_text};
 
 use super::gather::{Gathered, Missing, gather};
+use crate::registry;
 use tally_output::{Exit, Output};
 
 /// The files of a comparison.
 pub const PAGE: &str = "comparison.html";
 
-/// How a comparison is printed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Form {
-    /// For a terminal.
-    Text,
-    /// For a pull request.
-    Markdown,
-}
-
-/// Compares the runs, prints the result, and writes page, text and JSON into `directory`.
+/// Compares the runs, prints the result as text or in `format`, and writes page, text and JSON into `directory`.
 pub fn present(
     mut gathered: Gathered,
     directory: &Path,
-    form: Form,
+    format: Option<&Format>,
     output: &Output,
 ) -> (Exit, Option<Comparison>) {
     for missing in &gathered.left_out {
@@ -36,7 +28,7 @@ pub fn present(
         return (Exit::BadInput, None);
     }
     link_runs(&mut gathered.arms, directory);
-    let comparison = match Comparison::of(&gathered.arms, gathered.interleaved) {
+    let comparison = match Comparison::of(&gathered.arms, gathered.interleaved, &registry().reports) {
         Ok(comparison) => comparison,
         Err(unfair) => {
             for problem in &unfair.problems {
@@ -46,16 +38,22 @@ pub fn present(
             return (Exit::Inconclusive, None);
         }
     };
-    output.line(&match form {
-        Form::Text => comparison_text(&comparison, 110, output.is_colored()),
-        Form::Markdown => comparison_markdown(&comparison),
-    });
+    let options = registry().report_options().color(output.is_colored());
+    let render = format.and_then(|format| format.comparison);
+    match render.map(|render| render(&comparison, &gathered.arms, options)) {
+        None => output.line(&comparison_text(&comparison, &gathered.arms, options)),
+        Some(Ok(text)) => output.line(&text),
+        Some(Err(error)) => {
+            output.error(&error.to_string(), None);
+            return (Exit::Bug, Some(comparison));
+        }
+    }
     let exit = match write(&comparison, &gathered.arms, directory) {
         Ok(page) => {
             let place = format!("comparison: {}", page.display());
-            match form {
-                Form::Text => output.line(&place),
-                Form::Markdown => output.note(&place),
+            match render {
+                None => output.line(&place),
+                Some(_) => output.note(&place),
             }
             Exit::Pass
         }
@@ -67,14 +65,14 @@ pub fn present(
     (exit, Some(comparison))
 }
 
-fn link_runs(arms: &mut [Contestant], directory: &Path) {
+fn link_runs(arms: &mut [Arm], directory: &Path) {
     for run in arms.iter_mut().flat_map(|arm| &mut arm.runs) {
         run.page = link(directory, &run.directory.join("report.html"));
     }
 }
 
 /// Like [`conclude`], but prints nothing, and fails unless every trial can be read.
-pub fn write_comparison(root: &Path, directory: &Path) -> Result<(Comparison, Vec<Contestant>), String> {
+pub fn write_comparison(root: &Path, directory: &Path) -> Result<(Comparison, Vec<Arm>), String> {
     let describe = |missing: &[Missing]| {
         let all = missing
             .iter()
@@ -87,16 +85,17 @@ pub fn write_comparison(root: &Path, directory: &Path) -> Result<(Comparison, Ve
         return Err(describe(&gathered.left_out));
     }
     link_runs(&mut gathered.arms, directory);
-    let comparison =
-        Comparison::of(&gathered.arms, gathered.interleaved).map_err(|unfair| unfair.to_string())?;
+    let comparison = Comparison::of(&gathered.arms, gathered.interleaved, &registry().reports)
+        .map_err(|unfair| unfair.to_string())?;
     write(&comparison, &gathered.arms, directory)?;
     Ok((comparison, gathered.arms))
 }
 
-fn write(comparison: &Comparison, arms: &[Contestant], directory: &Path) -> Result<PathBuf, String> {
-    let page = comparison_html(comparison, arms).map_err(|error| error.to_string())?;
+fn write(comparison: &Comparison, arms: &[Arm], directory: &Path) -> Result<PathBuf, String> {
+    let options = registry().report_options();
+    let page = comparison_html(comparison, arms, options).map_err(|error| error.to_string())?;
     let json = serde_json::to_string_pretty(comparison).map_err(|error| error.to_string())?;
-    let text = comparison_text(comparison, 110, false);
+    let text = comparison_text(comparison, arms, options);
     let documents = [(PAGE, page), ("results.json", json + "\n"), ("summary.txt", text)];
     write_documents(directory, &documents).map_err(|error| error.to_string())?;
     Ok(directory.join(PAGE))
@@ -135,7 +134,7 @@ pub fn conclude(root: &Path, directory: &Path, output: &Output) -> (Exit, Option
             output.note("no trial has results, so there is nothing to compare");
             (Exit::Inconclusive, None)
         }
-        Ok(gathered) => present(gathered, directory, Form::Text, output),
+        Ok(gathered) => present(gathered, directory, None, output),
         Err(problems) => {
             for missing in problems {
                 output.error(&format!("{}: {}", missing.wanted, missing.problem), None);

@@ -3,7 +3,7 @@
 use serde_json::json;
 use tally_config::CompareOrder;
 use tally_history::{Counts, Environment};
-use tally_reports::{ComparedRun, Comparison, Contestant, Verdict};
+use tally_reports::{Arm, ComparedRun, Comparison, Significance};
 use tally_workloads::Stream;
 
 use super::order::slots;
@@ -91,23 +91,23 @@ fn played(pair: u32, slowness: Slowness, environment: &Environment) -> ComparedR
 fn said(arms: usize, pairs: u32, seed: u64, environment: &Environment) -> [bool; 2] {
     let order = slots(arms, pairs, CompareOrder::Interleaved, seed);
     let machine = busy(order.len(), &mut Stream::new(seed, "machine", "busy"));
-    let mut contestants: Vec<Contestant> = (0..arms)
-        .map(|arm| Contestant {
+    let mut compared: Vec<Arm> = (0..arms)
+        .map(|arm| Arm {
             label: arm.to_string(),
             runs: Vec::new(),
         })
         .collect();
     for (slot, slowness) in order.iter().zip(machine) {
-        contestants[slot.arm]
+        compared[slot.arm]
             .runs
             .push(played(slot.pair, slowness, environment));
     }
-    let comparison = Comparison::of(&contestants, true).unwrap();
+    let comparison = Comparison::of(&compared, true, &[]).unwrap();
     let differences = comparison.numbers.iter().flat_map(|number| &number.differences);
-    let words: Vec<Verdict> = differences.flatten().map(|found| found.verdict).collect();
+    let words: Vec<Significance> = differences.flatten().map(|found| found.verdict).collect();
     assert!(words.len() >= 2 * (arms - 1), "{words:?}");
-    let worse = words.contains(&Verdict::Worse);
-    [worse || words.contains(&Verdict::Better), worse]
+    let worse = words.contains(&Significance::Worse);
+    [worse || words.contains(&Significance::Better), worse]
 }
 
 /// With equal arms on a busy machine, at most 1 comparison in 20 calls an arm better or worse, and at most 1 in 40 calls it

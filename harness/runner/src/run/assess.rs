@@ -5,8 +5,7 @@ use std::path::Path;
 use tally_checkers::{CheckReport, Registry};
 use tally_config::{Experiment, Plan};
 use tally_history::{Draw, InvalidReason, Result, Summary, TrialReader, TrialValidity};
-use tally_platform_history::PlatformReader as _;
-use tally_reports::{ExpectationLine, TrialReport};
+use tally_reports::{Attachment, ExpectationLine, TrialReport};
 use tally_trial::{Crash, TrialResult};
 
 use super::checking::check_options;
@@ -184,9 +183,8 @@ pub(super) fn assess(
     let exit = with_crashes(result.crashes, exit, &mut warnings);
     warnings.extend(result.warnings);
     warn_of_lanes(&result.lanes, &mut warnings);
-    let events = reader.events()?.0;
     warnings.extend(analysis.warnings());
-    let report = TrialReport {
+    let mut report = TrialReport {
         number,
         draw: Some(Draw {
             seed: plan.seed,
@@ -194,20 +192,18 @@ pub(super) fn assess(
         }),
         void: validity,
         summary,
-        samples: reader
-            .series()?
-            .0
-            .iter()
-            .map(tally_platform_history::LayerSample::of)
-            .collect(),
-        events,
+        samples: reader.series()?.0,
+        attachment: Attachment::default(),
         faults: result.faults,
         correctness: Some(report_correctness(&check)),
-        autoscalers: crate::live_hpa::against_model(&reader.autoscalers()?.0),
         workload,
         generator: generator.facts,
         memory: memory_lines(result.memory),
+        extra: tally_history::Extra::default(),
     };
+    for plugin in &crate::registry().reports {
+        plugin.complete_trial(&mut report, &reader, &check.extra)?;
+    }
     Ok(Judgement {
         exit,
         expectations,

@@ -45,8 +45,8 @@ pub(super) fn conclude(
         .collect();
     let written = run.write_json(Document::Check, &checks);
     let report = masked(assemble(experiment, plan, &run, results, settings));
-    let text = tally_reports::text(&report, 110, false);
-    let page = tally_reports::html(&report);
+    let text = tally_reports::text(&report, crate::registry().report_options());
+    let page = tally_reports::html(&report, crate::registry().report_options());
     let written = written
         .and_then(|()| run.write_json(Document::Results, &report))
         .and_then(|()| run.write_text(Document::Summary, &text));
@@ -92,7 +92,7 @@ fn masked(report: RunReport) -> RunReport {
     };
     // These are not serialised, and were read from masked files.
     for (trial, original) in masked.trials.iter_mut().zip(report.trials) {
-        (trial.samples, trial.events) = (original.samples, original.events);
+        (trial.samples, trial.attachment) = (original.samples, original.attachment);
     }
     masked
 }

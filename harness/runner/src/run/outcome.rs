@@ -72,7 +72,6 @@ pub(super) fn report_correctness(check: &CheckReport) -> Correctness {
             Some(format!("{name}: request {}: {}", first.n, first.detail))
         }));
     }
-    let audit = tally_platform_history::Audit::of(&check.extra);
     Correctness {
         accepted: check.accepted,
         answered: check.answered,
@@ -86,13 +85,7 @@ pub(super) fn report_correctness(check: &CheckReport) -> Correctness {
         unmet: (!check.is_asynchronous).then_some(check.unmet.count),
         reads: check.reads,
         by_fault: check.by_fault.clone(),
-        certificates_audited: audit.certificates_audited,
-        certificates_total: audit.certificates(),
-        flaws: audit
-            .flaws
-            .into_iter()
-            .map(|(name, finding)| (name, finding.count))
-            .collect(),
+        extra: tally_history::Extra::default(),
         gaps: check.gaps.describe(),
         examples,
         late: check.late.count,

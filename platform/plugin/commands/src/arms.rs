@@ -149,7 +149,7 @@ impl Baseline {
 /// Adds the file's own settings, named after their scaler, unless they are among the arms.
 pub(crate) fn with_own(mut arms: Vec<Arm>, own: &Experiment) -> Vec<Arm> {
     let scaler = serde_json::to_value(own.platform().scaler).unwrap_or_default();
-    let own = Arm::own(tally_reports::scaler_name(&scaler));
+    let own = Arm::own(tally_platform_reports::scaler_name(&scaler));
     if arms.iter().all(|arm| arm.label != own.label) {
         arms.push(own);
     }

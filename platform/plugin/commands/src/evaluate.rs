@@ -3,9 +3,9 @@
 use crate::evaluation::{Remaining, Schedule, TOPICS, Topic, roughly, write};
 use serde_json::{Value, json};
 use tally_output::{Exit, Output};
+use tally_platform_reports::{Evaluation, evaluation_summary};
 use tally_platform_target::Location;
 use tally_platform_target::deploy::{Arm, Bundle};
-use tally_reports::{Evaluation, evaluation_summary};
 use tally_runner::run::{Interrupt, Settings};
 
 use crate::args::Evaluate;

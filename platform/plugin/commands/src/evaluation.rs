@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use tally_history::write_documents;
 use tally_output::{Exit, Output};
+use tally_platform_reports::{Evaluation, EvaluationSection, evaluation_html, evaluation_markdown};
 use tally_platform_target::Location;
-use tally_reports::{Evaluation, EvaluationSection, evaluation_html, evaluation_markdown};
 
 use tally_runner::comparison::{ComparisonPlan, PAGE, finished_trials, link, resume_all, write_comparison};
 use tally_runner::run::{Interrupt, Settings};

@@ -4,8 +4,7 @@ use serde_json::{Value, json};
 use tally_history::{RunReader, TrialReader};
 use tally_output::Output;
 use tally_platform_history::PlatformReader as _;
-use tally_reports::{Agreement, LiveAutoscaler};
-use tally_runner::live_hpa::against_model;
+use tally_platform_reports::{Agreement, LiveAutoscaler, against_model};
 
 /// The autoscalers of Tally's own platform in one trial; none if it had none.
 pub(crate) fn replay(
@@ -25,7 +24,7 @@ pub(crate) fn replay(
             run.id()
         ));
     }
-    for line in tally_reports::hpa_text(&autoscalers) {
+    for line in tally_platform_reports::hpa_text(&autoscalers) {
         output.line(&line);
     }
     output.line(&format!(

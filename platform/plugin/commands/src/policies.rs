@@ -9,7 +9,7 @@ use tally_config::{Experiment, Plan};
 use tally_history::write_documents;
 use tally_model::{PlatformConfig, Scaler};
 use tally_platform_config::PlatformExperiment;
-use tally_reports::{
+use tally_platform_reports::{
     Curves, PolicyArm, PolicyCase, PolicyComparison, PolicyRun, policies_html, policies_text,
 };
 use tally_simulated::Costs;

@@ -214,7 +214,7 @@ mod tests {
             let arms: Vec<_> = labelled
                 .map(|(arm, one)| (arm.label.as_str(), vec![one]))
                 .collect();
-            tally_reports::fair(&arms).unwrap();
+            tally_reports::check_comparable(&arms, &[&tally_platform_reports::Platform]).unwrap();
             let plans: Vec<String> = first()
                 .map(|one| Plan::expand(one, tally_platform_config::format()).fingerprint)
                 .collect();

@@ -1,0 +1,70 @@
+//! What scales the workers of an arm: a policy of the platform, a model of Kubernetes, or Kubernetes itself.
+
+use serde_json::Value;
+use tally_model::Scaler;
+use tally_reports::{Arm, ArmTrials, Comparison};
+
+/// `threshold`, `fixed-4`: the name that experiment files use for a scaler in `resolved.json`.
+pub fn scaler_name(value: &Value) -> String {
+    match value {
+        Value::String(name) => name.clone(),
+        Value::Object(fields) => match fields.iter().next() {
+            Some((name, Value::Number(number))) => format!("{name}-{number}"),
+            Some((name, _)) => name.clone(),
+            None => "unknown".into(),
+        },
+        _ => "unknown".into(),
+    }
+}
+
+/// The Kubernetes baseline that the label of an arm names, such as `hpa-queue`. The platform's own scaler is idle then, and its
+/// setting (`fixed-1`) says nothing about the arm.
+fn live_baseline(arm: &Arm) -> Option<&str> {
+    let mut parts = arm.label.split(['+', ' ']);
+    let named = parts.find(|part| matches!(*part, "hpa-cpu" | "hpa-queue" | "kubelet"));
+    named.filter(|_| !arm.is_simulated() && arm.runs.iter().all(|run| run.settings["service"].is_null()))
+}
+
+/// The value to show for `platform.scaler`.
+pub(crate) fn scaler_setting(scaler: &Value, arm: Option<&Arm>) -> String {
+    match arm.and_then(live_baseline) {
+        None => scaler_name(scaler),
+        Some("kubelet") => "none (a Deployment)".into(),
+        Some("hpa-cpu") => "live HPA (CPU)".into(),
+        Some(_) => "live HPA (queue depth)".into(),
+    }
+}
+
+/// Stores the scaler of each arm, and marks models and live objects in the title and the notes.
+pub(crate) fn describe(comparison: &mut Comparison, arms: &[ArmTrials<'_>]) {
+    let (mut labels, mut has_models) = (Vec::new(), false);
+    for (result, ArmTrials { arm, .. }) in comparison.arms.iter_mut().zip(arms) {
+        let own = arm
+            .runs
+            .first()
+            .map(|run| scaler_name(&run.settings["platform"]["scaler"]));
+        let scaler = live_baseline(arm).map(str::to_owned).or(own).unwrap_or_default();
+        result.extra.set("scaler", &scaler);
+        let mark = match Scaler::from_name(&scaler).and_then(|scaler| scaler.model_of()) {
+            Some(what) => {
+                has_models = true;
+                comparison.notes.push(format!(
+                    "{} is Tally's model of {what}, not a live object.",
+                    arm.label
+                ));
+                " (a model)"
+            }
+            None if live_baseline(arm).is_some() => " (live)",
+            None if arm.is_simulated() => " (virtual time)",
+            None => "",
+        };
+        labels.push(format!("{}{mark}", arm.label));
+    }
+    if let Some(first) = arms.first() {
+        comparison.title = tally_reports::title(first.arm, &labels);
+    }
+    // With many arms, the title has no labels.
+    if has_models && !comparison.title.contains(" (a model)") {
+        comparison.title.push_str(", those of Kubernetes as models");
+    }
+}

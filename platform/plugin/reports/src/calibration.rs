@@ -1,0 +1,122 @@
+//! Compares virtual time with real time: the same settings, run both ways.
+
+use serde::{Deserialize, Serialize};
+use tally_history::{Function, Metric};
+
+use tally_platform_history::metric::{CRITICAL_PATH, QUEUE_WAIT};
+use tally_reports::{ArmTrials, Comparison, Detail, Document, Table, median, unit};
+
+/// What is compared: a percentile of a duration, and the target for the error.
+const COMPARED: [(Function, Metric, Option<f64>); 7] = [
+    (P50, Metric::Latency, Some(0.10)),
+    (Function::Percentile(9_000), Metric::Latency, None),
+    (Function::P99, Metric::Latency, Some(0.20)),
+    (P50, CRITICAL_PATH, None),
+    (Function::P99, CRITICAL_PATH, None),
+    (P50, QUEUE_WAIT, None),
+    (Function::P99, QUEUE_WAIT, None),
+];
+const P50: Function = Function::Percentile(5_000);
+
+/// A simulated arm compared with its real counterpart.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Calibration {
+    /// The label of the arm in virtual time.
+    pub simulated: String,
+    /// The label of the arm with the same settings that really ran.
+    pub measured: String,
+    /// The errors of the durations that both arms have.
+    pub errors: Vec<CalibrationError>,
+}
+
+/// One duration both ways: medians over the trials.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct CalibrationError {
+    /// `p99 latency`.
+    pub name: String,
+    /// Nanoseconds.
+    pub measured: f64,
+    /// Nanoseconds.
+    pub simulated: f64,
+    /// Simulated over measured, minus one.
+    pub error: f64,
+    /// The target for the absolute error; none if there is no target.
+    pub aim: Option<f64>,
+}
+
+impl CalibrationError {
+    /// Whether the error is within its target; none if there is no target.
+    pub fn is_within(&self) -> Option<bool> {
+        self.aim.map(|aim| self.error.abs() <= aim)
+    }
+}
+
+/// Every simulated arm against every arm with the same settings that ran elsewhere.
+pub(crate) fn calibrations<'a>(arms: &[ArmTrials<'a>]) -> Vec<Calibration> {
+    let settings = |one: &ArmTrials<'a>| one.arm.runs.first().map(|run| &run.settings["platform"]);
+    let mut found = Vec::new();
+    for simulated in arms.iter().filter(|one| one.arm.is_simulated()) {
+        let real = arms
+            .iter()
+            .filter(|one| !one.arm.is_simulated() && settings(one) == settings(simulated));
+        found.extend(real.map(|measured| Calibration {
+            simulated: simulated.arm.label.clone(),
+            measured: measured.arm.label.clone(),
+            errors: errors(simulated, measured),
+        }));
+    }
+    found
+}
+
+fn errors(simulated: &ArmTrials<'_>, measured: &ArmTrials<'_>) -> Vec<CalibrationError> {
+    let compared = COMPARED.iter().filter_map(|(percentile, what, aim)| {
+        let middle = |arm: &ArmTrials<'_>| {
+            let values = arm
+                .trials
+                .iter()
+                .filter_map(|entry| entry.trial.summary.decided(*percentile, *what));
+            median(&values.collect::<Vec<f64>>())
+        };
+        let (simulated, measured) = (middle(simulated)?, middle(measured)?);
+        (measured > 0.0).then(|| CalibrationError {
+            name: format!("{percentile} {}", what.name().replace('_', " ")),
+            measured,
+            simulated,
+            error: simulated / measured - 1.0,
+            aim: *aim,
+        })
+    });
+    compared.collect()
+}
+
+/// One row per duration that a simulated arm and its real counterpart both have.
+pub(crate) fn section(doc: &mut Document, comparison: &Comparison) {
+    let calibrations: Vec<Calibration> = comparison.extra.get("calibrations");
+    let rows = calibrations.iter().flat_map(|found| {
+        found.errors.iter().map(move |one| {
+            let side = if one.is_within() == Some(true) {
+                "within"
+            } else {
+                "beyond"
+            };
+            [
+                one.name.clone(),
+                format!("{} by {}", found.measured, found.simulated),
+                unit::nanos(one.measured as u64),
+                unit::nanos(one.simulated as u64),
+                format!("{:+.1} %", one.error * 100.0),
+                one.aim
+                    .map_or_else(|| "-".to_owned(), |aim| format!("{side} {:.0} %", aim * 100.0)),
+            ]
+        })
+    });
+    if !calibrations.is_empty() {
+        doc.section(Detail::Summary, "simulated against measured", |doc| {
+            doc.table(Table::new(["metric", "of", "measured", "simulated", "error", "target"], rows));
+            doc.note(
+                "Medians over the trials, with the same plan and settings in virtual time and on real machines. The errors show how far a \
+                 difference between two simulated arms can be trusted.",
+            );
+        });
+    }
+}

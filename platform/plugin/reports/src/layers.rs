@@ -1,0 +1,369 @@
+//! The layers over time: their queues, their worker sets, and where tasks spend their time.
+
+use tally_model::{Observation, Operation, Step};
+use tally_platform_history::{LayerSample, LayerTimes, layers};
+use tally_reports::chart::{
+    self, Axis, Chart, LegendEntry, Line, Mark, Panel, Point, ROWS, Style, Timeline, per_row,
+};
+use tally_reports::{ArmTrials, ComparedTrial, Document, Error, Table, Text, TrialReport, named_row, unit};
+
+use crate::metrics::events;
+
+/// The most marks of one kind in one layer; `events.jsonl` has the rest.
+const MARKS: usize = 60;
+
+fn samples(trial: &TrialReport) -> Vec<LayerSample> {
+    trial.samples.iter().map(LayerSample::of).collect()
+}
+
+/// The sample that holds at a time; none after the last one.
+pub(crate) fn sample_at(trial: &TrialReport, nanos: u64) -> Option<LayerSample> {
+    let next = trial.samples.partition_point(|sample| sample.at <= nanos);
+    (next < trial.samples.len()).then(|| LayerSample::of(&trial.samples[next.saturating_sub(1)]))
+}
+
+/// `+ add`.
+pub(crate) fn label(layer: Operation) -> String {
+    format!("{} {layer}", layer.symbol())
+}
+
+pub(crate) fn queues(doc: &mut Document, trial: &TrialReport) {
+    let samples = samples(trial);
+    doc.sparkline(
+        "queue depth",
+        samples.iter().map(|sample| sample.visible.iter().sum()).collect(),
+        unit::count,
+    );
+    if samples.is_empty() {
+        doc.note("The queues were not sampled.");
+    } else {
+        doc.chart(|| depth_chart(&Timeline::of(trial), &samples));
+    }
+}
+
+fn depth_chart(time: &Timeline, samples: &[LayerSample]) -> Result<Chart, Error> {
+    let depths = |layer: Operation| {
+        samples
+            .iter()
+            .map(move |sample| (sample.visible[layer.index()], layer, sample.at))
+    };
+    let lines = Operation::ALL.map(|layer| {
+        let points = depths(layer).map(|(depth, _, at)| (at as f64 / 1e9, Some(depth as f64)));
+        Line::straight(Style::series(layer.index()), points.collect())
+    });
+    let deepest = Operation::ALL
+        .into_iter()
+        .flat_map(depths)
+        .max_by_key(|(depth, ..)| *depth);
+    let description = match deepest {
+        Some((depth, layer, at)) if depth > 0 => {
+            format!(
+                "Tasks waiting in each layer. The maximum was {} in {layer}, at {}.",
+                unit::count(depth),
+                unit::moment(at)
+            )
+        }
+        _ => "Tasks waiting in each layer. Every sample found the queues empty.".into(),
+    };
+    let panel = time.panel(
+        "",
+        [220, 200],
+        &Axis::counts(deepest.map_or(0.0, |most| most.0 as f64)),
+        &lines,
+        &[],
+    )?;
+    let legend = time
+        .legend(Operation::ALL.map(|layer| LegendEntry::line(Style::series(layer.index()), &label(layer))));
+    let each = per_row(samples.len(), ROWS);
+    let rows = samples.chunks(each).map(|group| {
+        let depths =
+            Operation::ALL.map(|layer| group.iter().map(|sample| sample.visible[layer.index()]).max());
+        let most = depths
+            .into_iter()
+            .chain([group.iter().map(|sample| sample.pending).max()]);
+        named_row(
+            unit::moment(group[0].at),
+            most.map(|most| unit::count(most.unwrap_or(0))),
+        )
+    });
+    let table = Table::new(["at", "add", "sub", "mul", "div", "pending requests"], rows);
+    let note = (each > 1).then(|| format!("Each row has the highest values of {each} samples."));
+    Ok(Chart::new("Queue depth per layer", description, vec![panel], legend).data(table, note))
+}
+
+pub(crate) fn sets(doc: &mut Document, trial: &TrialReport) {
+    if !doc.chart(|| sets_chart(&Timeline::of(trial), &samples(trial), events(trial))) {
+        doc.note("No sample shows a worker set.");
+    }
+}
+
+/// One panel per layer that ever had a set; none without samples.
+fn sets_chart(
+    time: &Timeline,
+    samples: &[LayerSample],
+    events: &[Observation],
+) -> Result<Option<Chart>, Error> {
+    let used = |layer: &Operation| {
+        let at = layer.index();
+        samples
+            .iter()
+            .any(|sample| sample.ready[at] + sample.starting[at] > 0)
+    };
+    let layers: Vec<Operation> = Operation::ALL.into_iter().filter(used).collect();
+    if layers.is_empty() {
+        return Ok(None);
+    }
+    let most = |layer: &Operation| {
+        samples
+            .iter()
+            .map(|sample| sample.ready[layer.index()].max(sample.starting[layer.index()]))
+            .max()
+    };
+    let decided = decisions(events)
+        .map(|event| event.value.unwrap_or(0.0) as u32)
+        .max();
+    let highest = layers.iter().filter_map(most).chain(decided).max().unwrap_or(1);
+    // Half a set of room above, for the marks.
+    let y = Axis::counts(f64::from(highest) + 0.5);
+    let panel = |layer: &Operation| -> Result<Panel, Error> {
+        let line = |style, of: fn(&LayerSample, usize) -> u32| {
+            let point =
+                |sample: &LayerSample| (sample.at as f64 / 1e9, Some(f64::from(of(sample, layer.index()))));
+            Line::stepped(style, samples.iter().map(point).collect())
+        };
+        let lines = [
+            line(Style::Series(0), |sample, at| sample.ready[at]),
+            line(Style::Series(1), |sample, at| sample.starting[at]),
+        ];
+        time.panel(
+            &label(*layer),
+            [130, 130],
+            &y,
+            &lines,
+            &marks(*layer, samples, events),
+        )
+    };
+    let legend = time.legend([
+        LegendEntry::line(Style::Series(0), "ready sets"),
+        LegendEntry::line(Style::Series(1), "starting sets"),
+        LegendEntry::filled(Style::Decision, "triangle", "decision, at the desired number"),
+        LegendEntry::filled(Style::Ready, "dot", "a set became ready"),
+    ]);
+    let panels = layers.iter().map(panel).collect::<Result<_, _>>()?;
+    let each = per_row(samples.len(), ROWS);
+    let note =
+        (each > 1).then(|| format!("Each row covers {each} samples, with the maximum of starting sets."));
+    let chart = Chart::new(
+        "Worker sets per layer",
+        describe(&layers, samples, events),
+        panels,
+        legend,
+    );
+    Ok(Some(chart.data(sets_table(&layers, samples, each), note)))
+}
+
+fn decisions(events: &[Observation]) -> impl Iterator<Item = &Observation> {
+    events.iter().filter(|event| event.step == Step::Decision)
+}
+
+fn marks(layer: Operation, samples: &[LayerSample], events: &[Observation]) -> Vec<Mark> {
+    let of = |step: Step| {
+        events
+            .iter()
+            .filter(move |event| event.step == step && event.operation == Some(layer))
+            .map(|event| (event.at.as_nanos(), event.value))
+            .collect::<Vec<_>>()
+    };
+    let thinned = |marks: Vec<(u64, Option<f64>)>| {
+        let every = per_row(marks.len(), MARKS);
+        marks.into_iter().step_by(every)
+    };
+    let decided = thinned(of(Step::Decision)).map(|(at, value)| Mark {
+        style: Style::Decision,
+        at: at as f64 / 1e9,
+        value: value.unwrap_or(0.0),
+    });
+    // Drawn on the line: the number of ready sets that the next sample saw.
+    let ready_at = |at: u64| {
+        let next = samples
+            .partition_point(|sample| sample.at < at)
+            .min(samples.len().saturating_sub(1));
+        samples.get(next).map_or(0, |sample| sample.ready[layer.index()])
+    };
+    let ready = thinned(of(Step::SetReady)).map(|(at, _)| Mark {
+        style: Style::Ready,
+        at: at as f64 / 1e9,
+        value: f64::from(ready_at(at)),
+    });
+    decided.chain(ready).collect()
+}
+
+fn range(low: u32, high: u32) -> String {
+    if low == high {
+        low.to_string()
+    } else {
+        format!("{low} to {high}")
+    }
+}
+
+fn describe(layers: &[Operation], samples: &[LayerSample], events: &[Observation]) -> String {
+    let part = |layer: &Operation| {
+        let of = || samples.iter().map(|sample| sample.ready[layer.index()]);
+        format!(
+            "{layer} {}",
+            range(of().min().unwrap_or(0), of().max().unwrap_or(0))
+        )
+    };
+    let parts: Vec<String> = layers.iter().map(part).collect();
+    format!(
+        "Ready sets: {}. {} scaling decisions.",
+        parts.join(", "),
+        unit::count(decisions(events).count() as u64)
+    )
+}
+
+fn sets_table(layers: &[Operation], samples: &[LayerSample], each: usize) -> Table {
+    let mut head = vec!["at".to_owned()];
+    for layer in layers {
+        head.push(format!("{layer} ready"));
+        head.push(format!("{layer} starting"));
+    }
+    let row = |group: &[LayerSample]| {
+        let mut cells = vec![unit::moment(group[0].at)];
+        for layer in layers {
+            let ready = || group.iter().map(|sample| sample.ready[layer.index()]);
+            let (low, high) = (ready().min().unwrap_or(0), ready().max().unwrap_or(0));
+            cells.push(range(low, high));
+            let starting = group.iter().map(|sample| sample.starting[layer.index()]).max();
+            cells.push(starting.unwrap_or(0).to_string());
+        }
+        cells
+    };
+    Table::new(head, samples.chunks(each).map(row))
+}
+
+/// The queue wait and the compute time of the layers that had tasks.
+pub(crate) fn task_times(doc: &mut Document, trial: &TrialReport) {
+    let mut layers = layers(&trial.summary);
+    layers.retain(|layer| layer.compute.count > 0);
+    let longest = layers
+        .iter()
+        .map(|layer| layer.queue_wait.mean + layer.compute.mean)
+        .fold(1.0, f64::max);
+    let rows = layers.iter().map(
+        |LayerTimes {
+             operation,
+             queue_wait,
+             compute,
+             ..
+         }| {
+            let times =
+                [queue_wait, compute].map(|times| [times.mean as u64, times.p50, times.p99].map(unit::nanos));
+            let mut row = named_row(
+                label(*operation),
+                [unit::count(compute.count)].into_iter().chain(times.concat()),
+            );
+            row.push(Text::bar(
+                [queue_wait.mean, compute.mean].map(|mean| mean * 100.0 / longest),
+            ));
+            row
+        },
+    );
+    let head = [
+        "layer",
+        "tasks",
+        "wait, mean",
+        "wait, p50",
+        "wait, p99",
+        "compute, mean",
+        "compute, p50",
+        "compute, p99",
+        "mean, both",
+    ];
+    doc.table(Table::new(head, rows));
+    doc.note(if layers.is_empty() {
+        "No answer listed its tasks."
+    } else {
+        "A task is ready when both its operands are known. It then waits in its layer's queue (left bar), and is computed and voted on \
+         (right bar)."
+    });
+}
+
+/// Worker sets against demand over time, one panel per arm.
+pub(crate) fn workers(doc: &mut Document, arms: &[ArmTrials<'_>]) {
+    if arms
+        .iter()
+        .flat_map(|arm| &arm.trials)
+        .all(|entry| entry.trial.samples.is_empty())
+    {
+        doc.note("The platform was not sampled.");
+        return;
+    }
+    let end = chart::longest_trial(arms);
+    let lines = |arm: &ArmTrials<'_>| {
+        let sets = chart::median_over_time(&arm.trials, end, &|trial, nanos| {
+            Some(sample_at(trial, nanos)?.sets())
+        });
+        [
+            Line::stepped(Style::series(0), sets),
+            Line::stepped(Style::series(1), demand(&arm.trials)),
+        ]
+    };
+    let lines: Vec<[Line; 2]> = arms.iter().map(lines).collect();
+    // Half a set of room above, so that no line runs along the frame.
+    let y = Axis::counts(chart::values(lines.as_flattened()).fold(1.0, f64::max) + 0.5);
+    let mut legend = vec![LegendEntry::line(
+        Style::series(0),
+        "worker sets (ready or starting), all layers",
+    )];
+    if lines
+        .iter()
+        .any(|lines| chart::values(&lines[1..]).next().is_some())
+    {
+        legend.push(LegendEntry::line(
+            Style::series(1),
+            "demand: the sets that the offered load would keep busy",
+        ));
+    }
+    let description = "Where demand is above the sets, tasks wait; where it is below, sets idle. Demand is the request rate times the mean \
+                       service time of a request's tasks. Each point is the median over the trials.";
+    let empty = Chart::new(
+        "Workers against demand over time",
+        description,
+        Vec::new(),
+        legend,
+    );
+    doc.chart(|| chart::per_arm(empty, arms, &lines, &y, "sets", unit::digits));
+}
+
+/// Sets that the requests of each second keep busy: requests, times operations of a kind per request, times the mean service
+/// time of that kind (Little's law). Empty without a service time.
+fn demand(trials: &[ComparedTrial<'_>]) -> Vec<Point> {
+    let Some(per_request) = trials.first().and_then(|entry| work_per_request(entry)) else {
+        return Vec::new();
+    };
+    let points = chart::median_per_second(trials, |second| second.offered);
+    let busy = |(at, offered): Point| (at - 0.5, Some(offered.unwrap_or(0.0) * per_request));
+    points.into_iter().map(busy).collect()
+}
+
+/// Seconds of a set's time that one request takes on average; none if no task has a service time.
+fn work_per_request(entry: &ComparedTrial<'_>) -> Option<f64> {
+    let answered: u64 = entry
+        .trial
+        .summary
+        .seconds
+        .iter()
+        .map(|second| second.answered)
+        .sum();
+    let work = &entry.run.settings["platform"]["work"];
+    let seconds: f64 = layers(&entry.trial.summary)
+        .iter()
+        .filter_map(|layer| {
+            let mean = tally_reports::duration(&work[layer.operation.index()]["mean"])?;
+            let operations = layer.operations.unwrap_or(layer.compute.count);
+            Some(operations as f64 * mean as f64 / 1e9)
+        })
+        .sum();
+    (answered > 0 && seconds > 0.0).then(|| seconds / answered as f64)
+}

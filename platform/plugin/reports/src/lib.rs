@@ -1,0 +1,24 @@
+//! What reports say about Tally's own platform: its layers, scaling and certificates, its evaluation, and its scaling policies.
+
+mod arms;
+mod calibration;
+mod correctness;
+mod evaluation;
+mod layers;
+mod live_hpa;
+mod metrics;
+mod policies;
+mod reaction;
+mod sections;
+
+pub use arms::scaler_name;
+pub use calibration::{Calibration, CalibrationError};
+pub use evaluation::{
+    Evaluation, EvaluationSection, evaluation_html, evaluation_markdown, evaluation_summary,
+};
+pub use live_hpa::{Agreement, LiveAutoscaler, LiveReconcile, against_model, hpa_text};
+pub use policies::{
+    Curves, PolicyArm, PolicyCase, PolicyComparison, PolicyRun, policies_html, policies_text,
+};
+pub use reaction::{Part, Reached, Reaction};
+pub use sections::Platform;

@@ -1,0 +1,316 @@
+//! A live autoscaler compared with the model of it, reconcile by reconcile.
+
+mod replay;
+
+use serde::{Deserialize, Serialize};
+use tally_model::Operation;
+use tally_reports::chart::{Axis, Chart, LegendEntry, Line, Mark, ROWS, Style, Timeline};
+use tally_reports::{Detail, Document, Error, Layout, Table, Text, Tone, TrialReport, grid, unit};
+
+use crate::layers::label;
+pub use replay::against_model;
+
+/// One live HorizontalPodAutoscaler, and the model's decisions on the same inputs.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct LiveAutoscaler {
+    /// The object's name.
+    pub name: String,
+    /// The layer it scales.
+    pub operation: Operation,
+    /// The version of its cluster: `v1.20.2`.
+    pub version: String,
+    /// Its reconciles, in time order.
+    #[serde(rename = "looks")]
+    pub reconciles: Vec<LiveReconcile>,
+    /// Why its decisions cannot be recomputed; empty if they can.
+    pub problem: String,
+}
+
+/// One reconcile: its inputs, and the decisions of the live autoscaler and of the model.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct LiveReconcile {
+    /// When, in nanoseconds since the trial began; below 0 before it.
+    pub at: i64,
+    /// The value of the metric; none if it could not be read.
+    pub read: Option<f64>,
+    /// The desired replicas before this reconcile.
+    #[serde(rename = "asked")]
+    pub desired: i32,
+    /// The current replicas.
+    #[serde(rename = "there")]
+    pub current: i32,
+    /// Pods that the live autoscaler wanted; none if unknown.
+    pub live: Option<i32>,
+    /// Pods that the model wanted; none if it decided nothing.
+    pub model: Option<i32>,
+    /// The fields in which the decisions differ, in words; none if the live decision is unknown.
+    pub mismatches: Option<Vec<String>>,
+}
+
+/// Counts of reconciles by whether the live autoscaler and the model agree.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Agreement {
+    /// Both decided the same.
+    pub alike: usize,
+    /// They decided differently.
+    pub differently: usize,
+    /// The live decision is unknown.
+    pub unknown: usize,
+}
+
+impl std::iter::Sum for Agreement {
+    fn sum<I: Iterator<Item = Self>>(all: I) -> Self {
+        all.fold(Self::default(), |sum, one| Self {
+            alike: sum.alike + one.alike,
+            differently: sum.differently + one.differently,
+            unknown: sum.unknown + one.unknown,
+        })
+    }
+}
+
+impl LiveAutoscaler {
+    /// Counts its reconciles by whether the model agrees.
+    pub fn agreement(&self) -> Agreement {
+        let count =
+            |of: fn(&LiveReconcile) -> bool| self.reconciles.iter().filter(|reconcile| of(reconcile)).count();
+        Agreement {
+            alike: count(|reconcile| reconcile.mismatches.as_ref().is_some_and(Vec::is_empty)),
+            differently: count(LiveReconcile::differs),
+            unknown: count(|reconcile| reconcile.mismatches.is_none()),
+        }
+    }
+}
+
+impl LiveReconcile {
+    /// Whether both are known to have decided differently.
+    pub fn differs(&self) -> bool {
+        self.mismatches.as_ref().is_some_and(|found| !found.is_empty())
+    }
+}
+
+/// The columns of [`LiveReconcile::row`].
+const COLUMNS: [&str; 7] = [
+    "at",
+    "metric",
+    "desired",
+    "current",
+    "live wants",
+    "model wants",
+    "difference",
+];
+
+impl LiveAutoscaler {
+    /// The result in one sentence.
+    fn sentence(&self) -> String {
+        let of = format!("{} of Kubernetes {}", self.name, self.version);
+        if !self.problem.is_empty() {
+            return format!("{of} cannot be replayed: {}.", self.problem);
+        }
+        let Agreement {
+            alike,
+            differently,
+            unknown,
+        } = self.agreement();
+        let unknown = match unknown {
+            0 => String::new(),
+            unknown => format!("; {unknown} more could not be compared"),
+        };
+        format!(
+            "{of}: the model matches {alike} of {} HPA decisions{unknown}.",
+            alike + differently
+        )
+    }
+}
+
+/// Selects at most `most` reconciles in time order, preferring those that differ. Also returns a sentence about the omitted ones,
+/// empty if there are none.
+fn listed<'a>(
+    reconciles: impl Iterator<Item = &'a LiveReconcile>,
+    most: usize,
+) -> (Vec<&'a LiveReconcile>, String) {
+    let (mut listed, alike): (Vec<&LiveReconcile>, Vec<&LiveReconcile>) =
+        reconciles.partition(|reconcile| reconcile.differs());
+    listed.extend(alike);
+    let rest = listed.split_off(listed.len().min(most));
+    listed.sort_by_key(|reconcile| reconcile.at);
+    let differ = rest.iter().filter(|reconcile| reconcile.differs()).count();
+    let left = match rest.len() {
+        0 => String::new(),
+        left => format!("{left} more, {differ} of which differ, are listed by `tally hpa-replay`."),
+    };
+    (listed, left)
+}
+
+impl LiveReconcile {
+    /// One row of the table of reconciles.
+    fn row(&self) -> Vec<String> {
+        let pods = |count: Option<i32>| count.map_or_else(|| "-".to_owned(), |count| count.to_string());
+        vec![
+            format!("{:.1} s", self.at as f64 / 1e9),
+            self.read.map_or_else(|| "unavailable".to_owned(), unit::digits),
+            self.desired.to_string(),
+            self.current.to_string(),
+            pods(self.live),
+            pods(self.model),
+            match &self.mismatches {
+                None => "unknown".to_owned(),
+                Some(found) if found.is_empty() => "none".to_owned(),
+                Some(found) => found.join("; "),
+            },
+        ]
+    }
+}
+
+fn table(reconciles: Vec<&LiveReconcile>) -> Table {
+    Table::new(COLUMNS, reconciles.into_iter().map(LiveReconcile::row)).layout(Layout::Verdicts)
+}
+
+/// For a terminal: the result for each autoscaler, followed by all its reconciles.
+pub fn hpa_text(autoscalers: &[LiveAutoscaler]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for autoscaler in autoscalers {
+        lines.push(tally_reports::sanitize(&format!(
+            "{}: {}",
+            autoscaler.operation,
+            autoscaler.sentence()
+        )));
+        let mut rows: Vec<Vec<String>> = autoscaler.reconciles.iter().map(LiveReconcile::row).collect();
+        if !rows.is_empty() {
+            rows.insert(0, COLUMNS.map(str::to_owned).to_vec());
+            lines.extend(grid(&rows, &[0, 1, 2, 3, 4, 5]));
+        }
+    }
+    lines
+}
+
+/// The autoscalers of a trial, with the reconciles in which the model differs.
+pub(crate) fn section(doc: &mut Document, trial: &TrialReport) {
+    let autoscalers: Vec<LiveAutoscaler> = trial.extra.get("autoscalers");
+    for autoscaler in autoscalers.iter().take(Operation::ALL.len()) {
+        let badge = match autoscaler.agreement() {
+            Agreement { differently: 1.., .. } => Text::badge(Tone::Doubtful, "differs"),
+            Agreement { alike: 0, .. } => Text::badge(Tone::Doubtful, "not compared"),
+            _ => Text::badge(Tone::Good, "matches"),
+        };
+        doc.paragraph(badge.then(format!("{}, {}", autoscaler.operation, autoscaler.sentence())));
+        doc.chart(|| chart(&Timeline::of(trial), autoscaler));
+        // On a page, the chart has the table of all reconciles.
+        if !doc.shows(Detail::Full) {
+            let (differing, omitted) = listed(
+                autoscaler
+                    .reconciles
+                    .iter()
+                    .filter(|reconcile| reconcile.differs()),
+                8,
+            );
+            doc.table(table(differing));
+            doc.paragraph(omitted);
+        }
+    }
+    if !autoscalers.is_empty() {
+        doc.note(
+            "The model gets the metric and the replica counts of each live reconcile (hpa.jsonl), and keeps its own stabilization window. \
+             A difference is a finding about the model and does not change the verdict.",
+        );
+    }
+}
+
+/// Desired pods over time; none if the autoscaler never reconciled.
+fn chart(time: &Timeline, autoscaler: &LiveAutoscaler) -> Result<Option<Chart>, Error> {
+    // The chart starts with the last reconcile before the trial.
+    let before = autoscaler
+        .reconciles
+        .iter()
+        .take_while(|reconcile| reconcile.at < 0)
+        .count();
+    let reconciles = &autoscaler.reconciles[before.saturating_sub(1)..];
+    if reconciles.is_empty() {
+        return Ok(None);
+    }
+    let seconds = |reconcile: &LiveReconcile| (reconcile.at.max(0) as f64 / 1e9).min(time.end);
+    let line = |style, of: fn(&LiveReconcile) -> Option<i32>| {
+        let mut points: Vec<_> = reconciles
+            .iter()
+            .map(|reconcile| (seconds(reconcile), of(reconcile).map(f64::from)))
+            .collect();
+        // The last desired count holds until the end.
+        points.extend(
+            reconciles
+                .last()
+                .map(|reconcile| (time.end, of(reconcile).map(f64::from))),
+        );
+        Line::stepped(style, points)
+    };
+    let lines = [
+        line(Style::Series(0), |reconcile| reconcile.live),
+        line(Style::Series(1), |reconcile| reconcile.model),
+    ];
+    let differing = reconciles
+        .iter()
+        .filter(|reconcile| reconcile.differs())
+        .map(|reconcile| Mark {
+            style: Style::Decision,
+            at: seconds(reconcile),
+            value: f64::from(reconcile.model.or(reconcile.live).unwrap_or(0)),
+        });
+    let marks: Vec<Mark> = differing.collect();
+    let most = reconciles
+        .iter()
+        .flat_map(|reconcile| [reconcile.live, reconcile.model])
+        .flatten()
+        .max();
+    let y = Axis::counts(f64::from(most.unwrap_or(1)) + 0.5);
+    let legend = time.legend([
+        LegendEntry::line(Style::Series(0), "live"),
+        LegendEntry::line(Style::Series(1), "model"),
+        LegendEntry::filled(Style::Decision, "triangle", "a reconcile in which they differ"),
+    ]);
+    let title = format!(
+        "{}: desired pods of the live HPA and of the model",
+        label(autoscaler.operation)
+    );
+    let panel = time.panel("", [130, 130], &y, &lines, &marks)?;
+    let (shown, omitted) = listed(autoscaler.reconciles.iter(), ROWS);
+    let chart = Chart::new(
+        title,
+        "Each step is a reconcile that changed the desired number.",
+        vec![panel],
+        legend,
+    );
+    Ok(Some(chart.data(table(shown), Some(omitted))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// If there are too many reconciles, those that differ are kept, in time order, and the omitted ones are counted.
+    #[test]
+    fn what_differs_is_listed_first_of_all() {
+        let reconcile = |at, differs: bool| LiveReconcile {
+            at,
+            read: None,
+            desired: 1,
+            current: 1,
+            live: None,
+            model: None,
+            mismatches: Some(vec![String::new(); usize::from(differs)]),
+        };
+        let reconciles = [
+            reconcile(1, false),
+            reconcile(2, true),
+            reconcile(3, false),
+            reconcile(4, true),
+        ];
+        let listed = |most| {
+            let (reconciles, left) = listed(reconciles.iter(), most);
+            let at: Vec<i64> = reconciles.iter().map(|reconcile| reconcile.at).collect();
+            (at, left)
+        };
+        assert_eq!(listed(4), (vec![1, 2, 3, 4], String::new()));
+        assert_eq!(listed(3).0, [1, 2, 4]);
+        assert!(listed(3).1.starts_with("1 more, 0 of which differ"));
+        assert_eq!(listed(1).0, [2]);
+        assert!(listed(1).1.starts_with("3 more, 1 of which differ"));
+    }
+}

@@ -1,0 +1,186 @@
+//! Tests with written records: one that agrees with the model, and others that differ or cannot be recomputed.
+
+use serde_json::{Value, json};
+use tally_model::Operation;
+use tally_platform_history::HpaFact;
+
+use super::*;
+
+const NAME: &str = "worker-mul-0123";
+
+fn at(seconds: f64, fact: HpaFact) -> HpaLine {
+    HpaLine {
+        at: (seconds * 1e9) as i64,
+        fact,
+    }
+}
+
+fn answer(seconds: f64, operation: Operation, value: Option<f64>) -> HpaLine {
+    let metric = "tally_layer_depth".to_owned();
+    let fact = HpaFact::Answer {
+        operation,
+        metric,
+        value,
+    };
+    at(seconds, fact)
+}
+
+fn status(seconds: f64, desired: u32, metrics: Value, conditions: &[(&str, &str)]) -> HpaLine {
+    let condition = |(kind, text): &(&str, &str)| {
+        let (status, reason) = text.split_once('/').unwrap();
+        HpaCondition {
+            kind: (*kind).to_owned(),
+            status: status.to_owned(),
+            reason: reason.to_owned(),
+            message: String::new(),
+        }
+    };
+    let fact = HpaFact::Status {
+        name: NAME.to_owned(),
+        desired,
+        current: 1,
+        metrics,
+        conditions: conditions.iter().map(condition).collect(),
+        last_scale: None,
+    };
+    at(seconds, fact)
+}
+
+fn size(seconds: f64, wanted: u32, there: u32) -> HpaLine {
+    let fact = HpaFact::Deployment {
+        name: "worker-mul".to_owned(),
+        wanted,
+        there,
+        ready: there,
+    };
+    at(seconds, fact)
+}
+
+fn object() -> HpaLine {
+    let spec = json!({
+        "scaleTargetRef": { "kind": "Deployment", "name": "worker-mul" }, "minReplicas": 1, "maxReplicas": 6,
+        "metrics": [{ "type": "External", "external": {
+            "metric": { "name": "tally_layer_depth", "selector": { "matchLabels": { "operation": "mul" } } },
+            "target": { "type": "AverageValue", "averageValue": "4" } } }],
+    });
+    let fact = HpaFact::Object {
+        name: NAME.to_owned(),
+        operation: Operation::Mul,
+        spec,
+    };
+    at(-40.0, fact)
+}
+
+/// Counts the reconciles that match the model, that differ, and whose live decision is unknown.
+fn counts(autoscaler: &LiveAutoscaler) -> [usize; 3] {
+    let counted = autoscaler.agreement();
+    [counted.alike, counted.differently, counted.unknown]
+}
+
+/// A reconcile that could not reach the adapter, one of an idle layer (whose status was not repeated), and one of a surge.
+fn record() -> Vec<HpaLine> {
+    let average =
+        |text: &str| json!([{ "type": "External", "external": { "current": { "averageValue": text } } }]);
+    let all = |able| {
+        [
+            ("AbleToScale", able),
+            ("ScalingActive", "True/ValidMetricFound"),
+            ("ScalingLimited", "False/DesiredWithinRange"),
+        ]
+    };
+    let blind = [
+        ("AbleToScale", "True/SucceededGetScale"),
+        ("ScalingActive", "False/FailedGetExternalMetric"),
+    ];
+    let idle = all("True/ScaleDownStabilized");
+    vec![
+        at(-60.0, HpaFact::Server("v1.20.2".to_owned())),
+        size(-50.0, 1, 1),
+        object(),
+        status(-40.0, 0, Value::Null, &[]),
+        status(-35.0, 0, Value::Null, &blind),
+        answer(-20.0, Operation::Add, Some(99.0)),
+        answer(-20.0, Operation::Mul, Some(0.0)),
+        status(-19.9, 1, average("0"), &idle),
+        answer(-5.0, Operation::Mul, Some(0.0)),
+        answer(10.0, Operation::Mul, Some(10.0)),
+        size(10.1, 3, 1),
+        status(10.2, 3, average("10"), &all("True/SucceededRescale")),
+    ]
+}
+
+/// Reconciles are found with or without an answer, with the state known at that time.
+#[test]
+fn looks_are_put_together() {
+    let all = against_model(&record());
+    assert_eq!(all.len(), 1);
+    assert_eq!(all[0].problem, "");
+    let told = |look: &LiveReconcile| {
+        (
+            look.at / 1_000_000_000,
+            look.read,
+            look.desired,
+            look.live,
+            look.model,
+        )
+    };
+    let looks: Vec<_> = all[0].reconciles.iter().map(told).collect();
+    assert_eq!(
+        looks,
+        [
+            (-35, None, 1, Some(0), None),
+            (-20, Some(0.0), 1, Some(1), Some(1)),
+            (-5, Some(0.0), 1, Some(1), Some(1)),
+            (10, Some(10.0), 1, Some(3), Some(3)),
+        ]
+    );
+    assert_eq!(counts(&all[0]), [4, 0, 0], "{:?}", all[0].reconciles);
+}
+
+/// A status whose answer is not in the record says nothing about the reconcile before it.
+#[test]
+fn a_status_without_its_answer_is_of_no_look() {
+    let mut lines = record();
+    let average = json!([{ "type": "External", "external": { "current": { "averageValue": "0" } } }]);
+    lines.push(status(
+        25.0,
+        6,
+        average,
+        &[("AbleToScale", "True/ScaleDownStabilized")],
+    ));
+    let all = against_model(&lines);
+    assert_eq!(counts(&all[0]), [4, 0, 0], "{:?}", all[0].reconciles);
+}
+
+/// A live decision that differs from the model is listed at its time.
+#[test]
+fn a_difference_is_listed() {
+    let mut lines = record();
+    for line in &mut lines {
+        if let HpaFact::Status { desired, .. } = &mut line.fact
+            && *desired == 3
+        {
+            *desired = 2;
+        }
+    }
+    let all = against_model(&lines);
+    assert_eq!(counts(&all[0]), [3, 1, 0]);
+    let found = all[0].reconciles[3].mismatches.clone().unwrap();
+    assert_eq!(found, ["desiredReplicas: live 2, model 3"]);
+}
+
+/// Reconciles that cannot be recomputed are listed with the reason.
+#[test]
+fn what_cannot_be_decided_again_says_why() {
+    let mut lines = record();
+    lines[0].fact = HpaFact::Server("v1.24.1".to_owned());
+    assert!(against_model(&lines)[0].problem.contains("v1.24.1"));
+    let mut lines = record();
+    let mut changed = object();
+    if let HpaFact::Object { spec, .. } = &mut changed.fact {
+        spec["maxReplicas"] = json!(7);
+    }
+    lines.push(changed);
+    assert!(against_model(&lines)[0].problem.contains("changed"));
+    assert_eq!(against_model(&[]), []);
+}

@@ -1,0 +1,177 @@
+//! Plugs the platform's sections into the reports.
+
+use serde_json::Value;
+use tally_history::{Extra, TrialReader};
+use tally_platform_history::{PlatformReader, view_changes};
+use tally_reports::{
+    Arm, ArmTrials, Attachment, ComparedRun, Comparison, Detail, Document, Sections, Slot, Subject,
+    TrialReport, unit,
+};
+
+use crate::{arms, calibration, correctness, layers, live_hpa, metrics, reaction};
+
+/// The platform as the subject of reports.
+#[derive(Clone, Copy, Debug)]
+pub struct Platform;
+
+static SUBJECT: Subject = Subject {
+    name: "platform",
+    detects_faults: true,
+    needs_read_back: false,
+    metrics: &metrics::SCALING,
+    fault_metrics: &metrics::FAULTS,
+    cost: Some("set_seconds"),
+    shared_settings: &[
+        "platform.bounds",
+        "platform.limits",
+        "platform.replicas",
+        "platform.timing",
+        "platform.work",
+    ],
+    // These belong to a policy.
+    varying_settings: &["platform.timing.scale_tick", "platform.timing.scale_down_after"],
+    ignored_settings: &["platform.seed"],
+    run_method: &[
+        (
+            "Detection and recovery",
+            "A fault is detected when the platform's fault bus names its place. The platform has recovered when the replacement serves.",
+        ),
+        (
+            "Scaling reaction",
+            "Onset: the first task after the layer was last seen empty. Over threshold: the task that took its depth above the threshold. \
+             Metric visible: the policy read that depth. Then follow its decision, the last accepted call for a member of the new set, \
+             the start of its last process, the set becoming ready, its first certified answer, and the layer being empty again. All \
+             times come from the clock of one machine.",
+        ),
+        (
+            "Correctness",
+            "A request is accepted when the client receives 202. It must then have exactly one outcome, equal to that of a reference \
+             evaluator that shares no code with the platform.",
+        ),
+        (
+            "Files of the platform",
+            "trials/NNNN also has certificates.jsonl.zst, events.jsonl and, with live autoscalers, hpa.jsonl.",
+        ),
+    ],
+    comparison_method: &[
+        (
+            "Shared settings",
+            "All arms have the same bounds on sets, replicas, service times, limits and timeouts.",
+        ),
+        (
+            "Success rate",
+            "The share of the requests sent in the measure phase that ended in a value or an arithmetic error.",
+        ),
+        (
+            "Worker-set seconds",
+            "The sets that are serving or starting, on all layers, integrated over the measure phase: what a bill would count.",
+        ),
+        (
+            "Time with a backlog",
+            "How long at least one layer was overloaded in the measure phase: from passing the threshold until its queue was empty.",
+        ),
+        (
+            "Onset to first answer",
+            "The median over the scale-ups of a trial that began in the measure phase and got that far.",
+        ),
+        (
+            "Changes of direction",
+            "How often a scale-up of a layer was followed by a scale-down, or the reverse.",
+        ),
+    ],
+};
+
+impl Sections for Platform {
+    fn subject(&self) -> &'static Subject {
+        &SUBJECT
+    }
+
+    /// Only the results of a service count responses that failed a check.
+    fn applies_to(&self, trial: &TrialReport) -> bool {
+        trial
+            .correctness
+            .as_ref()
+            .is_none_or(|found| found.unmet.is_none())
+    }
+
+    fn trial(&self, doc: &mut Document, slot: Slot, trial: &TrialReport) {
+        match slot {
+            Slot::Load => layers::queues(doc, trial),
+            Slot::BeforeFaults => {
+                doc.section(Detail::Summary, "scaling reaction", |doc| {
+                    layers::sets(doc, trial);
+                    reaction::of_trial(doc, trial);
+                });
+                doc.section(Detail::Summary, "the live HPA and its model", |doc| {
+                    live_hpa::section(doc, trial)
+                });
+            }
+            Slot::Faults => {
+                let changes = trial.summary.window("").map_or(0, view_changes);
+                if changes > 0 && !trial.faults.is_empty() {
+                    doc.paragraph(format!("view changes: {}", unit::count(changes)));
+                }
+            }
+            Slot::Correctness => trial
+                .correctness
+                .iter()
+                .for_each(|found| correctness::section(doc, found)),
+            Slot::AfterCorrectness => doc.section(Detail::Full, "where tasks spend their time", |doc| {
+                layers::task_times(doc, trial)
+            }),
+        }
+    }
+
+    fn comparison(&self, doc: &mut Document, comparison: &Comparison, arms: &[ArmTrials<'_>]) {
+        doc.section(Detail::Full, "workers", |doc| layers::workers(doc, arms));
+        reaction::of_arms(doc, comparison);
+        calibration::section(doc, comparison);
+    }
+
+    fn ready_workers(&self, trial: &TrialReport, nanos: u64) -> Option<f64> {
+        layers::sample_at(trial, nanos).map(|sample| f64::from(sample.ready.iter().sum::<u32>()))
+    }
+
+    fn complete_trial(
+        &self,
+        trial: &mut TrialReport,
+        reader: &TrialReader,
+        check: &Extra,
+    ) -> tally_history::Result<()> {
+        if let Some(found) = &mut trial.correctness {
+            correctness::complete(found, check);
+        }
+        let autoscalers = live_hpa::against_model(&reader.autoscalers()?.0);
+        if !autoscalers.is_empty() {
+            trial.extra.set("autoscalers", &autoscalers);
+        }
+        self.attach(trial, reader)
+    }
+
+    fn attach(&self, trial: &mut TrialReport, reader: &TrialReader) -> tally_history::Result<()> {
+        trial.attachment = Attachment::new(reader.events()?.0);
+        Ok(())
+    }
+
+    fn complete_comparison(&self, comparison: &mut Comparison, trials: &[ArmTrials<'_>]) {
+        arms::describe(comparison, trials);
+        for (result, arm) in comparison.arms.iter_mut().zip(trials) {
+            result.extra.set("reaction", &reaction::Reaction::of(arm));
+        }
+        let calibrations = calibration::calibrations(trials);
+        if !calibrations.is_empty() {
+            comparison.extra.set("calibrations", &calibrations);
+        }
+    }
+
+    fn default_label(&self, run: &ComparedRun) -> Option<String> {
+        let is_platform = run.settings["service"].is_null();
+        is_platform.then(|| arms::scaler_name(&run.settings["platform"]["scaler"]))
+    }
+
+    fn normalize_settings(&self, settings: &mut Value, arm: Option<&Arm>) {
+        if let Some(scaler) = settings.pointer_mut("/platform/scaler") {
+            *scaler = arms::scaler_setting(scaler, arm).into();
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! Requests per second, by outcome.
+
+use tally_history::Second;
+
+use super::{Axis, Chart, Error, LegendEntry, Line, ROWS, Style, Timeline, per_row, values};
+use crate::table::{Table, named_row};
+use crate::unit;
+
+type Of = fn(&Second) -> u64;
+
+/// The columns of the data table, and the style of those that are drawn.
+const SERIES: [(&str, Of, Option<Style>); 5] = [
+    ("offered", |second| second.offered, Some(Style::Series(0))),
+    ("of those succeeded", |second| second.answered, None),
+    (
+        "responses received",
+        |second| second.completed,
+        Some(Style::Series(2)),
+    ),
+    ("refused", |second| second.refused, Some(Style::Series(1))),
+    (
+        "failed or timed out",
+        |second| second.failed,
+        Some(Style::Series(3)),
+    ),
+];
+
+pub(crate) fn throughput(time: &Timeline, seconds: &[Second]) -> Result<Chart, Error> {
+    let totals = |group: &[Second]| SERIES.map(|(_, of, _)| group.iter().map(of).sum::<u64>());
+    let (mut lines, mut legend) = (Vec::new(), Vec::new());
+    for (index, ((name, of, style), total)) in SERIES.into_iter().zip(totals(seconds)).enumerate() {
+        if let Some(style) = style.filter(|_| index < 3 || total > 0) {
+            let point = |second: &Second| (second.second as f64 + 0.5, Some(of(second) as f64));
+            lines.push(Line::straight(style, seconds.iter().map(point).collect()));
+            legend.push(LegendEntry::line(style, name));
+        }
+    }
+    let panel = time.panel(
+        "",
+        [220, 200],
+        &Axis::counts(values(&lines).fold(0.0, f64::max)),
+        &lines,
+        &[],
+    )?;
+    let [offered, succeeded, _, refused, failed] = totals(seconds).map(unit::count);
+    let description = format!(
+        "Of {offered} requests in all phases, {succeeded} succeeded, {refused} were refused, and {failed} failed or timed out."
+    );
+    let each = per_row(seconds.len(), ROWS);
+    let rows = seconds
+        .chunks(each)
+        .map(|group| named_row(format!("{} s", group[0].second), totals(group).map(unit::count)));
+    let table = Table::new(["from"].into_iter().chain(SERIES.map(|(name, ..)| name)), rows);
+    let chart = Chart::new(
+        "Requests per second",
+        description,
+        vec![panel],
+        time.legend(legend),
+    );
+    Ok(chart.data(
+        table,
+        (each > 1).then(|| format!("Each row is the sum of {each} seconds.")),
+    ))
+}

@@ -1,0 +1,212 @@
+//! The results of a comparison, as its `results.json` stores them.
+
+use serde::{Deserialize, Serialize};
+use tally_history::Extra;
+
+use crate::metric::MetricResult;
+use crate::table::{Layout, Table, Text};
+use crate::{phrase, row};
+
+/// The most values shown for one expectation on one arm.
+const VALUES: usize = 10;
+
+/// A comparison of arms.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Comparison {
+    /// `tally_history::SCHEMA_VERSION`.
+    pub schema_version: u32,
+    /// Name of the experiment.
+    pub name: String,
+    /// The title of the experiment and the labels of the arms.
+    pub title: String,
+    /// What was found, in plain sentences.
+    pub sentences: Vec<String>,
+    /// True if the arms are a user's services, and not the system of a plug-in.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub of_service: bool,
+    /// Whether trials are paired across arms.
+    pub pairing: Pairing,
+    /// The arms; the first is the baseline.
+    pub arms: Vec<ArmResult>,
+    /// The experiment's expectations, with their result on each arm.
+    #[serde(default)]
+    pub expectations: Vec<ExpectationResults>,
+    /// The metrics.
+    pub numbers: Vec<MetricResult>,
+    /// Settings that differ between the arms: what is compared.
+    pub settings: Vec<Differing>,
+    /// Differences in the environment.
+    pub environment: Vec<Differing>,
+    /// What to know before trusting the numbers.
+    pub notes: Vec<String>,
+    /// The fields of plug-ins.
+    #[serde(flatten)]
+    pub extra: Extra,
+}
+
+/// Whether trials are paired across arms.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Pairing {
+    /// Trials of one pair had the same plan, and each plan ran once on each arm, or the arms were interleaved.
+    Paired,
+    /// The trials are independent samples.
+    Unpaired,
+}
+
+/// One arm.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ArmResult {
+    /// Its name.
+    pub label: String,
+    /// Its trials that are compared.
+    pub trials: Vec<TrialLine>,
+    /// Requests that were lost, wrong, duplicated or conflicting, over all trials; none if a trial was not checked.
+    pub unsafe_answers: Option<u64>,
+    /// Accepted requests, over all trials.
+    pub accepted: u64,
+    /// The fields of plug-ins.
+    #[serde(flatten)]
+    pub extra: Extra,
+}
+
+/// One trial that is compared.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TrialLine {
+    /// Its run.
+    pub run: String,
+    /// The page of that run, as a link from the folder of the comparison; none if it was not written to a folder.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub page: Option<String>,
+    /// Its seed.
+    pub seed: u64,
+    /// Its plan.
+    pub plan: String,
+    /// The verdict of its run.
+    pub verdict: String,
+    /// Whether the trial is valid; if not, none of its metrics is compared.
+    pub valid: bool,
+    /// Why the trial is invalid.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub void: Option<String>,
+}
+
+/// A setting, or a fact of the machine, with its value on each arm.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Differing {
+    /// `target.command`, `kernel`.
+    pub name: String,
+    /// Per arm; several values of one arm are joined by ` / `.
+    pub values: Vec<String>,
+}
+
+/// An expectation of the experiment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExpectationResults {
+    /// As written: `p99(latency) < 800ms`.
+    pub text: String,
+    /// The window it is about: `always`, `steady`; empty is `always`.
+    pub when: String,
+    /// Its results by arm; empty for an arm without this expectation.
+    pub arms: Vec<Vec<ExpectationOutcome>>,
+}
+
+/// An expectation in one run of an arm. With `--against` each run is one trial.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExpectationOutcome {
+    /// The run.
+    pub run: String,
+    /// Whether it held; none if it could not be evaluated.
+    pub held: Option<bool>,
+    /// What was measured, or why nothing was.
+    pub shown: String,
+}
+
+impl ExpectationResults {
+    /// Whether it held on an arm: true if in all runs, false if it failed in any, none if some are unknown and none failed.
+    pub fn held(&self, arm: usize) -> Option<bool> {
+        let outcomes = self.arms.get(arm).map_or(&[][..], Vec::as_slice);
+        if outcomes.iter().any(|one| one.held == Some(false)) {
+            return Some(false);
+        }
+        (!outcomes.is_empty() && outcomes.iter().all(|one| one.held == Some(true))).then_some(true)
+    }
+}
+
+impl Comparison {
+    /// Finds a metric by its key.
+    pub fn metric(&self, key: &str) -> Option<&MetricResult> {
+        self.numbers.iter().find(|metric| metric.key == key)
+    }
+
+    /// The row of [`Self::differences_table`] for one metric of an arm; none if neither it nor the baseline has a value.
+    pub fn difference_row(metric: &MetricResult, arm: usize) -> Option<Vec<Text>> {
+        metric.median(0).or(metric.median(arm))?;
+        let difference = metric.differences.get(arm).and_then(Option::as_ref);
+        Some(row![
+            &metric.name,
+            metric.show_median(0),
+            metric.show_median(arm),
+            difference
+                .map(|found| metric.show_difference(found))
+                .unwrap_or_default(),
+            difference.map(|found| found.verdict.text()).unwrap_or_default(),
+        ])
+    }
+
+    /// A table of one arm beside the baseline.
+    pub fn differences_table(baseline: &str, arm: &str, rows: impl IntoIterator<Item = Vec<Text>>) -> Table {
+        Table::new(["metric", baseline, arm, "difference [95 %]", "verdict"], rows).layout(Layout::Verdicts)
+    }
+
+    /// `held`, `held in all 10 trials`, `failed in 3 of 10 trials`; none if the arm does not have the expectation.
+    pub(crate) fn outcome(&self, expected: &ExpectationResults, arm: usize) -> Option<String> {
+        let (outcomes, held) = (expected.arms.get(arm)?, expected.held(arm));
+        let word = phrase::held(held).1;
+        // A stored run with several trials evaluated them together.
+        let is_per_trial = self.arms.get(arm)?.trials.len() == outcomes.len();
+        let what = if is_per_trial { "trials" } else { "runs" };
+        match (
+            outcomes.len(),
+            outcomes.iter().filter(|one| one.held == held).count(),
+        ) {
+            (0, _) => None,
+            (1, _) => Some(word.to_owned()),
+            (all, times) if times == all => Some(format!("{word} in all {all} {what}")),
+            (all, times) => Some(format!("{word} in {times} of {all} {what}")),
+        }
+    }
+
+    /// The distinct values that decided the result, each linked to the page of the first trial that had it.
+    pub(crate) fn measured(&self, expected: &ExpectationResults, arm: usize) -> Text {
+        let held = expected.held(arm);
+        let mut groups: Vec<(&ExpectationOutcome, usize)> = Vec::new();
+        for outcome in expected.arms[arm].iter().filter(|one| one.held == held) {
+            match groups.iter_mut().find(|(known, _)| known.shown == outcome.shown) {
+                Some((_, times)) => *times += 1,
+                None => groups.push((outcome, 1)),
+            }
+        }
+        let mut text = Text::default();
+        for (index, (outcome, times)) in groups.iter().take(VALUES).enumerate() {
+            let trial = self.arms[arm]
+                .trials
+                .iter()
+                .find(|trial| trial.run == outcome.run);
+            let page = trial.and_then(|trial| trial.page.clone());
+            text = text
+                .then(if index > 0 { "; " } else { "" })
+                .then_link(&outcome.shown, page);
+            if groups.len() > 1 && *times > 1 {
+                text = text.then(format!(" ({times} times)"));
+            }
+        }
+        if groups.len() > 2 {
+            text.summary = format!("{} values", groups.len());
+        }
+        match groups.len().saturating_sub(VALUES) {
+            0 => text,
+            more => text.then(format!("; and {more} more")),
+        }
+    }
+}

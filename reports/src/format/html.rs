@@ -1,0 +1,136 @@
+//! One self-contained page: no script, nothing fetched, and the same bytes for the same input.
+
+use minijinja::syntax::SyntaxConfig;
+use minijinja::value::Serde;
+use minijinja::{AutoEscape, Environment, UndefinedBehavior, Value, context, escape_formatter};
+
+use super::{Format, Options};
+use crate::arm::Arm;
+use crate::chart::Chart;
+use crate::comparison::Comparison;
+use crate::document::{Detail, Document};
+use crate::error::Error;
+use crate::run_report::RunReport;
+use crate::sections;
+use crate::table::sanitize;
+
+pub(super) const FORMAT: Format = Format {
+    name: "html",
+    help: "The page with charts, for one run or comparison",
+    needs_histograms: false,
+    runs: |runs, options| match runs {
+        [run] => html(&run.report, options),
+        _ => Err(Error::OneRunOnly),
+    },
+    comparison: Some(comparison_html),
+};
+
+/// The size limit of a page: 2 MiB, so that it can be mailed and opens at once.
+pub const MOST_BYTES: usize = 2 * 1024 * 1024;
+
+const STYLE: &str = include_str!("../../templates/style.css");
+
+/// The page of a run.
+///
+/// # Errors
+/// See [`to_html`].
+pub fn html(report: &RunReport, options: Options<'_>) -> Result<String, Error> {
+    let title = format!("{} - {}", report.verdict, report.name);
+    to_html(&title, |doc| sections::run(doc, report, options.plugins))
+}
+
+/// The page of a comparison.
+///
+/// # Errors
+/// See [`to_html`].
+pub fn comparison_html(comparison: &Comparison, arms: &[Arm], options: Options<'_>) -> Result<String, Error> {
+    to_html(&comparison.title, |doc| {
+        sections::comparison(doc, comparison, arms, options.plugins)
+    })
+}
+
+/// Renders what `write` writes, with fewer and fewer charts until the page is small enough.
+///
+/// # Errors
+/// If a chart cannot be drawn or the page exceeds [`MOST_BYTES`]. Both are bugs, because every part is bounded.
+pub fn to_html(title: &str, write: impl Fn(&mut Document)) -> Result<String, Error> {
+    let mut bytes = 0;
+    for halvings in 0..=6 {
+        let mut document = Document::build(Detail::Full, halvings, &write);
+        document.error.take().map_or(Ok(()), Err)?;
+        let blocks = Value::from(Serde(document.blocks()));
+        let values = context! { title, blocks, style => STYLE };
+        let page = fill(include_str!("../../templates/page.html"), values)?;
+        bytes = page.len();
+        if bytes <= MOST_BYTES {
+            return Ok(page);
+        }
+    }
+    let limit = MOST_BYTES;
+    Err(Error::TooLarge { bytes, limit })
+}
+
+/// A chart as an SVG file, for Markdown.
+///
+/// # Errors
+/// If the template does not match its values, which is a bug.
+pub fn to_svg(title: &str, chart: &Chart) -> Result<String, Error> {
+    const LINE: usize = 22;
+    let width = chart
+        .panels
+        .first()
+        .map_or(0, |panel| panel.drawings[0].width as usize);
+    let (mut left, mut height) = (0, LINE + 6);
+    let mut legend = Vec::new();
+    for entry in &chart.legend {
+        let length = 52 + 7 * entry.text.chars().count();
+        if left > 0 && left + length > width {
+            (left, height) = (0, height + LINE);
+        }
+        legend.push((left, height, entry));
+        left += length;
+    }
+    let mut panels = Vec::new();
+    height += LINE;
+    for panel in &chart.panels {
+        panels.push((height, panel));
+        height += LINE + panel.drawings[0].height as usize;
+    }
+    let (legend, panels) = (Value::from(Serde(&legend)), Value::from(Serde(&panels)));
+    let values = context! { title, legend, panels, width, height, style => STYLE };
+    fill(include_str!("../../templates/chart.svg"), values)
+}
+
+/// Fills in a template of HTML or XML. Every string is sanitised and escaped here.
+pub(super) fn fill(template: &'static str, values: Value) -> Result<String, Error> {
+    let mut environment = Environment::new();
+    environment.set_undefined_behavior(UndefinedBehavior::Strict);
+    environment.set_syntax(
+        SyntaxConfig::builder()
+            .trim_blocks(true)
+            .lstrip_blocks(true)
+            .build()?,
+    );
+    environment.set_auto_escape_callback(|_| AutoEscape::Html);
+    environment.set_formatter(|out, state, value| match value.as_str() {
+        Some(text) if !value.is_safe() => escape_formatter(out, state, &Value::from(sanitize(text))),
+        _ => escape_formatter(out, state, value),
+    });
+    environment.add_filter("with_units_attached", with_units_attached);
+    environment.add_template("template", template)?;
+    Ok(environment.get_template("template")?.render(values)?)
+}
+
+/// Joins each number to its unit with a no-break space.
+fn with_units_attached(text: &str) -> String {
+    let mut attached = String::with_capacity(text.len());
+    for word in text.split(' ') {
+        let is_unit = attached.ends_with(|last: char| last.is_ascii_digit())
+            && word.starts_with(|first: char| first == '%' || first.is_alphabetic());
+        if !attached.is_empty() {
+            attached.push(if is_unit { '\u{a0}' } else { ' ' });
+        }
+        attached.push_str(word);
+    }
+    attached
+}

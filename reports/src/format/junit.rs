@@ -1,0 +1,209 @@
+//! JUnit XML for CI systems: a suite per experiment or arm, a case per expectation, and the reason for each failure.
+
+use minijinja::value::Serde;
+use minijinja::{Value, context};
+use serde::Serialize;
+
+use super::html::fill;
+use super::{Format, MeasuredRun};
+use crate::comparison::{ArmResult, Comparison, ExpectationResults};
+use crate::error::Error;
+use crate::run_report::{ExpectationLine, RunReport};
+
+pub(super) const FORMAT: Format = Format {
+    name: "junit",
+    help: "JUnit XML for CI systems: a test case per expectation",
+    needs_histograms: false,
+    runs: |runs, _| junit(&runs.iter().map(JunitSuite::of_stored).collect::<Vec<_>>()),
+    comparison: Some(|comparison, _, _| {
+        let name = |arm: &ArmResult| format!("{}: {}", comparison.name, arm.label);
+        let names: Vec<String> = comparison.arms.iter().map(name).collect();
+        junit(&JunitSuite::of_arms(comparison, &names, 0.0))
+    }),
+};
+
+/// One experiment that was run, or should have been, or one arm of it.
+#[derive(Clone, Copy, Debug)]
+pub struct JunitSuite<'a> {
+    /// Its name.
+    pub name: &'a str,
+    /// The word of its verdict: `PASS`.
+    pub verdict: &'a str,
+    /// Whether that is a pass.
+    pub passed: bool,
+    /// How long it took.
+    pub seconds: f64,
+    /// What was found.
+    pub found: JunitFound<'a>,
+}
+
+/// What a suite is made of.
+#[derive(Clone, Copy, Debug)]
+pub enum JunitFound<'a> {
+    /// Nothing was recorded.
+    Nothing,
+    /// A run.
+    Run(&'a RunReport),
+    /// An arm of a comparison, by its index.
+    Arm(&'a Comparison, usize),
+}
+
+impl<'a> JunitSuite<'a> {
+    fn of_stored(MeasuredRun { report, .. }: &'a MeasuredRun) -> Self {
+        let seconds = report.trials.iter().map(|trial| trial.summary.seconds.len());
+        Self {
+            name: &report.name,
+            verdict: &report.verdict,
+            passed: report.exit_code == 0,
+            seconds: seconds.sum::<usize>() as f64,
+            found: JunitFound::Run(report),
+        }
+    }
+
+    /// A suite per arm; each took a share of `seconds`.
+    pub fn of_arms(comparison: &'a Comparison, names: &'a [String], seconds: f64) -> Vec<Self> {
+        let arms = comparison.arms.iter().zip(names).enumerate();
+        let suite = |(place, (arm, name)): (usize, (&'a ArmResult, &'a String))| {
+            let failed = arm.trials.iter().find(|trial| trial.verdict != "PASS");
+            Self {
+                name,
+                verdict: failed.map_or("PASS", |trial| trial.verdict.as_str()),
+                passed: failed.is_none(),
+                seconds: seconds / comparison.arms.len() as f64,
+                found: JunitFound::Arm(comparison, place),
+            }
+        };
+        arms.map(suite).collect()
+    }
+}
+
+#[derive(Serialize)]
+struct Suite<'a> {
+    name: &'a str,
+    verdict: &'a str,
+    tests: usize,
+    failures: usize,
+    errors: usize,
+    seconds: String,
+    properties: Vec<(&'static str, String)>,
+    cases: Vec<Case>,
+}
+
+#[derive(Serialize)]
+struct Case {
+    name: String,
+    /// `failure` if the expectation failed, `error` if its result is unknown; none if it held.
+    element: Option<&'static str>,
+    reason: String,
+}
+
+/// The document.
+///
+/// # Errors
+/// If the template does not match its values, which is a bug.
+pub fn junit(suites: &[JunitSuite<'_>]) -> Result<String, Error> {
+    let suites: Vec<Suite<'_>> = suites.iter().map(suite).collect();
+    let sum = |of: fn(&Suite<'_>) -> usize| suites.iter().map(of).sum::<usize>();
+    let (tests, failures, errors) = (
+        sum(|suite| suite.tests),
+        sum(|suite| suite.failures),
+        sum(|suite| suite.errors),
+    );
+    let suites = Value::from(Serde(&suites));
+    let values = context! { tests, failures, errors, suites };
+    let document = fill(include_str!("../../templates/junit.xml"), values)?;
+    Ok(document + "\n")
+}
+
+fn suite<'a>(run: &JunitSuite<'a>) -> Suite<'a> {
+    let mut cases: Vec<Case> = match run.found {
+        JunitFound::Nothing => Vec::new(),
+        JunitFound::Run(report) => report.expectations.iter().map(case).collect(),
+        JunitFound::Arm(comparison, arm) => {
+            let all = comparison.expectations.iter();
+            all.filter_map(|expected| case_of_arm(comparison, expected, arm))
+                .collect()
+        }
+    };
+    // A lost write, a late generator or a target that did not start belongs to no expectation.
+    if !run.passed && cases.iter().all(|case| case.element.is_none()) {
+        cases.push(Case {
+            name: "verdict".to_owned(),
+            element: Some("error"),
+            reason: format!("{}: {}", run.verdict, reason(run.found)),
+        });
+    }
+    let count = |element| cases.iter().filter(|case| case.element == Some(element)).count();
+    Suite {
+        name: run.name,
+        verdict: run.verdict,
+        tests: cases.len(),
+        failures: count("failure"),
+        errors: count("error"),
+        seconds: format!("{:.3}", run.seconds),
+        properties: match run.found {
+            JunitFound::Run(report) => properties(report),
+            JunitFound::Nothing | JunitFound::Arm(..) => vec![("verdict", run.verdict.to_owned())],
+        },
+        cases,
+    }
+}
+
+fn case(line: &ExpectationLine) -> Case {
+    Case {
+        name: name(&line.text, &line.when),
+        element: element(line.held),
+        reason: line.shown.clone(),
+    }
+}
+
+/// None if the arm does not have this expectation.
+fn case_of_arm(comparison: &Comparison, expected: &ExpectationResults, arm: usize) -> Option<Case> {
+    let outcome = comparison.outcome(expected, arm)?;
+    let shown = comparison.measured(expected, arm).plain("");
+    Some(Case {
+        name: name(&expected.text, &expected.when),
+        element: element(expected.held(arm)),
+        reason: format!("{outcome}: {shown}"),
+    })
+}
+
+fn name(text: &str, when: &str) -> String {
+    if when.is_empty() {
+        text.to_owned()
+    } else {
+        format!("{text} ({when})")
+    }
+}
+
+const fn element(held: Option<bool>) -> Option<&'static str> {
+    match held {
+        Some(true) => None,
+        Some(false) => Some("failure"),
+        None => Some("error"),
+    }
+}
+
+/// Why the verdict is not a pass although every expectation held.
+fn reason(found: JunitFound<'_>) -> String {
+    match found {
+        JunitFound::Nothing => "nothing was run".to_owned(),
+        JunitFound::Run(report) => report.sentence.clone(),
+        JunitFound::Arm(comparison, arm) => {
+            let trials = comparison.arms.get(arm).map_or(&[][..], |arm| &arm.trials);
+            let failed = trials.iter().filter(|trial| trial.verdict != "PASS").count();
+            format!("{failed} of {} trials did not pass", trials.len())
+        }
+    }
+}
+
+fn properties(report: &RunReport) -> Vec<(&'static str, String)> {
+    vec![
+        ("verdict", report.verdict.clone()),
+        ("run", report.run_id.clone()),
+        ("target", report.target.clone()),
+        ("seed", report.seed.to_string()),
+        ("plan", report.plan.clone()),
+        ("repro", report.repro.clone()),
+    ]
+}

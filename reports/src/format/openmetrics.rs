@@ -1,0 +1,190 @@
+//! OpenMetrics text, for Prometheus and compatible systems.
+
+use std::fmt::{self, Debug};
+
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, text};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::registry::{Registry, Unit};
+use tally_history::Distribution;
+
+use super::{Format, MeasuredRun};
+use crate::table::sanitize;
+
+pub(super) const FORMAT: Format = Format {
+    name: "openmetrics",
+    help: "For Prometheus: requests by outcome, latency and lag as histograms",
+    needs_histograms: true,
+    runs: |runs, _| Ok(openmetrics(runs)?),
+    comparison: None,
+};
+
+/// Labels of a sample.
+type Labels = Vec<(&'static str, String)>;
+
+/// A value with its labels.
+type Sample<T> = (Labels, T);
+
+/// Everything that is written, metric by metric.
+#[derive(Debug, Default)]
+struct Figures {
+    runs: Vec<Labels>,
+    exit_codes: Vec<Sample<i64>>,
+    held: Vec<Sample<f64>>,
+    requests: Vec<Sample<u64>>,
+    findings: Vec<Sample<u64>>,
+    times: [Vec<Sample<Distribution>>; 2],
+}
+
+/// The document of `runs`, with `# EOF` at its end.
+fn openmetrics(runs: &[MeasuredRun]) -> Result<String, fmt::Error> {
+    let mut figures = Figures::default();
+    for run in runs {
+        figures.add(run);
+    }
+    let mut registry = Registry::default();
+    registry.register_collector(Box::new(figures));
+    let mut document = String::new();
+    text::encode(&mut document, &registry)?;
+    Ok(document)
+}
+
+impl Figures {
+    fn add(&mut self, run: &MeasuredRun) {
+        let report = &run.report;
+        let of_run = |more: &[(&'static str, &str)]| {
+            let own = [("run", report.run_id.as_str())];
+            let all = own.iter().chain(more);
+            all.map(|(name, value)| (*name, sanitize(value)))
+                .collect::<Labels>()
+        };
+        self.runs.push(of_run(&[
+            ("experiment", &report.name),
+            ("target", &report.target),
+            ("verdict", &report.verdict),
+            ("seed", &report.seed.to_string()),
+            ("plan", &report.plan),
+        ]));
+        self.exit_codes.push((of_run(&[]), i64::from(report.exit_code)));
+        for line in &report.expectations {
+            let window = if line.when.is_empty() {
+                "always"
+            } else {
+                &line.when
+            };
+            let held = line.held.map_or(f64::NAN, |held| f64::from(u8::from(held)));
+            let labels = of_run(&[("expectation", &line.text), ("window", window)]);
+            self.held.push((labels, held));
+        }
+        for trial in &report.trials {
+            let number = trial.number.to_string();
+            let of_trial = |name, value| of_run(&[("trial", &number), (name, value)]);
+            if let Some(window) = trial.summary.window("always") {
+                let counts = &window.counts;
+                for (outcome, count) in [
+                    ("answered", counts.answered),
+                    ("refused", counts.refused),
+                    ("failed", counts.failed),
+                    ("timeout", counts.timeout),
+                    ("dropped", counts.dropped),
+                ] {
+                    self.requests.push((of_trial("outcome", outcome), count));
+                }
+                if counts.undecided > 0 {
+                    self.requests
+                        .push((of_trial("outcome", "undecided"), counts.undecided));
+                }
+            }
+            if let Some(found) = &trial.correctness {
+                for (kind, count) in [
+                    ("lost", found.lost),
+                    ("wrong", found.wrong),
+                    ("duplicated", found.duplicated),
+                    ("conflicting", found.conflicting),
+                ] {
+                    self.findings.push((of_trial("kind", kind), count));
+                }
+            }
+        }
+        for (number, times) in &run.times {
+            let labels = of_run(&[("trial", &number.to_string())]);
+            for (all, one) in self.times.iter_mut().zip(times) {
+                all.push((labels.clone(), one.clone()));
+            }
+        }
+    }
+}
+
+impl Collector for Figures {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let mut family = encoder.encode_descriptor("tally_run", "A run.", None, MetricType::Info)?;
+        for labels in &self.runs {
+            family.encode_info(labels)?;
+        }
+        let help = "Exit code of the run: 0 is a pass.";
+        let mut family = encoder.encode_descriptor("tally_exit_code", help, None, MetricType::Gauge)?;
+        for (labels, code) in &self.exit_codes {
+            family.encode_family(labels)?.encode_gauge(code)?;
+        }
+        let help = "Whether an expectation held; NaN if it could not be evaluated.";
+        let mut family =
+            encoder.encode_descriptor("tally_expectation_held", help, None, MetricType::Gauge)?;
+        for (labels, held) in &self.held {
+            family.encode_family(labels)?.encode_gauge(held)?;
+        }
+        let counters = [
+            (
+                "tally_requests",
+                "Requests of the measure phase by outcome.",
+                &self.requests,
+            ),
+            (
+                "tally_findings",
+                "Correctness violations by kind.",
+                &self.findings,
+            ),
+        ];
+        for (name, help, samples) in counters {
+            let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
+            for (labels, count) in samples {
+                family
+                    .encode_family(labels)?
+                    .encode_counter::<NoLabelSet, _, f64>(count, None)?;
+            }
+        }
+        let histograms = [
+            (
+                "tally_latency",
+                "Time from the scheduled start of a request to its response.",
+            ),
+            (
+                "tally_lag",
+                "Time from the scheduled start of a request until the generator sent it.",
+            ),
+        ];
+        for ((name, help), samples) in histograms.into_iter().zip(&self.times) {
+            let seconds = Unit::Seconds;
+            let mut family = encoder.encode_descriptor(name, help, Some(&seconds), MetricType::Histogram)?;
+            for (labels, times) in samples {
+                let buckets: Vec<(f64, u64)> = times.buckets.iter().map(bucket).collect();
+                family.encode_family(labels)?.encode_histogram::<NoLabelSet>(
+                    times.sum as f64 / 1e9,
+                    times.count,
+                    &buckets,
+                    None,
+                )?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A bound in seconds.
+fn bucket((bound, count): &(u64, u64)) -> (f64, u64) {
+    let seconds = if *bound == u64::MAX {
+        f64::INFINITY
+    } else {
+        *bound as f64 / 1e9
+    };
+    (seconds, *count)
+}

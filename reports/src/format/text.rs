@@ -1,0 +1,392 @@
+//! Text for a terminal. Every line is sanitised here, so nothing from a file or a response can control the terminal.
+
+use super::{Format, Options};
+use crate::arm::Arm;
+use crate::comparison::Comparison;
+use crate::document::{Block, Detail, Document};
+use crate::run_report::RunReport;
+use crate::sections;
+use crate::table::{Badge, Layout, Table, Text, Tone, sanitize};
+
+pub(super) const FORMAT: Format = Format {
+    name: "text",
+    help: "The summary for a terminal",
+    needs_histograms: false,
+    runs: |runs, options| {
+        let texts: Vec<String> = runs.iter().map(|run| text(&run.report, options)).collect();
+        Ok(texts.join("\n"))
+    },
+    comparison: Some(|comparison, arms, options| Ok(comparison_text(comparison, arms, options))),
+};
+
+/// The maximum width of a column; a longer cell pushes the rest of its row aside.
+const WIDEST: usize = 44;
+/// The width to which the headers of a wide table are wrapped.
+const HEADER: usize = 11;
+
+/// The summary of a run.
+pub fn text(report: &RunReport, options: Options<'_>) -> String {
+    to_text(options, |doc| sections::run(doc, report, options.plugins))
+}
+
+/// The summary of a comparison.
+pub fn comparison_text(comparison: &Comparison, arms: &[Arm], options: Options<'_>) -> String {
+    to_text(options, |doc| {
+        sections::comparison(doc, comparison, arms, options.plugins)
+    })
+}
+
+/// Renders what `write` writes, wrapped to the width of `options` where possible.
+pub fn to_text(options: Options<'_>, write: impl FnOnce(&mut Document)) -> String {
+    let mut terminal = Terminal {
+        out: String::new(),
+        width: options.width.clamp(40, 200),
+        color: options.color,
+    };
+    terminal.blocks(Document::build(Detail::Summary, 0, write).blocks(), 0);
+    terminal.out
+}
+
+struct Terminal {
+    out: String,
+    width: usize,
+    color: bool,
+}
+
+impl Terminal {
+    /// `depth` counts the sections around the blocks.
+    fn blocks(&mut self, blocks: &[Block], depth: usize) {
+        for (index, block) in blocks.iter().enumerate() {
+            match block {
+                Block::Verdict(badge, counted, code) => self.verdict(badge, counted, *code),
+                Block::Title(title) => self.heading(title),
+                Block::Lead(text) | Block::Paragraph(text) => {
+                    self.wrapped(2, &text.plain(": "), text.badge.as_ref());
+                }
+                Block::Facts(facts) => {
+                    let facts = facts.iter().map(|(name, value)| format!("{name} {value}"));
+                    self.wrapped(2, &facts.collect::<Vec<_>>().join("   "), None);
+                }
+                Block::Warnings(items) => {
+                    for item in items {
+                        self.wrapped(2, &format!("! {}", item.plain(": ")), None);
+                    }
+                }
+                Block::Lines(items) => {
+                    for item in items {
+                        self.line(if depth > 1 { 4 } else { 2 }, &item.plain(": "), None);
+                    }
+                }
+                Block::Table(table) => {
+                    if index > 0 && matches!(blocks[index - 1], Block::Table(_)) {
+                        self.out.push('\n');
+                    }
+                    self.table(table);
+                }
+                Block::Sparkline(label, values, highest) => {
+                    let bars = sparkline(values, self.width.saturating_sub(40).clamp(10, 60));
+                    self.line(2, &format!("{label:<17}{bars}  up to {highest}"), None);
+                }
+                Block::Fold(group) if depth > 0 => {
+                    self.line(2, &group.heading, None);
+                    self.blocks(&group.blocks, depth + 1);
+                }
+                Block::Section(group) | Block::Fold(group) => {
+                    self.heading(&group.heading);
+                    self.blocks(&group.blocks, usize::from(matches!(block, Block::Section(_))));
+                }
+                Block::Note(_)
+                | Block::Tiles(_)
+                | Block::Definitions(_)
+                | Block::Chart(..)
+                | Block::Image(..) => {}
+            }
+        }
+    }
+
+    fn verdict(&mut self, badge: &Badge, counted: &str, code: u8) {
+        let (word, counted, exit) = (sanitize(&badge.word), sanitize(counted), format!("exit {code}"));
+        let used = length(&word) + 2 + length(&counted) + exit.len();
+        let padding = " ".repeat(self.width.saturating_sub(used).max(2));
+        let word = self.styled(&format!("1;{}", color(badge.tone)), &word);
+        self.out.push_str(&format!("{word}  {counted}{padding}{exit}\n"));
+    }
+
+    fn heading(&mut self, text: &str) {
+        let gap = if self.out.is_empty() { "" } else { "\n" };
+        let text = self.styled("1", &sanitize(text));
+        self.out.push_str(&format!("{gap}{text}\n"));
+    }
+
+    fn styled(&self, code: &str, text: &str) -> String {
+        if self.color {
+            format!("\u{1b}[{code}m{text}\u{1b}[0m")
+        } else {
+            text.to_owned()
+        }
+    }
+
+    /// One line, in which `badge` is coloured.
+    fn line(&mut self, indent: usize, text: &str, badge: Option<&Badge>) {
+        let mut line = format!("{:indent$}{}", "", sanitize(text));
+        if let Some(badge) = badge {
+            let word = badge.plain();
+            line = line.replacen(&word, &self.styled(color(badge.tone), &word), 1);
+        }
+        self.out.push_str(line.trim_end());
+        self.out.push('\n');
+    }
+
+    fn wrapped(&mut self, indent: usize, text: &str, badge: Option<&Badge>) {
+        let hangs = badge.is_some() || text.starts_with("! ");
+        let lines = wrap(&sanitize(text), self.width.saturating_sub(indent));
+        for (index, line) in lines.iter().enumerate() {
+            match index {
+                0 => self.line(indent, line, badge),
+                _ => self.line(indent + 2 * usize::from(hangs), line, None),
+            }
+        }
+    }
+
+    fn table(&mut self, table: &Table) {
+        let plain = |row: &Vec<Text>| row.iter().map(|cell| cell.plain(" ")).collect();
+        let rows: Vec<Vec<String>> = table.rows.iter().map(plain).collect();
+        match table.layout {
+            Layout::Records => self.records(table, &rows),
+            Layout::Words => self.words(table, &rows),
+            Layout::Numbers | Layout::Dense | Layout::Verdicts => self.numbers(table, &rows),
+        }
+    }
+
+    fn fits(&self, line: &str) -> bool {
+        length(line) + 2 <= self.width
+    }
+
+    /// If the table is too wide, wraps its headers, and then continues below with the columns that do not fit.
+    fn numbers(&mut self, table: &Table, rows: &[Vec<String>]) {
+        let columns = table.head.len();
+        let numeric = columns - usize::from(table.layout == Layout::Verdicts);
+        let lines = |head: &[Vec<String>], from: usize, to: usize| {
+            let part = |row: &Vec<String>| {
+                let rest = row.iter().take(to).skip(from);
+                row.iter().take(1).chain(rest).cloned().collect()
+            };
+            let cells: Vec<Vec<String>> = head.iter().chain(rows).map(part).collect();
+            grid(
+                &cells,
+                &(1..=to.min(numeric).saturating_sub(from)).collect::<Vec<_>>(),
+            )
+        };
+        let mut head = vec![table.head.clone()];
+        if !lines(&head, 1, columns).iter().all(|line| self.fits(line)) {
+            head = wrapped_head(&table.head);
+        }
+        let mut from = 1;
+        while from < columns {
+            let fits = |to: &usize| lines(&head, from, *to).iter().all(|line| self.fits(line));
+            let to = (from + 2..=columns).take_while(fits).last().unwrap_or(from + 1);
+            for (index, line) in lines(&head, from, to).iter().enumerate() {
+                let row = index.checked_sub(head.len()).map(|row| &table.rows[row]);
+                if !line.is_empty() {
+                    self.line(2, line, row.and_then(|row| badge(row)));
+                }
+            }
+            from = to;
+        }
+    }
+
+    /// A row that is too long continues below its first two cells, so that it does not tear the columns apart.
+    fn words(&mut self, table: &Table, rows: &[Vec<String>]) {
+        let is_long = |row: &[String]| row.get(1).is_some_and(|cell| length(cell) > WIDEST);
+        let aligned = |row: &Vec<String>| row[..if is_long(row) { 1 } else { row.len() }].to_vec();
+        let lines = grid(&rows.iter().map(aligned).collect::<Vec<_>>(), &[]);
+        let first = rows
+            .iter()
+            .map(|row| length(&row[0]))
+            .max()
+            .unwrap_or(0)
+            .min(WIDEST);
+        for ((line, row), cells) in lines.iter().zip(rows).zip(&table.rows) {
+            if row.len() < 2 || !is_long(row) && self.fits(line) {
+                self.line(2, line, badge(cells));
+            } else {
+                self.line(2, &format!("{:first$}  {}", row[0], row[1]), badge(cells));
+                self.wrapped(first.min(9) + 4, &row[2..].join("  "), None);
+            }
+            let mut spans = cells.iter().flat_map(|cell| &cell.spans);
+            if let Some(link) = spans.find_map(|span| span.link.as_ref()) {
+                self.line(first.min(9) + 4, &format!("see {link}"), None);
+            }
+        }
+    }
+
+    fn records(&mut self, table: &Table, rows: &[Vec<String>]) {
+        for (row, cells) in rows.iter().zip(&table.rows) {
+            self.wrapped(2, &format!("{}: {}", row[0], cells[0].note), badge(cells));
+            for cell in &cells[1..] {
+                self.wrapped(4, &cell.note, None);
+            }
+            let fields = table
+                .head
+                .iter()
+                .zip(row)
+                .skip(1)
+                .filter(|(_, value)| !value.is_empty());
+            let fields: Vec<String> = fields.map(|(name, value)| format!("{name} {value}")).collect();
+            self.wrapped(4, &fields.join(", "), None);
+        }
+    }
+}
+
+fn length(text: &str) -> usize {
+    text.chars().count()
+}
+
+fn badge(row: &[Text]) -> Option<&Badge> {
+    row.iter().find_map(|cell| cell.badge.as_ref())
+}
+
+const fn color(tone: Tone) -> &'static str {
+    match tone {
+        Tone::Good => "32",
+        Tone::Bad => "31",
+        Tone::Doubtful => "33",
+    }
+}
+
+/// Headers on as many lines as keep them narrow, aligned to the bottom.
+fn wrapped_head(head: &[String]) -> Vec<Vec<String>> {
+    let names: Vec<Vec<String>> = head.iter().map(|name| wrap(name, HEADER)).collect();
+    let lines = names.iter().map(Vec::len).max().unwrap_or(0);
+    let cell = |name: &Vec<String>, line: usize| {
+        let at = (line + name.len()).checked_sub(lines);
+        at.map(|at| name[at].clone()).unwrap_or_default()
+    };
+    let line = |line| names.iter().map(|name| cell(name, line)).collect();
+    (0..lines).map(line).collect()
+}
+
+/// Rows with aligned columns; those in `right` are aligned to the right.
+pub fn grid(rows: &[Vec<String>], right: &[usize]) -> Vec<String> {
+    let rows: Vec<Vec<String>> = rows
+        .iter()
+        .map(|row| row.iter().map(|cell| sanitize(cell)).collect())
+        .collect();
+    let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
+    let widths: Vec<usize> = (0..columns)
+        .map(|column| {
+            let cells = rows.iter().filter_map(|row| row.get(column));
+            cells
+                .map(|cell| cell.chars().count())
+                .max()
+                .unwrap_or(0)
+                .min(WIDEST)
+        })
+        .collect();
+    let line = |row: &Vec<String>| {
+        let cells = row
+            .iter()
+            .zip(&widths)
+            .enumerate()
+            .map(|(column, (cell, width))| {
+                if right.contains(&column) {
+                    format!("{cell:>width$}")
+                } else {
+                    format!("{cell:<width$}")
+                }
+            });
+        cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
+    };
+    rows.iter().map(line).collect()
+}
+
+/// `values` as at most `room` bars; each is the maximum of the values that it covers.
+fn sparkline(values: &[u64], room: usize) -> String {
+    const BARS: [char; 8] = [
+        '\u{2581}', '\u{2582}', '\u{2583}', '\u{2584}', '\u{2585}', '\u{2586}', '\u{2587}', '\u{2588}',
+    ];
+    let each = values.len().div_ceil(room.max(1)).max(1);
+    let highest = values.iter().copied().max().unwrap_or(0).max(1);
+    let bar = |group: &[u64]| match group.iter().copied().max().unwrap_or(0) {
+        0 => ' ',
+        value => BARS[((value as f64 / highest as f64 * 7.0).round() as usize).min(7)],
+    };
+    values.chunks(each).map(bar).collect()
+}
+
+/// Wraps `text` at spaces to `width` columns, as far as its words allow; later lines leave room for an indent of
+/// two.
+fn wrap(text: &str, width: usize) -> Vec<String> {
+    let mut lines = vec![String::new()];
+    for word in words(text) {
+        let room = if lines.len() > 1 {
+            width.saturating_sub(2)
+        } else {
+            width
+        };
+        if let Some(line) = lines.last_mut() {
+            if line.is_empty() {
+                line.push_str(&word);
+            } else if line.chars().count() + 1 + word.chars().count() <= room {
+                line.push(' ');
+                line.push_str(&word);
+            } else {
+                lines.push(word);
+            }
+        }
+    }
+    lines.retain(|line| !line.trim().is_empty());
+    lines
+}
+
+/// The words of `text`, a number with its unit as one.
+fn words(text: &str) -> Vec<String> {
+    const UNITS: [&str; 8] = ["ns", "\u{b5}s", "ms", "s", "min", "%", "KiB", "MiB"];
+    let mut words: Vec<String> = Vec::new();
+    for word in text.split(' ') {
+        let is_unit = UNITS.contains(&word.trim_end_matches([',', '.', ')', ';']));
+        match words.last_mut() {
+            Some(number) if is_unit && number.ends_with(|c: char| c.is_ascii_digit()) => {
+                number.push(' ');
+                number.push_str(word);
+            }
+            _ => words.push(word.to_owned()),
+        }
+    }
+    words
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Columns line up, numbers at the right, and no line ends in blanks.
+    #[test]
+    fn columns_line_up() {
+        let rows = [["a", "1"], ["bcd", "22"]].map(|row| row.map(str::to_owned).to_vec());
+        assert_eq!(grid(&rows, &[1]), ["a     1", "bcd  22"]);
+        assert_eq!(grid(&rows, &[]), ["a    1", "bcd  22"]);
+    }
+
+    /// A sparkline fits its room and keeps the peak.
+    #[test]
+    fn sparklines_fit_and_keep_the_peak() {
+        let values: Vec<u64> = (0..1_000).map(|n| if n == 777 { 90 } else { 10 }).collect();
+        let line = sparkline(&values, 40);
+        assert!(line.chars().count() <= 40);
+        assert!(line.contains('\u{2588}'));
+        assert_eq!(sparkline(&[0, 5, 10], 10), " \u{2585}\u{2588}");
+    }
+
+    /// Lines break at blanks, never between a number and its unit, and not before the width is used up.
+    #[test]
+    fn lines_break_between_words() {
+        assert_eq!(
+            wrap("noticed after 6.1 s, healed", 19),
+            ["noticed after", "6.1 s, healed"]
+        );
+        assert_eq!(wrap("a b c", 80), ["a b c"]);
+        assert_eq!(wrap("unbreakable", 4), ["unbreakable"]);
+        assert!(wrap("", 9).is_empty());
+    }
+}

@@ -1,0 +1,11 @@
+//! The sections of a report on a run and on a comparison. Each is written once, for all formats.
+
+mod comparison;
+mod faults;
+mod run;
+mod trial;
+mod workload;
+
+pub(crate) use comparison::comparison;
+pub use comparison::overview_chart;
+pub(crate) use run::run;

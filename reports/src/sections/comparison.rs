@@ -1,0 +1,253 @@
+//! The report on a comparison: the result, a chart of all arms, and then the numbers.
+
+use crate::arm::{Arm, ArmTrials};
+use crate::chart::{self, Chart};
+use crate::compare::{sections_of_arms, short, valid_trials};
+use crate::comparison::{Comparison, Differing, ExpectationResults, Pairing};
+use crate::document::Detail::{Brief, Full, Summary};
+use crate::document::Document;
+use crate::error::Error;
+use crate::metric::MetricResult;
+use crate::plugin::Plugins;
+use crate::table::{Layout, Table, Text, Tone, named_row};
+use crate::{phrase, row, unit};
+
+const METHOD: [(&str, &str); 6] = [
+    (
+        "Unit",
+        "The trial. Requests of one trial are not independent, so each metric is computed per trial and arms are compared over trials.",
+    ),
+    (
+        "Fairness",
+        "Arms are compared only if they have the same workload fingerprint, phases and planned faults.",
+    ),
+    (
+        "Medians and their intervals",
+        "The interval of a median lies between two order statistics and covers at least 95 %, whatever the distribution. It needs six trials.",
+    ),
+    (
+        "Differences",
+        "Durations and costs are compared by their ratio, shares and counts by their difference. Paired trials (same plan) use the \
+         Hodges-Lehmann estimate with the Wilcoxon signed-rank interval, which needs six pairs; unpaired trials use Mann-Whitney rank sums. \
+         With about ten trials or more, the intervals of all metrics of an arm cover 95 % jointly. With fewer, each is as wide as the \
+         trials allow and covers 95 % on its own.",
+    ),
+    (
+        "Verdicts",
+        "Better or worse: the whole interval lies on that side, for ratios by more than 2 %. No difference shown: it does not. Cannot \
+         tell: there are too few trials for an interval.",
+    ),
+    (
+        "Latency",
+        "From the scheduled time of a request to its response, over the successful requests of the measure phase.",
+    ),
+];
+
+pub(crate) fn comparison(doc: &mut Document, comparison: &Comparison, arms: &[Arm], plugins: Plugins<'_>) {
+    let system = sections_of_arms(arms, plugins);
+    let trials = valid_trials(arms, plugins);
+    let charted = &trials[..trials.len().min(doc.charted(24))];
+    doc.title(&comparison.title);
+    // The last sentence is about correctness; a violation comes before any speed.
+    let is_violated = comparison.arms.iter().any(|arm| arm.unsafe_answers > Some(0));
+    let mut sentences = comparison.sentences.iter();
+    let violation = is_violated.then(|| sentences.next_back()).flatten();
+    for sentence in violation.into_iter().chain(sentences.next()) {
+        doc.lead(sentence);
+    }
+    doc.chart(|| overview_chart(arms, plugins));
+    sentences.for_each(|sentence| doc.paragraph(sentence));
+    if doc.shows(Full) {
+        doc.facts(facts(comparison, arms));
+        doc.section(Full, "caveats", |doc| doc.warnings(&comparison.notes));
+    }
+    let baseline = comparison.arms.first().map_or("", |arm| arm.label.as_str());
+    doc.section(Brief, format!("differences from {baseline}"), |doc| {
+        differences(doc, comparison, baseline)
+    });
+    doc.section(Summary, "medians over the trials", |doc| medians(doc, comparison));
+    doc.section(Brief, "expectations by arm", |doc| expectations(doc, comparison));
+    doc.section(Full, "latency", |doc| latency(doc, charted, trials.len()));
+    system.comparison(doc, comparison, charted);
+    doc.section(Summary, "settings that differ", |doc| {
+        differing(
+            doc,
+            comparison,
+            &comparison.settings,
+            "None: the arms are the same, so any difference between them is noise.",
+        );
+    });
+    doc.section(Summary, "differences in the environment", |doc| {
+        differing(
+            doc,
+            comparison,
+            &comparison.environment,
+            "None: all arms ran on the same machine and build of Tally.",
+        );
+    });
+    doc.section(Full, "trials", |doc| doc.table(trial_table(comparison)));
+    let method = METHOD.iter().chain(system.subject().comparison_method);
+    doc.section(Full, "method", |doc| doc.definitions(method.copied()));
+    if !doc.shows(Full) {
+        doc.section(Brief, "caveats", |doc| doc.warnings(&comparison.notes));
+    }
+}
+
+/// The chart that opens a comparison: load, ready workers and latency of all arms on one time axis.
+///
+/// # Errors
+/// If it cannot be drawn, which is a bug.
+pub fn overview_chart(arms: &[Arm], plugins: Plugins<'_>) -> Result<Chart, Error> {
+    let system = sections_of_arms(arms, plugins);
+    chart::overview(
+        &valid_trials(arms, plugins),
+        &|trial, nanos| match &trial.workload {
+            Some(workload) => {
+                let (_, [_, _, ready]) = workload.sizes.iter().rfind(|(at, _)| *at <= nanos)?;
+                Some(f64::from(*ready))
+            }
+            None => system.ready_workers(trial, nanos),
+        },
+    )
+}
+
+fn facts(comparison: &Comparison, arms: &[Arm]) -> Vec<(&'static str, String)> {
+    let mut targets: Vec<&str> = arms
+        .iter()
+        .flat_map(|arm| arm.runs.iter().map(|run| run.target.as_str()))
+        .collect();
+    targets.sort_unstable();
+    targets.dedup();
+    let trials: Vec<usize> = comparison.arms.iter().map(|arm| arm.trials.len()).collect();
+    let (least, most) = (trials.iter().min().copied(), trials.iter().max().copied());
+    let count = match (least, most) {
+        (Some(least), Some(most)) if least == most => least.to_string(),
+        (least, most) => format!("{} to {}", least.unwrap_or(0), most.unwrap_or(0)),
+    };
+    let how = match comparison.pairing {
+        Pairing::Paired => "paired by plan",
+        Pairing::Unpaired => "not paired",
+    };
+    vec![
+        ("experiment", comparison.name.clone()),
+        ("target", targets.join(", ")),
+        ("arms", comparison.arms.len().to_string()),
+        ("trials per arm", format!("{count}, {how}")),
+    ]
+}
+
+fn differences(doc: &mut Document, comparison: &Comparison, baseline: &str) {
+    let shown = doc.limit(8, 64);
+    for (index, arm) in comparison.arms.iter().enumerate().skip(1).take(shown) {
+        let rows = comparison.numbers.iter().filter_map(|metric| {
+            let mut row = Comparison::difference_row(metric, index)?;
+            let trials = metric.differences[index]
+                .as_ref()
+                .map(|found| found.trials.to_string());
+            row.insert(4, trials.unwrap_or_default().into());
+            Some(row)
+        });
+        let mut table = Comparison::differences_table(baseline, &arm.label, rows);
+        table.head.insert(4, "n".into());
+        if doc.shows(Full) && comparison.arms.len() > 4 {
+            doc.fold(&arm.label, false, |doc| doc.table(table));
+        } else {
+            doc.table(table);
+        }
+    }
+    doc.omitted(comparison.arms.len().saturating_sub(shown + 1), "results.json");
+    doc.note("Values are medians over the trials. A difference is estimated from n trials or pairs, so it need not equal the ratio of the medians.");
+    doc.chart(|| chart::forest(comparison));
+}
+
+/// One row per arm. Below each median is its interval, or else the range of the trials.
+fn medians(doc: &mut Document, comparison: &Comparison) {
+    let cell = |metric: &MetricResult, arm: usize| {
+        let mut values: Vec<f64> = metric.arms[arm].values.iter().flatten().copied().collect();
+        values.sort_by(f64::total_cmp);
+        Text::from(metric.show_median(arm)).note(match (metric.arms[arm].interval, &values[..]) {
+            (Some(interval), _) => format!("[{}, {}]", metric.show(interval.low), metric.show(interval.high)),
+            (None, [low, .., high]) => format!("{} to {}", metric.show(*low), metric.show(*high)),
+            (None, _) => String::new(),
+        })
+    };
+    let metrics = || comparison.numbers.iter();
+    let rows = comparison.arms.iter().enumerate();
+    let rows = rows.map(|(index, arm)| named_row(&arm.label, metrics().map(|metric| cell(metric, index))));
+    let head = ["arm"]
+        .into_iter()
+        .chain(metrics().map(|metric| metric.name.as_str()));
+    doc.table(Table::new(head, rows).layout(Layout::Dense));
+    doc.note("Below each median is its 95 % interval in brackets, or the range of the trials.");
+}
+
+fn expectations(doc: &mut Document, comparison: &Comparison) {
+    let rows_of = |expected: &ExpectationResults| {
+        let name = match phrase::scope(&expected.when) {
+            scope if scope.is_empty() => Text::code(&expected.text),
+            scope => Text::code(&expected.text).then(format!(" ({scope})")),
+        };
+        let (mut rows, mut held_on) = (Vec::new(), Vec::new());
+        for (index, arm) in comparison.arms.iter().enumerate() {
+            let held = expected.held(index);
+            // A short report names all arms on which it held in one row.
+            if held == Some(true) && !doc.shows(Full) {
+                held_on.push(&arm.label);
+            } else if let Some(outcome) = comparison.outcome(expected, index) {
+                let badge = Text::badge(phrase::held(held).0, &outcome);
+                rows.push(row![
+                    badge,
+                    name.clone(),
+                    format!("on {}", arm.label),
+                    comparison.measured(expected, index)
+                ]);
+            }
+        }
+        let arms = format!("on {}", unit::list(&held_on));
+        rows.extend((!held_on.is_empty()).then(|| row![Text::badge(Tone::Good, "held"), name, arms, ""]));
+        rows
+    };
+    let rows: Vec<Vec<Text>> = comparison.expectations.iter().flat_map(rows_of).collect();
+    doc.table(Table::new(["result", "expectation", "arm", "measured"], rows).layout(Layout::Words));
+}
+
+fn latency(doc: &mut Document, charted: &[ArmTrials<'_>], arms: usize) {
+    doc.chart(|| chart::latency_of_arms(charted));
+    if arms > charted.len() {
+        let omitted = unit::plural(arms - charted.len(), "arm");
+        doc.note(format!(
+            "The panels of the last {omitted} are left out to keep this page small."
+        ));
+    }
+}
+
+fn differing(doc: &mut Document, comparison: &Comparison, rows: &[Differing], if_none: &str) {
+    let head = [""]
+        .into_iter()
+        .chain(comparison.arms.iter().map(|arm| arm.label.as_str()));
+    doc.table(Table::new(
+        head,
+        rows.iter().map(|row| named_row(&row.name, &row.values)),
+    ));
+    if rows.is_empty() {
+        doc.note(if_none);
+    }
+}
+
+fn trial_table(comparison: &Comparison) -> Table {
+    let rows = comparison.arms.iter().flat_map(|arm| {
+        arm.trials.iter().map(|trial| {
+            let run = Text::default().then_link(&trial.run, trial.page.clone());
+            let validity = if trial.valid { "valid" } else { "invalid" };
+            row![
+                &arm.label,
+                run,
+                trial.seed.to_string(),
+                short(&trial.plan),
+                &trial.verdict,
+                validity
+            ]
+        })
+    });
+    Table::new(["arm", "run", "seed", "plan", "verdict", "timings"], rows).layout(Layout::Words)
+}

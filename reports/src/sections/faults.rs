@@ -1,0 +1,138 @@
+//! The fault log: when each fault took effect and was healed, and how the system coped.
+
+use std::collections::BTreeMap;
+
+use tally_history::{Effect, FaultRecord};
+
+use crate::document::Detail::Full;
+use crate::document::Document;
+use crate::plugin::Subject;
+use crate::run_report::{RunReport, TrialReport};
+use crate::table::{Layout, Table, Text, Tone, named_row};
+use crate::{phrase, unit};
+
+pub(super) const LOST_WRITES: &str = "writes lost or corrupted";
+const NOT_OBSERVED: &str = "(not observed)";
+
+pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
+    let (full, found) = (doc.shows(Full), trial.correctness.as_ref());
+    let has_losses = found.is_some_and(|found| !found.by_fault.is_empty());
+    let has_problems = trial.faults.iter().any(|fault| problem(fault).is_some());
+    let step = |fault: &FaultRecord, step: Option<&Effect>| {
+        let evidence = step.filter(|_| full).map_or("", |step| step.evidence.as_str());
+        Text::from(since_effect(fault, step)).note(evidence)
+    };
+    let columns: [(&str, bool, &dyn Fn(&FaultRecord) -> Text); 9] = [
+        ("planned", full || has_problems, &|fault| {
+            format!(
+                "at {} for {}",
+                unit::moment(fault.planned),
+                unit::nanos(fault.duration)
+            )
+            .into()
+        }),
+        ("took effect", true, &|fault| match &fault.effective {
+            Some(effect) => Text::from(format!("at {}", unit::moment(effect.at))).note(&effect.evidence),
+            None => NOT_OBSERVED.into(),
+        }),
+        ("first symptom", full && subject.detects_faults, &|fault| {
+            step(fault, fault.symptom.as_ref())
+        }),
+        ("detected", subject.detects_faults, &|fault| {
+            step(fault, fault.detected.as_ref())
+        }),
+        ("recovered", true, &|fault| step(fault, fault.recovered.as_ref())),
+        ("healed", true, &|fault| step(fault, fault.healed.as_ref())),
+        ("longest gap in responses", true, &|fault| {
+            gap(trial, fault).map(unit::nanos).unwrap_or_default().into()
+        }),
+        (
+            LOST_WRITES,
+            subject.needs_read_back && (full || has_losses),
+            &|fault| match found.and_then(|found| found.by_fault.get(&fault.name)) {
+                None if found.is_none_or(|found| found.reads == 0) => "(not checked)".into(),
+                lost => unit::count(lost.copied().unwrap_or(0)).into(),
+            },
+        ),
+        ("problem:", has_problems, &|fault| {
+            problem(fault).unwrap_or_default().into()
+        }),
+    ];
+    let columns = || columns.iter().filter(|(_, is_shown, _)| *is_shown);
+    let rows = trial.faults.iter().enumerate().map(|(index, fault)| {
+        let badge = match problem(fault) {
+            None => Text::badge(Tone::Good, "verified"),
+            Some(_) => Text::badge(Tone::Doubtful, "unverified"),
+        };
+        // Charts label faults by these numbers.
+        let number = if full {
+            format!("F{} ", index + 1)
+        } else {
+            String::new()
+        };
+        let name = badge.then(number + &fault.name).note(phrase::fault(fault));
+        named_row(name, columns().map(|(_, _, cell)| cell(fault)))
+    });
+    let head = ["fault"].into_iter().chain(columns().map(|(name, ..)| *name));
+    doc.table(
+        Table::new(head, rows)
+            .layout(Layout::Records)
+            .source("faults.jsonl"),
+    );
+    doc.note(if trial.faults.is_empty() {
+        "No faults were injected."
+    } else {
+        "Times with \u{201c}after\u{201d} count from when the fault was observed to take effect."
+    });
+}
+
+fn since_effect(fault: &FaultRecord, step: Option<&Effect>) -> String {
+    match (fault.effective.as_ref(), step) {
+        (Some(effect), Some(step)) if step.at >= effect.at => {
+            format!("after {}", unit::nanos(step.at - effect.at))
+        }
+        (Some(effect), Some(step)) => format!(
+            "{} before its effect was observed",
+            unit::nanos(effect.at - step.at)
+        ),
+        (None, Some(step)) => format!("at {}", unit::moment(step.at)),
+        (_, None) => NOT_OBSERVED.into(),
+    }
+}
+
+/// Why a fault is unverified; none if both its effect and its end were observed.
+fn problem(fault: &FaultRecord) -> Option<&str> {
+    match (&fault.problem, &fault.effective, &fault.healed) {
+        (Some(problem), ..) => Some(problem),
+        (_, None, _) => Some("no effect was observed"),
+        (_, _, None) => Some("it was not observed to be healed"),
+        _ => None,
+    }
+}
+
+fn gap(trial: &TrialReport, fault: &FaultRecord) -> Option<u64> {
+    let mut times = trial.summary.faults.iter();
+    times.find(|times| times.name == fault.name)?.answer_gap
+}
+
+/// Percentiles of the gaps, by nearest rank, for each kind and role of fault that was injected more than once.
+pub(super) fn gaps(doc: &mut Document, report: &RunReport) {
+    let mut all = BTreeMap::<String, Vec<u64>>::new();
+    for trial in &report.trials {
+        for fault in &trial.faults {
+            let gaps = all
+                .entry(format!("{} of {}", fault.kind, fault.role))
+                .or_default();
+            gaps.extend(gap(trial, fault));
+        }
+    }
+    let rows = all
+        .into_iter()
+        .filter(|(_, gaps)| gaps.len() > 1)
+        .map(|(what, mut gaps)| {
+            gaps.sort_unstable();
+            let at = |percent: usize| unit::nanos(gaps[(gaps.len() * percent).div_ceil(100) - 1]);
+            [what, gaps.len().to_string(), at(50), at(99), at(100)]
+        });
+    doc.table(Table::new(["fault", "count", "p50", "p99", "max"], rows));
+}

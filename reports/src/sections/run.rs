@@ -1,0 +1,314 @@
+//! The report on a run: the verdict first, then what it rests on.
+
+use tally_history::{Counts, Function, Metric};
+
+use super::{faults, trial};
+use crate::document::Detail::{Brief, Full, Summary};
+use crate::document::Document;
+use crate::metric::FAULT_METRICS;
+use crate::plugin::{Plugins, Subject};
+use crate::run_report::{Correctness, RunReport, TrialReport, Warning};
+use crate::service::sections_of;
+use crate::statistics::median;
+use crate::table::{Layout, Table, Text, Tone};
+use crate::{phrase, row, unit};
+
+const METHOD: [(&str, &str); 8] = [
+    (
+        "Load",
+        "The seed fixes the scheduled time of every request before the run. In an open workload, slow responses do not slow the load down.",
+    ),
+    (
+        "Latency",
+        "From the scheduled time of a request, not the time it was sent, to its response. Only successful requests count; refusals, \
+         failures and timeouts are counted separately. Percentiles come from histograms with three significant digits.",
+    ),
+    (
+        "Windows",
+        "A request belongs to the window that contains its scheduled time. The window of a fault lasts from its effect until it has ended \
+         and the system has recovered. Warm-up and drain are drawn but not measured.",
+    ),
+    (
+        "Send lag",
+        "From the scheduled time of a request until it is handed to the kernel. A trial is invalid if the p99.9 lag exceeds the larger \
+         of 5 ms and 10 % of the p99 latency.",
+    ),
+    (
+        "Faults",
+        "Every fault is verified on the target twice: when it takes effect and when it is healed.",
+    ),
+    (
+        "Charts",
+        "Long series are reduced to the minimum and maximum of each interval, so no peak is hidden. A gap means that nothing was measured.",
+    ),
+    (
+        "Limits",
+        "The load generator and the system under test share a machine unless the environment says otherwise. Requests within a trial are \
+         not independent: compare trials, not requests.",
+    ),
+    (
+        "Files",
+        "The run directory has plan.json, resolved.json, env.json, check.json, results.json, and BLAKE3SUMS over all files. Each \
+         trials/NNNN has history.jsonl.zst (every request), faults.jsonl, series.jsonl, latency.hdr and lag.hdr.",
+    ),
+];
+
+pub(crate) fn run(doc: &mut Document, report: &RunReport, plugins: Plugins<'_>) {
+    let system = sections_of(plugins, report.trials.iter());
+    let subject = system.subject();
+    header(doc, report);
+    doc.section(Full, "summary", |doc| doc.tiles(tiles(report, subject)));
+    doc.section(Brief, "expectations", |doc| expectations(doc, report));
+    // A page is read from the top; in a terminal, the end stays on the screen.
+    if doc.shows(Full) {
+        warnings(doc, report);
+    }
+    if let [only] = &report.trials[..] {
+        trial::trial(doc, only, system, true);
+    } else {
+        let shown = doc.limit(20, doc.charted(6));
+        doc.section(Brief, "trials", |doc| {
+            trial::overview(doc, &report.trials, subject);
+            doc.omitted(report.trials.len().saturating_sub(shown), "results.json");
+        });
+        for (index, one) in report.trials.iter().take(shown).enumerate() {
+            doc.fold(format!("trial {}", one.number), index == 0, |doc| {
+                trial::trial(doc, one, system, false)
+            });
+        }
+    }
+    doc.section(Summary, "longest gap in responses, over all faults", |doc| {
+        faults::gaps(doc, report)
+    });
+    if !doc.shows(Full) {
+        warnings(doc, report);
+    }
+    doc.section(Full, "environment", |doc| {
+        let rows = report.environment.iter().map(|(name, value)| [name, value]);
+        doc.table(Table::new(["name", "value"], rows).layout(Layout::Words));
+    });
+    doc.section(Full, "method", |doc| {
+        doc.definitions(METHOD.iter().chain(subject.run_method).copied())
+    });
+    doc.section(Brief, "next steps", |doc| {
+        let line = |label: &str, text: &String| Text::from(label).then_code(text);
+        let mut lines: Vec<Text> = report.data.iter().map(|path| line("data:  ", path)).collect();
+        if doc.shows(Summary) {
+            lines.extend(report.next.iter().map(|command| line("next:  ", command)));
+            lines.extend((!report.repro.is_empty()).then(|| line("repro: ", &report.repro)));
+        }
+        doc.lines(lines);
+    });
+}
+
+fn header(doc: &mut Document, report: &RunReport) {
+    let tone = match report.verdict.as_str() {
+        "PASS" => Tone::Good,
+        "FAIL" | "UNSAFE" | "BUG" => Tone::Bad,
+        _ => Tone::Doubtful,
+    };
+    let held: Vec<Option<bool>> = report.expectations.iter().map(|line| line.held).collect();
+    let counted = counted(&report.verdict, &held, !report.trials.is_empty());
+    doc.verdict(tone, &report.verdict, counted, report.exit_code);
+    let mut facts = vec![
+        ("run", report.run_id.clone()),
+        ("seed", report.seed.to_string()),
+        ("target", report.target.clone()),
+        ("plan", report.plan.clone()),
+    ];
+    if doc.shows(Full) {
+        doc.title(if report.title.is_empty() {
+            &report.name
+        } else {
+            &report.title
+        });
+        facts.push(("trials", report.trials.len().to_string()));
+        facts.push(("exit code", report.exit_code.to_string()));
+    }
+    doc.lead(&report.sentence);
+    doc.facts(facts);
+}
+
+/// `all 5 expectations held`, `1 of 4 expectations failed`.
+fn counted(verdict: &str, held: &[Option<bool>], has_trials: bool) -> String {
+    let count = |result| held.iter().filter(|held| **held == result).count();
+    let (all, failed, unknown) = (held.len(), count(Some(false)), count(None));
+    let s = if all == 1 { "" } else { "s" };
+    // A run without evidence must not look like a success in its first line.
+    let but = if verdict == "PASS" { "" } else { ", but see below" };
+    match (failed, unknown) {
+        _ if verdict == "UNSAFE" => "a correctness guarantee was violated".into(),
+        _ if verdict == "SETUP FAILED" && !has_trials => "nothing was measured".into(),
+        _ if all == 0 => format!("no expectations{but}"),
+        (0, 0) if all == 1 => format!("the expectation held{but}"),
+        (0, 0) => format!("all {all} expectations held{but}"),
+        (0, _) if all == 1 => "the expectation could not be evaluated".into(),
+        (0, _) => format!("{unknown} of {all} expectation{s} could not be evaluated"),
+        (_, 0) => format!("{failed} of {all} expectation{s} failed"),
+        _ => format!("{failed} of {all} expectation{s} failed, {unknown} could not be evaluated"),
+    }
+}
+
+fn expectations(doc: &mut Document, report: &RunReport) {
+    let rows = report.expectations.iter().map(|line| {
+        let (tone, word) = phrase::held(line.held);
+        row![
+            Text::badge(tone, word),
+            Text::code(&line.text),
+            &line.shown,
+            phrase::scope(&line.when)
+        ]
+    });
+    let mut table = Table::new(["result", "expectation", "measured", "window"], rows).layout(Layout::Words);
+    if doc.shows(Full) {
+        for (row, line) in table.rows.iter_mut().zip(&report.expectations) {
+            row[3] = phrase::window(&line.when).into();
+        }
+    }
+    doc.table(table);
+    if report.expectations.is_empty() {
+        doc.note("The experiment expects nothing.");
+    }
+}
+
+fn warnings(doc: &mut Document, report: &RunReport) {
+    // If nothing ran, the sentence at the top already says why.
+    if report.trials.is_empty()
+        && matches!(&report.warnings[..], [only] if only.code == "not-played")
+        && !doc.shows(Full)
+    {
+        return;
+    }
+    let item = |Warning { code, text, remedy }: &Warning| {
+        let is_closed = remedy.is_empty() || text.ends_with(['.', '?', '!']);
+        let item = Text::from(text)
+            .then(if is_closed { " " } else { "; " })
+            .then(remedy);
+        item.note(if code == "trial" { "" } else { code })
+    };
+    let heading = format!("warnings ({})", report.warnings.len());
+    doc.section(Brief, heading, |doc| {
+        doc.warnings(report.warnings.iter().map(item))
+    });
+}
+
+fn tiles(report: &RunReport, subject: &Subject) -> Vec<(&'static str, Text)> {
+    let duration = |nanos: f64| unit::nanos(nanos as u64);
+    let of_requests = |function, metric, show: fn(f64) -> String| {
+        over_trials(
+            report,
+            "too few requests",
+            |trial| trial.summary.decided(function, metric),
+            show,
+        )
+    };
+    let sum = |of: fn(&Counts) -> u64| {
+        let windows = report.trials.iter().filter_map(|trial| trial.summary.window(""));
+        windows.map(|window| of(&window.counts)).sum::<u64>()
+    };
+    let (offered, succeeded) = (sum(|counts| counts.offered), sum(|counts| counts.answered));
+    let counted = format!("{} of {} offered", unit::count(succeeded), unit::count(offered));
+    let mut tiles = vec![
+        (
+            "p50 latency",
+            of_requests(Function::Median, Metric::Latency, duration),
+        ),
+        (
+            "p99 latency",
+            of_requests(Function::P99, Metric::Latency, duration),
+        ),
+        (
+            "max latency",
+            of_requests(Function::Max, Metric::Latency, duration),
+        ),
+        (
+            "successful requests/s",
+            of_requests(Function::Value, Metric::Goodput, unit::digits),
+        ),
+        (
+            "succeeded",
+            Text::from(unit::share(succeeded, offered)).note(counted),
+        ),
+    ];
+    let checked = report
+        .trials
+        .iter()
+        .filter_map(|trial| trial.correctness.as_ref());
+    let read_back = checked.filter(|found| subject.needs_read_back && found.reads > 0);
+    if read_back.clone().next().is_some() {
+        let acknowledged = unit::count(read_back.clone().map(|found| found.accepted).sum());
+        let lost = Text::from(unit::count(read_back.map(Correctness::not_kept).sum()));
+        tiles.push((
+            faults::LOST_WRITES,
+            lost.note(format!("of {acknowledged} acknowledged")),
+        ));
+    }
+    if report.trials.iter().any(|trial| !trial.faults.is_empty()) {
+        for metric in subject.fault_metrics.iter().chain(&FAULT_METRICS) {
+            let mut tile = over_trials(report, "not observed", metric.of, duration);
+            if tile.note.is_empty() {
+                tile.note = "in the worst fault".into();
+            }
+            tiles.push((metric.name, tile));
+        }
+    }
+    tiles
+}
+
+/// The median over the valid trials, with their range. The trial is the unit, because its requests are not independent.
+fn over_trials(
+    report: &RunReport,
+    missing: &str,
+    of: impl Fn(&TrialReport) -> Option<f64>,
+    show: fn(f64) -> String,
+) -> Text {
+    let valid = report.counting();
+    let mut values: Vec<f64> = valid.iter().filter_map(|trial| of(trial)).collect();
+    values.sort_by(f64::total_cmp);
+    let Some(middle) = median(&values) else {
+        let invalid = report.trials.iter().find_map(|trial| trial.standing().reason());
+        let reason = invalid.filter(|_| valid.is_empty());
+        return Text::from("cannot tell").note(reason.unwrap_or_else(|| missing.into()));
+    };
+    let range = format!("{} to {}", show(values[0]), show(values[values.len() - 1]));
+    Text::from(show(middle)).note(match (report.trials.len(), values.len()) {
+        (1, _) => String::new(),
+        (all, 1) => format!("from 1 of {all} trials"),
+        (all, known) if known == all => format!("median of {all} trials, {range}"),
+        (all, known) => format!("median of {known} of {all} trials, {range}"),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The count of expectations reads as a sentence in every case, and an unknown one is never called held.
+    #[test]
+    fn expectations_are_counted_in_words() {
+        for (held, expected) in [
+            (&[][..], "no expectations"),
+            (&[Some(true)], "the expectation held"),
+            (&[Some(true), Some(true)], "all 2 expectations held"),
+            (&[Some(true), Some(false)], "1 of 2 expectations failed"),
+            (&[Some(true), None], "1 of 2 expectations could not be evaluated"),
+            (
+                &[None, Some(false)],
+                "1 of 2 expectations failed, 1 could not be evaluated",
+            ),
+        ] {
+            assert_eq!(counted("PASS", held, false), expected);
+        }
+        for (verdict, held, expected) in [
+            (
+                "INCONCLUSIVE",
+                &[Some(true)][..],
+                "the expectation held, but see below",
+            ),
+            ("UNSAFE", &[], "a correctness guarantee was violated"),
+            ("SETUP FAILED", &[None], "nothing was measured"),
+        ] {
+            assert_eq!(counted(verdict, held, false), expected);
+        }
+    }
+}

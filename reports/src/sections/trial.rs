@@ -1,0 +1,329 @@
+//! The sections on one trial.
+
+use tally_history::{Second, Step, WindowSummary};
+
+use super::{faults, workload};
+use crate::chart::{self, Timeline};
+use crate::document::Detail::{Brief, Full, Summary};
+use crate::document::Document;
+use crate::plugin::{Sections, Slot, Subject};
+use crate::run_report::{AgentFacts, Correctness, GeneratorFacts, TrialReport};
+use crate::table::{Layout, Table, Text, Tone, named_row};
+use crate::{phrase, row, unit};
+
+const COLUMNS: [&str; 9] = [
+    "offered",
+    "succeeded",
+    "refused",
+    "failed",
+    "p50",
+    "p90",
+    "p99",
+    "p99.9",
+    "max",
+];
+
+/// `is_only` is false if the run has more trials, and so an [`overview`].
+pub(super) fn trial(doc: &mut Document, trial: &TrialReport, system: &dyn Sections, is_only: bool) {
+    let (summary, subject, time) = (&trial.summary, system.subject(), Timeline::of(trial));
+    doc.section(Brief, "latency", |doc| {
+        if summary.torn {
+            doc.paragraph(
+                Text::badge(Tone::Doubtful, "truncated")
+                    .then("the history ends early, so this is only its first part"),
+            );
+        }
+        doc.chart(|| chart::latency(&time, &summary.seconds));
+        if is_only || doc.shows(Full) {
+            invalid(doc, trial, subject, "");
+            windows(doc, trial);
+        }
+        let (label, of): (_, fn(&Second) -> u64) = if chart::supports_p99(&summary.seconds) {
+            ("p99 per second", |second| second.p99)
+        } else {
+            ("max per second", |second| second.max)
+        };
+        doc.sparkline(label, summary.seconds.iter().map(of).collect(), unit::nanos);
+        doc.chart(|| chart::percentiles(summary));
+    });
+    doc.section(Brief, "load", |doc| {
+        doc.chart(|| chart::throughput(&time, &summary.seconds));
+        if let Some(window) = summary.window("") {
+            requests(doc, window);
+        }
+        system.trial(doc, Slot::Load, trial);
+    });
+    system.trial(doc, Slot::BeforeFaults, trial);
+    if let Some(summary) = &trial.workload {
+        doc.section(Summary, "scaling of the workload", |doc| {
+            workload::workload(doc, summary, &time)
+        });
+    }
+    doc.section(Brief, format!("faults ({})", trial.faults.len()), |doc| {
+        faults::log(doc, trial, subject);
+        system.trial(doc, Slot::Faults, trial);
+    });
+    doc.section(Summary, "correctness", |doc| match &trial.correctness {
+        Some(found) => {
+            system.trial(doc, Slot::Correctness, trial);
+            evidence(doc, found);
+        }
+        None => doc.paragraph(Text::badge(Tone::Doubtful, "not checked")),
+    });
+    system.trial(doc, Slot::AfterCorrectness, trial);
+    doc.section(Summary, "load generator", |doc| {
+        generator(doc, &trial.generator);
+        doc.chart(|| chart::lag(summary, &trial.generator));
+    });
+    doc.section(Summary, "memory", |doc| {
+        let rows = trial
+            .memory
+            .iter()
+            .map(|memory| row![&memory.label, unit::bytes(memory.bytes)]);
+        doc.table(Table::new(["process", "peak RSS"], rows));
+    });
+}
+
+/// One row per trial.
+pub(super) fn overview(doc: &mut Document, trials: &[TrialReport], subject: &Subject) {
+    for trial in trials.iter().take(doc.limit(20, 200)) {
+        invalid(doc, trial, subject, &format!("trial {}: ", trial.number));
+    }
+    let rows = trials.iter().filter_map(|trial| {
+        let mark = if trial.standing().counts() {
+            ""
+        } else {
+            " (invalid)"
+        };
+        Some(numbers(
+            format!("trial {}{mark}", trial.number),
+            trial.summary.window("")?,
+        ))
+    });
+    doc.table(Table::new([""].into_iter().chain(COLUMNS), rows));
+}
+
+/// Warns above the timings of an invalid trial.
+fn invalid(doc: &mut Document, trial: &TrialReport, subject: &Subject, which: &str) {
+    if let Some(reason) = trial.standing().reason() {
+        let text = format!(
+            "{which}{reason}, so its timings say nothing about the {}",
+            subject.name
+        );
+        doc.paragraph(Text::badge(Tone::Doubtful, "invalid").then(text));
+    }
+}
+
+/// One row per window that had requests and does not merely repeat another.
+fn windows(doc: &mut Document, trial: &TrialReport) {
+    let is_detail = |name: &str| name.starts_with("before:") || name.starts_with("after:");
+    let has_faults = !trial.faults.is_empty() || !trial.summary.faults.is_empty();
+    let used: Vec<&WindowSummary> = (trial.summary.windows.iter())
+        .filter(|window| window.counts.offered > 0 && (doc.shows(Full) || !is_detail(&window.name)))
+        .filter(|window| has_faults || !matches!(window.name.as_str(), "steady" | "before"))
+        .collect();
+    // With one fault, `during` repeats `during:NAME`, and so do `before` and `after`.
+    let is_single = used
+        .iter()
+        .filter(|window| window.name.starts_with("during:"))
+        .count()
+        == 1;
+    let repeats = |all: &WindowSummary| {
+        let own = format!("{}:", all.name);
+        is_single
+            && used
+                .iter()
+                .any(|one| one.name.starts_with(&own) && one.counts.offered == all.counts.offered)
+    };
+    let rows = used.iter().filter(|window| !repeats(window));
+    let rows = rows.map(|window| numbers(phrase::window(&window.name), window));
+    doc.table(Table::new(["window"].into_iter().chain(COLUMNS), rows));
+}
+
+/// The row of [`COLUMNS`].
+fn numbers(name: String, window: &WindowSummary) -> Vec<Text> {
+    let (counts, latency) = (&window.counts, &window.latency);
+    let shares = [counts.answered, counts.refused, counts.failed + counts.timeout];
+    let shares = shares.map(|count| unit::share(count, counts.offered));
+    let times = [
+        (0.5, latency.p50),
+        (0.9, latency.p90),
+        (0.99, latency.p99),
+        (0.999, latency.p999),
+        (0.0, latency.max),
+    ];
+    let times = times.map(|(share, nanos)| phrase::percentile(latency.count, share, nanos));
+    named_row(
+        name,
+        [unit::count(counts.offered)]
+            .into_iter()
+            .chain(shares)
+            .chain(times),
+    )
+}
+
+fn requests(doc: &mut Document, window: &WindowSummary) {
+    let counts = &window.counts;
+    let always = [
+        (counts.offered, "offered"),
+        (counts.accepted, "accepted"),
+        (counts.answered, "succeeded"),
+        (counts.refused, "refused"),
+    ];
+    let rare = [
+        (counts.failed, "failed"),
+        (counts.timeout, "without a response"),
+        (counts.undecided, "not evaluated"),
+        (counts.late, "sent late (by over 5 ms)"),
+        (counts.dropped, "never sent"),
+        (counts.recovered, "succeeded after a retry"),
+        (counts.resent, "resent because an idle connection closed"),
+    ];
+    let parts = always
+        .into_iter()
+        .chain(rare.into_iter().filter(|(count, _)| *count > 0));
+    let parts: Vec<String> = parts
+        .map(|(count, name)| format!("{} {name}", unit::count(count)))
+        .collect();
+    if doc.shows(Summary) {
+        doc.paragraph(format!("requests: {}", parts.join(", ")));
+    }
+    let causes = window.failures.iter().map(|cause| (cause.label(), cause.count));
+    if doc.shows(Full) {
+        let rows =
+            causes.map(|(label, count)| [label, unit::count(count), unit::share(count, counts.offered)]);
+        doc.table(Table::new(["cause of failure", "requests", "share"], rows));
+    } else if !window.failures.is_empty() {
+        let causes: Vec<String> = causes
+            .map(|(label, count)| format!("{label}: {}", unit::count(count)))
+            .collect();
+        doc.paragraph(format!("failures: {}", causes.join(", ")));
+    }
+}
+
+/// Gaps in the history, and the first violations with the operations that prove them.
+fn evidence(doc: &mut Document, found: &Correctness) {
+    for gap in found.gaps.iter().take(doc.limit(5, 64)) {
+        doc.paragraph(Text::badge(Tone::Doubtful, "gap in the history").then(gap));
+    }
+    let row = |step: &Step| {
+        let (request, response) = (&step.transcript.request, &step.transcript.response);
+        row![
+            step.name(),
+            step.interval(),
+            Text::code(request),
+            Text::code(response)
+        ]
+    };
+    for (index, violation) in found.violations.iter().take(doc.limit(3, 64)).enumerate() {
+        let steps = violation.evidence.iter();
+        if violation.evidence.is_empty() {
+            doc.lines([violation.to_string()]);
+        }
+        doc.fold(violation.to_string(), index < 3, |doc| {
+            if doc.shows(Full) {
+                let head = ["operation", "time", "request", "response"];
+                doc.table(Table::new(head, steps.map(row)).layout(Layout::Words));
+            } else {
+                doc.lines(steps.map(Step::to_string));
+            }
+        });
+    }
+    // The first examples repeat the violations.
+    doc.lines(
+        found
+            .examples
+            .iter()
+            .skip(found.violations.len())
+            .take(doc.limit(5, 64)),
+    );
+}
+
+fn generator(doc: &mut Document, facts: &GeneratorFacts) {
+    let badge = if facts.valid {
+        Text::badge(Tone::Good, "on time")
+    } else {
+        Text::badge(Tone::Doubtful, "late, trial invalid")
+    };
+    // With fewer than a thousand requests, p99.9 is the single latest request.
+    let is_excused = facts.valid && facts.lag_p999 > facts.bound;
+    let excuse = if is_excused {
+        "; one late request does not count"
+    } else {
+        ""
+    };
+    let lags = [
+        facts.lag_p50,
+        facts.lag_p99,
+        facts.lag_p999,
+        facts.bound,
+        facts.lag_max,
+    ];
+    let [p50, p99, p999, limit, max] = lags.map(unit::nanos);
+    doc.paragraph(badge.then(format!(
+        "send lag p50 {p50}, p99 {p99}, p99.9 {p999} (limit {limit}{excuse}), max {max}"
+    )));
+    if let Some(cost) = cost(facts) {
+        doc.note(cost);
+    }
+    if !facts.agents.is_empty() {
+        let count = facts.agents.len();
+        doc.paragraph(format!(
+            "Agents sent the load in equal shares; the lag above is that of the {count} that reported theirs."
+        ));
+    }
+    doc.lines(facts.agents.iter().map(|agent: &AgentFacts| {
+        let [p50, p99, p999, max] =
+            [agent.lag_p50, agent.lag_p99, agent.lag_p999, agent.lag_max].map(unit::nanos);
+        let sent = unit::count(agent.sent);
+        format!(
+            "agent {}: {sent} sent, lag p50 {p50}, p99 {p99}, p99.9 {p999}, max {max}",
+            agent.agent
+        )
+    }));
+}
+
+/// What sending cost; none in a simulation, which has no generator.
+fn cost(facts: &GeneratorFacts) -> Option<String> {
+    let priority = if facts.realtime { "with" } else { "without" };
+    let standby = match facts.relieved as usize {
+        0 => String::new(),
+        count => format!(
+            " Its standby thread sent {} while the main thread was delayed.",
+            unit::plural(count, "request")
+        ),
+    };
+    let seconds = unit::digits(facts.cpu_seconds);
+    (facts.cpu_seconds > 0.0).then(|| {
+        format!("The generator used {seconds} s of CPU time {priority} real-time priority.{standby}")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The page shows the generator's cost for real runs, and the second thread's share if it sent anything.
+    #[test]
+    fn the_page_says_what_sending_took() {
+        let cost = |cpu_seconds, realtime, relieved| {
+            cost(&GeneratorFacts {
+                realtime,
+                relieved,
+                cpu_seconds,
+                ..GeneratorFacts::default()
+            })
+        };
+        assert_eq!(cost(-0.0, false, 0), None);
+        assert_eq!(
+            cost(0.5, true, 0).unwrap(),
+            "The generator used 0.5 s of CPU time with real-time priority."
+        );
+        let one = cost(0.5, false, 1).unwrap();
+        assert!(
+            one.contains("without real-time priority. Its standby thread sent 1 request "),
+            "{one}"
+        );
+        assert!(cost(0.5, false, 1_200).unwrap().contains("sent 1,200 requests"));
+    }
+}

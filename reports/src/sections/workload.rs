@@ -1,0 +1,190 @@
+//! A Kubernetes workload: how its autoscaler reacted, and what that cost.
+
+use tally_history::{WorkloadRise, WorkloadStage, WorkloadSummary};
+
+use crate::chart::{self, Timeline};
+use crate::document::Document;
+use crate::table::Table;
+use crate::unit;
+
+/// Maximum reasons listed for stuck pods.
+const REASONS: usize = 5;
+
+pub(super) fn workload(doc: &mut Document, summary: &WorkloadSummary, time: &Timeline) {
+    doc.paragraph(sentence(summary));
+    doc.chart(|| chart::pods(time, summary));
+    if summary.rises.is_empty() {
+        doc.paragraph("The load did not rise, and there was no scale-up.");
+    } else {
+        doc.table(Table::new(stages(), summary.rises.iter().map(rise)));
+        doc.note("Times count from the rise in load, and follow the first new pod that became ready; \u{201c}-\u{201d} was not observed.");
+    }
+    for note in notes(summary) {
+        doc.paragraph(note);
+    }
+}
+
+/// The header of the table of scale-ups.
+fn stages() -> Vec<String> {
+    let later = WorkloadStage::ALL
+        .iter()
+        .skip(1)
+        .map(|stage| stage.label().to_owned());
+    let fixed = ["pods", "load rises at"].map(str::to_owned);
+    fixed.into_iter().chain(later).collect()
+}
+
+/// A row of that table.
+fn rise(rise: &WorkloadRise) -> Vec<String> {
+    let pods = if rise.to > rise.from {
+        format!("{} to {}", rise.from, rise.to)
+    } else {
+        format!("{}, no reaction", rise.from)
+    };
+    let risen = rise.at(WorkloadStage::LoadRises);
+    let mut cells = vec![
+        pods,
+        risen.map_or_else(|| "not observed".to_owned(), unit::moment),
+    ];
+    let later = WorkloadStage::ALL.iter().skip(1);
+    cells.extend(later.map(|stage| match (rise.at(*stage), risen) {
+        (Some(at), Some(risen)) => unit::nanos(at.saturating_sub(risen)),
+        (Some(at), None) => format!("at {}", unit::moment(at)),
+        (None, _) if *stage == WorkloadStage::LatencyBack && rise.latency_masked => "unknown".to_owned(),
+        (None, _) if *stage == WorkloadStage::LatencyBack && !rise.felt && rise.bound.is_some() => {
+            "unaffected".to_owned()
+        }
+        (None, _) => "-".to_owned(),
+    }));
+    cells
+}
+
+/// What the stages mean where that is not obvious, and what was not observed.
+fn notes(summary: &WorkloadSummary) -> Vec<String> {
+    let mut notes = Vec::new();
+    if let Some(age) = summary.rises.iter().find_map(|rise| rise.metric_age) {
+        notes.push(format!(
+            "The metric was {} old when the autoscaler saw it.",
+            unit::nanos(age)
+        ));
+    }
+    if let Some(bound) = summary.rises.iter().find_map(|rise| rise.bound) {
+        notes.push(format!(
+            "Latency has recovered when the p99 of a second is again within {}, twice its earlier value.",
+            unit::nanos(bound)
+        ));
+    }
+    if summary
+        .rises
+        .iter()
+        .any(|rise| rise.at(WorkloadStage::Started).is_some() && rise.image_there.is_none())
+    {
+        notes.push("No event recorded the image pull, so that time is part of `started`.".to_owned());
+    }
+    if summary.rises.iter().any(|rise| rise.latency_masked) {
+        notes.push("The recovery of latency is unknown where a fault was active: its effect cannot be separated from that of the load.".to_owned());
+    }
+    if summary.rises.iter().any(|rise| rise.decision_after_fault) {
+        notes.push("A fault was active before a decision, and may have caused that scale-up.".to_owned());
+    }
+    let none_ready = summary
+        .sizes
+        .iter()
+        .find(|(_, [_, there, ready])| *there > 0 && *ready == 0);
+    if let (Some((at, _)), Some(_)) = (none_ready, &summary.autoscaler) {
+        notes.push(format!("No pod was ready at {}. An HPA on CPU ignores new pods that fail their readiness probe, even if overload is the cause.", unit::moment(*at)));
+    }
+    if summary.autoscaler.is_none() {
+        notes.push("The workload has no autoscaler, so no metric was observed.".to_owned());
+    }
+    let errors = summary.metric_errors.iter().take(REASONS);
+    notes.extend(errors.map(|why| format!("The autoscaler could not read its metric: {why}")));
+    let undecided = summary.undecided.iter().take(REASONS);
+    notes.extend(undecided.map(|why| format!("Your autoscaler did not decide: {why}")));
+    notes.extend(
+        summary
+            .stuck
+            .iter()
+            .take(REASONS)
+            .map(|why| format!("A pod was stuck: {why}")),
+    );
+    notes
+}
+
+/// What was tested and what it cost, in one sentence.
+fn sentence(summary: &WorkloadSummary) -> String {
+    let sizes = || summary.sizes.iter().map(|(_, [_, there, _])| *there);
+    let (first, most) = (sizes().next().unwrap_or(0), sizes().max().unwrap_or(0));
+    let turns = match summary.flaps {
+        0 => "never changed direction".to_owned(),
+        1 => "changed direction once".to_owned(),
+        more => format!("changed direction {more} times"),
+    };
+    let restarts = match summary.restarts {
+        0 => String::new(),
+        1 => ", 1 container restart".to_owned(),
+        more => format!(", {more} container restarts"),
+    };
+    format!(
+        "{} on Kubernetes {}, reached at {}: {first} pods at first, {most} at most, {} pod-seconds, {turns}{restarts}.",
+        summary.workload,
+        summary.server,
+        summary.door,
+        unit::count(summary.pod_seconds.round() as u64),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_without_ready_pods_is_reported() {
+        let reported = |ready| {
+            notes(&WorkloadSummary {
+                autoscaler: Some("a".into()),
+                sizes: vec![(0, [2, 2, ready])],
+                ..WorkloadSummary::default()
+            })
+        };
+        assert!(reported(0)[0].starts_with("No pod was ready") && reported(1).is_empty());
+    }
+
+    /// A stage that was not seen has no number, and unaffected latency is reported as such.
+    #[test]
+    fn what_was_not_seen_has_no_number() {
+        let mut one = WorkloadRise {
+            from: 2,
+            to: 2,
+            bound: Some(5),
+            ..WorkloadRise::default()
+        };
+        assert_eq!(
+            rise(&one),
+            [
+                "2, no reaction",
+                "not observed",
+                "-",
+                "-",
+                "-",
+                "-",
+                "-",
+                "-",
+                "-",
+                "unaffected"
+            ]
+        );
+        one.felt = true;
+        one.to = 4;
+        one.stages[0] = Some(10_000_000_000);
+        one.stages[2] = Some(25_000_000_000);
+        let row = rise(&one);
+        assert_eq!(
+            (row[0].as_str(), row[3].as_str(), row[9].as_str()),
+            ("2 to 4", "15 s", "-")
+        );
+        assert_eq!(row.len(), stages().len());
+        one.latency_masked = true;
+        assert_eq!(rise(&one)[9], "unknown");
+    }
+}

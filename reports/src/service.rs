@@ -1,0 +1,162 @@
+//! A user's service, which is the system under test unless a plug-in claims the trial.
+
+use tally_history::{CheckResult, Validity};
+
+use crate::document::{Detail, Document};
+use crate::plugin::{Plugins, Sections, Slot, Subject};
+use crate::run_report::{Correctness, TrialReport};
+use crate::table::{Layout, Table, Text, Tone};
+use crate::{row, unit};
+
+/// The first plug-in that claims any of `trials`.
+pub(crate) fn claimant<'a, 't>(
+    plugins: Plugins<'a>,
+    trials: impl Iterator<Item = &'t TrialReport> + Clone,
+) -> Option<&'a dyn Sections> {
+    let claims = |plugin: &&dyn Sections| trials.clone().any(|trial| plugin.applies_to(trial));
+    plugins.iter().copied().find(claims)
+}
+
+/// The sections for the system that `trials` tested.
+pub(crate) fn sections_of<'a, 't>(
+    plugins: Plugins<'a>,
+    trials: impl Iterator<Item = &'t TrialReport> + Clone,
+) -> &'a dyn Sections {
+    claimant(plugins, trials).unwrap_or(&Service)
+}
+
+#[derive(Debug)]
+struct Service;
+
+static SERVICE: Subject = Subject {
+    name: "service",
+    detects_faults: false,
+    needs_read_back: true,
+    metrics: &[],
+    fault_metrics: &[],
+    cost: None,
+    shared_settings: &[],
+    varying_settings: &[],
+    ignored_settings: &[],
+    run_method: &[
+        (
+            "Recovery",
+            "The time from the effect of a fault to the first response to a request that was scheduled after it.",
+        ),
+        (
+            "Correctness",
+            "A request is acknowledged when its response passes its checks. Checks with when = \"after\" read it back: the latest \
+             requests after each fault, and all of them after the load. A request that was refused, failed or timed out promises nothing.",
+        ),
+        (
+            "Logs",
+            "trials/NNNN/logs holds the output of the programs. The history also records every read-back.",
+        ),
+    ],
+    comparison_method: &[(
+        "Success rate",
+        "The share of the requests sent in the measure phase whose response passed its checks.",
+    )],
+};
+
+impl Sections for Service {
+    fn subject(&self) -> &'static Subject {
+        &SERVICE
+    }
+
+    fn applies_to(&self, _: &TrialReport) -> bool {
+        true
+    }
+
+    fn trial(&self, doc: &mut Document, slot: Slot, trial: &TrialReport) {
+        if let (Slot::Correctness, Some(found)) = (slot, &trial.correctness) {
+            correctness(doc, found);
+        }
+    }
+}
+
+fn correctness(doc: &mut Document, found: &Correctness) {
+    let failed = found.unmet.unwrap_or(0);
+    let read_back = found.reads > 0;
+    let kinds = [
+        (
+            found.lost,
+            "lost",
+            read_back,
+            "acknowledged, but missing when read back",
+        ),
+        (
+            found.wrong,
+            "wrong",
+            read_back,
+            "another value, or one that was never written",
+        ),
+        (found.duplicated, "duplicated", read_back, "stored more than once"),
+        (
+            found.conflicting,
+            "conflicting",
+            read_back,
+            "reads of a value that had been overwritten",
+        ),
+        (
+            failed,
+            "failed a check",
+            true,
+            "responses with a good status that did not pass a check",
+        ),
+        (
+            found.non_monotonic,
+            "not visible at once",
+            false,
+            "missing at first, which violates read-your-writes",
+        ),
+    ];
+    let counted = || kinds.iter().filter(|(count, _, always, _)| *always || *count > 0);
+    let violations: u64 = kinds.iter().map(|kind| kind.0).sum();
+    if found.checkers.is_empty() && !read_back && violations == 0 {
+        doc.paragraph("Only the status of each response was checked: the experiment has no checks.");
+        return;
+    }
+    let late = (found.late > 0).then_some((found.late, "late"));
+    let counts = counted().map(|kind| (kind.0, kind.1)).chain(late);
+    doc.paragraph(found.summary(violations, "acknowledged", counts));
+    let mut rows: Vec<Vec<Text>> = found.checkers.iter().map(checker).collect();
+    if doc.shows(Detail::Full) {
+        // Older results have no checkers, so they list the zeros too.
+        let shown = counted().filter(|kind| kind.0 > 0 || found.checkers.is_empty());
+        rows.extend(shown.map(|(count, name, _, meaning)| violation_row(name, *count, meaning)));
+        rows.extend(late.map(|(count, name)| {
+            let details = format!(
+                "{}: missing at first, but found by a later read",
+                unit::count(count)
+            );
+            row![Text::badge(Tone::Good, "allowed"), name, details]
+        }));
+    }
+    doc.table(Table::new(["result", "check", "details"], rows).layout(Layout::Words));
+}
+
+fn checker(result: &CheckResult) -> Vec<Text> {
+    let examined = match result.checker.as_str() {
+        "responses" => "responses checked",
+        "durability" => "acknowledged writes read back",
+        _ => "operations examined",
+    };
+    let badge = match result.validity {
+        Validity::Valid => Text::badge(Tone::Good, "valid"),
+        Validity::Violated => Text::badge(Tone::Bad, "violated"),
+        Validity::CannotTell => Text::badge(Tone::Doubtful, "cannot tell"),
+    };
+    let cause = result.doubt.as_ref().map_or("", |doubt| doubt.cause.as_str());
+    let details = Text::from(format!("{} {examined}", unit::count(result.examined)));
+    row![badge, &result.checker, details.note(cause)]
+}
+
+/// A row of the table of checks: how many violations of one kind there are, and what they mean.
+pub fn violation_row(name: &str, count: u64, meaning: &str) -> Vec<Text> {
+    let badge = match count {
+        0 => Text::badge(Tone::Good, "none"),
+        _ => Text::badge(Tone::Bad, &format!("{} found", unit::count(count))),
+    };
+    row![badge, name, meaning]
+}

@@ -1,0 +1,192 @@
+//! Statistics over trials: medians and differences between two arms, with exact intervals. Signed ranks assume symmetric
+//! differences, rank sums a pure shift. No random numbers are used, so the same values always give the same interval.
+//!
+//! Among many compared numbers, some differ by chance. So the intervals of a family of differences are widened to hold 95 %
+//! jointly (Bonferroni), or as far as the number of trials allows.
+//!
+//! Sources: Hollander, Wolfe and Chicken, *Nonparametric Statistical Methods* (3rd ed.), 3.1 to 3.3 (signed ranks: Hodges and
+//! Lehmann's estimate, Tukey's interval), 3.6 (order statistics), 4.1 to 4.3 (rank sums: Moses' interval).
+
+use serde::{Deserialize, Serialize};
+
+/// The tail probability on each side of a 95 % interval.
+const TAIL: f64 = 0.025;
+/// Above this many trials the normal distribution stands in for the exact one.
+const EXACT: usize = 50;
+
+/// A 95 % interval.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Interval {
+    /// Its lower end.
+    pub low: f64,
+    /// Its upper end.
+    pub high: f64,
+}
+
+impl Interval {
+    /// Applies `change` to both ends.
+    pub(crate) fn map(self, change: impl Fn(f64) -> f64) -> Self {
+        Self {
+            low: change(self.low),
+            high: change(self.high),
+        }
+    }
+}
+
+/// By how much one arm lies above another.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Shift {
+    /// Hodges and Lehmann's estimate.
+    pub(crate) estimate: f64,
+    /// Its interval; none if there are too few trials for 95 %, also for this difference alone.
+    pub(crate) interval: Option<Interval>,
+}
+
+/// The middle value, or the mean of the two middle ones; none for no values.
+pub fn median(values: &[f64]) -> Option<f64> {
+    let sorted = sorted(values);
+    let last = sorted.len().checked_sub(1)?;
+    Some(f64::midpoint(sorted[last / 2], sorted[sorted.len() / 2]))
+}
+
+/// The interval of a median by order statistics: at least 95 %, whatever the distribution; none below six values.
+pub fn median_interval(values: &[f64]) -> Option<Interval> {
+    let sorted = sorted(values);
+    let n = sorted.len();
+    let mut chance = 0.5f64.powi(n as i32);
+    let (mut below, mut skipped) = (chance, 0);
+    while below <= TAIL {
+        skipped += 1;
+        chance *= (n + 1 - skipped) as f64 / skipped as f64;
+        below += chance;
+    }
+    // `skipped` values at either end lie outside.
+    let low = skipped.checked_sub(1)?;
+    Some(Interval {
+        low: sorted[low],
+        high: sorted[n - 1 - low],
+    })
+}
+
+/// The shift of paired differences by Wilcoxon's signed ranks, one of a family of `family`; none without pairs.
+pub(crate) fn paired(differences: &[f64], family: usize) -> Option<Shift> {
+    let mut averages = Vec::with_capacity(differences.len() * (differences.len() + 1) / 2);
+    for (index, one) in differences.iter().enumerate() {
+        averages.extend(
+            differences[index..]
+                .iter()
+                .map(|other| f64::midpoint(*one, *other)),
+        );
+    }
+    let outside = signed_ranks_outside(differences.len(), tail(family));
+    shift(averages, outside)
+}
+
+/// The shift from `base` to `other` for unpaired trials, by Mann and Whitney's rank sum, one of a family of
+/// `family`; none without trials.
+pub(crate) fn unpaired(base: &[f64], other: &[f64], family: usize) -> Option<Shift> {
+    let differences = base
+        .iter()
+        .flat_map(|base| other.iter().map(move |other| other - base));
+    let outside = rank_sums_outside(base.len(), other.len(), tail(family));
+    shift(differences.collect(), outside)
+}
+
+/// Median and interval of all `differences`, of which `outside` at either end are cut off; no interval without one.
+fn shift(differences: Vec<f64>, outside: Option<usize>) -> Option<Shift> {
+    let sorted = sorted(&differences);
+    let estimate = median(&sorted)?;
+    let interval = outside.map(|outside| Interval {
+        low: sorted[outside],
+        high: sorted[sorted.len() - 1 - outside],
+    });
+    Some(Shift { estimate, interval })
+}
+
+/// The tail probability on each side of one interval in a family.
+fn tail(family: usize) -> f64 {
+    TAIL / family.max(1) as f64
+}
+
+/// The largest c with P(T+ <= c) <= `tail` of `n` signed ranks, see [`rare`].
+fn signed_ranks_outside(n: usize, tail: f64) -> Option<usize> {
+    let largest = n * (n + 1) / 2;
+    if n > EXACT {
+        let variance = largest as f64 * (2 * n + 1) as f64 / 12.0;
+        return rare_normal(largest as f64 / 2.0, variance, tail);
+    }
+    // Each rank is positive or not: sums of subsets of 1..=n.
+    let mut ways = vec![0.0; largest + 1];
+    ways[0] = 1.0;
+    for rank in 1..=n {
+        for sum in (rank..=largest).rev() {
+            ways[sum] += ways[sum - rank];
+        }
+    }
+    rare(&ways, tail)
+}
+
+/// The largest c with P(U <= c) <= `tail` of rank sums of `m` and `n` values, see [`rare`].
+fn rank_sums_outside(m: usize, n: usize, tail: f64) -> Option<usize> {
+    if m == 0 || n == 0 {
+        return None;
+    }
+    if m > EXACT || n > EXACT {
+        let (m, n) = (m as f64, n as f64);
+        return rare_normal(m * n / 2.0, m * n * (m + n + 1.0) / 12.0, tail);
+    }
+    // Orders of the first i and j values by their sum: the largest belongs to the first, above all j, or to the second.
+    let mut rows: Vec<Vec<f64>> = vec![vec![1.0]; n + 1];
+    for i in 1..=m {
+        let mut next: Vec<Vec<f64>> = vec![vec![1.0]];
+        for j in 1..=n {
+            let mut ways = vec![0.0; i * j + 1];
+            for (sum, count) in rows[j].iter().enumerate() {
+                ways[sum + j] += count;
+            }
+            for (sum, count) in next[j - 1].iter().enumerate() {
+                ways[sum] += count;
+            }
+            next.push(ways);
+        }
+        rows = next;
+    }
+    rare(&rows[n], tail)
+}
+
+/// The largest c with P(sum <= c) <= `tail`, where `ways` counts the ways to get each sum. If there is none, 0 provided that this
+/// is enough for a single 95 % interval; otherwise none.
+fn rare(ways: &[f64], tail: f64) -> Option<usize> {
+    let all: f64 = ways.iter().sum();
+    let within = |tail: f64| {
+        let mut below = 0.0;
+        let more = ways.iter().take_while(|count| {
+            below += **count / all;
+            below <= tail
+        });
+        more.count().checked_sub(1)
+    };
+    within(tail).or_else(|| within(TAIL).map(|_| 0))
+}
+
+fn rare_normal(mean: f64, variance: f64, tail: f64) -> Option<usize> {
+    Some((mean - normal(tail) * variance.sqrt() - 0.5).floor().max(0.0) as usize)
+}
+
+/// The quantile of the normal distribution that leaves `tail` above, within 0.00045: Abramowitz and Stegun, *Handbook of Mathematical
+/// Functions*, 26.2.23.
+fn normal(tail: f64) -> f64 {
+    let t = (-2.0 * tail.ln()).sqrt();
+    let above = 2.515_517 + t * (0.802_853 + t * 0.010_328);
+    let below = 1.0 + t * (1.432_788 + t * (0.189_269 + t * 0.001_308));
+    t - above / below
+}
+
+fn sorted(values: &[f64]) -> Vec<f64> {
+    let mut sorted = values.to_vec();
+    sorted.sort_by(f64::total_cmp);
+    sorted
+}
+
+#[cfg(test)]
+mod tests;
