@@ -17,7 +17,7 @@ pub(crate) struct Check {
     /// Runs: `latest`, `burst/latest`, a path, or an id.
     #[arg(default_value = "latest")]
     pub(crate) runs: Vec<String>,
-    /// Verify every certificate, however many there are.
+    /// Verify every certificate of a platform run, not a sample.
     #[arg(long)]
     pub(crate) audit_all: bool,
 }
@@ -66,7 +66,7 @@ fn one(run: &RunReader, args: &Check, output: &Output) -> Checked {
             Ok(plan) => check_options(&plan),
             Err(error) => {
                 gaps.push(format!(
-                    "without its plan nobody can tell what is missing: {error}"
+                    "missing requests cannot be detected without the plan: {error}"
                 ));
                 Options::default()
             }
@@ -96,7 +96,7 @@ fn one(run: &RunReader, args: &Check, output: &Output) -> Checked {
         }
         if report.requests == 0 {
             gaps.push(format!(
-                "trial {} has no request, so there is nothing to vouch for",
+                "trial {} has no request, so nothing was checked",
                 trial.number()
             ));
         }
@@ -131,7 +131,7 @@ fn gaps(run: &RunReader, stored: usize) -> Vec<String> {
     let early = match run.record().status {
         RunStatus::Complete => None,
         RunStatus::Running => Some("it is still running: check it again when it is over"),
-        RunStatus::Interrupted => Some("it was interrupted, so nothing is known of what it did not come to"),
+        RunStatus::Interrupted => Some("it was interrupted, so its record is incomplete"),
         RunStatus::Crashed => Some("its harness was killed, so what it had not yet written is missing"),
     };
     gaps.extend(early.map(str::to_owned));

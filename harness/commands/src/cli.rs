@@ -161,7 +161,7 @@ fn dispatch(
             check::run(&args, global, output)
         }
         Command::Doctor(args) => doctor::run(&args, &Vec::new, global, output),
-        Command::Down { file } => workload::put_back(&file, output),
+        Command::Down { file } => workload::restore(&file, output),
         Command::HpaReplay(args) => hpa_replay::run(&args, |_, _, _, _| Ok(None), global, output),
         Command::HpaCases(args) => hpa_cases::run(&args, output),
         Command::Schema => schema::run(output),

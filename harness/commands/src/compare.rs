@@ -10,15 +10,15 @@ use tally_runner::comparison::{gather, present};
 /// The flags of `tally compare`.
 #[derive(Debug, Args)]
 pub(crate) struct Compare {
-    /// Runs or comparisons: `latest`, `burst/latest`, a path, or an id, with `LABEL=` before it if you like. The first arm is what
-    /// the others are compared with; runs with one label, or with the same settings, are trials of one arm. Without any, the newest
+    /// Runs or comparisons: `latest`, `burst/latest`, a path, or an id, each with an optional `LABEL=` prefix. The first arm is the
+    /// baseline; runs with one label, or with the same settings, are trials of one arm. Without any, the newest
     /// comparison, or the last two runs of the same experiment.
     #[arg(value_name = "RUN")]
     pub(crate) runs: Vec<String>,
     /// Write page, text and JSON here instead of into a new directory of comparisons.
     #[arg(long, value_name = "DIR")]
     pub(crate) into: Option<PathBuf>,
-    /// Print this instead of the text.
+    /// Print the comparison in this format.
     #[arg(long, value_parser = crate::report::formats(|format| format.comparison.is_some()))]
     pub(crate) format: Option<&'static tally_reports::Format>,
 }
@@ -29,7 +29,7 @@ pub(crate) fn run(args: &Compare, global: &Global, output: &Output) -> Exit {
         match crate::latest::to_compare(&global.runs_dir) {
             Ok(newest) => newest,
             Err(problem) => {
-                let help = "`tally run FILE --against ARM` plays two arms side by side; `tally compare old=RUN new=RUN` takes any runs";
+                let help = "`tally run FILE --against ARM` runs two arms side by side; `tally compare old=RUN new=RUN` takes any runs";
                 output.error(&problem, Some(help));
                 return Exit::BadInput;
             }

@@ -17,10 +17,10 @@ use tally_output::{Exit, Output};
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("cluster").multiple(true))]
 pub struct Doctor {
-    /// An experiment with a workload on Kubernetes: check that you have every right that it needs there.
+    /// An experiment with a workload on Kubernetes: check that you have the permissions it needs.
     #[arg(value_name = "EXPERIMENT", group = "cluster")]
     pub(crate) file: Option<PathBuf>,
-    /// Check your rights on a cluster. Without an experiment: those for testing any Deployment of a namespace.
+    /// Check your permissions on a cluster, for testing any Deployment of a namespace.
     #[arg(long, value_parser = ["kube"], group = "cluster")]
     pub(crate) target: Option<String>,
     /// A context of the kubeconfig [default: the current one].
@@ -35,7 +35,7 @@ pub struct Doctor {
         conflicts_with = "file"
     )]
     pub(crate) namespace: Option<String>,
-    /// Also check the rights that `tally run --in-cluster` needs.
+    /// Also check the permissions that `tally run --in-cluster` needs.
     #[arg(long, requires = "cluster")]
     pub(crate) in_cluster: bool,
 }
@@ -88,14 +88,14 @@ fn faults(format: &Format, works: &dyn Fn(&str) -> bool) -> Vec<(&'static str, O
 /// Checks this machine, or the permissions on a cluster, and reports what is missing. `extra` makes a plug-in's checks.
 pub fn run(args: &Doctor, extra: &dyn Fn() -> Vec<Finding>, global: &Global, output: &Output) -> Exit {
     if let Some(file) = &args.file {
-        return crate::workload::rights(file, args.in_cluster, output);
+        return crate::workload::permissions(file, args.in_cluster, output);
     }
     if args.target.is_some() {
         let (context, namespace) = (args.context.as_deref(), args.namespace.as_deref());
-        return crate::workload::rights_in_namespace(context, namespace, args.in_cluster, output);
+        return crate::workload::permissions_in_namespace(context, namespace, args.in_cluster, output);
     }
     let mut findings = vec![
-        processors(),
+        cpus(),
         load(),
         files(),
         loopback(),
@@ -142,13 +142,13 @@ pub fn run(args: &Doctor, extra: &dyn Fn() -> Vec<Finding>, global: &Global, out
     }
 }
 
-fn processors() -> Finding {
+fn cpus() -> Finding {
     let count = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     Finding {
-        check: "processors",
+        check: "CPUs",
         state: if count >= 2 { State::Ok } else { State::Limited },
         found: count.to_string(),
-        needed_for: "load and platform beside each other",
+        needed_for: "load and service at the same time",
         fix: "use a machine with two; on one, only `delay` work gives meaningful scaling",
     }
 }
@@ -164,7 +164,7 @@ fn load() -> Finding {
             State::Limited
         },
         found: format!("{load:.2}"),
-        needed_for: "latencies that mean the platform",
+        needed_for: "undisturbed latencies",
         fix: "close other programs; runs on a busy machine may come out inconclusive",
     }
 }
@@ -200,7 +200,7 @@ fn accept_queue() -> Finding {
     let allowed = std::fs::read_to_string("/proc/sys/net/core/somaxconn").unwrap_or_default();
     let allowed = allowed.trim();
     Finding {
-        check: "waiting connections",
+        check: "listen backlog",
         state: if allowed.parse::<u32>().is_ok_and(|allowed| allowed >= 1_024) {
             State::Ok
         } else {
@@ -282,7 +282,7 @@ fn fuse() -> Finding {
 /// The programs that `--target kind` needs, and whether they are installed. Other targets do not need them.
 const CLUSTER_NEEDS: [(&str, fn() -> bool); 4] = [
     ("docker", || is_on_path("docker")),
-    ("a Docker daemon that answers", docker_answers),
+    ("a running Docker daemon", docker_is_running),
     ("kind", || is_on_path("kind")),
     ("kubectl of 1.27 or newer", kubectl_is_new),
 ];
@@ -314,25 +314,25 @@ fn is_on_path(program: &str) -> bool {
 }
 
 /// Whether a daemon listens on Docker's default socket. `DOCKER_HOST` is not read.
-fn docker_answers() -> bool {
+fn docker_is_running() -> bool {
     std::env::var_os("DOCKER_HOST").is_some() || UnixStream::connect("/var/run/docker.sock").is_ok()
 }
 
 /// Whether kubectl knows the kustomize that deploy/ is written for.
 fn kubectl_is_new() -> bool {
-    let asked = Command::new("kubectl")
+    let result = Command::new("kubectl")
         .args(["version", "--client", "--output", "json"])
         .output();
-    asked.is_ok_and(|answer| {
-        let minor = minor_version(&String::from_utf8_lossy(&answer.stdout));
+    result.is_ok_and(|output| {
+        let minor = minor_version(&String::from_utf8_lossy(&output.stdout));
         minor.is_some_and(|minor| minor >= 27)
     })
 }
 
 /// The `y` of a kubectl 1.y; vendors write `27+`.
 fn minor_version(json: &str) -> Option<u32> {
-    let told: serde_json::Value = serde_json::from_str(json).ok()?;
-    let minor = told["clientVersion"]["minor"].as_str()?;
+    let parsed: serde_json::Value = serde_json::from_str(json).ok()?;
+    let minor = parsed["clientVersion"]["minor"].as_str()?;
     minor
         .trim_end_matches(|letter: char| !letter.is_ascii_digit())
         .parse()

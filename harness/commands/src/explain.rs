@@ -34,8 +34,8 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
     let what = what.as_str();
     if ["exit", "exit code", "exit codes", "verdict", "verdicts"].contains(&what) {
         output.line(&tally_output::table());
-        let told: Vec<_> = Exit::ALL.map(|exit| document(&verdict(exit))).to_vec();
-        output.document(&json!({ "what": what, "help": null, "meanings": told }));
+        let entries: Vec<_> = Exit::ALL.map(|exit| document(&verdict(exit))).to_vec();
+        output.document(&json!({ "what": what, "help": null, "meanings": entries }));
         return Exit::Pass;
     }
     let path = Path::new(what);
@@ -46,7 +46,7 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
         meanings.extend(of_glossary(what));
     }
     for meaning in &meanings {
-        tell(meaning, output);
+        print(meaning, output);
     }
     let is_experiment = path.is_file() || catalog_entry(what).is_some();
     if !is_experiment && meanings.is_empty() {
@@ -59,9 +59,9 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
         return Exit::BadInput;
     }
     let help = meanings.first().map(|meaning| meaning.help);
-    let told: Vec<_> = meanings.iter().map(document).collect();
+    let entries: Vec<_> = meanings.iter().map(document).collect();
     if !is_experiment {
-        output.document(&json!({ "what": what, "help": help, "meanings": told }));
+        output.document(&json!({ "what": what, "help": help, "meanings": entries }));
         return Exit::Pass;
     }
     match load(path, &[], output) {
@@ -69,7 +69,7 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
             let text = tally_config::explain(&experiment, &tally_runner::registry().format);
             output.line(&text);
             output.document(
-                &json!({ "what": what, "help": help, "meanings": told, "name": experiment.name, "timeline": text }),
+                &json!({ "what": what, "help": help, "meanings": entries, "name": experiment.name, "timeline": text }),
             );
             output.note(&format!("next: tally run {what}"));
             Exit::Pass
@@ -129,7 +129,7 @@ fn is_called(exit: Exit, what: &str) -> bool {
 }
 
 /// Prints one meaning of a name: its text, where it is written, and for a key the names that it takes.
-fn tell(meaning: &Meaning, output: &Output) {
+fn print(meaning: &Meaning, output: &Output) {
     output.line(&format!("{}: {}", meaning.name, meaning.help));
     if meaning.topic == VERDICTS {
         let exit = Exit::ALL.into_iter().find(|exit| exit.name() == meaning.name);

@@ -30,16 +30,16 @@ pub(crate) fn run(args: &HpaCases, output: &Output) -> Exit {
             }
         };
     match evaluate(&text) {
-        Ok(rows) => tell(&rows, output),
+        Ok(rows) => print(&rows, output),
         Err(problems) => refuse(&args.file, &problems, output),
     }
 }
 
-fn tell(rows: &[Evaluated], output: &Output) -> Exit {
+fn print(rows: &[Evaluated], output: &Output) -> Exit {
     for row in rows {
         for name in &row.ignored {
             output.note(&format!(
-                "{}: `{name}` is not a field of kind `{}` and was not looked at",
+                "{}: `{name}` is not a field of kind `{}` and was ignored",
                 row.row, row.kind
             ));
         }

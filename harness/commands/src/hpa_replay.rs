@@ -20,7 +20,7 @@ pub struct HpaReplay {
     /// Another HorizontalPodAutoscaler to try on the load of the runs, which are of a workload. May be repeated.
     #[arg(long, value_name = "FILE")]
     pub(crate) manifest: Vec<PathBuf>,
-    /// Also try each autoscaler with a controller that looks this often, in seconds. Kubernetes looks every 15.
+    /// Also try each autoscaler with this sync period, in seconds. Kubernetes' default is 15.
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     pub(crate) sync_period: Option<u64>,
     /// Also try these policies, with the recorded bounds and target.
@@ -68,7 +68,7 @@ pub fn run(args: &HpaReplay, plugin: ReplayTrial, global: &Global, output: &Outp
             .map_err(|error| error.to_string())
             .and_then(|run| one(&run, &others, plugin, output));
         match found {
-            Ok(told) => runs.push(told),
+            Ok(entries) => runs.push(entries),
             Err(problem) => {
                 let help = "name a run of a workload, or of an arm with a live autoscaler on a recorded metric (hpa-queue), by path or id";
                 output.error(&problem, Some(help));
@@ -101,12 +101,12 @@ fn one(
     let mut trials = Vec::new();
     for trial in run.trials().map_err(|error| error.to_string())? {
         let lines = trial.workload().map_err(|error| error.to_string())?.0;
-        let told = if lines.is_empty() {
+        let entries = if lines.is_empty() {
             plugin(run, &trial, *others != Alternatives::default(), output)?
         } else {
             Some(of_workload(run, &trial, &lines, others, output)?)
         };
-        trials.extend(told);
+        trials.extend(entries);
     }
     if trials.is_empty() {
         return Err(format!("{} has no record of a live autoscaler", run.id()));

@@ -23,7 +23,7 @@ pub(crate) struct Import {
     pub(crate) file: PathBuf,
     /// Trace: table of execution times of the functions.
     pub(crate) durations: Option<PathBuf>,
-    /// Requests per time.
+    /// Request rate.
     #[arg(
         long,
         value_name = "RATE",
@@ -42,30 +42,30 @@ pub(crate) struct Import {
     /// Import only requests to this host [default: the host of the first request].
     #[arg(long, value_name = "HOST", help_heading = "Requests (HAR, curl)")]
     pub(crate) host: Option<String>,
-    /// Write the secrets of the file there, as lines for a shell that only you can read.
+    /// Write the extracted secrets to this file, as a shell script that only you can read.
     #[arg(long, value_name = "FILE", help_heading = "Requests (HAR, curl)")]
     pub(crate) secrets: Option<PathBuf>,
     /// Import only this function: FUNCTION or APP/FUNCTION [default: all together].
     #[arg(long, help_heading = "Trace")]
     pub(crate) function: Option<String>,
-    /// First minute.
+    /// The first minute to import.
     #[arg(long, default_value_t = 0, help_heading = "Trace")]
     pub(crate) from: usize,
-    /// How many minutes.
+    /// The number of minutes to import.
     #[arg(long, default_value_t = 60, help_heading = "Trace")]
     pub(crate) minutes: usize,
-    /// By what counts are multiplied.
+    /// Multiply the counts by this factor.
     #[arg(long, default_value_t = 1.0, help_heading = "Trace")]
     pub(crate) scale: f64,
-    /// Seconds in which a minute is played.
+    /// Replay each minute of the trace in this many seconds.
     #[arg(long, default_value_t = 60.0, help_heading = "Trace")]
     pub(crate) bucket: f64,
-    /// Write there instead of to standard output.
+    /// Write to this file instead of standard output.
     #[arg(long)]
     pub(crate) out: Option<PathBuf>,
 }
 
-/// The bounds of `bucket`, the seconds in which one minute of the trace is played.
+/// The bounds of `bucket`, the seconds in which one minute of the trace is replayed.
 const BUCKET: std::ops::RangeInclusive<f64> = 0.01..=86_400.0;
 
 /// Prints or writes the experiment.
@@ -78,7 +78,7 @@ pub(crate) fn run(args: &Import, output: &Output) -> Exit {
 
 fn trace(args: &Import, output: &Output) -> Exit {
     match import(args) {
-        Ok(text) => tell(args, &text, output),
+        Ok(text) => print(args, &text, output),
         Err(problems) => {
             let problems: Vec<String> = problems.iter().map(TableError::to_string).collect();
             for problem in &problems {
@@ -112,7 +112,7 @@ fn import(args: &Import) -> Result<String, Vec<TableError>> {
     match tally_config::parse(&text, &tally_runner::registry().format) {
         Ok(_) => Ok(text),
         Err(found) => {
-            let told = |problem: tally_base::Diagnostic| {
+            let entries = |problem: tally_base::Diagnostic| {
                 let message = format!("the experiment would not be valid: {}", problem.message);
                 let help = problem.help.unwrap_or_default();
                 TableError::new(
@@ -120,12 +120,12 @@ fn import(args: &Import) -> Result<String, Vec<TableError>> {
                     format!("{help}; take fewer --minutes, or another --scale or --bucket"),
                 )
             };
-            Err(found.into_iter().map(told).collect())
+            Err(found.into_iter().map(entries).collect())
         }
     }
 }
 
-/// Checks the bounds of all flags, and returns how long a minute of the trace is played.
+/// Checks the bounds of all flags, and returns how long a minute of the trace is replayed.
 fn flags(args: &Import) -> Result<Duration, TableError> {
     let refuse = |flag: &str, value: String, help: &str| {
         Err(TableError::new(format!("`{flag} {value}` cannot be"), help))
@@ -134,7 +134,7 @@ fn flags(args: &Import) -> Result<Duration, TableError> {
         return refuse(
             "--bucket",
             args.bucket.to_string(),
-            "a minute is played in 0.01 to 86400 seconds",
+            "a minute is replayed in 0.01 to 86400 seconds",
         );
     }
     if !(args.scale.is_finite() && args.scale > 0.0) {
@@ -188,7 +188,7 @@ fn experiment(args: &Import, recorded: &Recorded, counts: &[u64], bucket: Durati
     // Writing to a String cannot fail.
     let _ = write!(
         text,
-        "# {what} of a recorded trace, minutes {} to {}; one minute is played in {} s.\n\
+        "# {what} of a recorded trace, minutes {} to {}; one minute is replayed in {} s.\n\
          version = 1\nname = \"trace\"\ntitle = \"A recorded trace\"\nseed = 1\n\
          phases = {{ warmup = \"2s\", measure = \"{}s\", drain = \"20s\" }}\n\n\
          [platform]\nscaler = \"kalman\"\n\
@@ -206,7 +206,7 @@ fn experiment(args: &Import, recorded: &Recorded, counts: &[u64], bucket: Durati
     text
 }
 
-fn tell(args: &Import, text: &str, output: &Output) -> Exit {
+fn print(args: &Import, text: &str, output: &Output) -> Exit {
     match &args.out {
         None => {
             output.line(text.trim_end());

@@ -16,7 +16,7 @@ pub(crate) struct Init {
     // Not `dir`: an argument of that name is the global `--dir`.
     #[arg(value_name = "DIR", default_value = ".")]
     pub(crate) place: PathBuf,
-    /// Which template; all of them if none is named.
+    /// The template to write [default: all].
     #[arg(long, value_name = "NAME")]
     pub(crate) template: Option<String>,
     /// Begin with an experiment of the catalog instead, such as `burst`.

@@ -90,7 +90,7 @@ pub(super) fn compared(root: &Path, wanted: &[String], output: &Output) -> Vec<S
         match (RunReader::open(root, name), older) {
             (Ok(run), Some(older)) if wanted.len() == 1 => {
                 output.note(&format!(
-                    "`{name}` is the run {}, which was played last; the comparison before it is {}",
+                    "`{name}` is the run {}, which is the newest; the comparison before it is {}",
                     run.id(),
                     older.directory().display()
                 ));

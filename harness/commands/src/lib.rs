@@ -2,10 +2,10 @@
 
 mod check;
 mod cli;
-mod closing;
 mod compare;
 mod completions;
 pub mod doctor;
+mod experiment_file;
 mod explain;
 mod global;
 mod hpa_cases;
@@ -20,13 +20,13 @@ pub mod run;
 mod schema;
 pub mod serve;
 mod source;
+mod summary;
 pub mod unused_flags;
 mod validate;
 mod workload;
-mod writing;
 
 pub use cli::{CommandPlugin, main, parse};
-pub use closing::Entry;
 pub use global::Global;
+pub use summary::Entry;
 pub use validate::load;
-pub use workload::put_back;
+pub use workload::restore;

@@ -1,4 +1,4 @@
-//! `tally load URL`: writes an experiment file from its flags and plays it like any other.
+//! `tally load URL`: writes an experiment file from its flags and runs it like any other.
 
 use std::path::{Path, PathBuf};
 
@@ -7,27 +7,27 @@ use tally_config::Url;
 use tally_request::{MAX_BODY, Request, Within, body_text, split_url};
 use toml::{Table, Value};
 
+use crate::experiment_file::{USUAL, Wrong, connect_to, file as written, save, table, text};
 use crate::global::Global;
 use crate::run::run_all;
 use crate::validate::with_contents;
-use crate::writing::{USUAL, Wrong, connect_to, file as written, save, table, text};
 use tally_output::{Exit, Output};
 use tally_runner::run::Settings;
 
 /// The flags of `tally load`.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Load {
-    /// The URL to request: `http://127.0.0.1:8080/orders`. It may contain values: `/orders/{{ id }}`, `{{ row.user }}`. Of a gRPC service
+    /// The URL to request: `http://127.0.0.1:8080/orders`. It may contain values: `/orders/{{ id }}`, `{{ row.user }}`. For a gRPC service,
     /// the method to call: `grpc://127.0.0.1:50051/shop.Orders/Create`.
     #[arg(value_name = "URL")]
     pub(crate) url: String,
-    /// Requests per time: `200/s`, `50/1s`.
+    /// Request rate: `200/s`, `50/1s`.
     #[arg(long, value_name = "RATE", default_value = "50/s", conflicts_with = "users")]
     pub(crate) rate: String,
-    /// Instead of a rate: this many users, each of whom sends the next request when the last is answered.
+    /// Closed loop instead of a rate: this many virtual users, each sending its next request after the previous response.
     #[arg(long, value_name = "N")]
     pub(crate) users: Option<u32>,
-    /// How long.
+    /// Duration of the measured load.
     #[arg(
         long = "for",
         visible_alias = "duration",
@@ -35,16 +35,16 @@ pub(crate) struct Load {
         default_value = "10s"
     )]
     pub(crate) length: String,
-    /// Load before that, which is not measured.
+    /// Duration of the warm-up, which is not measured.
     #[arg(long, value_name = "TIME", default_value = "0s")]
     pub(crate) warmup: String,
-    /// Must hold, or the exit code is 1: `p99(latency) < 300ms`. `success_rate >= 99%` is added unless one names `success_rate`.
+    /// A threshold; the exit code is 1 if it fails: `p99(latency) < 300ms`. `success_rate >= 99%` is added unless one names `success_rate`.
     #[arg(long, value_name = "CONDITION")]
     pub(crate) expect: Vec<String>,
-    /// Must be true of every answer: `status == 201 && json('$.key') == id`. Without any, a status below 400.
+    /// A check on every response: `status == 201 && json('$.key') == id`. Default: the status is below 400.
     #[arg(long, value_name = "CONDITION")]
     pub(crate) check: Vec<String>,
-    /// Method. Default GET, or POST with a body.
+    /// HTTP method. Default: GET, or POST with a body.
     #[arg(
         short = 'X',
         long = "request",
@@ -67,19 +67,19 @@ pub(crate) struct Load {
     /// A table with a row for each request, CSV or JSON Lines: `{{ row.COLUMN }}`.
     #[arg(long, value_name = "FILE", help_heading = "Request")]
     pub(crate) data: Option<PathBuf>,
-    /// A file of requests, sent in turns, in the formats of vegeta; then URL is only the host.
+    /// A vegeta targets file, whose requests are sent round-robin; URL then gives only the host.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["method", "headers", "body", "data"], help_heading = "Request")]
     pub(crate) targets: Option<PathBuf>,
     /// gRPC: the service's `.proto` file, or a set of descriptors from `protoc` or `buf`. The body is then the message as JSON.
     #[arg(long, visible_alias = "protoset", value_name = "FILE", conflicts_with_all = ["method", "targets"], help_heading = "Request")]
     pub(crate) proto: Option<PathBuf>,
-    /// gRPC: a folder with what that file imports, unless it lies beside or above it.
+    /// gRPC: a directory to search for imports, besides the file's own and its parents.
     #[arg(long, value_name = "DIR", requires = "proto", help_heading = "Request")]
     pub(crate) import_path: Vec<PathBuf>,
-    /// How long an answer may take.
+    /// Request timeout.
     #[arg(long, value_name = "TIME", default_value = "10s", help_heading = "Connection")]
     pub(crate) timeout: String,
-    /// The most connections.
+    /// Maximum number of connections.
     #[arg(long, value_name = "N", default_value_t = 1024, help_heading = "Connection")]
     pub(crate) connections: u32,
     /// Certificate authorities in PEM, instead of the system's.
@@ -88,31 +88,31 @@ pub(crate) struct Load {
     /// A client certificate in PEM.
     #[arg(long, value_name = "FILE", requires = "key", help_heading = "Connection")]
     pub(crate) cert: Option<PathBuf>,
-    /// Its key in PEM.
+    /// The client certificate's private key in PEM.
     #[arg(long, value_name = "FILE", requires = "cert", help_heading = "Connection")]
     pub(crate) key: Option<PathBuf>,
-    /// Believe any certificate.
+    /// Skip TLS certificate verification.
     #[arg(short = 'k', long, help_heading = "Connection")]
     pub(crate) insecure: bool,
     /// Follow redirects on the same server, up to 10 for a request.
     #[arg(short = 'L', long, help_heading = "Connection")]
     pub(crate) location: bool,
-    /// Connect there instead of to the host of URL: `127.0.0.1:8443`, or as for curl `HOST:PORT:HOST:PORT`.
+    /// Connect to this address instead of the URL's host: `127.0.0.1:8443`, or as for curl `HOST:PORT:HOST:PORT`.
     #[arg(long, value_name = "HOST:PORT", help_heading = "Connection")]
     pub(crate) connect_to: Option<String>,
-    /// Speak HTTP/2.
+    /// Use HTTP/2.
     #[arg(long, help_heading = "Connection")]
     pub(crate) http2: bool,
-    /// A host beside this machine that is yours to load.
+    /// Allow load on this remote host. Name only hosts that you may test.
     #[arg(long, value_name = "HOST", help_heading = "Connection")]
     pub(crate) allow_host: Vec<String>,
-    /// Name of the run; it becomes a folder.
+    /// Name of the run and of its folder.
     #[arg(long, default_value = "load")]
     pub(crate) name: String,
-    /// Seed of everything random.
+    /// Random seed.
     #[arg(long, default_value_t = 1)]
     pub(crate) seed: u64,
-    /// Write an experiment file that does the same, instead of running it.
+    /// Write the equivalent experiment file instead of running it.
     #[arg(long, value_name = "FILE")]
     pub(crate) save: Option<PathBuf>,
     /// Write the verdict as JUnit XML, for CI systems.
@@ -121,7 +121,7 @@ pub(crate) struct Load {
     /// Keep the data directories of the programs even if the run passes.
     #[arg(long, conflicts_with = "save", requires = "command")]
     pub(crate) keep_data: bool,
-    /// The program to start before and stop after: `-- ./my-server --port 8080`.
+    /// The server to start before the load and stop after it: `-- ./my-server --port 8080`.
     #[arg(last = true, value_name = "PROGRAM")]
     pub(crate) command: Vec<String>,
 }
@@ -187,7 +187,7 @@ fn experiment(args: &Load) -> Result<String, Wrong> {
             ("that", text(that)),
         ])
     });
-    // Latency is that of answered requests, so a bound on it alone would pass a service that answers few.
+    // Latency covers successful requests only, so a bound on it alone would pass a service that fails most.
     let has_own = args.expect.iter().any(|that| that.contains("success_rate"));
     let usual = (!has_own).then(|| USUAL.to_owned());
     let expected = args.expect.iter().cloned().chain(usual);
@@ -515,8 +515,8 @@ mod tests {
             assert_eq!(service.asks[0].requests[0].line(), "GRPC shop.Orders/Create");
             assert!(!text.contains("Content-Type"), "{text}");
         }
-        let (told, _) = written(&["grpc://127.0.0.1:50051/a.B/C", "-X", "PUT"]).unwrap_err();
-        assert!(told.contains("PUT"), "{told}");
+        let (entries, _) = written(&["grpc://127.0.0.1:50051/a.B/C", "-X", "PUT"]).unwrap_err();
+        assert!(entries.contains("PUT"), "{entries}");
     }
 
     /// Flags that make no valid request are refused before anything is sent.

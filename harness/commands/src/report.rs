@@ -21,7 +21,7 @@ pub(crate) struct Report {
     /// Write the HTML page here instead of into the run.
     #[arg(long, value_name = "FILE")]
     pub(crate) html: Option<PathBuf>,
-    /// Print this instead of the text and the page.
+    /// Print the report in this format instead of writing text and page.
     #[arg(long, value_parser = formats(|_| true), conflicts_with = "html")]
     pub(crate) format: Option<&'static Format>,
 }

@@ -9,8 +9,8 @@ use clap::Args;
 use serde_json::json;
 use tally_config::Experiment;
 
-use crate::closing::{Entry, table, write_junit};
 use crate::global::Global;
+use crate::summary::{Entry, table, write_junit};
 use crate::validate::load;
 use tally_agents::{AGENTS_MAX, Agents};
 use tally_output::{Exit, Output};
@@ -20,26 +20,26 @@ use tally_runner::run::{Interrupt, Settings, execute, sets};
 /// The flags of `tally run`.
 #[derive(Clone, Debug, Args)]
 pub struct Run {
-    /// Experiments: files, or names of the catalog such as `burst`.
+    /// Experiment files, or names from the catalog such as `burst`.
     #[arg(required = true, value_name = "EXPERIMENT")]
     pub(crate) files: Vec<PathBuf>,
-    /// Seed of everything random, in place of the file's.
+    /// Random seed; overrides the file's.
     #[arg(long)]
     pub(crate) seed: Option<u64>,
-    /// Compare with these arms, such as `hpa,fixed-4`; `tally help run` says what there is.
+    /// Compare with these arms, such as `old=./orders-1.4,new=./orders-1.5`; see `tally help run`.
     ///
-    /// Plays the experiment also on these arms, side by side with its own settings: names of scalers, `whole`, which splits no expression,
-    /// changes of the platform such as `protocol=none`, or `sim`, the same in virtual time; `+` joins several. On a cluster also `hpa-cpu`,
-    /// `hpa-queue` and `kubelet`. The first is what the others are compared with.
+    /// The first arm is the baseline. For a service, an arm is `LABEL=PROGRAM` or `KEY=VALUE`. For the platform, it is a scaler such as
+    /// `hpa` or `fixed-4`, a setting such as `protocol=none`, `whole` (expressions are not split) or `sim` (virtual time); `+` combines
+    /// several. On a cluster there are also `hpa-cpu`, `hpa-queue` and `kubelet`.
     #[arg(long, value_name = "ARM,...", value_delimiter = ',')]
     pub(crate) against: Vec<String>,
-    /// Play the file's own settings alone, not the arms of its [compare].
+    /// Ignore the file's [compare] table.
     #[arg(long, conflicts_with = "against")]
     pub(crate) no_compare: bool,
-    /// Number of trials (of every arm), in place of the file's.
+    /// Number of trials per arm; overrides the file's.
     #[arg(long)]
     pub(crate) trials: Option<u32>,
-    /// Change a value of the file: `--set platform.replicas=7`.
+    /// Override a value of the file: `--set phases.measure=1m`.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub(crate) set: Vec<String>,
     /// Only validate the experiment, expand the plan and print the timeline.
@@ -48,7 +48,7 @@ pub struct Run {
     /// Send the load from N processes, each with an equal share of the plan.
     #[arg(long, value_name = "N")]
     pub(crate) agents: Option<u32>,
-    /// Send the load from Jobs on the cluster: one, or as many as --agents says.
+    /// Send the load from Jobs in the cluster; --agents sets their number.
     #[arg(long, help_heading = "On a cluster")]
     pub(crate) in_cluster: bool,
     /// Keep the data directories of the programs even if the run passes.
@@ -57,7 +57,7 @@ pub struct Run {
     /// Stop after the first experiment that does not pass.
     #[arg(long)]
     pub(crate) fail_fast: bool,
-    /// Write the verdicts as JUnit XML, for CI systems; of a comparison one suite per arm.
+    /// Write the verdicts as JUnit XML, for CI systems; a comparison has one suite per arm.
     #[arg(long, value_name = "FILE", conflicts_with = "dry_run")]
     pub(crate) junit: Option<PathBuf>,
 }
@@ -225,13 +225,13 @@ fn compares(args: &Run, experiments: &[(String, Experiment)]) -> Result<bool, (&
         _ if args.no_compare => Ok(false),
         some if some < experiments.len() => Err((
             "some of these files have arms in [compare], and others have none",
-            "run those with [compare] by themselves, or play none of their arms with --no-compare",
+            "run those with [compare] by themselves, or run none of their arms with --no-compare",
         )),
         _ => Ok(true),
     }
 }
 
-/// Plays experiments one after the other; the exit code is that of the worst. `junit` has only those that were played
+/// Runs experiments one after the other; the exit code is that of the worst. `junit` has only those that were run
 /// before an interruption.
 pub fn run_all(
     experiments: &[(String, Experiment)],

@@ -12,7 +12,7 @@ use tally_output::{Exit, Output};
 /// The flags of `tally validate`.
 #[derive(Debug, Args)]
 pub(crate) struct Validate {
-    /// Experiments: files, or names of the catalog.
+    /// Experiment files, or names from the catalog.
     #[arg(required = true, value_name = "EXPERIMENT")]
     pub(crate) files: Vec<PathBuf>,
 }
@@ -72,7 +72,7 @@ fn with_files(file: &Path, loaded: (String, Experiment), output: &Output) -> Loa
     }
 }
 
-/// The experiment, if it can also be played with the changes of each arm in its [compare].
+/// The experiment, if it can also be run with the changes of each arm in its [compare].
 fn with_arms(file: &Path, loaded: (String, Experiment), output: &Output) -> Loaded {
     if let Some(compare) = &loaded.1.compare {
         for (arm, changes) in compare.arms.iter().zip(&compare.changes) {

@@ -14,7 +14,7 @@ use crate::validate::load;
 fn read(file: &Path, output: &Output) -> Result<Vec<Experiment>, Exit> {
     let (_, own) = load(file, &[], output)?;
     if own.service().is_none_or(|service| service.workload.is_none()) {
-        let help = "leave it out: only a workload needs rights, and may be left changed";
+        let help = "leave it out: only a workload needs permissions, and may be left changed";
         output.error(
             &format!("{} tests no workload on Kubernetes", file.display()),
             Some(help),
@@ -28,7 +28,7 @@ fn read(file: &Path, output: &Output) -> Result<Vec<Experiment>, Exit> {
     Ok(all)
 }
 
-/// The rights that an experiment and its arms need, each once.
+/// The permissions that an experiment and its arms need, each once.
 fn of_all_arms(file: &Path, in_cluster: bool, output: &Output) -> Result<Vec<Permission>, Exit> {
     let mut all = Vec::new();
     for arm in read(file, output)? {
@@ -38,56 +38,60 @@ fn of_all_arms(file: &Path, in_cluster: bool, output: &Output) -> Result<Vec<Per
             .iter()
             .filter_map(|fault| fault.kind.primitive())
             .collect();
-        let rights = tally_kubernetes_target::permissions(service, &faults, in_cluster);
-        let mut rights = rights.map_err(|problem| complain(&problem, Exit::Environment, output))?;
-        rights.retain(|right| !all.contains(right));
-        all.extend(rights);
+        let permissions = tally_kubernetes_target::permissions(service, &faults, in_cluster);
+        let mut permissions =
+            permissions.map_err(|problem| report_error(&problem, Exit::Environment, output))?;
+        permissions.retain(|permission| !all.contains(permission));
+        all.extend(permissions);
     }
     Ok(all)
 }
 
-/// Prints for everything that the experiment does on its cluster whether the user has the right to do it.
-pub(super) fn rights(file: &Path, in_cluster: bool, output: &Output) -> Exit {
+/// Prints for everything that the experiment does on its cluster whether the user is permitted to do it.
+pub(super) fn permissions(file: &Path, in_cluster: bool, output: &Output) -> Exit {
     match of_all_arms(file, in_cluster, output) {
-        Ok(rights) => print(&rights, &format!("tally run {}", file.display()), output),
+        Ok(permissions) => print(&permissions, &format!("tally run {}", file.display()), output),
         Err(exit) => exit,
     }
 }
 
-/// Like `rights`, but without an experiment, for any Deployment of a namespace.
-pub(super) fn rights_in_namespace(
+/// Like `permissions`, but without an experiment, for any Deployment of a namespace.
+pub(super) fn permissions_in_namespace(
     context: Option<&str>,
     namespace: Option<&str>,
     in_cluster: bool,
     output: &Output,
 ) -> Exit {
     match tally_kubernetes_target::permissions_in_namespace(context, namespace, in_cluster) {
-        Ok((context, rights)) => {
-            output.note(&format!("your rights on {context}:"));
+        Ok((context, permissions)) => {
+            output.note(&format!("your permissions on {context}:"));
             print(
-                &rights,
+                &permissions,
                 "tally doctor EXPERIMENT, for what that one needs",
                 output,
             )
         }
-        Err(problem) => complain(&problem, Exit::Environment, output),
+        Err(problem) => report_error(&problem, Exit::Environment, output),
     }
 }
 
-fn print(rights: &[Permission], next: &str, output: &Output) -> Exit {
-    let mut told = Vec::new();
-    for right in rights {
-        let mark = match (right.allowed, right.optional) {
+fn print(permissions: &[Permission], next: &str, output: &Output) -> Exit {
+    let mut entries = Vec::new();
+    for permission in permissions {
+        let mark = match (permission.allowed, permission.optional) {
             (true, _) => "ok      ",
             (false, true) => "limited ",
             (false, false) => "MISSING ",
         };
-        output.line(&format!("{mark}{right}"));
-        told.push(json!({ "right": right.to_string(), "allowed": right.allowed, "needed": !right.optional }));
+        output.line(&format!("{mark}{permission}"));
+        entries.push(json!({ "right": permission.to_string(), "allowed": permission.allowed, "needed": !permission.optional }));
     }
-    output.document(&told);
-    if rights.iter().any(|right| !right.allowed && !right.optional) {
-        output.note("have them granted: docs/guides/kubernetes-workloads.md has a Role to apply");
+    output.document(&entries);
+    if permissions
+        .iter()
+        .any(|permission| !permission.allowed && !permission.optional)
+    {
+        output.note("ask for them to be granted: docs/guides/kubernetes-workloads.md has a Role to apply");
         return Exit::Environment;
     }
     output.note(&format!("next: {next}"));
@@ -100,33 +104,33 @@ pub(super) fn check(experiment: &Experiment, in_cluster: bool, output: &Output) 
         return Ok(None);
     };
     let checked = tally_kubernetes_target::check(service, &experiment.faults, in_cluster);
-    let checked = checked.map_err(|problem| complain(&problem, Exit::Setup, output))?;
-    if let Some(put_back) = &checked.restored {
-        output.note(put_back);
+    let checked = checked.map_err(|problem| report_error(&problem, Exit::Setup, output))?;
+    if let Some(restore) = &checked.restored {
+        output.note(restore);
     }
     Ok(checked.fewest_pods)
 }
 
 /// Puts back what a killed run of the experiment left changed, in any of its arms.
-pub fn put_back(file: &Path, output: &Output) -> Exit {
+pub fn restore(file: &Path, output: &Output) -> Exit {
     let arms = match read(file, output) {
         Ok(arms) => arms,
         Err(exit) => return exit,
     };
-    let mut put = Vec::new();
+    let mut restored = Vec::new();
     for service in arms.iter().filter_map(|arm| arm.service()) {
         match tally_kubernetes_target::clean_up(service) {
-            Ok(done) => put.extend(done),
-            Err(problem) => return complain(&problem, Exit::Cleanup, output),
+            Ok(done) => restored.extend(done),
+            Err(problem) => return report_error(&problem, Exit::Cleanup, output),
         }
     }
-    let put = (!put.is_empty()).then(|| put.join("; "));
-    output.line(put.as_deref().unwrap_or("nothing is left changed"));
-    output.document(&json!({ "put_back": put }));
+    let restored = (!restored.is_empty()).then(|| restored.join("; "));
+    output.line(restored.as_deref().unwrap_or("nothing is left changed"));
+    output.document(&json!({ "put_back": restored }));
     Exit::Pass
 }
 
-fn complain(problem: &TrialError, exit: Exit, output: &Output) -> Exit {
+fn report_error(problem: &TrialError, exit: Exit, output: &Output) -> Exit {
     match problem {
         TrialError::Input { what, help } => {
             output.error(what, Some(help));

@@ -26,7 +26,7 @@ use set::Spent;
 /// One line of the table.
 #[derive(Debug)]
 struct Line {
-    way: Way,
+    way: Variant,
     suite: Suite,
     batch: u32,
     spent: Spent,
@@ -36,12 +36,12 @@ struct Line {
 
 /// How machines are connected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
+enum Variant {
     Process,
     Grpc,
 }
 
-impl Way {
+impl Variant {
     const fn name(self) -> &'static str {
         match self {
             Self::Process => "process",
@@ -56,7 +56,7 @@ impl Way {
         }
     }
 
-    /// Processors that can share the work.
+    /// CPUs that can share the work.
     fn cores(self) -> f64 {
         match self {
             Self::Process => 1.0,
@@ -72,8 +72,8 @@ impl Line {
         let rate = operations / self.spent.time.as_secs_f64();
         let crypto = cores * operations / self.spent.crypto(self.suite, &primitives).as_secs_f64();
         let each = match self.way {
-            Way::Grpc => primitives.packet,
-            Way::Process => primitives.hop,
+            Variant::Grpc => primitives.packet,
+            Variant::Process => primitives.hop,
         };
         let messages = cores * operations / (each.as_secs_f64() * self.spent.messages as f64);
         println!(
@@ -123,7 +123,7 @@ fn begin(args: &Args) -> Duration {
     Duration::from_millis(millis)
 }
 
-fn measure(way: Way, suite: Suite, batch: u32, length: Duration) -> Line {
+fn measure(way: Variant, suite: Suite, batch: u32, length: Duration) -> Line {
     let before = Primitives::measure(suite);
     let spent = way.run(suite, batch, length);
     Line {
@@ -140,7 +140,7 @@ pub(crate) fn benchmarks() -> Vec<Benchmark<'static>> {
     let mut all = Vec::new();
     for suite in [Suite::Modern, Suite::Report] {
         for batch in [1, 64] {
-            for way in [Way::Process, Way::Grpc] {
+            for way in [Variant::Process, Variant::Grpc] {
                 let name = format!("agreement/{}/{suite}/{batch}", way.name());
                 all.push(Benchmark::new(name, move |args| {
                     measure(way, suite, batch, begin(args)).print();

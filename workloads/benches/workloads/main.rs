@@ -5,7 +5,7 @@
 //! valid, or were left to be compared with `--baseline` (`--baseline-lenient` lets that pass).
 //!
 //! Speed is the median of several trials, each on a platform of its own; a comparison is the ratio of medians with its
-//! bootstrap interval. Processor time per request moves less than wall time when the machine is busy: look at both.
+//! bootstrap interval. CPU time per request moves less than wall time when the machine is busy: look at both.
 
 mod baseline;
 mod bound;

@@ -1,4 +1,4 @@
-//! Processor time of the platform's processes during the load, read from `/proc`.
+//! CPU time of the platform's processes during the load, read from `/proc`.
 //!
 //! They are children of the supervisor, which is a child of this process, and each names its role in its arguments
 //! (`serve ROLE`). What they used before the first request (starting, making keys) is taken off: the load begins when the
@@ -20,7 +20,7 @@ const TICKS: f64 = 100.0;
 /// The name of the generator's first sending thread.
 const SENDER: &str = "tally-send-0";
 
-/// Seconds of processor time during the load, by role (`control-plane`, `worker`, `replica`, `supervisor`, `harness`).
+/// Seconds of CPU time during the load, by role (`control-plane`, `worker`, `replica`, `supervisor`, `harness`).
 pub(crate) type Seconds = BTreeMap<String, f64>;
 
 /// A running measurement.

@@ -1,4 +1,4 @@
-//! One run of the benchmark: selects workloads, plays trials, compares and saves the results.
+//! One run of the benchmark: selects workloads, runs trials, compares and saves the results.
 
 use std::path::{Path, PathBuf};
 
@@ -12,7 +12,7 @@ use crate::metric::Metric;
 use crate::primitives::{self, Pace};
 use crate::print::{self, line, note};
 use crate::summary;
-use crate::trial::{Problem, Trial, play};
+use crate::trial::{Trial, TrialFailure, play};
 use crate::workload::{EXPRESSION, Scale, Workload};
 
 /// Trials of `--quick`.
@@ -67,7 +67,7 @@ impl Session {
             };
             let (code, row) = match result {
                 Ok((code, trials)) => (code, Ok(trials)),
-                Err(Problem { exit, text }) => {
+                Err(TrialFailure { exit, text }) => {
                     note(&format!("{}: {}: {text}", workload.name, exit.word()));
                     (exit, Err(exit.word().to_owned()))
                 }
@@ -108,7 +108,7 @@ impl Session {
     }
 
     /// Checks only the answers, not the speed.
-    fn smoke(&self, workload: &Workload) -> Result<(), Problem> {
+    fn smoke(&self, workload: &Workload) -> Result<(), TrialFailure> {
         let trial = play(&experiment(workload, Scale::Smoke)?, &self.runs)?;
         line(&format!(
             "Testing workloads/{}: {} answers, all correct",
@@ -117,7 +117,7 @@ impl Session {
         Ok(())
     }
 
-    fn measure(&self, workload: &Workload) -> Result<(Exit, Trials), Problem> {
+    fn measure(&self, workload: &Workload) -> Result<(Exit, Trials), TrialFailure> {
         let scale = if self.flags.quick {
             Scale::Quick
         } else {
@@ -149,7 +149,7 @@ impl Session {
         }
         if void * 2 > wanted {
             let text = format!("the generator was late in {void} of {wanted} trials; close other programs");
-            return Err(Problem {
+            return Err(TrialFailure {
                 exit: Exit::Inconclusive,
                 text,
             });
@@ -169,8 +169,8 @@ impl Session {
         Ok((self.keep(workload, &trials)?, trials))
     }
 
-    fn primitives(&self, pace: Pace, source: &str) -> Result<Primitives, Problem> {
-        primitives::measure(pace, source, &self.runs).map_err(|text| Problem {
+    fn primitives(&self, pace: Pace, source: &str) -> Result<Primitives, TrialFailure> {
+        primitives::measure(pace, source, &self.runs).map_err(|text| TrialFailure {
             exit: Exit::Environment,
             text,
         })
@@ -202,12 +202,12 @@ impl Session {
     }
 
     /// Compares with a baseline and saves the results, as the flags ask.
-    fn keep(&self, workload: &Workload, trials: &Trials) -> Result<Exit, Problem> {
-        let broken = |error: std::io::Error| Problem {
+    fn keep(&self, workload: &Workload, trials: &Trials) -> Result<Exit, TrialFailure> {
+        let broken = |error: std::io::Error| TrialFailure {
             exit: Exit::Environment,
             text: error.to_string(),
         };
-        let compared = |name: &str| -> Result<Option<Exit>, Problem> {
+        let compared = |name: &str| -> Result<Option<Exit>, TrialFailure> {
             let old = self.shelf.load(workload.name, name).map_err(broken)?;
             Ok(old.map(|old| print::comparison(workload, name, &old, trials, self.flags.noise)))
         };
@@ -229,8 +229,8 @@ impl Session {
     }
 }
 
-fn experiment(workload: &Workload, scale: Scale) -> Result<String, Problem> {
-    workload.experiment(scale).map_err(|text| Problem {
+fn experiment(workload: &Workload, scale: Scale) -> Result<String, TrialFailure> {
+    workload.experiment(scale).map_err(|text| TrialFailure {
         exit: Exit::Bug,
         text,
     })

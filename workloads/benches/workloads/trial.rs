@@ -1,4 +1,4 @@
-//! One trial: an experiment played by the harness on a platform of its own, and what it took.
+//! One trial: an experiment run by the harness on a platform of its own, and what it took.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -25,17 +25,17 @@ pub(crate) struct Trial {
 
 /// Why there is no trial.
 #[derive(Debug)]
-pub(crate) struct Problem {
+pub(crate) struct TrialFailure {
     pub(crate) exit: Exit,
     pub(crate) text: String,
 }
 
-/// Plays an experiment and removes its record, unless something was wrong with it.
-pub(crate) fn play(source: &str, runs: &Path) -> Result<Trial, Problem> {
+/// Runs an experiment and removes its record, unless something was wrong with it.
+pub(crate) fn play(source: &str, runs: &Path) -> Result<Trial, TrialFailure> {
     let meter = Meter::start();
     let played = tally::run_experiment(source, runs);
     let seconds = meter.finish();
-    let played = played.map_err(|problems| Problem {
+    let played = played.map_err(|problems| TrialFailure {
         exit: Exit::Bug,
         text: problems
             .iter()
@@ -47,7 +47,7 @@ pub(crate) fn play(source: &str, runs: &Path) -> Result<Trial, Problem> {
     if let Some(directory) = &played.directory
         && let Err(error) = std::fs::remove_dir_all(directory)
     {
-        return Err(Problem {
+        return Err(TrialFailure {
             exit: Exit::Cleanup,
             text: format!("{}: {error}", directory.display()),
         });
@@ -56,13 +56,13 @@ pub(crate) fn play(source: &str, runs: &Path) -> Result<Trial, Problem> {
 }
 
 /// Checks the answers first: speed does not count if one was lost.
-fn judge(played: &Finished, seconds: &Seconds) -> Result<Trial, Problem> {
+fn judge(played: &Finished, seconds: &Seconds) -> Result<Trial, TrialFailure> {
     let place = played
         .directory
         .as_ref()
         .map(|path| path.display().to_string())
         .unwrap_or_default();
-    let problem = |exit: Exit, text: &str| Problem {
+    let problem = |exit: Exit, text: &str| TrialFailure {
         exit,
         text: format!("{text} (record: {place})"),
     };

@@ -46,7 +46,7 @@ pub(crate) struct Workload {
     seconds: u64,
     /// Trials of a full run.
     pub(crate) trials: usize,
-    /// The metric that decides a comparison, beside processor time.
+    /// The metric that decides a comparison, beside CPU time.
     pub(crate) main: Metric,
     /// What it must reach: at least for throughput, at most for latency.
     pub(crate) target: Option<f64>,

@@ -51,7 +51,7 @@ pub(super) fn import(args: &Import, output: &Output) -> Option<Exit> {
         None => Ok(made),
     });
     Some(match made {
-        Ok(made) => tell(args, &made, output),
+        Ok(made) => print(args, &made, output),
         Err(problem) => {
             let problem = match problem.file {
                 Some(_) => problem,
@@ -156,8 +156,8 @@ fn make(args: &Import, source: &str) -> Result<Converted, TableError> {
             others,
         }),
         Err(problems) => {
-            let told = problems.into_iter().next();
-            let (message, help) = told.map_or_else(Default::default, |first| {
+            let entries = problems.into_iter().next();
+            let (message, help) = entries.map_or_else(Default::default, |first| {
                 (first.message, first.help.unwrap_or_default())
             });
             let message = format!("the experiment would not be valid: {message}");
@@ -183,7 +183,7 @@ fn chosen<'a>(
         hosts.sort();
         hosts.dedup();
         let message = format!(
-            "nothing was asked of `{}`",
+            "there is no request to `{}`",
             wanted.unwrap_or_default().escape_debug()
         );
         return Err(TableError::new(message, format!("there is {}", hosts.join(", "))));
@@ -204,8 +204,8 @@ fn chosen<'a>(
 }
 
 /// Prints or writes the experiment, with remarks about what was left out or changed.
-fn tell(args: &Import, made: &Converted, output: &Output) -> Exit {
-    let exit = super::tell(args, &made.text, output);
+fn print(args: &Import, made: &Converted, output: &Output) -> Exit {
+    let exit = super::print(args, &made.text, output);
     if exit != Exit::Pass {
         return exit;
     }

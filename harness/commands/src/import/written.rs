@@ -8,8 +8,8 @@ use tally_request::import::{ConnectionOptions, Recorded};
 use toml::{Table, Value};
 
 use super::Import;
+use crate::experiment_file::{USUAL, Wrong, connect_to, file, table, text};
 use crate::load::MOST_REDIRECTS;
-use crate::writing::{USUAL, Wrong, connect_to, file, table, text};
 
 /// A header.
 type Pair = (String, Template);

@@ -7,7 +7,7 @@ use tally_config::{Experiment, Plan};
 use tally_reports::{Comparison, JunitFound, JunitSuite};
 
 use super::{Run, RunPlugin};
-use crate::closing::write_suites;
+use crate::summary::write_suites;
 use crate::validate::{load, load_live};
 use tally_output::{Exit, Output};
 use tally_runner::comparison::{Arm, ComparisonPlan, conclude, run_comparison};
@@ -39,7 +39,7 @@ pub(super) fn run(plans: &[ComparisonPlan], settings: &Settings, args: &Run, out
     exit
 }
 
-/// A file that was played on every arm.
+/// A file that was run on every arm.
 struct Compared {
     /// For each arm, the names of the experiment and the arm.
     names: Vec<String>,
@@ -73,7 +73,7 @@ impl Compared {
     }
 }
 
-/// Plays one file on every arm and compares them.
+/// Runs one file on every arm and compares them.
 fn compare(
     plan: &ComparisonPlan,
     settings: &Settings,
@@ -191,7 +191,7 @@ pub(super) fn plan(
     })
 }
 
-/// Refuses arms whose results could not be compared, before anything is played.
+/// Refuses arms whose results could not be compared, before anything is run.
 fn must_be_fair(arms: &[Arm], experiments: &[Vec<Experiment>], output: &Output) -> Result<(), Exit> {
     let settings: Vec<Value> = experiments
         .iter()
@@ -226,7 +226,7 @@ fn must_ask_the_same(arms: &[Arm], experiments: &[Vec<Experiment>], output: &Out
     };
     let (one, other) = (&arms[0].label, &arms[other].label);
     output.error(
-        &format!("not comparable: `{one}` and `{other}` are asked different things"),
+        &format!("not comparable: `{one}` and `{other}` get different requests"),
         Some("arms share their loads; change these for all at the top of the file"),
     );
     Err(Exit::BadInput)
@@ -241,7 +241,7 @@ pub(super) fn explain(plans: &[ComparisonPlan], output: &Output) -> Exit {
         output.line(&super::explain_one_arm(first));
         let labels: Vec<&str> = plan.arms.iter().map(|arm| arm.label.as_str()).collect();
         output.line(&format!(
-            "Played on {} arms: {}, in this order:",
+            "{} arms: {}. The trials run in this order:",
             labels.len(),
             labels.join(", ")
         ));

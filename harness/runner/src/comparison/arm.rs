@@ -15,7 +15,7 @@ pub struct Arm {
     pub label: String,
     /// Values of the experiment that are changed, as for `--set`; none for the file's own settings.
     pub changes: Vec<(String, String)>,
-    /// Played in virtual time, also if the other arms are not.
+    /// Run in virtual time, also if the other arms are not.
     pub is_simulated: bool,
 }
 

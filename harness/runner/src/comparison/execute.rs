@@ -1,4 +1,4 @@
-//! Plays every trial of every arm and keeps the comparison's record.
+//! Runs every trial of every arm and keeps the comparison's record.
 
 use std::path::PathBuf;
 
@@ -31,7 +31,7 @@ impl ComparisonPlan {
         self.experiments.first().map_or(0, Vec::len) as u32
     }
 
-    /// The trials in the order in which they are played.
+    /// The trials in the order in which they are run.
     pub fn slots(&self) -> Vec<Slot> {
         let order = self.first().and_then(|first| first.compare.as_ref());
         let order = order.map(|compare| compare.order).unwrap_or_default();
@@ -44,7 +44,7 @@ impl ComparisonPlan {
     }
 }
 
-/// What was played.
+/// The result of running all arms.
 #[derive(Debug)]
 pub struct ComparisonRun {
     /// The worst exit code of all trials.
@@ -53,7 +53,7 @@ pub struct ComparisonRun {
     pub directory: Option<PathBuf>,
 }
 
-/// Plays all trials, until the user interrupts or (with `fail_fast`) one does not pass.
+/// Runs all trials, until the user interrupts or (with `fail_fast`) one does not pass.
 pub fn run_comparison(
     plan: &ComparisonPlan,
     settings: &Settings,
@@ -71,7 +71,7 @@ pub fn run_comparison(
     )
 }
 
-/// Plays the trials that the writer's record lacks.
+/// Runs the trials that the writer's record lacks.
 pub(super) fn run_rest(
     writer: Result<ComparisonWriter, String>,
     plan: &ComparisonPlan,

@@ -106,7 +106,7 @@ fn read(root: &Path, name: &str) -> Result<ComparedRun, String> {
 fn contained(comparison: &ComparisonReader, label: Option<&str>, left_out: &mut Vec<Missing>) -> Vec<Found> {
     let mut found = Vec::new();
     let record = comparison.record();
-    // In the order of the arms, not in the order of play.
+    // In the order of the arms, not in the order in which they ran.
     for (index, arm) in record.arms.iter().enumerate() {
         let name = label.map_or_else(|| arm.label.clone(), |label| format!("{label} {}", arm.label));
         let mut trials: Vec<_> = record.trials.iter().filter(|trial| trial.arm == index).collect();

@@ -3,7 +3,7 @@
 use tally_config::CompareOrder;
 use tally_workloads::Stream;
 
-/// One trial to be played.
+/// One trial to be run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Slot {
     /// Which arm, from 0.

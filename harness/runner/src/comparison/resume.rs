@@ -1,4 +1,4 @@
-//! Continues the newest stored comparison of an experiment, so that no finished trial is played twice.
+//! Continues the newest stored comparison of an experiment, so that no finished trial is run twice.
 
 use std::path::Path;
 
@@ -44,7 +44,7 @@ pub fn finished_trials(plan: &ComparisonPlan, root: &Path) -> usize {
     all.iter().filter(|trial| trial.pair <= plan.pairs()).count()
 }
 
-/// Plays the trials that are not finished yet.
+/// Runs the trials that are not finished yet.
 pub fn resume_all(
     plan: &ComparisonPlan,
     settings: &Settings,

@@ -125,7 +125,7 @@ fn ignores_hangup() -> bool {
 /// The platform is ended before its folder is removed: a process that is still starting would create it again.
 fn leave(code: u8) -> ! {
     if SHARED.code.load(Ordering::Acquire) != 0 {
-        let word = "interrupted twice: stopped at once, without a verdict; `tally check latest` looks at what was recorded, \
+        let word = "interrupted twice: stopped at once, without a verdict; `tally check latest` checks what was recorded, \
                     and `tally down EXPERIMENT` puts a workload back";
         // If standard error is closed, the failure cannot be reported.
         let _ = writeln!(std::io::stderr(), "{word}");

@@ -46,13 +46,13 @@ impl TrialRun<'_> {
         let agents = self.settings.agents;
         let trial = Trial::new(self.number, self.experiment, self.plan, self.run, agents, &hooks);
         let Ended {
-            result: played,
+            result,
             cleanup: mut left,
         } = target.run(&trial);
         if let Some(stop) = watch.stop() {
             trial.event(&stop.sentence());
         }
-        let mut judgement = match self.assess(&directory, played, &watch) {
+        let mut judgement = match self.assess(&directory, result, &watch) {
             Ok(judgement) => judgement,
             Err(failure) => return Err(with_cleanup(failure, left)),
         };
@@ -79,11 +79,11 @@ impl TrialRun<'_> {
     fn assess(
         &self,
         directory: &Path,
-        played: Result<TrialResult, TrialError>,
+        result: Result<TrialResult, TrialError>,
         watch: &Watch<'_>,
     ) -> Result<Judgement, Failure> {
-        let played = match played {
-            Ok(played) => played,
+        let result = match result {
+            Ok(result) => result,
             // The trial may have failed partway through.
             Err(problem @ (TrialError::Load(_) | TrialError::Record(_) | TrialError::Panicked(_)))
                 if directory.exists() =>
@@ -100,7 +100,7 @@ impl TrialRun<'_> {
             self.plan,
             self.number,
             directory,
-            played,
+            result,
             stop,
             interrupted,
         )

@@ -58,7 +58,7 @@ const BASELINES: [Baseline; 4] = [
 ];
 
 /// `hpa` changes the scaler, `whole` and other baselines change several values, `protocol=none` changes that value,
-/// `sim` plays the arm in virtual time, and `+` joins several. The values are checked later, with the experiment.
+/// `sim` runs the arm in virtual time, and `+` joins several. The values are checked later, with the experiment.
 pub(crate) fn parse(text: &str, target: &str) -> Result<Arm, ArmError> {
     let label = text.trim().to_owned();
     if label.is_empty() || label.chars().count() > Arm::MAX_LABEL {

@@ -107,7 +107,7 @@ impl CommandPlugin for PlatformCommands {
                 return Ok(flags.get_one("deploy").map(write));
             }
             "down" => match read(flags)? {
-                Down { file: Some(file), .. } => tally_commands::put_back(&file, output),
+                Down { file: Some(file), .. } => tally_commands::restore(&file, output),
                 args if args.target == "local" => down::run(&args, output),
                 args => on_cluster::down(bundle, &args, output),
             },

@@ -10,7 +10,6 @@ mod down;
 mod evaluate;
 mod evaluation;
 mod explain;
-mod fit;
 mod hpa_replay;
 mod init;
 mod launcher;
@@ -23,6 +22,7 @@ mod sim;
 mod simulate;
 mod status;
 mod sweep;
+mod unsupported;
 mod up;
 
 pub use cli::PlatformCommands;

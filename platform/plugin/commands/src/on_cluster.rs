@@ -80,7 +80,7 @@ pub(crate) fn install_for_runs(
     let installed = install(&target, false, true, &progress);
     drop(progress);
     if let Err(problem) = installed {
-        let exit = complain(&problem, Exit::Environment, output);
+        let exit = report_error(&problem, Exit::Environment, output);
         explain_removal(&target, output);
         return Err(exit);
     }
@@ -135,7 +135,7 @@ pub(super) fn down(bundle: Bundle, args: &Down, output: &Output) -> Exit {
                 output.document(&json!({ "would_remove": found }));
                 Exit::Pass
             }
-            Err(problem) => complain(&problem, Exit::Environment, output),
+            Err(problem) => report_error(&problem, Exit::Environment, output),
         };
     }
     let progress = tally_trial::Foreground::new(output.progress());
@@ -152,7 +152,7 @@ pub(super) fn down(bundle: Bundle, args: &Down, output: &Output) -> Exit {
             output.document(&json!({ "stopped": true }));
             Exit::Pass
         }
-        Err(problem) => complain(&problem, Exit::Cleanup, output),
+        Err(problem) => report_error(&problem, Exit::Cleanup, output),
     }
 }
 
@@ -171,7 +171,7 @@ pub(super) fn status(bundle: Bundle, args: &Status, output: &Output) -> Exit {
             show(&pods, output);
             Exit::Pass
         }
-        Err(error) => complain(&error.to_string(), Exit::Environment, output),
+        Err(error) => report_error(&error.to_string(), Exit::Environment, output),
     }
 }
 
@@ -179,7 +179,7 @@ fn show(pods: &[PodFact], output: &Output) {
     let ours = pods
         .iter()
         .filter(|pod| [SYSTEM, WORKERS, LOAD].contains(&pod.namespace.as_str()));
-    let mut told = Vec::new();
+    let mut entries = Vec::new();
     for pod in ours {
         let state = if pod.gone {
             "going"
@@ -193,16 +193,16 @@ fn show(pods: &[PodFact], output: &Output) {
             pod.component,
             pod.name,
             pod.restarts,
-            pod.host.as_deref().unwrap_or("no machine yet")
+            pod.host.as_deref().unwrap_or("no node yet")
         ));
-        told.push(json!({
+        entries.push(json!({
             "component": pod.component, "pod": pod.name, "state": state, "restarts": pod.restarts, "host": pod.host,
         }));
     }
-    if told.is_empty() {
+    if entries.is_empty() {
         output.line("nothing runs");
     }
-    output.document(&json!({ "running": !told.is_empty(), "pods": told }));
+    output.document(&json!({ "running": !entries.is_empty(), "pods": entries }));
 }
 
 fn leaks(target: &ClusterTarget, output: &Output) -> Exit {
@@ -219,11 +219,11 @@ fn leaks(target: &ClusterTarget, output: &Output) -> Exit {
                 Exit::Cleanup
             }
         }
-        Err(problem) => complain(&problem, Exit::Environment, output),
+        Err(problem) => report_error(&problem, Exit::Environment, output),
     }
 }
 
-fn complain(problem: &str, exit: Exit, output: &Output) -> Exit {
+fn report_error(problem: &str, exit: Exit, output: &Output) -> Exit {
     output.error(problem, Some("`tally doctor` says what is missing here"));
     exit
 }

@@ -14,7 +14,7 @@ use tally_platform_reports::{
 };
 use tally_simulated::Costs;
 
-use crate::simulate::{Played, Task, on_threads};
+use crate::simulate::{PolicyResult, Task, on_threads};
 use tally_output::{Exit, Output, Progress};
 use tally_runner::run::Interrupt;
 
@@ -42,7 +42,7 @@ impl Case {
 }
 
 /// What is compared, and how.
-pub(super) struct Contest {
+pub(super) struct PolicyPlan {
     pub(super) cases: Vec<Case>,
     pub(super) policies: Vec<Scaler>,
     /// The command line that reproduces the comparison.
@@ -56,17 +56,17 @@ pub(super) struct SimulationOptions {
     pub(super) threads: usize,
 }
 
-/// Plays every policy on every case and writes the comparison.
-pub(super) fn run(contest: &Contest, stage: SimulationOptions, runs_dir: &Path, output: &Output) -> Exit {
+/// Runs every policy on every case and writes the comparison.
+pub(super) fn run(plan: &PolicyPlan, stage: SimulationOptions, runs_dir: &Path, output: &Output) -> Exit {
     let started = Instant::now();
     let interrupt = Interrupt::listen();
     let mut problems = Vec::new();
     let mut cases = Vec::new();
     let mut progress = output.progress();
     let mut effort = Effort::default();
-    for (index, case) in contest.cases.iter().enumerate() {
-        let place = format!("{} of {}: {}", index + 1, contest.cases.len(), case.name);
-        match play(&contest.policies, stage, case, interrupt, &mut progress, &place) {
+    for (index, case) in plan.cases.iter().enumerate() {
+        let place = format!("{} of {}: {}", index + 1, plan.cases.len(), case.name);
+        match play(&plan.policies, stage, case, interrupt, &mut progress, &place) {
             Ok((played, took)) => {
                 cases.push(played);
                 effort.add(&took);
@@ -90,7 +90,7 @@ pub(super) fn run(contest: &Contest, stage: SimulationOptions, runs_dir: &Path, 
         schema_version: 1,
         cases,
         effort: effort.told(started.elapsed().as_secs_f64(), stage.threads),
-        repro: contest.repro.clone(),
+        repro: plan.repro.clone(),
     };
     output.line(&policies_text(&comparison, 130, output.is_colored()));
     let page = match write(&comparison, runs_dir) {
@@ -123,7 +123,7 @@ struct Effort {
 }
 
 impl Effort {
-    fn of(played: &[Played]) -> Self {
+    fn of(played: &[PolicyResult]) -> Self {
         Self {
             runs: played.len(),
             events: played.iter().map(|played| played.events).sum(),
@@ -166,7 +166,7 @@ fn play(
         .collect();
     let seeds = tasks.len();
     let all = policies.len() * seeds;
-    let mut results: Vec<Option<Result<Played, String>>> = (0..all).map(|_| None).collect();
+    let mut results: Vec<Option<Result<PolicyResult, String>>> = (0..all).map(|_| None).collect();
     on_threads(
         stage.threads,
         all as u64,
@@ -194,7 +194,7 @@ fn play(
     let results = results
         .into_iter()
         .map(|played| played.unwrap_or_else(interrupted));
-    let played: Vec<Played> = results
+    let played: Vec<PolicyResult> = results
         .collect::<Result<_, _>>()
         .map_err(|problem| (Exit::Setup, problem))?;
     // Results under another load than the planned one cannot be compared.
@@ -219,8 +219,8 @@ fn play(
     Ok((compared, Effort::of(&played)))
 }
 
-fn arm(policy: Scaler, seeds: &[Experiment], runs: &[Played]) -> PolicyArm {
-    let run = |(experiment, played): (&Experiment, &Played)| PolicyRun {
+fn arm(policy: Scaler, seeds: &[Experiment], runs: &[PolicyResult]) -> PolicyArm {
+    let run = |(experiment, played): (&Experiment, &PolicyResult)| PolicyRun {
         seed: experiment.seed,
         scores: played.scores,
         unanswered: played.unanswered,

@@ -19,8 +19,8 @@ use tally_output::{Exit, Output};
 use tally_runner::run::{Watch, plan_of};
 use tally_trial::tag_of;
 
-/// What was played, its trace, and the expected trace.
-struct Played {
+/// What was run, its trace, and the expected trace.
+struct Replayed {
     what: String,
     trace: String,
     expected: String,
@@ -29,48 +29,51 @@ struct Played {
 
 /// Replays the simulation, prints every event, and compares the traces.
 pub(crate) fn run(args: &Replay, global: &Global, output: &Output) -> Exit {
-    let played = match (&args.run, args.seed) {
+    let replayed = match (&args.run, args.seed) {
         (Some(run), _) => trial(run, args.trial, global, output),
         (None, Some(seed)) => of_seed(seed, args, output),
         (None, None) => Err((Exit::BadInput, "name a run or a seed".to_owned(), None)),
     };
-    let played = match played {
-        Ok(played) => played,
+    let replayed = match replayed {
+        Ok(replayed) => replayed,
         Err((exit, problem, remedy)) => {
             output.error(&problem, remedy);
             return exit;
         }
     };
-    let same = played.trace == played.expected;
-    if let Some(violation) = &played.violation {
-        output.line(&format!("{} violates {violation}", played.what));
+    let same = replayed.trace == replayed.expected;
+    if let Some(violation) = &replayed.violation {
+        output.line(&format!("{} violates {violation}", replayed.what));
     }
     if same {
-        output.line(&format!("{}: trace {}, as recorded", played.what, played.trace));
+        output.line(&format!(
+            "{}: trace {}, as recorded",
+            replayed.what, replayed.trace
+        ));
     } else {
         let problem = format!(
             "{} gives trace {}, recorded was {}",
-            played.what, played.trace, played.expected
+            replayed.what, replayed.trace, replayed.expected
         );
-        let remedy = "another version of the program plays another run; take the one that recorded it";
+        let remedy = "another version of the program runs another run; take the one that recorded it";
         output.error(&problem, Some(remedy));
     }
     let exit = if same { Exit::Pass } else { Exit::Fail };
     output.document(&json!({
-        "exit_code": exit.code(), "trace": played.trace, "expected": played.expected, "violation": played.violation,
+        "exit_code": exit.code(), "trace": replayed.trace, "expected": replayed.expected, "violation": replayed.violation,
     }));
     exit
 }
 
 type Problem = (Exit, String, Option<&'static str>);
 
-fn trial(run: &str, number: u32, global: &Global, output: &Output) -> Result<Played, Problem> {
+fn trial(run: &str, number: u32, global: &Global, output: &Output) -> Result<Replayed, Problem> {
     let named = "runs are named `latest`, `burst/latest`, or by their path";
     let run = RunReader::open(&global.runs_dir, run)
         .map_err(|error| (Exit::BadInput, error.to_string(), Some(named)))?;
     if run.record().target != "sim" {
         let problem = format!(
-            "{} ran on `{}`: only virtual time can be played again",
+            "{} ran on `{}`: only a run in virtual time can be replayed",
             run.id(),
             run.record().target
         );
@@ -103,7 +106,7 @@ fn trial(run: &str, number: u32, global: &Global, output: &Output) -> Result<Pla
     let experiment = tally_platform_config::format().with_seed(&stored, recorded.seed);
     let replayed = again(&run, &experiment, &recorded, number, &facts, output)
         .map_err(|problem| (Exit::Setup, problem, None))?;
-    Ok(Played {
+    Ok(Replayed {
         what: format!("{} trial {number}", run.id()),
         trace: replayed.trace,
         expected: facts.trace,
@@ -120,18 +123,18 @@ fn again(
     facts: &Facts,
     output: &Output,
 ) -> Result<Facts, String> {
-    let told = |error: &dyn std::fmt::Display| error.to_string();
+    let entries = |error: &dyn std::fmt::Display| error.to_string();
     let plan = Arc::new(Plan::expand(experiment, tally_platform_config::format()));
     if plan.fingerprint != recorded.fingerprint {
         return Err("this version of the program makes another plan of the experiment".to_owned());
     }
-    let scratch = tempfile::tempdir().map_err(|error| told(&error))?;
+    let scratch = tempfile::tempdir().map_err(|error| entries(&error))?;
     let start = RunStart {
         seed: experiment.seed,
         plan: &plan.fingerprint,
         target: "sim",
         command: &run.record().command,
-        experiment: &run.experiment().map_err(|error| told(&error))?,
+        experiment: &run.experiment().map_err(|error| entries(&error))?,
     };
     let environment = Environment::observe("replay");
     let writer = RunWriter::create(
@@ -142,9 +145,9 @@ fn again(
         &*plan,
         environment,
     )
-    .map_err(|error| told(&error))?
+    .map_err(|error| entries(&error))?
     .with_plugins(tally_runner::registry().history.plugins());
-    let trial = writer.trial(number).map_err(|error| told(&error))?;
+    let trial = writer.trial(number).map_err(|error| entries(&error))?;
     let watch = Watch::new(experiment, &plan, trial.directory());
     let setup = Setup {
         number,
@@ -160,11 +163,11 @@ fn again(
         },
         trace: Some(&|line| output.line(line)),
     };
-    let (_, facts) = play(setup, trial, &mut output.progress()).map_err(|error| told(&error))?;
+    let (_, facts) = play(setup, trial, &mut output.progress()).map_err(|error| entries(&error))?;
     Ok(facts)
 }
 
-fn of_seed(seed: u64, args: &Replay, output: &Output) -> Result<Played, Problem> {
+fn of_seed(seed: u64, args: &Replay, output: &Output) -> Result<Replayed, Problem> {
     let protocols = protocols(&args.protocols).map_err(|problem| (Exit::BadInput, problem, Some(KNOWN)))?;
     let draw = Draw::new(seed, &protocols);
     let report = swarm::run(&draw, tally_platform_history::reference::evaluate, true);
@@ -175,7 +178,7 @@ fn of_seed(seed: u64, args: &Replay, output: &Output) -> Result<Played, Problem>
         Some(expected) => expected.clone(),
         None => swarm::run(&draw, tally_platform_history::reference::evaluate, false).trace,
     };
-    Ok(Played {
+    Ok(Replayed {
         what: format!("seed {seed}"),
         trace: report.trace,
         expected,

@@ -17,7 +17,7 @@ use tally_runner::run::Settings;
 use crate::args::RunFlags;
 use crate::launcher::Platform;
 use crate::on_cluster::{explain_removal, install_for_runs};
-use crate::{arms, fit};
+use crate::{arms, unsupported};
 
 pub(crate) fn run(bundle: Bundle, args: &Run, flags: &RunFlags, global: &Global, output: &Output) -> Exit {
     let Some(target) = Location::from_name(&flags.target) else {
@@ -45,7 +45,7 @@ impl RunPlugin for PlatformRun<'_> {
     fn refusals(&self, experiment: &Experiment, agents: Option<Agents>, output: &Output) -> Vec<Refusal> {
         let name = &experiment.name;
         let named = |(problem, help)| (format!("{name}: {problem}"), help);
-        let mut all: Vec<Refusal> = fit::idle(experiment, self.target)
+        let mut all: Vec<Refusal> = unsupported::settings(experiment, self.target)
             .into_iter()
             .map(named)
             .collect();

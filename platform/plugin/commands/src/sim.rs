@@ -9,11 +9,11 @@ use tally_platform_config::PlatformExperiment;
 use tally_simulated::Costs;
 
 use crate::args::Sim;
-use crate::fit;
 use crate::launcher::Platform;
 use crate::policies::{self, SimulationOptions};
 use crate::simulate::{Swarm, all_twins, swarm};
 use crate::sweep::PolicyChoice;
+use crate::unsupported;
 use tally_commands::Global;
 use tally_commands::load;
 use tally_commands::run::{pairs, run_all};
@@ -108,7 +108,7 @@ fn experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
         args.minutes
             .map(|minutes| ("phases.measure".to_owned(), format!("{}s", minutes * 60.0))),
     );
-    // All files are read before the first is played, so that an error in the last is reported at once.
+    // All files are read before the first is run, so that an error in the last is reported at once.
     let mut read = Vec::new();
     let mut exit = Exit::Pass;
     for file in &args.files {
@@ -124,7 +124,7 @@ fn experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
         return exit;
     }
     let all = read.iter().flat_map(|(_, loaded)| loaded);
-    if let Err(exit) = fit::in_virtual_time(all.map(|(_, one)| one), output) {
+    if let Err(exit) = unsupported::in_virtual_time(all.map(|(_, one)| one), output) {
         return exit;
     }
     let of_seeds = |loaded: &[(String, Experiment)]| loaded.iter().map(|(_, one)| one.clone()).collect();
@@ -132,12 +132,12 @@ fn experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
         .iter()
         .map(|(point, loaded)| (*point, of_seeds(loaded)))
         .collect();
-    match asked.contest(&each, args, output) {
+    match asked.plan(&each, args, output) {
         Err(exit) => return exit,
-        Ok(Some(contest)) => {
+        Ok(Some(plan)) => {
             let threads = args.jobs.unwrap_or_else(cores);
             return policies::run(
-                &contest,
+                &plan,
                 SimulationOptions { costs, threads },
                 &global.runs_dir,
                 output,
@@ -155,7 +155,7 @@ fn experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
         .settings(&global.runs_dir)
     };
     if args.jobs.is_some() {
-        let help = "leave it out: files are played one after the other; swarms and comparisons of policies have threads";
+        let help = "leave it out: files are run one after the other; swarms and comparisons of policies have threads";
         output.error("--jobs has no effect here", Some(help));
         return Exit::BadInput;
     }

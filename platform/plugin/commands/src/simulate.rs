@@ -1,4 +1,4 @@
-//! Plays plans in virtual time and records them like any other run; also plays swarms, which combine random platforms,
+//! Runs plans in virtual time and records them like any other run; also runs swarms, which combine random platforms,
 //! loads and faults.
 
 mod arm;
@@ -12,7 +12,7 @@ mod threads;
 mod timeline;
 mod trial;
 
-pub(crate) use arm::{Played, Task};
+pub(crate) use arm::{PolicyResult, Task};
 pub(crate) use facts::Facts;
 #[cfg(feature = "mutants")]
 pub(crate) use swarm::plant;

@@ -9,7 +9,7 @@ use tally_platform_config::PlatformExperiment;
 use tally_platform_target::own_policy;
 
 use crate::args::Sim;
-use crate::policies::{Case, Contest};
+use crate::policies::{Case, PolicyPlan};
 use tally_output::{Exit, Output};
 
 /// Values of an experiment that are changed, as for `--set`.
@@ -77,17 +77,17 @@ impl PolicyChoice {
         &self.grid
     }
 
-    /// The comparison that flags or files ask for; none if every file is to be played as it is. `read` has the experiments
+    /// The comparison that flags or files ask for; none if every file is to be run as it is. `read` has the experiments
     /// with every seed at every point.
     ///
     /// # Errors
     /// A file with faults, or nothing in common.
-    pub(super) fn contest(
+    pub(super) fn plan(
         &self,
         read: &[(&Changes, Vec<Experiment>)],
         args: &Sim,
         output: &Output,
-    ) -> Result<Option<Contest>, Exit> {
+    ) -> Result<Option<PolicyPlan>, Exit> {
         let mut policies = self.policies.clone();
         let experiments = || read.iter().filter_map(|(_, seeds)| seeds.first());
         if policies.is_empty() {
@@ -129,10 +129,10 @@ impl PolicyChoice {
             refused = true;
             output.error(
                 &format!(
-                    "{} has faults, and a comparison of policies plays none",
+                    "{} has faults, and a comparison of policies runs none",
                     experiment.name
                 ),
-                Some("leave the file out, or play it with `tally run --target sim`"),
+                Some("leave the file out, or run it with `tally run --target sim`"),
             );
         }
         if refused {
@@ -147,7 +147,7 @@ impl PolicyChoice {
             }
             Case::new(point, seeds)
         };
-        Ok(Some(Contest {
+        Ok(Some(PolicyPlan {
             cases: read.iter().map(case).collect(),
             policies,
             repro: repro(args),

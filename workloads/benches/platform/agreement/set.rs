@@ -33,12 +33,12 @@ pub(crate) struct Spent {
     pub(crate) checked: u64,
     pub(crate) messages: u64,
     pub(crate) time: Duration,
-    /// Processor time of all threads of this process.
+    /// CPU time of all threads of this process.
     pub(crate) processor: Duration,
 }
 
 impl Spent {
-    /// The processor time of the cryptography alone.
+    /// The CPU time of the cryptography alone.
     pub(crate) fn crypto(&self, suite: Suite, primitives: &Primitives) -> Duration {
         let (make, check) = match suite {
             Suite::Modern | Suite::Simulation => (primitives.mac, primitives.mac),

@@ -19,7 +19,7 @@ impl Scale {
     }
 }
 
-/// Plays an experiment; returns its trials.
+/// Runs an experiment; returns its trials.
 fn play(text: &str, runs: &Path) -> Vec<TrialReport> {
     let played = tally::run_experiment(text, runs).unwrap_or_else(|problems| panic!("{problems:?}\n{text}"));
     let report = played.report.expect("something was measured");

@@ -15,7 +15,7 @@ const TICK: u64 = 100_000_000;
 /// Policy ticks between two reports.
 const REPORT: u64 = 10;
 
-/// The result of playing a trace under a policy.
+/// The result of running a trace under a policy.
 pub(crate) struct Run {
     pub(crate) course: Course,
     pub(crate) objective: u64,
@@ -50,7 +50,7 @@ struct World {
     existing: Vec<(u64, f64)>,
 }
 
-/// Plays the tasks under the policy; sets take `start` seconds to start.
+/// Runs the tasks under the policy; sets take `start` seconds to start.
 pub(crate) fn play(trace: &Trace, tasks: &[Task], scaler: Scaler, start: f64) -> Run {
     let config = trace.config(tasks);
     let rules = config.scaling_rules();

@@ -41,7 +41,7 @@ pub(crate) fn set() -> Vec<Trace> {
         };
         let recorded = read_trace(table, None, part).unwrap();
         Pattern::Trace {
-            // A minute of the trace is played in ten seconds, with as many requests per second: two hours in 20 minutes.
+            // A minute of the trace is run in ten seconds, with as many requests per second: two hours in 20 minutes.
             counts: recorded.counts.iter().map(|count| (count / 6) as u32).collect(),
             bucket: seconds(10),
         }

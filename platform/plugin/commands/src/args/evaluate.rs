@@ -27,7 +27,7 @@ pub(crate) struct Evaluate {
     /// Write the report (evaluation.html, README.md and its charts) here instead of beside the trials.
     #[arg(long, value_name = "DIR")]
     pub(crate) into: Option<PathBuf>,
-    /// Only say what is left to run, and how long it will take.
+    /// Only print what is left to run, and how long it will take.
     #[arg(long, conflicts_with = "into")]
     pub(crate) dry_run: bool,
     #[command(flatten)]

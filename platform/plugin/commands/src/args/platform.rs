@@ -20,13 +20,13 @@ fn one_of(words: &'static [(&'static str, &'static str)]) -> PossibleValuesParse
 /// Which cluster, for the targets `kind` and `kube`.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct ClusterArgs {
-    /// A context of the kubeconfig; for `kind` that of the cluster deploy/kind/cluster.sh makes.
+    /// The kubeconfig context [default for `kind`: that of the cluster that Tally creates].
     #[arg(long, value_name = "NAME", help_heading = "On a cluster")]
     pub(crate) context: Option<String>,
-    /// Address of the gateway [default: found on the cluster's machines].
+    /// Address of the gateway [default: discovered on the cluster's nodes].
     #[arg(long, value_name = "HOST:PORT", value_parser = super::serve::address, help_heading = "On a cluster")]
     pub(crate) gateway: Option<std::net::SocketAddr>,
-    /// Use a context that is not one of kind's. Everything in its namespaces tally-* is stopped.
+    /// Allow a context that is not a kind cluster. Everything in its tally-* namespaces will be stopped.
     #[arg(long, help_heading = "On a cluster")]
     pub(crate) any_context: bool,
 }
@@ -59,7 +59,7 @@ pub(crate) struct RunFlags {
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Demo {
-    /// Seed of everything random.
+    /// Random seed.
     #[arg(long)]
     pub(crate) seed: Option<u64>,
 }
@@ -87,10 +87,10 @@ pub(crate) struct Up {
     /// Port of the gateway on loopback; 0 for any.
     #[arg(long, default_value_t = 0)]
     pub(crate) port: u16,
-    /// How long to wait until it answers, in seconds.
+    /// How long to wait until it is ready, in seconds.
     #[arg(long, default_value_t = 30, value_name = "SECONDS")]
     pub(crate) wait: u64,
-    /// `kind`: use the images that are there instead of building them.
+    /// `kind`: use the existing images instead of building them.
     #[arg(long, help_heading = "On a cluster")]
     pub(crate) no_build: bool,
 }
@@ -98,7 +98,7 @@ pub(crate) struct Up {
 #[derive(Debug, Args)]
 #[command(after_help = TWO)]
 pub(crate) struct Down {
-    /// An experiment with a workload on Kubernetes: only put back what a killed run of it left changed.
+    /// An experiment with a workload on Kubernetes: only restore what a killed run of it left changed.
     #[arg(value_name = "EXPERIMENT", conflicts_with_all = ["target", "delete_cluster", "dry_run"])]
     pub(crate) file: Option<PathBuf>,
     /// Where: `local`, `kind` (a cluster on this machine), or `kube` (any cluster, with --context).
@@ -109,7 +109,7 @@ pub(crate) struct Down {
     /// `kind`: remove the cluster as well.
     #[arg(long, help_heading = "On a cluster")]
     pub(crate) delete_cluster: bool,
-    /// Say what would be done.
+    /// Only print what would be done.
     #[arg(long)]
     pub(crate) dry_run: bool,
 }
@@ -122,7 +122,7 @@ pub(crate) struct Status {
     pub(crate) target: String,
     #[command(flatten)]
     pub(crate) cluster: ClusterArgs,
-    /// Look for what earlier platforms left behind; exit with 7 if there is anything.
+    /// Look for leftovers of earlier runs; exit with 7 if there are any.
     #[arg(long)]
     pub(crate) leaks: bool,
 }

@@ -15,7 +15,7 @@ fn jobs(text: &str) -> Result<usize, String> {
 
 #[derive(Debug, Args)]
 pub(crate) struct Sim {
-    /// Experiments: files, or names of the catalog. Without any, a swarm: each seed draws another platform, load and
+    /// Experiment files, or names from the catalog. Without any, a swarm: each seed draws another platform, load and
     /// faults.
     #[arg(value_name = "EXPERIMENT")]
     pub(crate) files: Vec<PathBuf>,
@@ -32,7 +32,7 @@ pub(crate) struct Sim {
     #[arg(long = "set", value_name = "KEY=VALUE")]
     pub(crate) set: Vec<String>,
     /// Compare policies on the same arrivals, with names or `all`; without it, those that the files name (`policies` of
-    /// `[platform]`), and without these each file is played as it stands.
+    /// `[platform]`), and without these each file is run as it stands.
     #[arg(long, value_name = "NAME,...", value_delimiter = ',', requires = "files")]
     pub(crate) policies: Vec<String>,
     /// Compare policies once per value: `--sweep platform.start-delay=100ms,2s,30s`. Several make a grid.
@@ -41,7 +41,7 @@ pub(crate) struct Sim {
     /// How long a pod takes to start, instead of the file's `start-delay` [default: 60ms].
     #[arg(long, value_name = "DURATION")]
     pub(crate) start_delay: Option<String>,
-    /// Play every scenario of N rounds in which two replicas have one identity; 2 rounds are 4,096 scenarios.
+    /// Run every scenario of N rounds in which two replicas have one identity; 2 rounds are 4,096 scenarios.
     #[arg(long, value_name = "ROUNDS", value_parser = clap::value_parser!(u32).range(1..=3), conflicts_with_all = ["files", "seeds", "seed"])]
     pub(crate) twins: Option<u32>,
     /// Protocols a swarm draws from.
@@ -50,7 +50,7 @@ pub(crate) struct Sim {
     /// Threads of a swarm or a comparison [default: all cores].
     #[arg(long, value_parser = jobs)]
     pub(crate) jobs: Option<usize>,
-    /// Make the schedule of a failing seed as small as it goes.
+    /// Shrink the schedule of a failing seed to a minimal one.
     #[arg(long)]
     pub(crate) shrink: bool,
     /// Print what happened, one line per event.
@@ -79,7 +79,7 @@ pub(crate) struct Replay {
     /// Protocols that the swarm drew from.
     #[arg(long, value_delimiter = ',', default_value = PROTOCOLS)]
     pub(crate) protocols: Vec<String>,
-    /// The trace that the seed must give; without it, the seed is played twice and both traces are compared.
+    /// The trace that the seed must give; without it, the seed is run twice and both traces are compared.
     #[arg(long, value_name = "TRACE", requires = "seed")]
     pub(crate) expect: Option<String>,
 }

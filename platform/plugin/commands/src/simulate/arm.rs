@@ -1,4 +1,4 @@
-//! Plays one policy on one plan in virtual time and keeps the results in memory, for comparisons of policies.
+//! Runs one policy on one plan in virtual time and keeps the results in memory, for comparisons of policies.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,9 +34,9 @@ pub(crate) struct Task {
     expected: Vec<Outcome>,
 }
 
-/// The result of playing one policy.
+/// The result of running one policy.
 #[derive(Debug)]
-pub(crate) struct Played {
+pub(crate) struct PolicyResult {
     /// Of all layers that had tasks.
     pub scores: Scores,
     /// The number of ready sets in all layers over time, since the start of the plan.
@@ -77,11 +77,11 @@ impl Task {
         !self.plan.closed.is_empty() || self.plan.schedule.iter().any(|shot| measure.contains(&shot.due))
     }
 
-    /// Plays the plan on a platform.
+    /// Runs the plan on a platform.
     ///
     /// # Errors
     /// The platform did not start, or its configuration cannot be simulated.
-    pub(crate) fn play(&self, platform: &PlatformConfig, costs: Costs) -> Result<Played, String> {
+    pub(crate) fn play(&self, platform: &PlatformConfig, costs: Costs) -> Result<PolicyResult, String> {
         let started = Instant::now();
         let plan = &self.plan;
         // Certificates are not used here, so real signatures are not computed; their cost in virtual time stays.
@@ -108,7 +108,7 @@ impl Task {
         seen.take(&mut world);
         let standing = TrialValidity::with(world.ran_dry().then_some(InvalidReason::NoMoreRequests));
         let judged = seen.judge();
-        Ok(Played {
+        Ok(PolicyResult {
             void: standing.reason().or_else(|| judged.void.clone()),
             events: world.work().events,
             real: started.elapsed().as_secs_f64(),
@@ -191,7 +191,7 @@ impl<'a> ArmSamples<'a> {
         });
     }
 
-    fn judge(mut self) -> Played {
+    fn judge(mut self) -> PolicyResult {
         let criteria = Criteria {
             objective: nanos(self.platform.scaling.objective),
             window: nanos(WINDOW),
@@ -204,7 +204,7 @@ impl<'a> ArmSamples<'a> {
         let scores: Vec<Scores> = judged
             .map(|(course, demand)| Scores::against(course, demand, &criteria))
             .collect();
-        Played {
+        PolicyResult {
             void: (!self.task.is_measured()).then(|| "no request was due".to_owned()),
             scores: Scores::together(&scores),
             supply: StepCurve::sum(layers.iter().map(|course| &course.supply)),

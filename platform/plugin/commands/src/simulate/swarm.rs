@@ -1,4 +1,4 @@
-//! Plays swarms and twins on all cores, and prints a verdict with the command that repeats a failing seed.
+//! Runs swarms and twins on all cores, and prints a verdict with the command that repeats a failing seed.
 
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
@@ -19,7 +19,7 @@ const SHOWN: usize = 5;
 const COVERED: u64 = 200;
 const SOMETIMES: u64 = 10;
 
-/// What to play.
+/// What to run.
 #[derive(Clone, Debug)]
 pub(crate) struct Swarm {
     /// The first seed.
@@ -89,7 +89,7 @@ pub(super) fn infect() {
     tally_consensus::mutant::choose(PLANTED.get().copied());
 }
 
-/// Plays a swarm to its verdict.
+/// Runs a swarm to its verdict.
 pub(crate) fn swarm(swarm: &Swarm, output: &Output) -> (Exit, Value) {
     let mut progress = output.progress();
     progress.step(&format!(
@@ -221,7 +221,7 @@ fn tell(swarm: &Swarm, report: &Report, output: &Output) {
     }
 }
 
-/// The commands that play a failing seed again.
+/// The commands that run a failing seed again.
 #[cfg(not(feature = "mutants"))]
 fn again(which: &str, trace: &str) -> String {
     format!("  again: tally replay {which} --expect {trace}    smaller: tally sim {which} --shrink")
@@ -235,7 +235,7 @@ fn again(which: &str, trace: &str) -> String {
     format!("  again: {sim} --trace (trace {trace})    smaller: {sim} --shrink")
 }
 
-/// Plays every scenario of twins.
+/// Runs every scenario of twins.
 pub(crate) fn all_twins(rounds: u32, jobs: usize, output: &Output) -> (Exit, Value) {
     let mut progress = output.progress();
     let all = twins::scenarios(rounds);

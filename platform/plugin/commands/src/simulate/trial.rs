@@ -1,4 +1,4 @@
-//! Plays one trial in virtual time and writes its files.
+//! Runs one trial in virtual time and writes its files.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -69,7 +69,7 @@ impl std::fmt::Debug for Setup<'_> {
     }
 }
 
-/// Plays the trial and writes its files.
+/// Runs the trial and writes its files.
 ///
 /// # Errors
 /// If they cannot be written, or the platform did not start.

@@ -11,7 +11,7 @@ use tally_output::{Exit, Output};
 use tally_platform_target::{Location, own_policy};
 
 /// What has no effect, and what to do about it.
-type Idle = (String, String);
+type Refusal = (String, String);
 
 /// Refuses experiments that `tally sim` cannot run as they are written.
 pub(crate) fn in_virtual_time<'a>(
@@ -22,7 +22,7 @@ pub(crate) fn in_virtual_time<'a>(
     for experiment in experiments {
         for (problem, help) in comparison(experiment)
             .into_iter()
-            .chain(idle(experiment, Location::Sim))
+            .chain(settings(experiment, Location::Sim))
         {
             output.error(&format!("{}: {problem}", experiment.name), Some(&help));
             fits = Err(Exit::BadInput);
@@ -31,24 +31,24 @@ pub(crate) fn in_virtual_time<'a>(
     fits
 }
 
-fn comparison(experiment: &Experiment) -> Option<Idle> {
+fn comparison(experiment: &Experiment) -> Option<Refusal> {
     let compare = experiment.compare.as_ref()?;
     Some((
         format!(
-            "the arms {} of [compare] are not played here",
+            "the arms {} of [compare] are not run here",
             compare.arms.join(", ")
         ),
-        "play them with `tally run FILE`; add `--target sim` for virtual time".to_owned(),
+        "run them with `tally run FILE`; add `--target sim` for virtual time".to_owned(),
     ))
 }
 
 /// The settings and faults of an experiment that have no effect on `target`.
-pub(crate) fn idle(experiment: &Experiment, target: Location) -> Vec<Idle> {
-    let mut idle = Vec::new();
+pub(crate) fn settings(experiment: &Experiment, target: Location) -> Vec<Refusal> {
+    let mut unsupported = Vec::new();
     if let Some(workload) = experiment.service().and_then(|service| service.workload.as_ref()) {
         // A workload's file names its cluster.
-        idle.extend(elsewhere(&workload.object, target));
-        return idle;
+        unsupported.extend(elsewhere(&workload.object, target));
+        return unsupported;
     }
     if experiment.service().is_some() {
         let problem = match target {
@@ -61,42 +61,41 @@ pub(crate) fn idle(experiment: &Experiment, target: Location) -> Vec<Idle> {
                 target.name()
             )),
         };
-        idle.extend(
-            problem.map(|problem| (problem, "play it with `tally run`, without --target".to_owned())),
-        );
-        return idle;
+        unsupported
+            .extend(problem.map(|problem| (problem, "run it with `tally run`, without --target".to_owned())));
+        return unsupported;
     }
     if target != Location::Local {
-        idle.extend(local_faults(experiment));
+        unsupported.extend(local_faults(experiment));
     }
     match target {
         Location::Local | Location::Sim => {
-            idle.extend(cluster_faults(experiment));
+            unsupported.extend(cluster_faults(experiment));
             let program = own_policy::program(experiment.platform());
-            idle.extend(program.err().map(|problem| {
+            unsupported.extend(program.err().map(|problem| {
                 let help = "`scaler` names a program from the folder that you are in, such as ./mine.py";
                 (problem, help.to_owned())
             }));
         }
         Location::Kind | Location::Kube => {
-            idle.extend(experiment.platform().scaling.program.as_ref().map(|program| {
+            unsupported.extend(experiment.platform().scaling.program.as_ref().map(|program| {
                 (
                     format!("{program} runs on this machine, and the platform's pods do not"),
-                    "play it without --target, or in virtual time with --target sim".to_owned(),
+                    "run it without --target, or in virtual time with --target sim".to_owned(),
                 )
             }));
         }
     }
     if target == Location::Sim {
-        idle.extend(http_limits(&experiment.platform().limits));
+        unsupported.extend(http_limits(&experiment.platform().limits));
     } else {
-        idle.extend(simulated_machine(&experiment.platform().scaling));
+        unsupported.extend(simulated_machine(&experiment.platform().scaling));
     }
-    idle
+    unsupported
 }
 
 /// A workload is tested on the cluster that its file names.
-fn elsewhere(workload: &WorkloadName, target: Location) -> Option<Idle> {
+fn elsewhere(workload: &WorkloadName, target: Location) -> Option<Refusal> {
     (target != Location::Local).then(|| {
         (
             format!(
@@ -109,20 +108,20 @@ fn elsewhere(workload: &WorkloadName, target: Location) -> Option<Idle> {
 }
 
 /// Faults that exist only on this machine.
-fn local_faults(experiment: &Experiment) -> impl Iterator<Item = Idle> {
+fn local_faults(experiment: &Experiment) -> impl Iterator<Item = Refusal> {
     let faults = experiment.faults.iter();
     let faults = faults.filter(|fault| LOCAL_ONLY.contains(&fault.kind.info().needs));
     faults.map(|fault| {
         let (name, kind) = (&fault.name, fault.kind.name());
         (
-            format!("fault `{name}` is of kind `{kind}`, which only a platform on this machine can suffer"),
-            "play it with `tally run`, without --target".to_owned(),
+            format!("fault `{name}` is of kind `{kind}`, which needs a platform on this machine"),
+            "run it with `tally run`, without --target".to_owned(),
         )
     })
 }
 
 /// Faults that exist only on a cluster.
-fn cluster_faults(experiment: &Experiment) -> impl Iterator<Item = Idle> {
+fn cluster_faults(experiment: &Experiment) -> impl Iterator<Item = Refusal> {
     experiment.faults.iter().filter_map(|fault| {
         let what = match MemberSelector::of(&fault.selector).and_then(|members| members.part) {
             Some(part) => format!("a {part} of its own"),
@@ -139,19 +138,19 @@ fn cluster_faults(experiment: &Experiment) -> impl Iterator<Item = Idle> {
 }
 
 /// Settings of the simulated machine, which have no effect on a real one.
-fn simulated_machine(scaling: &Scaling) -> Option<Idle> {
+fn simulated_machine(scaling: &Scaling) -> Option<Refusal> {
     scaling.processors.map(|count| {
         (
             format!(
                 "`processors = {count}` of [platform] is about virtual time, and this machine has its own"
             ),
-            "leave it out, or play it with --target sim".to_owned(),
+            "leave it out, or run it with --target sim".to_owned(),
         )
     })
 }
 
 /// Limits on connections and HTTP requests, which virtual time does not have.
-fn http_limits(limits: &Limits) -> Vec<Idle> {
+fn http_limits(limits: &Limits) -> Vec<Refusal> {
     let usual = Limits::default();
     let bytes = |bytes: usize| format!("{bytes}B");
     let number = |number: usize| number.to_string();
@@ -186,7 +185,7 @@ fn http_limits(limits: &Limits) -> Vec<Idle> {
         .map(|(key, _, usual)| {
             (
                 format!("`{key}` of [platform] has no effect in virtual time, where nothing goes over HTTP"),
-                format!("leave it out, or play it as if it were: --set platform.{key}={usual}"),
+                format!("leave it out, or run it as if it were: --set platform.{key}={usual}"),
             )
         })
         .collect()
@@ -237,15 +236,15 @@ mod tests {
         ] {
             let experiment = with(lines);
             for target in everywhere {
-                let told = idle(&experiment, target);
+                let entries = settings(&experiment, target);
                 assert_eq!(
-                    !told.is_empty(),
+                    !entries.is_empty(),
                     idle_on.contains(&target),
-                    "{lines} on {target:?}: {told:?}"
+                    "{lines} on {target:?}: {entries:?}"
                 );
                 assert!(
-                    told.iter().all(|(problem, _)| problem.contains(named)),
-                    "{told:?}"
+                    entries.iter().all(|(problem, _)| problem.contains(named)),
+                    "{entries:?}"
                 );
             }
         }
@@ -255,10 +254,10 @@ mod tests {
              [[load]]\nname = \"l\"\npattern = \"constant\"\nrate = \"9/s\"\nrequest = \"GET /\"\n", tally_platform_config::format())
         .unwrap()
         .target;
-        let refused = everywhere.map(|target| !idle(&service, target).is_empty());
+        let refused = everywhere.map(|target| !settings(&service, target).is_empty());
         assert_eq!(refused, [false, true, true, true]);
         let compared = with("[compare]\narms = [\"hpa\", \"fixed-2\"]");
-        assert!(comparison(&compared).is_some_and(|(told, _)| told.contains("arms hpa, fixed-2")));
+        assert!(comparison(&compared).is_some_and(|(entries, _)| entries.contains("arms hpa, fixed-2")));
         assert_eq!(comparison(&with("")), None);
         let [(_, help)] = &http_limits(&with("[platform]\nconnections = 9").platform().limits)[..] else {
             panic!("one is changed");
