@@ -146,7 +146,7 @@ fn agents_are_rejected_where_unsupported() {
         (&["--in-cluster", "--agents", "3"], "--target kind"),
         (&["--agents", "0"], "1 to 32"),
         (&["--agents", "33"], "1 to 32"),
-        (&["--agents", "2", "--target", "sim"], "really runs"),
+        (&["--agents", "2", "--target", "sim"], "real requests"),
     ];
     for (flags, remedy) in cases {
         let arguments = [&["run", &small], flags].concat();

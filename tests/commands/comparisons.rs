@@ -47,7 +47,7 @@ fn an_arm_that_cannot_start_ends_the_comparison() {
     assert_ne!(done.code, 0);
     assert_eq!(done.err.matches("run 1 of 12").count(), 1, "{}", done.err);
     assert!(!done.err.contains("run 2 of 12"), "{}", done.err);
-    assert!(done.err.contains("cannot be run"), "{}", done.err);
+    assert!(done.err.contains("cannot run"), "{}", done.err);
 }
 
 /// Every bad list of arms ends with 2, names the arm and the remedy, and leaves no run.

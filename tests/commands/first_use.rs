@@ -90,7 +90,7 @@ fn every_name_is_explained() {
     }
     let key = sandbox.tally(&["explain", "platform.protocol"]).expect(0).out;
     assert!(
-        key.contains("How a replica set agrees") && key.contains("collect "),
+        key.contains("replicas of a set agree") && key.contains("collect "),
         "{key}"
     );
     let near = sandbox.tally(&["explain", "kalmann"]).expect(2).err;

@@ -239,7 +239,7 @@ fn explain_knows_codes_metrics_files_and_expressions() {
     };
     says(&["explain", "F0412"], &["F0412: "]);
     says(&["explain", "latency"], &["latency: ", "due"]);
-    says(&["explain", "success_rate"], &["over requests sent"]);
+    says(&["explain", "success_rate"], &["divided by sent requests"]);
     says(&["explain", "p95"], &["A percentile"]);
     says(&["explain", "throughput"], &["`goodput` is"]);
     says(&["explain", &small], &["listed", "20"]);
@@ -378,7 +378,15 @@ fn another_users_platform_is_reported_as_such() {
     };
     allow(open.path(), 0o755);
     let (program, state) = (open.path().join("tally"), open.path().join("state"));
-    std::fs::copy(env!("CARGO_BIN_EXE_tally"), &program).unwrap();
+    // If this process wrote the copy, a child that another test forks meanwhile could keep it open, and it could not be executed.
+    let mut copy = std::process::Command::new("cp");
+    assert!(
+        copy.arg(env!("CARGO_BIN_EXE_tally"))
+            .arg(&program)
+            .status()
+            .unwrap()
+            .success()
+    );
     std::fs::create_dir(&state).unwrap();
     std::fs::write(state.join("platform.json"), "{}").unwrap();
     allow(&state, 0o700);

@@ -62,6 +62,9 @@ fn typed(words: &[String]) -> Vec<String> {
 /// Why `tally` would refuse this line. The experiment is checked if it is one of the catalog.
 fn refusal(line: &Line) -> Option<String> {
     if let Err(error) = tally::check_arguments(&typed(&line.words)) {
+        if error.exit_code() == 0 {
+            return None; // `--help` and `--version`
+        }
         let error = error.to_string();
         let is_short = ["were not provided", "none was supplied"].map(|words| error.contains(words));
         return (!line.is_mention || !is_short.contains(&true)).then_some(error);

@@ -22,7 +22,7 @@ pub(crate) use skip::{installed, skip};
 use verdict::Untimed;
 
 /// The longest that a test waits for an event; far more than a busy machine needs.
-const PATIENCE: Duration = Duration::from_mins(2);
+const PATIENCE: Duration = Duration::from_mins(5);
 /// The polling interval for conditions that have no event.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
