@@ -57,6 +57,7 @@ fn is_place(quote: &str) -> bool {
     let rooms = [
         "platform/",
         "harness/",
+        "libs/",
         "workloads/",
         "reports/",
         "tests/",
