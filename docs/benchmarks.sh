@@ -21,7 +21,7 @@ topics=(
   'workloads 7 cargo bench workloads'
   'reaction 2 cargo bench reaction'
   'policies 2 cargo bench scaling/policies -- --seeds 20'
-  'agreement 2 cargo bench -p tally-benches --features peer agreement'
+  'agreement 2 cargo bench -p tally-platform-benches --features peer agreement'
   'faults 30 cargo bench faults'
   'kubernetes 120 "$TALLY" evaluate --target kind --into reports/results'
 )

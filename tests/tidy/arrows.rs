@@ -12,7 +12,7 @@ struct Layer(&'static str, &'static [&'static str], &'static [&'static str]);
 const LAYERS: &[Layer] = &[
     Layer(
         "program",
-        &["harness/cli", "workloads/benches", "tests"],
+        &["harness/cli", "platform/benches", "tests"],
         &["plug-in"],
     ),
     Layer("plug-in", &["platform/plugin"], &["commands", "platform worlds"]),

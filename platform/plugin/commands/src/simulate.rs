@@ -14,11 +14,11 @@ mod trial;
 
 pub(crate) use arm::{PolicyResult, Task};
 pub(crate) use facts::Facts;
-#[cfg(feature = "mutants")]
-pub(crate) use swarm::plant;
 pub(crate) use swarm::{Swarm, all_twins, swarm};
 pub(crate) use system::Simulated;
 pub(crate) use threads::on_threads;
+#[cfg(feature = "mutants")]
+pub(crate) use threads::plant;
 pub(crate) use trial::{Setup, play};
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ fn with(lines: &str) -> Experiment {
     let text = format!(
         "version = 1\nname = \"x\"\ntrials = 6\nphases = {{ measure = \"9s\", drain = \"60s\" }}\n{lines}\n"
     );
-    tally_config::parse(&text, tally_platform_config::format())
+    tally_config::parse(&text, &tally_config::Format::default())
         .unwrap_or_else(|problems| panic!("{problems:#?}"))
 }
 

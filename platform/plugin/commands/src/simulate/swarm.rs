@@ -73,22 +73,6 @@ impl Total {
     }
 }
 
-/// The bug that every thread of a swarm has.
-#[cfg(feature = "mutants")]
-static PLANTED: std::sync::OnceLock<tally_consensus::mutant::Mutant> = std::sync::OnceLock::new();
-
-/// Plants a bug in all that is simulated from now on.
-#[cfg(feature = "mutants")]
-pub(crate) fn plant(mutant: tally_consensus::mutant::Mutant) {
-    PLANTED.get_or_init(|| mutant);
-}
-
-/// Activates the planted bug on this thread; the choice is thread-local.
-pub(super) fn infect() {
-    #[cfg(feature = "mutants")]
-    tally_consensus::mutant::choose(PLANTED.get().copied());
-}
-
 /// Runs a swarm to its verdict.
 pub(crate) fn swarm(swarm: &Swarm, output: &Output) -> (Exit, Value) {
     let mut progress = output.progress();

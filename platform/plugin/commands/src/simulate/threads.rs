@@ -4,24 +4,40 @@ use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::channel;
 
-/// Calls `play` for every number below `count` on several threads. `heed` gets the results on this thread, as they are
+/// The bug that every thread of a swarm has.
+#[cfg(feature = "mutants")]
+static PLANTED: std::sync::OnceLock<tally_consensus::mutant::Mutant> = std::sync::OnceLock::new();
+
+/// Plants a bug in all that is simulated from now on.
+#[cfg(feature = "mutants")]
+pub(crate) fn plant(mutant: tally_consensus::mutant::Mutant) {
+    PLANTED.get_or_init(|| mutant);
+}
+
+/// Activates the planted bug on this thread; the choice is thread-local.
+fn activate_mutant() {
+    #[cfg(feature = "mutants")]
+    tally_consensus::mutant::choose(PLANTED.get().copied());
+}
+
+/// Calls `work` for every number below `count` on several threads. `on_result` gets the results on this thread, as they are
 /// finished. If it breaks, no new calls begin, but it still gets the results of running ones.
 pub(crate) fn on_threads<R: Send>(
     threads: usize,
     count: u64,
-    play: impl Fn(u64) -> R + Sync,
-    mut heed: impl FnMut(u64, R) -> ControlFlow<()>,
+    work: impl Fn(u64) -> R + Sync,
+    mut on_result: impl FnMut(u64, R) -> ControlFlow<()>,
 ) {
     let next = AtomicU64::new(0);
     std::thread::scope(|scope| {
         let (sender, results) = channel();
         for _ in 0..threads.max(1) {
-            let (sender, next, play) = (sender.clone(), &next, &play);
+            let (sender, next, work) = (sender.clone(), &next, &work);
             scope.spawn(move || {
-                super::swarm::infect();
+                activate_mutant();
                 loop {
                     let number = next.fetch_add(1, Ordering::Relaxed);
-                    if number >= count || sender.send((number, play(number))).is_err() {
+                    if number >= count || sender.send((number, work(number))).is_err() {
                         return;
                     }
                 }
@@ -29,7 +45,7 @@ pub(crate) fn on_threads<R: Send>(
         }
         drop(sender);
         while let Ok((number, result)) = results.recv() {
-            if heed(number, result).is_break() {
+            if on_result(number, result).is_break() {
                 next.store(count, Ordering::Relaxed);
             }
         }

@@ -4,6 +4,7 @@
 //! matches nothing in one of them is no error. `cargo bench -- --help` lists the flags.
 
 mod args;
+mod console;
 mod criterion;
 mod runner;
 

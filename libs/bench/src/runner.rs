@@ -1,10 +1,10 @@
 //! Lists or runs the selected benchmarks of one executable.
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use crate::Args;
+use crate::args::Args;
+use crate::console::{note, print};
 
 /// A named benchmark.
 pub struct Benchmark<'a> {
@@ -86,13 +86,4 @@ pub fn target_directory() -> PathBuf {
     let mut above = program.ancestors();
     let marked = above.find(|directory| directory.join("CACHEDIR.TAG").exists());
     marked.unwrap_or(Path::new("target")).to_owned()
-}
-
-/// Unlike `println!`, does not panic on a closed pipe, as in `cargo bench -- --list | head`.
-pub(crate) fn print(text: &str) {
-    let _ = writeln!(std::io::stdout().lock(), "{text}");
-}
-
-pub(crate) fn note(text: &str) {
-    let _ = writeln!(std::io::stderr().lock(), "{text}");
 }

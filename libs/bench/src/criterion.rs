@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 
 use crate::Args;
-use crate::runner::{Benchmark, note, print, run_selected, target_directory};
+use crate::console::{note, print};
+use crate::runner::{Benchmark, run_selected, target_directory};
 
 /// Set in the child process.
 const CHILD: &str = "TALLY_BENCH_CRITERION";

@@ -217,19 +217,28 @@ fn catalog(scale: &Scale, text: &str) -> Vec<TrialReport> {
 
 /// A minority is cut off.
 pub(crate) fn partition(scale: &Scale) -> Vec<Figure> {
-    let trials = catalog(scale, include_str!("../../../catalog/chaos-partition.toml"));
+    let trials = catalog(
+        scale,
+        include_str!("../../../../workloads/catalog/chaos-partition.toml"),
+    );
     vec![answers(&trials), answered(&trials, "at least 99 %", 0.99)]
 }
 
 /// Half of all messages come twice, and half of them late.
 pub(crate) fn network(scale: &Scale) -> Vec<Figure> {
-    let trials = catalog(scale, include_str!("../../../catalog/chaos-network.toml"));
+    let trials = catalog(
+        scale,
+        include_str!("../../../../workloads/catalog/chaos-network.toml"),
+    );
     vec![answers(&trials), answered(&trials, "all", 1.0)]
 }
 
 /// Replicas lie in every way there is.
 pub(crate) fn liars(scale: &Scale) -> Vec<Figure> {
-    let trials = catalog(scale, include_str!("../../../catalog/chaos-byzantine.toml"));
+    let trials = catalog(
+        scale,
+        include_str!("../../../../workloads/catalog/chaos-byzantine.toml"),
+    );
     vec![answers(&trials), answered(&trials, "at least 99.9 %", 0.999)]
 }
 

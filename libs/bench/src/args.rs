@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 use std::str::FromStr;
 
-use crate::runner::{note, print};
+use crate::console::{note, print};
 
 const HELP: &str = "\
 Usage: cargo bench [FILTER] [-- FILTER... OPTION...]
