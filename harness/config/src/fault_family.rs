@@ -54,11 +54,17 @@ impl FaultTable<'_> {
         self.selector.map_or(&[], |selector| &selector.among)
     }
 
+    /// Its kind as the file spells it, which may be an alias.
+    fn written_kind(&self) -> &str {
+        let written = self.node("kind").and_then(|node| node.text());
+        written.unwrap_or(self.kind.name)
+    }
+
     /// Reports `key` if the table lacks it.
     pub fn require(&self, key: &str, help: &str, diagnostics: &mut Diagnostics) {
         if !self.has(key) {
             self.lacks(
-                format!("`{key}` is missing for `kind = \"{}\"`", self.kind.name),
+                format!("`{key}` is missing for `kind = \"{}\"`", self.written_kind()),
                 help,
                 diagnostics,
             );
@@ -70,7 +76,7 @@ impl FaultTable<'_> {
         self.invalid(
             "kind",
             "F0701",
-            format!("`{}` needs a service on this machine", self.kind.name),
+            format!("`{}` needs a service on this machine", self.written_kind()),
             diagnostics,
         )
         .label("somebody else runs it")
@@ -81,7 +87,7 @@ impl FaultTable<'_> {
     pub fn refuse_for_kind(&self, keys: &[&str], diagnostics: &mut Diagnostics) {
         let help = format!(
             "it does not belong to `kind = \"{}\"`: leave it out",
-            self.kind.name
+            self.written_kind()
         );
         self.refuse(keys, &help, diagnostics);
     }

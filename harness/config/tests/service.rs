@@ -84,8 +84,8 @@ fn what_does_not_fit_is_told_at_its_place() {
         ),
         (
             "kind = \"kill\"",
-            "kind = \"kill\"\nrole = \"worker\"",
-            "role",
+            "kind = \"kill\"\nselector = \"app=a\"",
+            "selector",
             "name one of the programs",
         ),
         (

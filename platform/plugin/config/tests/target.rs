@@ -15,6 +15,11 @@ fn keys_and_metrics_of_the_platform_are_refused_for_a_service() {
     for (lines, place, help) in [
         ("[platform]\nscaler = 'threshold'", "platform", "a file tests"),
         (
+            "[[fault]]\nname = 'f'\nkind = 'reset'\nrole = 'worker'\nat = '0s'\nfor = '1s'",
+            "role",
+            "name one of the programs",
+        ),
+        (
             "[[expect]]\nthat = 'view_changes == 0'",
             "'view_changes == 0'",
             "a service has latency",
