@@ -186,5 +186,9 @@ fn policies_are_compared_on_an_imported_trace() {
     let nobody = sandbox
         .tally(&["import", &invocations, "--function", "nobody"])
         .expect(2);
-    assert!(nobody.err.contains("the first of the file are"), "{}", nobody.err);
+    assert!(
+        nobody.err.contains("the first functions in the file are"),
+        "{}",
+        nobody.err
+    );
 }

@@ -19,7 +19,7 @@ use tally_tables::{Table, TableError};
 pub use synthetic::{SYNTHETIC_SEED, synthetic};
 
 /// Maximum problems reported per file.
-const MAX_PROBLEMS: usize = 20;
+const MAX_DIAGNOSTICS: usize = 20;
 
 /// The part of a trace to read.
 #[derive(Clone, Copy, Debug)]
@@ -37,9 +37,9 @@ pub struct TracePart<'n> {
 pub struct Recorded {
     /// Invocations in each minute; as many as wanted, unless the trace ends before.
     pub counts: Vec<u64>,
-    /// Mean execution time in milliseconds, if the trace tells it.
+    /// Mean execution time in milliseconds, if the trace has it.
     pub mean: Option<f64>,
-    /// Squared coefficient of variation of the execution times, if it is one function and the trace tells it.
+    /// Squared coefficient of variation of the execution times, if it is one function and the trace has it.
     pub variation: Option<f64>,
     /// The first and last minute of the whole trace in which the selected functions were invoked.
     pub busy: Option<(usize, usize)>,
@@ -118,10 +118,10 @@ impl<'n> Choice<'n> {
             _ if self.found => Ok(()),
             Some(wanted) => Err(TableError::new(
                 format!("there is no function `{}`", wanted.escape_debug()),
-                format!("the first of the file are {}", self.first.join(", ")),
+                format!("the first functions in the file are {}", self.first.join(", ")),
             )),
             None => Err(TableError::new(
-                "there are no functions in it",
+                "the file has no functions",
                 "is this the whole file?",
             )),
         }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Rate;
 
-/// How requests of one load arrive. All but `closed` are open loop: fixed before the run, whatever the platform does.
+/// How requests of one load arrive. All but `closed` are open loop: fixed before the run, whatever the target does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "pattern", rename_all = "lowercase")]
 pub enum Pattern {
@@ -74,25 +74,25 @@ pub enum Pattern {
         /// Mean length of a stay in the other.
         storm: Duration,
     },
-    /// As recorded: in each stretch exactly as many as were counted, at random moments. During the warm-up, at the rate of the first.
+    /// As recorded: in each bucket exactly as many as were counted, at random moments. During the warm-up, at the rate of the first.
     Trace {
-        /// Requests of each stretch of the trace.
+        /// The number of requests in each bucket.
         counts: Vec<u32>,
-        /// How long a stretch is played; what is left of the measure phase after the last one is silent.
+        /// The duration of a bucket. Nothing is sent after the last one.
         bucket: Duration,
     },
-    /// A number of users, each waits for its answer, thinks, and asks again.
+    /// Virtual users that each wait for a response, think, and send the next request.
     Closed {
         /// Number of users.
         users: u32,
-        /// Between an answer and the next request of the same user.
+        /// Between a response and the next request of the same user.
         think: Duration,
     },
 }
 
 impl Pattern {
     /// Describes the pattern; `time` formats durations.
-    pub fn says(&self, time: fn(Duration) -> String) -> String {
+    pub fn describe(&self, time: fn(Duration) -> String) -> String {
         match self {
             Self::Constant { rate } => format!("evenly {rate}"),
             Self::Poisson { rate } => format!("at random, {rate} on average"),
@@ -120,7 +120,7 @@ impl Pattern {
                 format!("at random, {base} for {calm} and {peak} for {storm} on average")
             }
             Self::Trace { counts, bucket } => {
-                format!("a trace of {} stretches of {}", counts.len(), time(*bucket))
+                format!("a trace of {} buckets of {}", counts.len(), time(*bucket))
             }
             Self::Closed { users, think } => format!("{users} users that think for {}", time(*think)),
         }

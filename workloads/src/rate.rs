@@ -1,10 +1,10 @@
-//! Requests per time.
+//! A request rate.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// Requests per time, exact to a millionth of a request per second.
+/// A request rate, exact to a millionth of a request per second.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Rate {

@@ -180,12 +180,12 @@ fn problems_are_told_where_they_are() {
         (
             INVOCATIONS.replace("1,2,3", "NaN,2,3"),
             DURATIONS.to_owned(),
-            "inv.csv: line 2, column `NaN`: this column has counts, and its name is no minute",
+            "inv.csv: line 2, column `NaN`: this column has counts, but its name is not a minute",
         ),
         (
             INVOCATIONS.to_owned(),
             DURATIONS.lines().next().unwrap_or_default().to_owned(),
-            "run.csv: there are names of columns and no execution times",
+            "run.csv: the file has a header but no execution times",
         ),
         (
             DURATIONS.to_owned(),
@@ -205,7 +205,7 @@ fn problems_are_told_where_they_are() {
     let nobody = told(read(INVOCATIONS, DURATIONS, only("nobody")));
     assert_eq!(
         nobody,
-        "inv.csv: there is no function `nobody`; the first of the file are fa, fb"
+        "inv.csv: there is no function `nobody`; the first functions in the file are fa, fb"
     );
 }
 

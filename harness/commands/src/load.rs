@@ -466,7 +466,7 @@ mod tests {
         let experiment = tally_config::parse(&text, &tally_config::Format::default())
             .unwrap_or_else(|problems| panic!("{text}\n{problems:#?}"));
         let service = experiment.service().unwrap();
-        let request = &service.asks[0].requests[0];
+        let request = &service.loads[0].requests[0];
         assert_eq!(request.line(), "POST /orders?a=1");
         assert_eq!(request.body.as_ref().unwrap().text(), "{\"key\": \"{{ id }}\"}");
         assert!(
@@ -511,8 +511,8 @@ mod tests {
                 .service()
                 .unwrap()
                 .clone();
-            assert!(service.is_called() && service.connection.http2);
-            assert_eq!(service.asks[0].requests[0].line(), "GRPC shop.Orders/Create");
+            assert!(service.is_grpc() && service.connection.http2);
+            assert_eq!(service.loads[0].requests[0].line(), "GRPC shop.Orders/Create");
             assert!(!text.contains("Content-Type"), "{text}");
         }
         let (entries, _) = written(&["grpc://127.0.0.1:50051/a.B/C", "-X", "PUT"]).unwrap_err();

@@ -93,13 +93,13 @@ fn changed(arm: &Entry, scaler_table: &str, diagnostics: &mut Diagnostics) -> Ve
             .at(
                 &arm.key_place,
                 "F0301",
-                format!("`{}` is not the name of an arm", arm.key.escape_debug()),
+                format!("`{}` is not a valid arm name", arm.key.escape_debug()),
             )
             .label("its name")
             .help("1 to 40 letters, digits, `-` and `_`");
     }
     let Value::Table(entries) = &arm.node.value else {
-        let help = "an arm is a table of what it changes: `target.command = [\"./orders-1.5\"]`";
+        let help = "an arm is a table of changes: `target.command = [\"./orders-1.5\"]`";
         return arm.node.wrong_type(help, diagnostics).unwrap_or_default();
     };
     for entry in entries
@@ -109,7 +109,7 @@ fn changed(arm: &Entry, scaler_table: &str, diagnostics: &mut Diagnostics) -> Ve
         let message = format!("`{}` is the same for all arms", entry.key);
         diagnostics
             .at(&entry.key_place, "F0210", message)
-            .label("without effect")
+            .label("no effect")
             .help("write it at the top of the file");
     }
     let change = |(path, leaf): (Vec<&str>, &Entry)| {

@@ -1,11 +1,11 @@
-//! Collects every problem of a file instead of stopping at the first.
+//! Collects all diagnostics of a file instead of stopping at the first.
 
 use tally_base::{Diagnostic, Span};
 
-/// The most problems that are reported for one file.
-const MAX_PROBLEMS: usize = 100;
+/// The maximum number of diagnostics for one file.
+const MAX_DIAGNOSTICS: usize = 100;
 
-/// The problems found so far.
+/// The diagnostics found so far.
 #[derive(Debug, Default)]
 pub struct Diagnostics {
     list: Vec<Diagnostic>,
@@ -13,12 +13,12 @@ pub struct Diagnostics {
 
 impl Diagnostics {
     pub(crate) fn push(&mut self, diagnostic: Diagnostic) {
-        if self.list.len() < MAX_PROBLEMS {
+        if self.list.len() < MAX_DIAGNOSTICS {
             self.list.push(diagnostic);
         }
     }
 
-    /// Adds a problem at a place that may be outside the file, in an override.
+    /// Adds a diagnostic at a place that may be outside the file, in an override.
     pub fn at(&mut self, place: &Place, code: &str, message: impl Into<String>) -> Draft<'_> {
         let mut diagnostic = Diagnostic::new(code, message);
         match (place.span, &place.set) {
@@ -45,9 +45,9 @@ impl Diagnostics {
 
     /// Reports that a name is used twice for a `what`.
     pub(crate) fn same_name(&mut self, place: &Place, what: &str, name: &str) {
-        self.at(place, "F0302", format!("there are two of the name `{name}`"))
-            .label("second one")
-            .help(format!("every {what} has a name of its own"));
+        self.at(place, "F0302", format!("the name `{name}` is used twice"))
+            .label("second use")
+            .help(format!("give each {what} a unique name"));
     }
 
     /// The number of diagnostics so far.
@@ -64,7 +64,7 @@ impl Diagnostics {
     }
 }
 
-/// A problem under construction; it is added when this value is dropped.
+/// A diagnostic under construction; it is added when this value is dropped.
 #[derive(Debug)]
 pub struct Draft<'a> {
     diagnostics: &'a mut Diagnostics,
@@ -110,7 +110,7 @@ impl Place {
         }
     }
 
-    /// The first byte, for problems that are about a whole file.
+    /// The first byte, for diagnostics about a whole file.
     pub(crate) const fn top() -> Self {
         Self::in_file(Span::new(0, 0))
     }
@@ -118,7 +118,7 @@ impl Place {
 
 pub use tally_base::did_you_mean;
 
-/// The remedy for a name that is not in `names`: the most similar one, or the whole list.
+/// The help for a name that is not in `names`: the most similar one, or the whole list.
 pub fn one_of<'a>(written: &str, names: impl IntoIterator<Item = &'a str> + Clone) -> String {
     match did_you_mean(written, names.clone()) {
         Some(name) => format!("did you mean `{name}`?"),

@@ -134,7 +134,7 @@ impl Document {
     }
 }
 
-/// The remedy for a line that is not TOML, such as typographic quotes copied from a web page.
+/// The help for a line that is not TOML, such as typographic quotes copied from a web page.
 fn remedy(source: &str, span: Span) -> &'static str {
     let start = source.get(..span.start).unwrap_or_default();
     let start = start.rfind('\n').map_or(0, |end| end + 1);
@@ -145,7 +145,7 @@ fn remedy(source: &str, span: Span) -> &'static str {
         .next()
         .unwrap_or_default();
     if line.trim_start().starts_with("```") {
-        "this line is of Markdown: leave it out"
+        "this line is a Markdown code fence: remove it"
     } else if line.contains(['\u{201c}', '\u{201d}', '\u{201e}', '\u{2018}', '\u{2019}']) {
         "this line has curly quotes: type straight ones"
     } else if line.contains(|c: char| c.is_whitespace() && !matches!(c, ' ' | '\t')) {

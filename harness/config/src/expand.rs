@@ -3,14 +3,16 @@
 use tally_base::nanos;
 use tally_workloads::{Arrivals, Fingerprint, Pattern, Span, Stream};
 
-use crate::{ClosedLoad, Experiment, Format, Load, MAX_SHOTS, Payload, Plan, PlannedLoad, Schedule, fault};
+use crate::{
+    ClosedLoad, Experiment, Format, Load, MAX_REQUESTS, Payload, Plan, PlannedLoad, Schedule, fault,
+};
 
 /// How many requests of each closed-loop user a fingerprint covers.
 const FINGERPRINTED_PER_USER: usize = 20;
 
 impl Plan {
     /// Makes the plan of a trial. Equal experiments give equal plans, and adding a load changes neither the due times nor the
-    /// payloads of the others. A plan never has more than [`MAX_SHOTS`] requests.
+    /// payloads of the others. A plan never has more than [`MAX_REQUESTS`] requests.
     pub fn expand(experiment: &Experiment, format: &Format) -> Self {
         let mut plan = Self {
             version: 1,
@@ -85,7 +87,7 @@ fn add_requests(experiment: &Experiment, index: u32, load: &Load, format: &Forma
         warmup: experiment.phases.warmup,
         measure: experiment.phases.measure,
     };
-    let room = (MAX_SHOTS as usize).saturating_sub(schedule.len());
+    let room = (MAX_REQUESTS as usize).saturating_sub(schedule.len());
     let expected = load.pattern.expected_requests(span.warmup, span.measure) as usize;
     schedule.reserve(expected.min(room));
     let plugin = format.plugin.filter(|_| experiment.service().is_none());

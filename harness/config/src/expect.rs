@@ -26,7 +26,7 @@ pub enum When {
     During(Option<String>),
     /// From the end of a fault to the next one, or to the end of the measure phase.
     After(Option<String>),
-    /// The measure phase without the time of faults.
+    /// The measure phase, excluding the faults.
     Steady,
     /// The whole trial, warm-up and drain included.
     Always,
@@ -103,7 +103,7 @@ pub(crate) fn read(
     let keys = &table.keys;
     let when = when(&keys.when, &table.place_of("when"), faults, diagnostics);
     if !keys.abort {
-        let help = "leave it out, or add `abort = true`";
+        let help = "remove it, or add `abort = true`";
         table.no_effect(&["grace"], "without `abort = true`", help, diagnostics);
     }
     let (that, node) = keys.that.as_ref()?;
@@ -116,10 +116,10 @@ pub(crate) fn read(
         .into_iter()
         .find(|metric| metric.is_per_fault());
     if let (When::Before | When::Steady, Some(metric)) = (&when, per_fault) {
-        let message = format!("`{metric}` is a time of faults, and `{when}` has none");
+        let message = format!("`{metric}` is measured per fault, and `{when}` contains no fault");
         table
             .invalid("when", "F0507", message, diagnostics)
-            .label("no fault is here")
+            .label("contains no fault")
             .help("leave `when` out, or write `during` or `after`");
     }
     Some(Expectation {
@@ -153,7 +153,7 @@ fn when(text: &str, place: &Place, faults: &[&str], diagnostics: &mut Diagnostic
                 .at(
                     place,
                     "F0206",
-                    format!("`{}` is not a time of a trial", text.escape_debug()),
+                    format!("`{}` is not a part of a trial", text.escape_debug()),
                 )
                 .label("unknown")
                 .help(help);

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tally_workloads::Pattern;
 
-use crate::units::{say_duration, say_number};
+use crate::units::{format_duration, format_number};
 use crate::{Experiment, Explanation, Format, Phases, Plan, When};
 
 /// Bytes on disk per request, compressed; the budget of the run directory.
@@ -57,9 +57,9 @@ fn write(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut String
         .as_ref()
         .filter(|compare| !compare.arms.is_empty())
         .map_or(1, |compare| compare.arms.len().max(2) as u32);
-    let played = experiment.trials.saturating_mul(arms);
-    let total = phases.total().saturating_mul(played);
-    let trials = if played == 1 {
+    let total_trials = experiment.trials.saturating_mul(arms);
+    let total = phases.total().saturating_mul(total_trials);
+    let trials = if total_trials == 1 {
         "1 trial".to_owned()
     } else if arms > 1 {
         format!("{} trials of each of {arms} arms", experiment.trials)
@@ -67,17 +67,20 @@ fn write(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut String
         format!("{} trials", experiment.trials)
     };
     let (noun, target) = match (experiment.service(), format.plugin) {
-        (Some(service), _) => ("service", service::explain(service, played, total)?),
+        (Some(service), _) => ("service", service::explain(service, total_trials, total)?),
         (None, Some(plugin)) => (plugin.name(), plugin.explain(experiment)),
         (None, None) => ("target", Explanation::default()),
     };
     writeln!(
         out,
         "{trials}, {} in all, without starting and stopping the {noun}",
-        say_duration(total)
+        format_duration(total)
     )?;
     if experiment.trials < 6 {
-        writeln!(out, "(fewer than 6 trials give values without intervals)")?;
+        writeln!(
+            out,
+            "(with fewer than 6 trials, results have no confidence intervals)"
+        )?;
     }
     write_arms(experiment, out)?;
     write!(out, "\n{}", target.target)?;
@@ -85,14 +88,14 @@ fn write(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut String
     writeln!(out, "\nRequests of one trial")?;
     for (planned, sends) in plan.loads.iter().zip(&target.loads) {
         let count = match planned.pattern {
-            Pattern::Closed { .. } => format!("as many as are answered, at most {}", target.max_closed),
+            Pattern::Closed { .. } => format!("closed loop, at most {}", target.max_closed),
             _ => format!("{} requests", planned.requests),
         };
         writeln!(
             out,
             "  {}: {count}, {}; {sends}",
             planned.name,
-            planned.pattern.says(say_duration)
+            planned.pattern.describe(format_duration)
         )?;
     }
     let bytes = plan.schedule.len() as u64 * BYTES_PER_REQUEST * u64::from(experiment.trials);
@@ -106,12 +109,12 @@ fn write(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut String
     for expectation in &experiment.expectations {
         let abort = match (expectation.abort, expectation.grace) {
             (false, _) => String::new(),
-            (true, Duration::ZERO) => "; stops the trial at once if not".to_owned(),
-            (true, grace) => format!("; stops the trial if not for {}", say_duration(grace)),
+            (true, Duration::ZERO) => "; stops the trial as soon as it is false".to_owned(),
+            (true, grace) => format!("; stops the trial if it is false for {}", format_duration(grace)),
         };
         let breaks = expectation.when == When::Before && !plan.faults.is_empty();
         let before = if breaks {
-            "; nothing is injected and the trial ends with exit code 6 if not"
+            "; if it is false, nothing is injected and the trial ends with exit code 6"
         } else {
             ""
         };
@@ -125,7 +128,7 @@ fn write(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut String
         writeln!(out, "  nothing: the run measures and cannot fail")?;
     }
     writeln!(out, "\nWould make it inconclusive")?;
-    for reason in spoilers(experiment, plan, target) {
+    for reason in inconclusive_reasons(experiment, plan, target) {
         writeln!(out, "  - {reason}")?;
     }
     Ok(())
@@ -141,10 +144,10 @@ fn timeline(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut Str
     if !warmup.is_zero() {
         lines.push((
             Duration::ZERO,
-            format!("warm-up for {}: load, not measured", say_duration(warmup)),
+            format!("warm-up for {}: load, not measured", format_duration(warmup)),
         ));
     }
-    lines.push((warmup, format!("measure for {}", say_duration(measure))));
+    lines.push((warmup, format!("measure for {}", format_duration(measure))));
     for load in &experiment.loads {
         if let Pattern::Burst {
             base,
@@ -182,8 +185,8 @@ fn timeline(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut Str
     lines.push((
         stop,
         format!(
-            "drain for {}: no new requests, answers come in",
-            say_duration(drain)
+            "drain for {}: no new requests, waiting for responses",
+            format_duration(drain)
         ),
     ));
     lines.push((experiment.phases.total(), "end".to_owned()));
@@ -193,13 +196,13 @@ fn timeline(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut Str
         writeln!(
             out,
             "  {:>8}  {line}",
-            format!("{}s", say_number(at.as_secs_f64()))
+            format!("{}s", format_number(at.as_secs_f64()))
         )?;
     }
     Ok(())
 }
 
-fn spoilers(experiment: &Experiment, plan: &Plan, target: Explanation) -> Vec<String> {
+fn inconclusive_reasons(experiment: &Experiment, plan: &Plan, target: Explanation) -> Vec<String> {
     let mut reasons = vec![
         "the generator is late: its p99.9 above 5 ms and above a tenth of the measured p99".to_owned(),
         "a metric of an expectation has no data".to_owned(),
@@ -213,7 +216,7 @@ fn spoilers(experiment: &Experiment, plan: &Plan, target: Explanation) -> Vec<St
     }
     for load in &plan.closed {
         reasons.push(format!(
-            "`{}` has no more requests before the measure phase ends: {} are the most of a closed load",
+            "`{}` runs out of requests before the measure phase ends: a closed-loop load has at most {}",
             load.name, target.max_closed
         ));
     }

@@ -86,7 +86,7 @@ impl FaultTable<'_> {
     /// Reports each of `keys` that the table has as belonging to other kinds.
     pub fn refuse_for_kind(&self, keys: &[&str], diagnostics: &mut Diagnostics) {
         let help = format!(
-            "it does not belong to `kind = \"{}\"`: leave it out",
+            "it does not belong to `kind = \"{}\"`: remove it",
             self.written_kind()
         );
         self.refuse(keys, &help, diagnostics);

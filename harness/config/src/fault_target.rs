@@ -117,7 +117,7 @@ impl FaultTarget for Service {
     fn selector_keys(&self) -> (&'static [&'static str], &'static str) {
         (
             &["program", "pick"],
-            "name one of the programs with `program`, or leave it out",
+            "name one of the programs with `program`, or remove it",
         )
     }
 
@@ -190,7 +190,7 @@ impl FaultTarget for Workload {
     fn selector_keys(&self) -> (&'static [&'static str], &'static str) {
         (
             &["selector"],
-            "the pods of a workload are chosen by `selector`: leave it out",
+            "the pods of a workload are chosen by `selector`: remove it",
         )
     }
 

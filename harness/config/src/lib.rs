@@ -48,7 +48,7 @@ pub use keys::{
     defaults, join, optional, required,
 };
 pub use load::Load;
-pub use plan::{ClosedLoad, MAX_CLOSED_SERVICE, MAX_SHOTS, Plan, PlannedLoad};
+pub use plan::{ClosedLoad, MAX_CLOSED_SERVICE, MAX_REQUESTS, Plan, PlannedLoad};
 pub use read::{MAX_FILE_BYTES, parse, parse_variant, parse_with};
 pub use schedule::{Payload, PlannedRequest, Schedule};
 pub use schema::schema;
@@ -58,6 +58,6 @@ pub use service::{
 };
 pub use share::Share;
 pub use tally_history::{Function, Metric};
-pub use units::{duration as parse_duration, say_duration};
+pub use units::{duration as parse_duration, format_duration};
 pub use vocabulary::{Meaning, meanings, vocabulary};
 pub use window::Window;

@@ -10,7 +10,7 @@ use crate::keys::{DAY, Flat, Kind, Table};
 use crate::service::RequestKeys;
 use crate::{Extension, choices, keys};
 
-/// A stream of requests. For a service, [`crate::Service::requests`] says what they are.
+/// A stream of requests. For a service, [`crate::Service::loads`] says what they are.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Load {
     /// Unique in the file; it also names the load's random streams.
@@ -22,7 +22,7 @@ pub struct Load {
     pub extension: Extension,
 }
 
-const ONE_LINE: &str = "`request` has method and path: `request = \"POST /orders\"`";
+const ONE_LINE: &str = "put the method and path in `request`: `request = \"POST /orders\"`";
 
 keys! {
     pub(crate) struct LoadKeys in "[[load]]" {
@@ -36,10 +36,10 @@ keys! {
         requests: Flat<RequestKeys>;
     }
     @instead {
-        "rps" => "`rate` says it: `rate = \"50/s\"`",
+        "rps" => "use `rate`: `rate = \"50/s\"`",
         "url" | "path" | "method" => ONE_LINE,
-        "json" => "`body` is the text that is sent: `body = '{\"key\": \"{{ id }}\"}'`",
-        "duration" => "every load lasts as long as `phases` at the top of the file",
+        "json" => "use `body`: `body = '{\"key\": \"{{ id }}\"}'`",
+        "duration" => "`phases`, at the top of the file, sets the duration of every load",
     }
 
     pub(crate) struct PatternKeys in "[[load]]" {
@@ -130,7 +130,7 @@ pub(crate) fn pattern(table: &Table<LoadKeys>, diagnostics: &mut Diagnostics) ->
                 .iter()
                 .filter(|owner| owner.keys().contains(&name));
             let help = format!(
-                "leave it out; it belongs to {}",
+                "remove it; it belongs to {}",
                 quoted(owners.map(|owner| owner.name()), " and ")
             );
             table.no_effect(&[name], &context, &help, diagnostics);

@@ -112,7 +112,7 @@ pub(crate) fn merge(
         );
         diagnostics
             .at(&changes.node.place, "F0203", message)
-            .help("write what changes as it stands in the file, such as `phases.measure = \"75s\"`");
+            .help("write each change as it would appear in the file, such as `phases.measure = \"75s\"`");
         return;
     };
     scope.check_spellings(&changes.node, diagnostics);
@@ -218,14 +218,14 @@ fn set_in_list(
                 .at(
                     place,
                     "F0211",
-                    format!("only values inside of `{list}.{which}` can be set"),
+                    format!("only values inside `{list}.{which}` can be set"),
                 )
                 .help(format!("write `--set {list}.{which}.KEY=VALUE`"));
         }
         None => {
             let known = names.iter().map(String::as_str).filter(|name| !name.is_empty());
             let help = if names.iter().all(String::is_empty) {
-                format!("there are {} of them, numbered from 0", names.len())
+                format!("the list has {} elements, numbered from 0", names.len())
             } else {
                 one_of(which, known.collect::<Vec<_>>())
             };

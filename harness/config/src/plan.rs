@@ -10,7 +10,7 @@ use tally_workloads::{Fingerprint, Pattern};
 use crate::{Extension, Phases, Schedule};
 
 /// The most requests of one trial.
-pub const MAX_SHOTS: u64 = 5_000_000;
+pub const MAX_REQUESTS: u64 = 5_000_000;
 /// The most requests of one closed-loop load on a service, for all its users together. A trial that uses them up is inconclusive.
 pub const MAX_CLOSED_SERVICE: u32 = 1_000_000;
 
@@ -30,7 +30,7 @@ pub struct Plan {
     /// Open-loop requests in the order they are due; `n` counts them from 0.
     #[serde(rename = "shots")]
     pub schedule: Schedule,
-    /// Closed loads, whose requests come when answers do.
+    /// Closed-loop loads, whose requests follow the responses.
     pub closed: Vec<ClosedLoad>,
     /// Faults in the order they start.
     pub faults: Vec<FaultSpec>,
@@ -49,7 +49,7 @@ pub struct PlannedLoad {
     pub requests: u64,
 }
 
-/// Users that wait for their answer, think, and ask again.
+/// Virtual users that each wait for a response, think, and send the next request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClosedLoad {
     /// Index into [`Plan::loads`].
@@ -60,7 +60,7 @@ pub struct ClosedLoad {
     pub seed: u64,
     /// How many users.
     pub users: u32,
-    /// Nanoseconds between an answer and the next request of the same user.
+    /// Nanoseconds between a response and the next request of the same user.
     pub think: u64,
     /// See [`crate::Load::extension`].
     #[serde(flatten)]

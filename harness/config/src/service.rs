@@ -1,4 +1,4 @@
-//! A user's service: where it is or how it is started, its requests, and the checks of its answers.
+//! A user's service: where it is or how it is started, its requests, and the checks of its responses.
 
 mod check;
 mod request;
@@ -32,9 +32,9 @@ pub use workload::{Workload, WorkloadKind, WorkloadName};
 pub(crate) use workload::{WorkloadSafety, read_safety};
 
 /// The help for a service's key in a file without `[target]`.
-pub const NEEDS_TARGET: &str = "it belongs to a service of your own: add `[target]`, or leave it out";
+pub const NEEDS_TARGET: &str = "it only applies to your own service: add `[target]`, or remove it";
 
-/// Folder of a stored run with copies of the files that its experiment names.
+/// The directory of a stored run that has copies of the files that its experiment names.
 pub const COPIES: &str = "files";
 
 /// The service under test.
@@ -56,7 +56,8 @@ pub struct Service {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready: Option<Request>,
     /// How long to wait for readiness.
-    pub patience: Duration,
+    #[serde(rename = "patience")]
+    pub ready_timeout: Duration,
     /// Default headers, added to every request that has no header of the same name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub headers: Vec<(String, Template)>,
@@ -66,11 +67,12 @@ pub struct Service {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proto: Option<Proto>,
     /// The requests of each load, in the order of the loads.
-    pub asks: Vec<RequestSpec>,
+    #[serde(rename = "asks")]
+    pub loads: Vec<RequestSpec>,
     /// In the order of the file.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub checks: Vec<ServiceCheck>,
-    /// The folder of the experiment file; paths in the file are relative to it.
+    /// The directory of the experiment file; paths in the file are relative to it.
     #[serde(skip)]
     pub folder: PathBuf,
     /// Hosts other than this machine that may receive load.
@@ -85,10 +87,10 @@ pub struct Program {
     pub name: String,
     /// The program and its arguments.
     pub command: Vec<Template>,
-    /// Variables of its environment, beside those of Tally's own.
+    /// Environment variables, in addition to Tally's own.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub environment: Vec<(String, Template)>,
-    /// Where it runs; the folder of the experiment file if there is none.
+    /// The working directory; that of the experiment file if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub folder: Option<PathBuf>,
 }
@@ -117,7 +119,8 @@ keys! {
         attempts: u16 = Kind::integer(1, 64), default 1;
         /// The maximum number of open connections, for all loads and the read-back together. If you set it, waiting for a
         /// connection counts as latency; if the default is reached, the trial is invalid.
-        most as "connections": u32 = Kind::integer(1, 20_000), default 1024;
+        #[serde(rename = "most")]
+        max_connections as "connections": u32 = Kind::integer(1, 20_000), default 1024;
         /// How many connections to open before the first request, so that latency excludes handshakes. A few spare connections
         /// then stay open too, which blocks a server that serves one connection at a time.
         #[serde(default, skip_serializing_if = "is_zero")]
@@ -129,8 +132,8 @@ keys! {
         #[serde(default)]
         redirects: u8 = Kind::integer(0, 50), default 0;
         /// The size limit of a response: headers and body, as sent.
-        #[serde(default = "max_response")]
-        max_answer as "max_response": u64 = Kind::size(1 << 10, 1 << 30), default "1MiB", alias "max_answer";
+        #[serde(rename = "max_answer", default = "max_response")]
+        max_response: u64 = Kind::size(1 << 10, 1 << 30), default "1MiB", alias "max_answer";
     }
     @derived {
         /// HTTP/2 instead of HTTP/1.1.
@@ -147,7 +150,7 @@ const fn is_zero(count: &u32) -> bool {
 }
 
 fn max_response() -> u64 {
-    Connection::default().max_answer
+    Connection::default().max_response
 }
 
 impl Default for Connection {
@@ -167,15 +170,15 @@ pub struct Proto {
 }
 
 impl Service {
-    /// Whether its methods are called by gRPC.
-    pub fn is_called(&self) -> bool {
-        self.asks
+    /// Whether its requests are gRPC calls.
+    pub fn is_grpc(&self) -> bool {
+        self.loads
             .iter()
             .flat_map(|spec| &spec.requests)
             .any(Request::is_call)
     }
 
-    /// The path of a file that the experiment names: in its folder, or among the copies of a stored run.
+    /// The path of a file that the experiment names: in its directory, or among the copies of a stored run.
     pub fn file(&self, named: &Path) -> PathBuf {
         let beside = self.folder.join(named);
         let copy = named.file_name().map(|name| self.folder.join(COPIES).join(name));
@@ -186,17 +189,17 @@ impl Service {
     /// Every file that the loads and the workload name.
     pub fn files(&self) -> impl Iterator<Item = &Path> {
         let data = self
-            .asks
+            .loads
             .iter()
-            .filter_map(|ask| ask.data.as_ref())
+            .filter_map(|spec| spec.data.as_ref())
             .map(|data| data.file.as_path());
         let manifest = self
             .workload
             .as_ref()
             .and_then(|workload| workload.manifest.as_deref());
-        let targets = self.asks.iter().filter_map(|ask| ask.targets.as_deref());
+        let targets = self.loads.iter().filter_map(|spec| spec.targets.as_deref());
         let proto = self.proto.as_ref().map(|proto| proto.file.as_path());
-        let bodies = self.asks.iter().flat_map(RequestSpec::body_files);
+        let bodies = self.loads.iter().flat_map(RequestSpec::body_files);
         data.chain(targets).chain(bodies).chain(manifest).chain(proto)
     }
 
@@ -220,13 +223,13 @@ impl Service {
     pub(crate) fn fingerprint(&self, arrivals: &str) -> String {
         let mut fingerprint = Fingerprint::default();
         fingerprint.add_fact("arrivals", arrivals);
-        for ask in &self.asks {
-            fingerprint.add_fact("ask", &ask.fingerprinted());
+        for spec in &self.loads {
+            fingerprint.add_fact("ask", &spec.fingerprinted());
         }
         fingerprint.finish()
     }
 
-    /// The checks of answers to `load`, or (with `after`) of the requests after it.
+    /// The checks of responses to `load`, or with `after` its read-backs.
     pub fn checks_of(&self, load: &str, after: bool) -> impl Iterator<Item = &ServiceCheck> {
         let fits = move |check: &&ServiceCheck| {
             check.after.is_some() == after && check.load.as_deref().is_none_or(|own| own == load)

@@ -20,7 +20,7 @@ pub(crate) fn rate(text: &str) -> Option<Rate> {
 }
 
 /// Formats a duration to three digits: `212 ms`, `1.5 s`, `2 min`.
-pub(crate) fn say_seconds(seconds: f64) -> String {
+pub(crate) fn format_seconds(seconds: f64) -> String {
     let size = seconds.abs();
     let (value, unit) = match size {
         _ if size == 0.0 => (0.0, "s"),
@@ -30,26 +30,29 @@ pub(crate) fn say_seconds(seconds: f64) -> String {
         _ if size < 120.0 => (seconds, "s"),
         _ => (seconds / 60.0, "min"),
     };
-    format!("{} {unit}", say_number(value))
+    format!("{} {unit}", format_number(value))
 }
 
 /// Formats a duration to three digits: `212 ms`, `1.5 s`, `2 min`.
-pub fn say_duration(duration: Duration) -> String {
-    say_seconds(duration.as_secs_f64())
+pub fn format_duration(duration: Duration) -> String {
+    format_seconds(duration.as_secs_f64())
 }
 
 /// Formats a percentage with two decimals, or more if it would otherwise round to 0 or 100 %.
-pub(crate) fn say_percent(value: f64) -> String {
-    let say = |digits: usize| {
+pub(crate) fn format_percent(value: f64) -> String {
+    let with_digits = |digits: usize| {
         let text = format!("{value:.digits$}");
         text.trim_end_matches('0').trim_end_matches('.').to_owned()
     };
     let is_plain = |text: &String| (text == "100") == (value >= 100.0) && (text == "0") == (value <= 0.0);
-    (2..=5).map(say).find(is_plain).unwrap_or_else(|| say(6))
+    (2..=5)
+        .map(with_digits)
+        .find(is_plain)
+        .unwrap_or_else(|| with_digits(6))
 }
 
 /// Formats integers exactly, and other numbers to about three significant digits.
-pub(crate) fn say_number(value: f64) -> String {
+pub(crate) fn format_number(value: f64) -> String {
     let size = value.abs();
     let digits = match size {
         _ if value.fract() == 0.0 => 0,
@@ -81,7 +84,7 @@ mod tests {
             (0.001, "0.001"),
             (99.9, "99.9"),
         ] {
-            assert_eq!(say_percent(value), text);
+            assert_eq!(format_percent(value), text);
         }
     }
 
@@ -150,9 +153,9 @@ mod tests {
     /// Numbers are formatted without insignificant digits.
     #[test]
     fn numbers_are_said_shortly() {
-        assert_eq!(say_seconds(0.2124), "212 ms");
-        assert_eq!(say_seconds(1.5), "1.5 s");
-        assert_eq!(say_number(0.9991), "0.9991");
-        assert_eq!(say_number(3.0), "3");
+        assert_eq!(format_seconds(0.2124), "212 ms");
+        assert_eq!(format_seconds(1.5), "1.5 s");
+        assert_eq!(format_number(0.9991), "0.9991");
+        assert_eq!(format_number(3.0), "3");
     }
 }

@@ -10,8 +10,8 @@ use tally_workloads::Pattern;
 
 use crate::diagnose::{Diagnostics, Place};
 use crate::keys::Reader;
-use crate::plan::MAX_SHOTS;
-use crate::units::say_duration;
+use crate::plan::MAX_REQUESTS;
+use crate::units::format_duration;
 use crate::{Experiment, Format, Function};
 
 /// The fewest trials that give a 95 % confidence interval by order statistics (`1 - 2/2^n >= 0.95`).
@@ -78,7 +78,7 @@ fn bursts(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostic
         let Pattern::Burst { at, length, .. } = load.pattern else {
             continue;
         };
-        let [begin, phase, left] = [at, measure, measure.saturating_sub(at)].map(say_duration);
+        let [begin, phase, left] = [at, measure, measure.saturating_sub(at)].map(format_duration);
         if at >= measure {
             let message = format!("the burst begins {begin} into a measure phase of {phase}");
             place
@@ -102,7 +102,7 @@ fn amount(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostic
         .loads
         .iter()
         .fold(0_u64, |sum, load| sum.saturating_add(of(&load.pattern)));
-    if total > MAX_SHOTS {
+    if total > MAX_REQUESTS {
         let largest = experiment
             .loads
             .iter()
@@ -111,9 +111,9 @@ fn amount(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostic
         let place = largest.map_or_else(Place::top, |(_, place)| place.place_of("name"));
         diagnostics
             .at(&place, "F0605", format!("a trial would have {total} requests"))
-            .label("most of them are from here")
+            .label("most of them come from this load")
             .help(format!(
-                "at most {MAX_SHOTS}: lower the rate or shorten `measure`"
+                "at most {MAX_REQUESTS}: lower the rate or shorten `measure`"
             ));
     }
 }
@@ -126,7 +126,7 @@ fn statistics(experiment: &Experiment, places: &Places, diagnostics: &mut Diagno
             .at(
                 &places.trials,
                 "F0801",
-                format!("{} trial(s) cannot tell arms apart", experiment.trials),
+                format!("{} trial(s) are too few to compare arms", experiment.trials),
             )
             .label("too few")
             .help(format!(
@@ -158,7 +158,7 @@ fn statistics(experiment: &Experiment, places: &Places, diagnostics: &mut Diagno
                 diagnostics
                     .at(place, "F0802", format!("{metric} of {requests} requests is only their maximum"))
                     .label("too few requests")
-                    .help(format!("it needs {needed} requests in the measure phase; measure longer, raise the rate or ask for a lower percentile"));
+                    .help(format!("it needs {needed} requests in the measure phase; measure longer, raise the rate or use a lower percentile"));
             }
         }
     }

@@ -29,7 +29,7 @@ pub struct Meaning {
 /// The topic headings for the values of keys.
 const TOPICS: &[(&str, &str)] = &[
     ("fault.kind", "Kinds of faults"),
-    ("fault.pick", "How many a fault hits"),
+    ("fault.pick", "How many instances a fault targets"),
     ("load.pattern", "Load patterns"),
 ];
 
@@ -38,14 +38,14 @@ const TIMES: &[Word] = &[
     ("measure", "The measure phase."),
     (
         "before",
-        "The measure phase up to the first fault, the warm-up if that is empty. If it does not hold, nothing is injected.",
+        "The measure phase up to the first fault, or the warm-up if that is empty. If the condition is false, nothing is injected.",
     ),
     ("during", "While a fault lasts; `during:NAME` for one of them."),
     (
         "after",
         "From the end of a fault to the next one; `after:NAME` for one of them.",
     ),
-    ("steady", "The measure phase without the time of faults."),
+    ("steady", "The measure phase, excluding the faults."),
     ("always", "The whole trial, warm-up and drain included."),
 ];
 
@@ -53,14 +53,17 @@ const TIMES: &[Word] = &[
 const FUNCTIONS: &[Word] = &[
     (
         "p99",
-        "A percentile, `p50` to `p99.99`: so many percent are not larger.",
+        "A percentile, `p50` to `p99.99`: that percentage of the values is no larger.",
     ),
     ("median", "The same as `p50`."),
     ("avg", "The arithmetic mean."),
-    ("min", "The smallest."),
-    ("max", "The largest."),
-    ("rate", "A counter over the requests that were due, 0 to 1."),
-    ("count", "How many."),
+    ("min", "The smallest value."),
+    ("max", "The largest value."),
+    (
+        "rate",
+        "A counter divided by the number of requests that were due: 0 to 1.",
+    ),
+    ("count", "The value of a counter."),
 ];
 
 /// Every name, topic by topic, each once per topic.
@@ -105,7 +108,7 @@ pub fn meanings(name: &str, format: &Format) -> Vec<Meaning> {
             spellings.any(|spelling| spelling.eq_ignore_ascii_case(own))
                 || numbered.as_deref() == Some(meaning.name)
         })
-        .chain(other.map(|word| Meaning::of("No metric, but", "", word)))
+        .chain(other.map(|word| Meaning::of("Not a metric", "", word)))
         .collect()
 }
 
@@ -140,7 +143,7 @@ fn everything(format: &Format) -> Vec<Meaning> {
     let (mut values, mut keys) = (Vec::new(), Vec::new());
     let topics = [TOPICS, format.plugin.map_or(&[], |plugin| plugin.topics())].concat();
     walk(FileKeys::SECTION, "", format, &topics, &mut values, &mut keys);
-    // The meanings that people ask for most come first, the rest in the order of the file.
+    // The most frequently used topics come first, the rest in the order of the file.
     values.sort_by_key(|value| {
         let known = topics.iter().position(|(place, _)| *place == value.place);
         known.unwrap_or(topics.len())

@@ -40,7 +40,7 @@ fn a_service_is_read_whole() {
     let experiment = parse(ORDERS, tally_faults::format()).unwrap();
     let service = experiment.service().unwrap();
     assert_eq!(service.programs[0].name, "service");
-    assert_eq!(service.asks[0].requests[0].line(), "POST /orders");
+    assert_eq!(service.loads[0].requests[0].line(), "POST /orders");
     assert_eq!(service.checks_of("create", false).count(), 1);
     assert_eq!(service.checks_of("create", true).count(), 1);
     assert_eq!(experiment.faults[0].selector.program.as_deref(), Some("service"));
@@ -60,7 +60,7 @@ fn a_service_is_read_whole() {
     );
     let words = tally_config::explain(&experiment, tally_faults::format());
     assert!(
-        words.contains("POST /orders, with the rows of users.csv round and round"),
+        words.contains("POST /orders, with the rows of users.csv in a cycle"),
         "{words}"
     );
 }
@@ -80,7 +80,7 @@ fn what_does_not_fit_is_told_at_its_place() {
             "request = \"POST /orders\"\n",
             "",
             "[[load]]",
-            "add `request = \"GET /\"`: what is asked",
+            "add `request = \"GET /\"`: the method and path to send",
         ),
         (
             "kind = \"kill\"",
@@ -104,7 +104,7 @@ fn what_does_not_fit_is_told_at_its_place() {
             "when = \"after\"",
             "",
             "request",
-            "add `when = \"after\"`, or leave it out",
+            "add `when = \"after\"`, or remove it",
         ),
         (
             "rate = \"20/s\"",

@@ -33,7 +33,10 @@ fn a_workload_is_asked_again_after_a_timeout() {
         .service()
         .unwrap()
         .clone();
-    assert!(service.patience > 2 * service.connection.timeout, "{service:#?}");
+    assert!(
+        service.ready_timeout > 2 * service.connection.timeout,
+        "{service:#?}"
+    );
 }
 
 /// A workload's settings are all read, survive a JSON round trip as in a stored run, and appear in the explanation.
@@ -95,11 +98,15 @@ fn what_a_workload_cannot_have_is_refused() {
         (
             "safety = { contexts = [\"kind-shop\"], min_ready = 2 }\n",
             "",
-            "on which cluster",
+            "which clusters may be used",
         ),
-        ("contexts = [\"kind-shop\"], ", "", "on which cluster"),
-        ("shop/deploy/checkout", "checkout", "names no workload"),
-        ("shop/deploy/checkout", "shop/pod/checkout", "no kind of workload"),
+        ("contexts = [\"kind-shop\"], ", "", "which clusters may be used"),
+        ("shop/deploy/checkout", "checkout", "is not a workload name"),
+        (
+            "shop/deploy/checkout",
+            "shop/pod/checkout",
+            "not a kind of workload",
+        ),
         (
             "\"shop/deploy/checkout\"",
             "\"shop/deploy/checkout\"\ncommand = [\"./x\"]",

@@ -30,7 +30,7 @@ impl FaultFamily for Command {
     const KEYS: &[Key] = Keys::SECTION.keys;
 
     fn parse(fault: &FaultTable<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
-        fault.refuse(&["pick"], "its commands are run once: leave it out", diagnostics);
+        fault.refuse(&["pick"], "its commands are run once: remove it", diagnostics);
         let example =
             "add what begins the fault: `do = [\"fallocate\", \"-l\", \"1G\", \"{{ folder }}/full\"]`";
         fault.require("do", example, diagnostics);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tally_config::{
-    Diagnostics, FaultFamily, FaultTable, HOUR, Key, Kind, Service, Word, keys, say_duration,
+    Diagnostics, FaultFamily, FaultTable, HOUR, Key, Kind, Service, Word, format_duration, keys,
 };
 use tally_core::{Capability, DiskFault, FaultAction, KindInfo, Primitive};
 use tally_request::{Name, Template};
@@ -70,7 +70,7 @@ impl FaultFamily for Disk {
         } else if fault.service.is_some() {
             fault.refuse(
                 &["cache"],
-                "the disk of a program keeps everything that was synced: leave it out",
+                "the disk of a program keeps everything that was synced: remove it",
                 diagnostics,
             );
         }
@@ -125,9 +125,9 @@ impl FaultAction for Disk {
 
     fn details(&self) -> String {
         match self.0 {
-            DiskFault::Slow(delay) => format!("{} more for each sync", say_duration(delay)),
+            DiskFault::Slow(delay) => format!("{} more for each sync", format_duration(delay)),
             DiskFault::PowerLoss(cache) if !cache.is_zero() => {
-                format!("with what was synced in the last {}", say_duration(cache))
+                format!("with what was synced in the last {}", format_duration(cache))
             }
             _ => String::new(),
         }

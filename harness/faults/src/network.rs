@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tally_config::{
-    Diagnostics, FaultFamily, FaultTable, HOUR, Key, Kind, Service, Word, keys, one_of, say_duration,
+    Diagnostics, FaultFamily, FaultTable, HOUR, Key, Kind, Service, Word, format_duration, keys, one_of,
 };
 use tally_core::{Capability, Direction, FaultAction, KindInfo, NetworkFailure, NetworkFault, Primitive};
 
@@ -102,7 +102,7 @@ impl FaultFamily for Network {
                 "members exchange messages, each with all others: `delay` and `loss` make that slow",
             )
         } else {
-            (&["from"], "a pod is cut off from all others: leave it out")
+            (&["from"], "a pod is cut off from all others: remove it")
         };
         fault.refuse(unusable, help, diagnostics);
         let before = diagnostics.count();
@@ -117,16 +117,12 @@ impl FaultFamily for Network {
             _ => NetworkFailure::HalfOpen,
         };
         if fault.kind != SLOW {
-            fault.refuse(
-                OF_SLOW,
-                "it belongs to `kind = \"slow\"`: leave it out",
-                diagnostics,
-            );
+            fault.refuse(OF_SLOW, "it belongs to `kind = \"slow\"`: remove it", diagnostics);
         }
         if fault.kind.needs != Capability::Traffic {
             fault.refuse(
                 &["direction"],
-                "it belongs to `slow` and `blackhole`: leave it out",
+                "it belongs to `slow` and `blackhole`: remove it",
                 diagnostics,
             );
         }
@@ -253,7 +249,7 @@ impl FaultAction for Network {
             parts.extend(
                 times
                     .filter(|(time, _)| !time.is_zero())
-                    .map(|(time, what)| format!("{} {what}", say_duration(time))),
+                    .map(|(time, what)| format!("{} {what}", format_duration(time))),
             );
             parts.extend(bandwidth.map(|bytes| format!("{bytes} bytes per second")));
             let shares = [

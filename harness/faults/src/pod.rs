@@ -36,7 +36,7 @@ impl FaultFamily for Pod {
         if fault.kind == ROLLOUT {
             fault.refuse(
                 &["selector"],
-                "this fault hits the whole workload: leave it out",
+                "this fault hits the whole workload: remove it",
                 diagnostics,
             );
         }

@@ -181,7 +181,7 @@ fn a_new_kind_has_diagnostics_a_schema_and_an_explanation() {
     for (target, fault, message) in [
         (URL, "kind = \"throttle\"", "`kbits` is missing in [[fault]]"),
         (URL, "kind = \"throttle\"\nkbits = 0", "`kbits` cannot be 0"),
-        (URL, "kind = \"reset\"\nkbits = 64", "`kbits` means nothing here"),
+        (URL, "kind = \"reset\"\nkbits = 64", "`kbits` has no effect here"),
         (
             workload,
             THROTTLE,

@@ -71,7 +71,7 @@ fn experiment(protocol: &str, episodes: usize) -> String {
     let mut text = format!(
         "version = 1\nname = \"reaction\"\nphases = {{ measure = \"{}ms\", drain = \"10s\" }}\n\n\
          [platform]\nprotocol = \"{protocol}\"\nscaler = \"threshold\"\nthreshold = 4\nmin = 1\nmax = 2\n\
-         scale-down-after = \"300ms\"\nwork = {{ kind = \"delay\", mean = \"20ms\", dist = \"fixed\" }}\n",
+         scale_down_after = \"300ms\"\nwork = {{ kind = \"delay\", mean = \"20ms\", dist = \"fixed\" }}\n",
         episodes * PERIOD * 400
     );
     for (place, sign) in ["+", "-", "*", "/"].into_iter().enumerate() {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use tally_tables::{Record, Table, TableError};
 
-use super::MAX_PROBLEMS;
+use super::MAX_DIAGNOSTICS;
 
 /// What is known of the execution times of a function.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -58,12 +58,12 @@ impl Known {
                 Ok(_) => {}
                 Err(problem) => problems.push(problem),
             }
-            if problems.len() >= MAX_PROBLEMS {
+            if problems.len() >= MAX_DIAGNOSTICS {
                 break;
             }
         }
         if rows == 0 {
-            let message = "there are names of columns and no execution times";
+            let message = "the file has a header but no execution times";
             return Err(TableError::new(message, "is this the whole file?").of(table.file()));
         }
         Ok(known)

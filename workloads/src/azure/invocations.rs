@@ -2,7 +2,7 @@
 
 use tally_tables::{Table, TableError};
 
-use super::{Choice, MAX_PROBLEMS, Recorded, TracePart};
+use super::{Choice, MAX_DIAGNOSTICS, Recorded, TracePart};
 
 /// Reads the table and counts what is wanted by the minute in which it began.
 pub(super) fn read(
@@ -12,7 +12,7 @@ pub(super) fn read(
     problems: &mut Vec<TableError>,
 ) -> Result<Recorded, TableError> {
     if let Some(durations) = durations {
-        let message = "the trace tells of each invocation how long it took";
+        let message = "the trace already has the duration of each invocation";
         return Err(TableError::new(message, "leave out the file of execution times").of(durations.file()));
     }
     let [app, function] = [table.column("app")?, table.column("func")?];
@@ -22,7 +22,7 @@ pub(super) fn read(
     let mut times = Times::default();
     let mut last = 0;
     while let Some(record) = table.advance()? {
-        if problems.len() >= MAX_PROBLEMS {
+        if problems.len() >= MAX_DIAGNOSTICS {
             break;
         }
         let (end, duration) = match (record.number(end), record.number(duration)) {

@@ -3,7 +3,7 @@
 use tally_tables::{Record, Table, TableError};
 
 use super::durations::Known;
-use super::{Choice, MAX_PROBLEMS, Recorded, TracePart};
+use super::{Choice, MAX_DIAGNOSTICS, Recorded, TracePart};
 
 /// Names of the columns that are not minutes.
 const NAMES: [&str; 4] = ["HashOwner", "HashApp", "HashFunction", "Trigger"];
@@ -36,7 +36,7 @@ pub(super) fn read(
     let mut counts = Vec::with_capacity(minutes.len());
     // A totals row lacks names that all functions have, and either equals their sum or is labelled as a total.
     while let Some(record) = table.advance()? {
-        if problems.len() >= MAX_PROBLEMS {
+        if problems.len() >= MAX_DIAGNOSTICS {
             break;
         }
         let name = record.text(function)?;
@@ -66,8 +66,12 @@ pub(super) fn read(
         let total: u64 = counts.iter().fold(0, |sum, count| sum.saturating_add(*count));
         let is_stray = |column: &&usize| record.count(**column).is_ok_and(|count| count != total);
         if let Some(column) = strays.iter().find(is_stray) {
-            let help = "name it as the others are, `1`, `2` and so on, or leave it out";
-            return Err(record.problem(*column, "this column has counts, and its name is no minute", help));
+            let help = "name it as the others are, `1`, `2` and so on, or remove it";
+            return Err(record.problem(
+                *column,
+                "this column has counts, but its name is not a minute",
+                help,
+            ));
         }
         names.retain(has);
         for (sum, count) in all.iter_mut().zip(&counts) {

@@ -114,8 +114,8 @@ impl Term {
     /// `unit` is that of both sides: `0.99` is 99% beside a share.
     fn show(&self, value: Option<f64>, unit: Unit) -> String {
         match (self, value) {
-            (Self::Constant { value, .. }, _) => unit.say(*value),
-            (_, Some(value)) => format!("{self} = {}", unit.say(value)),
+            (Self::Constant { value, .. }, _) => unit.with_digits(*value),
+            (_, Some(value)) => format!("{self} = {}", unit.with_digits(value)),
             (_, None) => format!("{self} = no data"),
         }
     }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::units::{say_number, say_percent, say_seconds};
+use crate::units::{format_number, format_percent, format_seconds};
 
 /// The dimension of a term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -61,14 +61,16 @@ impl Unit {
     }
 
     /// Formats a value of this unit for display.
-    pub fn say(self, value: f64) -> String {
+    pub fn with_digits(self, value: f64) -> String {
         match self {
-            Self::Number | Self::Count => say_number(value),
-            Self::Share => format!("{}%", say_percent(value * 100.0)),
-            Self::Time => say_seconds(value),
-            Self::Bytes if value.abs() >= 1_048_576.0 => format!("{} MiB", say_number(value / 1_048_576.0)),
-            Self::Bytes if value.abs() >= 1_024.0 => format!("{} KiB", say_number(value / 1_024.0)),
-            Self::Bytes => format!("{} B", say_number(value)),
+            Self::Number | Self::Count => format_number(value),
+            Self::Share => format!("{}%", format_percent(value * 100.0)),
+            Self::Time => format_seconds(value),
+            Self::Bytes if value.abs() >= 1_048_576.0 => {
+                format!("{} MiB", format_number(value / 1_048_576.0))
+            }
+            Self::Bytes if value.abs() >= 1_024.0 => format!("{} KiB", format_number(value / 1_024.0)),
+            Self::Bytes => format!("{} B", format_number(value)),
         }
     }
 }

@@ -3,10 +3,10 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use crate::units::say_duration;
+use crate::units::format_duration;
 use crate::{Explanation, MAX_CLOSED_SERVICE, RequestSpec, RowOrder, Service};
 
-/// How long a HorizontalPodAutoscaler remembers load unless `behavior` says otherwise, plus the reconciles that it needs after
+/// The default stabilization window of a HorizontalPodAutoscaler, plus the reconciles that it needs after
 /// that.
 const REST: Duration = Duration::from_mins(6);
 /// How long a recreated autoscaler takes to reconcile twice.
@@ -20,7 +20,7 @@ pub(super) fn explain(
 ) -> Result<Explanation, std::fmt::Error> {
     let mut target = String::new();
     write(service, trials, phases, &mut target)?;
-    let loads = service.asks.iter().map(ask).collect();
+    let loads = service.loads.iter().map(spec).collect();
     Ok(Explanation {
         target,
         loads,
@@ -40,15 +40,15 @@ fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> 
         writeln!(out, "  {} is started: {}", program.name, words.join(" "))?;
     }
     match (&service.url, &service.workload) {
-        (Some(url), _) => writeln!(out, "  asked at {url}")?,
+        (Some(url), _) => writeln!(out, "  requests go to {url}")?,
         (None, Some(workload)) if workload.port_forward => {
-            writeln!(out, "  asked through a port-forward to its pods")?;
+            writeln!(out, "  requests go through a port-forward to its pods")?;
         }
-        (None, Some(_)) => writeln!(out, "  asked at the node port of its Service")?,
+        (None, Some(_)) => writeln!(out, "  requests go to the node port of its Service")?,
         (None, None) if service.managed.is_some() => {
             writeln!(out, "  its address is looked up when a trial begins")?;
         }
-        (None, None) => writeln!(out, "  asked at the port it gets")?,
+        (None, None) => writeln!(out, "  requests go to the port that Tally assigns to it")?,
     }
     if let Some(managed) = &service.managed {
         writeln!(out, "  it is the {} {}", managed.runtime.noun(), managed.name)?;
@@ -56,7 +56,7 @@ fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> 
     if let Some(workload) = &service.workload {
         let contexts = workload.contexts.join(" or ");
         writeln!(out, "  it is {} on {contexts}", workload.object)?;
-        let recreating = say_duration(RECREATE.saturating_mul(trials).saturating_add(phases));
+        let recreating = format_duration(RECREATE.saturating_mul(trials).saturating_add(phases));
         if workload.recreate_autoscaler {
             writeln!(
                 out,
@@ -65,9 +65,9 @@ fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> 
         } else if trials > 1 {
             writeln!(
                 out,
-                "  between trials its autoscaler must forget the load, so the run takes about {}: less with a shorter \
+                "  between trials its autoscaler's stabilization window must pass, so the run takes about {}: less with a shorter \
                  scaleDown.stabilizationWindowSeconds, and {recreating} with `recreate_autoscaler = true` in [safety]",
-                say_duration(REST.saturating_mul(trials - 1).saturating_add(phases))
+                format_duration(REST.saturating_mul(trials - 1).saturating_add(phases))
             )?;
         }
         if let Some(patch) = &workload.patch {
@@ -80,16 +80,16 @@ fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> 
         if let Some(manifest) = &workload.manifest {
             writeln!(
                 out,
-                "  with what {} says, and as it was after each trial",
+                "  {} is applied for each trial and reverted after it",
                 manifest.display()
             )?;
         }
     }
     for check in &service.checks {
         let about = match (&check.after, &check.load) {
-            (Some(after), _) => format!("afterwards by `{}`", after.request.line()),
-            (None, Some(load)) => format!("every answer to {load}"),
-            (None, None) => "every answer".to_owned(),
+            (Some(after), _) => format!("read back with `{}`", after.request.line()),
+            (None, Some(load)) => format!("every response to {load}"),
+            (None, None) => "every response".to_owned(),
         };
         writeln!(out, "  {}: {} ({about})", check.name, check.that.text())?;
     }
@@ -97,17 +97,17 @@ fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> 
 }
 
 /// Describes the requests of a load.
-fn ask(ask: &RequestSpec) -> String {
-    let what = match (&ask.requests[..], &ask.targets) {
+fn spec(spec: &RequestSpec) -> String {
+    let what = match (&spec.requests[..], &spec.targets) {
         (_, Some(file)) => format!("the requests of {}", file.display()),
         ([one], None) => one.line(),
-        (several, None) => format!("{} requests in turns", several.len()),
+        (several, None) => format!("{} requests in rotation", several.len()),
     };
-    match &ask.data {
+    match &spec.data {
         None => what,
         Some(data) => {
             let order = match data.order {
-                RowOrder::Circular => "round and round",
+                RowOrder::Circular => "in a cycle",
                 RowOrder::Queue => "each once",
                 RowOrder::Random => "at random",
             };

@@ -283,10 +283,10 @@ impl Reader {
     /// Reports each of `keys` that the file gives: "`key` has no effect `context`".
     pub fn no_effect(&self, keys: &[&str], context: &str, help: &str, diagnostics: &mut Diagnostics) {
         for entry in keys.iter().filter_map(|key| self.entry(key)) {
-            let message = format!("`{}` means nothing {context}", entry.key);
+            let message = format!("`{}` has no effect {context}", entry.key);
             diagnostics
                 .at(&entry.key_place, "F0210", message)
-                .label("without effect")
+                .label("no effect")
                 .help(help);
         }
     }
@@ -305,7 +305,7 @@ impl Reader {
     /// Reports each of `keys` that the file gives without `needed`.
     pub fn only_with(&self, keys: &[&str], needed: &str, diagnostics: &mut Diagnostics) {
         if !self.has(needed) {
-            let help = format!("add `{needed}`, or leave it out");
+            let help = format!("add `{needed}`, or remove it");
             self.no_effect(keys, &format!("without `{needed}`"), &help, diagnostics);
         }
     }
@@ -322,7 +322,7 @@ impl Reader {
         if both {
             diagnostics
                 .at(&self.key_place(second), "F0210", message)
-                .label("second one")
+                .label("second use")
                 .help(help);
         }
         both

@@ -159,7 +159,11 @@ impl<'a> Field<'a> {
             return Some(());
         };
         diagnostics
-            .at(&item.place, "F0205", format!("`{}` cannot have this", self.name))
+            .at(
+                &item.place,
+                "F0205",
+                format!("`{}` has an invalid element", self.name),
+            )
             .label("not a count")
             .help(format!("every element is an integer from 0 to {MAX_COUNT}"));
         None
@@ -190,11 +194,11 @@ impl FromValue for String {
                 .at(
                     &field.node.place,
                     "F0301",
-                    format!("`{text}` cannot be the name of a folder of runs"),
+                    format!("`{text}` cannot name a directory of runs"),
                 )
-                .label("commands would take it for something else")
+                .label("reserved on the command line")
                 .help(format!(
-                    "it begins with a letter or digit, and is not {}",
+                    "it must start with a letter or digit, and cannot be {}",
                     RESERVED.join(" or ")
                 ));
             return None;
@@ -274,7 +278,7 @@ impl FromValue for Duration {
         if (min..=max).contains(&duration) {
             return Some(duration);
         }
-        let [min, max] = [min, max].map(units::say_duration);
+        let [min, max] = [min, max].map(units::format_duration);
         field.out_of_bounds(&format!("a duration from {min} to {max}"), diagnostics)
     }
 }

@@ -27,7 +27,7 @@ keys! {
         schedule: Option<String> = Kind::Name;
     }
     @instead {
-        "does" => "`kind` says what is done; leave it out",
+        "does" => "`kind` says what is done; remove it",
         "type" => "`kind` says what is broken: `kind = \"kill\"`",
         "target" => "`program` says which program is hit",
         "start" => "`at` says when it begins: `at = \"5s\"`",
@@ -127,7 +127,7 @@ fn select(
     foreign.sort_unstable();
     foreign.dedup();
     if kind.is_some_and(|kind| kind.needs == Capability::Host) {
-        table.refuse(&foreign, "it hits the whole host: leave it out", diagnostics);
+        table.refuse(&foreign, "it hits the whole host: remove it", diagnostics);
         return Some(Selector::among(vec![HOST.to_owned()], Pick::One));
     }
     let (own, hint) = target.selector_keys();

@@ -44,9 +44,9 @@ keys! {
         safety: Option<Table<SafetyKeys>>;
     }
     @instead {
-        "duration" => "`phases` says how long everything lasts: `phases = { measure = \"30s\" }`",
-        "scenarios" => "requests are `[[load]]` tables",
-        "thresholds" => "what must hold are `[[expect]]` tables",
+        "duration" => "use `phases`: `phases = { measure = \"30s\" }`",
+        "scenarios" => "use `[[load]]` tables",
+        "thresholds" => "use `[[expect]]` tables",
     }
 
     pub(crate) struct SafetyKeys in "[safety]" {
@@ -208,7 +208,7 @@ fn read_loads(
             continue;
         };
         match (&mut service, spec) {
-            (Some(service), Some(spec)) => service.asks.push(spec),
+            (Some(service), Some(spec)) => service.loads.push(spec),
             (Some(_), None) => continue,
             (None, _) => {}
         }

@@ -11,17 +11,17 @@ use crate::document::Node;
 use crate::keys::{HOUR, Kind, Table};
 use crate::{choices, keys};
 
-/// What must be true of answers.
+/// A condition that responses must meet.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ServiceCheck {
     /// Its name, unique in the file.
     pub name: String,
     /// The condition.
     pub that: Check,
-    /// Only answers to this load.
+    /// Check only the responses to this load.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load: Option<String>,
-    /// The read-back request; none if the check applies to the load's own answers.
+    /// The read-back request; none if the check applies to the load's own responses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<ReadBack>,
 }
@@ -74,7 +74,7 @@ keys! {
         /// after: fail the run if a write is missing at first and appears later. Otherwise it is reported as late.
         read_your_writes: bool, default false;
     }
-    @instead { "status" | "expect" => "`that` has the whole condition: `that = \"status == 200\"`" }
+    @instead { "status" | "expect" => "put the whole condition in `that`: `that = \"status == 200\"`" }
 }
 
 /// Reads the checks of a file; their conditions are about gRPC responses if `is_grpc`.
@@ -100,11 +100,11 @@ pub(crate) fn read_checks(
         if keys.when == Moment::Response {
             let (only_after, help) = (
                 ["request", "count", "within", "read_your_writes"],
-                "add `when = \"after\"`, or leave it out",
+                "add `when = \"after\"`, or remove it",
             );
-            table.no_effect(&only_after, "for answers to the load", help, diagnostics);
+            table.no_effect(&only_after, "for responses to the load", help, diagnostics);
         } else if !table.has("request") {
-            let help = "add what is asked again: `request = \"GET /orders/{{ id }}\"`";
+            let help = "add the read-back request: `request = \"GET /orders/{{ id }}\"`";
             table.lacks("`request` is missing for `when = \"after\"`", help, diagnostics);
         }
         let (Some(name), Some(that)) = (keys.name.clone(), that) else {

@@ -22,7 +22,7 @@ pub struct RequestSpec {
     /// The key that each request reads or writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub register: Option<Register>,
-    /// The expression that extracts the id of the created object from an answer: `json('$.id')`.
+    /// The expression that extracts the id of the created object from a response: `json('$.id')`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capture: Option<Check>,
     /// A table, a row for each request.
@@ -52,18 +52,18 @@ impl RequestSpec {
 
     /// What the fingerprint covers of it.
     pub(super) fn fingerprinted(&self) -> String {
-        let mut ask = self.clone();
-        if ask.contents.is_some() {
-            let bodies = ask
+        let mut spec = self.clone();
+        if spec.contents.is_some() {
+            let bodies = spec
                 .requests
                 .iter_mut()
                 .filter_map(|request| request.body_file.as_mut());
-            let data = ask.data.as_mut().map(|data| &mut data.file);
-            for path in bodies.chain(data).chain(&mut ask.targets) {
+            let data = spec.data.as_mut().map(|data| &mut data.file);
+            for path in bodies.chain(data).chain(&mut spec.targets) {
                 *path = PathBuf::new();
             }
         }
-        serde_json::to_string(&ask).unwrap_or_default()
+        serde_json::to_string(&spec).unwrap_or_default()
     }
 }
 
@@ -78,11 +78,11 @@ pub enum Register {
         /// What is written.
         value: Template,
     },
-    /// A read; the answer contains the value.
+    /// A read; the response contains the value.
     Reads {
         /// The key.
         key: Template,
-        /// The expression for the value in the answer: `json('$.value')`, `body`.
+        /// The expression for the value in the response: `json('$.value')`, `body`.
         value: Check,
     },
 }
@@ -90,7 +90,7 @@ pub enum Register {
 /// A table of values.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Data {
-    /// A CSV or JSON Lines file, relative to the folder of the experiment file.
+    /// A CSV or JSON Lines file, relative to the directory of the experiment file.
     pub file: PathBuf,
     /// Which row comes next.
     pub order: RowOrder,
@@ -193,7 +193,7 @@ impl RequestKeys {
         let Some(first) = sources.next() else {
             load.lacks(
                 "`request` is missing in [[load]]",
-                "add `request = \"GET /\"`: what is asked",
+                "add `request = \"GET /\"`: the method and path to send",
                 diagnostics,
             );
             return None;
@@ -209,7 +209,7 @@ impl RequestKeys {
             return None;
         }
         if first == "requests" && requests.is_empty() {
-            load.invalid("requests", "F0205", "this list has no request", diagnostics)
+            load.invalid("requests", "F0205", "the list of requests is empty", diagnostics)
                 .label("empty")
                 .help("write `[[load.requests]]` with `request = \"GET /\"` below it");
         }
@@ -338,7 +338,7 @@ impl FromValue for CommandLine {
         };
         if items.is_empty() {
             diagnostics
-                .at(&field.node.place, "F0205", "an empty command starts nothing")
+                .at(&field.node.place, "F0205", "the command is empty")
                 .label("empty")
                 .help("write the program first: `[\"./orders\", \"--port\", \"{{ port }}\"]`");
         }

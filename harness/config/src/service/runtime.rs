@@ -1,4 +1,4 @@
-//! Runtimes: what runs a service that Tally does not start itself, such as Docker. `harness/targets/service/src/docker.rs` is the target for Docker.
+//! Runtimes run a service that Tally does not start itself, such as Docker. `harness/targets/service/src/docker.rs` is the target for Docker.
 
 use std::collections::BTreeMap;
 
@@ -64,7 +64,7 @@ pub(crate) fn read(top: &Reader, table: &Reader, diagnostics: &mut Diagnostics) 
     let chosen = ALL.iter().find(|(_, keys)| table.has(keys[0]));
     for (runtime, keys) in ALL.iter().filter(|other| Some(*other) != chosen) {
         let help = format!(
-            "it belongs to a {}, which `{}` names: leave it out",
+            "it belongs to a {}, which `{}` names: remove it",
             runtime.noun(),
             keys[0]
         );
@@ -72,7 +72,7 @@ pub(crate) fn read(top: &Reader, table: &Reader, diagnostics: &mut Diagnostics) 
     }
     let &(runtime, keys) = chosen?;
     let help = format!(
-        "the target is a {} that runs already: leave it out",
+        "the target is a {} that is already running: remove it",
         runtime.noun()
     );
     table.refuse(

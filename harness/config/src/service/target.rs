@@ -55,11 +55,11 @@ keys! {
         _runtime: Flat<RuntimeKeys>;
     }
     @instead {
-        "base_url" => "`url` says where the service is",
-        "host" => "`url` says where the service is: `url = \"http://127.0.0.1:8080\"`",
-        "cmd" | "args" => "`command` is the program with its arguments: `command = [\"./orders\", \"--port\", \"{{ port }}\"]`",
-        "env" => "`environment` has the variables of the program",
-        "cwd" => "`working_dir` says where the program runs",
+        "base_url" => "use `url`",
+        "host" => "use `url`: `url = \"http://127.0.0.1:8080\"`",
+        "cmd" | "args" => "put the program and its arguments in `command`: `command = [\"./orders\", \"--port\", \"{{ port }}\"]`",
+        "env" => "use `environment`",
+        "cwd" => "use `working_dir`",
     }
 
     pub(crate) struct ProgramKeys in "[[program]]" {
@@ -95,8 +95,8 @@ pub(crate) fn read_target(
         && programs.is_empty()
         && !["url", "command", "workload"].iter().any(|key| target.has(key))
     {
-        let help = "add `url = \"http://127.0.0.1:8080\"`, or `command` to have it started";
-        target.lacks("nobody knows where the service is", help, diagnostics);
+        let help = "add `url = \"http://127.0.0.1:8080\"`, or a `command` that starts it";
+        target.lacks("[target] does not say where the service is", help, diagnostics);
     }
     if keys.cert.is_some() != keys.key.is_some() {
         let (one, other) = if keys.key.is_some() {
@@ -126,7 +126,7 @@ pub(crate) fn read_target(
         managed,
         programs,
         ready: keys.ready.clone(),
-        patience: keys.ready_timeout.unwrap_or(wait),
+        ready_timeout: keys.ready_timeout.unwrap_or(wait),
         headers: keys.headers.clone(),
         connection: Connection {
             http2: is_grpc || keys.http == Some(Http::Two),
@@ -137,7 +137,7 @@ pub(crate) fn read_target(
             file,
             folders: keys.import_paths.clone(),
         }),
-        asks: Vec::new(),
+        loads: Vec::new(),
         checks: Vec::new(),
         folder: PathBuf::new(),
         hosts: Vec::new(),
@@ -220,21 +220,25 @@ fn is_grpc(file: &Reader, target: &Table<TargetKeys>, diagnostics: &mut Diagnost
     };
     let (calls, others): (Vec<&Node>, Vec<&Node>) = requests(file).into_iter().partition(is_call);
     if calls.is_empty() {
-        let help = "nothing calls a method: write `request = \"GRPC shop.Orders/Create\"`, or leave it out";
+        let help = "no request is a gRPC call: write `request = \"GRPC shop.Orders/Create\"`, or remove it";
         target.refuse(&["proto", "import_paths"], help, diagnostics);
         return false;
     }
     if let Some(other) = others.first() {
         diagnostics
-            .at(&other.place, "F0210", "this is no gRPC call, and others are")
-            .label("asked by HTTP")
-            .help("write `GRPC shop.Orders/Create`, or give it a file of its own");
+            .at(
+                &other.place,
+                "F0210",
+                "a file cannot mix HTTP requests with gRPC calls",
+            )
+            .label("an HTTP request")
+            .help("write `GRPC shop.Orders/Create`, or move it to another experiment");
     }
     if target.keys.http == Some(Http::One) {
         target
             .invalid("http", "F0210", "gRPC needs HTTP/2", diagnostics)
             .label("here")
-            .help("leave it out");
+            .help("remove it");
     }
     target.only_with(&["import_paths"], "proto", diagnostics);
     true

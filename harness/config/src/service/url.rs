@@ -59,22 +59,22 @@ impl Url {
             format!("http://{text}")
         };
         let Ok(uri) = whole.parse::<http::Uri>() else {
-            return wrong("this is no URL", example);
+            return wrong("this is not a valid URL", example);
         };
         let other = other.filter(|(name, _)| uri.scheme_str() == Some(name));
         let secure = match uri.scheme_str() {
             _ if other.is_some() => false,
             Some("http" | "grpc") => false,
             Some("https" | "grpcs") => true,
-            _ => return wrong("only http, https, grpc and grpcs are spoken here", example),
+            _ => return wrong("the scheme must be http, https, grpc or grpcs", example),
         };
         let Some(authority) = uri.authority() else {
             return wrong("this URL has no host", example);
         };
         if authority.as_str().contains('@') {
             return wrong(
-                "a URL has no place for secrets",
-                "give a header: `authorization = \"Basic {{ env.LOGIN }}\"`",
+                "a URL must not contain credentials",
+                "use a header: `authorization = \"Basic {{ env.LOGIN }}\"`",
             );
         }
         let host = authority.host().trim_start_matches('[').trim_end_matches(']');

@@ -20,7 +20,7 @@ pub struct Workload {
     /// Name or number of the Service's port, if it has several.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<String>,
-    /// Objects that are applied before a trial and put back after it, relative to the folder of the experiment file.
+    /// Objects that are applied before a trial and reverted after it, relative to the directory of the experiment file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub manifest: Option<PathBuf>,
     /// A change of its autoscaler for a trial, as `kubectl patch` takes it.
@@ -32,10 +32,10 @@ pub struct Workload {
     /// The image of agents on the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent_image: Option<String>,
-    /// Whether its autoscaler is deleted and recreated before a trial, so that it forgets earlier load.
+    /// Whether its autoscaler is deleted and recreated before a trial, which resets its stabilization window.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub recreate_autoscaler: bool,
-    /// A program that takes the place of its autoscaler for a trial, with its arguments after spaces, relative to the folder of
+    /// A program that takes the place of its autoscaler for a trial, with its arguments after spaces, relative to the directory of
     /// the experiment file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scaler: Option<String>,
@@ -105,9 +105,8 @@ keys! {
     }
 }
 
-const NEEDS_WORKLOAD: &str =
-    "it belongs to a workload on Kubernetes: add `workload = \"shop/deployment/checkout\"`, or leave it out";
-const STARTS_NOTHING: &str = "a workload is there already, and Tally starts nothing: leave it out";
+const NEEDS_WORKLOAD: &str = "it only applies to a workload on Kubernetes: add `workload = \"shop/deployment/checkout\"`, or remove it";
+const STARTS_NOTHING: &str = "a workload is already running, so Tally starts no programs: remove it";
 
 /// Reads the workload that `target` names, if any; [`read_safety`] completes it.
 pub(super) fn read(keys: &WorkloadKeys, target: &Reader, diagnostics: &mut Diagnostics) -> Option<Workload> {
@@ -121,14 +120,14 @@ pub(super) fn read(keys: &WorkloadKeys, target: &Reader, diagnostics: &mut Diagn
         diagnostics,
     );
     if target.has("url") {
-        let help = "with a `url` the load takes that way, whatever Service there is: leave it out";
+        let help = "with a `url`, the load does not go through the workload's Service: remove it";
         target.refuse(&["service", "port", "port_forward"], help, diagnostics);
     }
     let object = keys.workload.clone()?;
     let autoscalers = ["scaler", "manifest", "patch"]
         .into_iter()
         .filter(|key| target.has(key));
-    let help = "a trial has one autoscaler, by `scaler`, `manifest` or `patch`: leave one out";
+    let help = "use only one of `scaler`, `manifest` and `patch`";
     target.refuse(&autoscalers.skip(1).collect::<Vec<_>>(), help, diagnostics);
     Some(Workload {
         service: keys.service.clone(),
@@ -160,7 +159,11 @@ pub(crate) fn read_safety(
     if keys.contexts.is_empty() {
         let place = table.map_or_else(|| file.place_of("target"), |table| table.place.clone());
         diagnostics
-            .at(&place, "F0202", "nobody said on which cluster this may be done")
+            .at(
+                &place,
+                "F0202",
+                "the file does not say which clusters may be used",
+            )
             .label("no context is named")
             .help("add `contexts = [\"kind-shop\"]` to [safety]; `kubectl config get-contexts` lists them");
     }
@@ -184,7 +187,7 @@ pub struct WorkloadName {
 /// The kind of controller that creates the pods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum WorkloadKind {
-    /// Pods that are alike.
+    /// Interchangeable pods.
     Deployment,
     /// Pods with names and disks of their own.
     StatefulSet,
@@ -218,20 +221,20 @@ impl WorkloadName {
         let wrong = |what: String| Err((what, example.to_owned()));
         let parts: Vec<&str> = text.split('/').collect();
         let [namespace, kind, name] = parts[..] else {
-            return wrong(format!("`{}` names no workload", text.escape_debug()));
+            return wrong(format!("`{}` is not a workload name", text.escape_debug()));
         };
         let kind = match kind.to_ascii_lowercase().as_str() {
             "deployment" | "deployments" | "deploy" => WorkloadKind::Deployment,
             "statefulset" | "statefulsets" | "sts" => WorkloadKind::StatefulSet,
             other => {
                 return wrong(format!(
-                    "`{}` is no kind of workload: there are deployment and statefulset",
+                    "`{}` is not a kind of workload: use deployment or statefulset",
                     other.escape_debug()
                 ));
             }
         };
         if let Some(bad) = [namespace, name].into_iter().find(|part| !is_name(part)) {
-            return wrong(format!("`{}` is no name in Kubernetes", bad.escape_debug()));
+            return wrong(format!("`{}` is not a valid Kubernetes name", bad.escape_debug()));
         }
         Ok(Self {
             namespace: namespace.to_owned(),

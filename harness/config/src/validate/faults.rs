@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::diagnose::Diagnostics;
 use crate::keys::Reader;
-use crate::units::say_duration;
+use crate::units::format_duration;
 use crate::{Experiment, Fault, FaultTarget};
 
 /// The most occurrences of one fault in a trial.
@@ -42,7 +42,7 @@ pub(super) fn check(
                 .label("their effects could not be told apart")
                 .help(format!(
                     "begin at {} or later, or give each {key} of its own",
-                    say_duration(end)
+                    format_duration(end)
                 ));
         }
     }
@@ -54,7 +54,7 @@ fn within_limits(fault: &Fault, experiment: &Experiment, table: &Reader, diagnos
         experiment.phases.measure,
         experiment.safety.max_fault,
     );
-    let [at, phase, left] = [fault.at, measure, measure.saturating_sub(fault.at)].map(say_duration);
+    let [at, phase, left] = [fault.at, measure, measure.saturating_sub(fault.at)].map(format_duration);
     if fault.at >= measure {
         table
             .invalid(
@@ -81,7 +81,7 @@ fn within_limits(fault: &Fault, experiment: &Experiment, table: &Reader, diagnos
             .invalid(
                 "for",
                 "F0901",
-                format!("`{name}` lasts longer than {}", say_duration(longest)),
+                format!("`{name}` lasts longer than {}", format_duration(longest)),
                 diagnostics,
             )
             .label("not allowed")
@@ -95,7 +95,7 @@ fn repetition(fault: &Fault, measure: Duration, table: &Reader, diagnostics: &mu
         return;
     };
     if every <= fault.length {
-        let [length, every] = [fault.length, every].map(say_duration);
+        let [length, every] = [fault.length, every].map(format_duration);
         table
             .invalid(
                 "every",
@@ -127,7 +127,7 @@ fn schedule(fault: &Fault, all: &[Fault], measure: Duration, table: &Reader, dia
     let (message, help) = if count == 1 {
         (
             format!("schedule `{name}` has only this fault"),
-            "give another fault the same `schedule`, or leave it out",
+            "give another fault the same `schedule`, or remove it",
         )
     } else if fault.every.is_none() || (fault.at, fault.every) != (first.at, first.every) {
         (

@@ -23,13 +23,13 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
                     "F0210",
                     format!("`{}` is known only when the trial is over", late.name()),
                 )
-                .label("cannot stop anything")
+                .label("cannot stop the trial")
                 .help("leave out `abort` and `when = \"before\"`");
         }
         let unchecked = |metric| Some((metric, missing_check(experiment.service()?, metric)?));
         if let Some((metric, help)) = metrics.clone().find_map(unchecked) {
             let message = format!(
-                "nothing in this file can find `{}` answers, so their number is always 0",
+                "no check in this file can detect `{}`, so it is always 0",
                 metric.name()
             );
             diagnostics
@@ -43,15 +43,15 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
         let name = foreign.name();
         let (message, help) = match subject {
             Subject::Service if foreign.is_available_for(Subject::Workload) => (
-                format!("`{name}` is told by Tally's own platform and by workloads on Kubernetes"),
-                "of a service nobody knows how it is scaled: name its `workload` in [target], or leave this out",
+                format!("`{name}` is only measured for Tally's platform and for workloads on Kubernetes"),
+                "Tally cannot see how a plain service scales: name its `workload` in [target], or remove this",
             ),
             Subject::Workload if name == "set_seconds" => (
-                format!("`{name}` is told by Tally's own platform alone"),
+                format!("`{name}` is only measured for Tally's platform"),
                 "a workload has pods: write `pod_seconds`",
             ),
             _ => (
-                format!("`{name}` is told by Tally's own platform alone"),
+                format!("`{name}` is only measured for Tally's platform"),
                 "a service has latency, success_rate, answer_gap, lost, wrong, duplicated, failed, refused, timeout",
             ),
         };
@@ -62,14 +62,14 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
     }
 }
 
-/// What a file must add so that a flaw of a service can be found at all.
+/// What a file must add so that a violation by a service can be detected at all.
 fn missing_check(service: &Service, metric: Metric) -> Option<&'static str> {
     let read_backs = || service.checks.iter().filter_map(|check| check.after.as_ref());
-    let has_keys = service.asks.iter().any(|ask| ask.register.is_some());
+    let has_keys = service.loads.iter().any(|spec| spec.register.is_some());
     match metric {
         Metric::Wrong if has_keys => None,
         Metric::Lost | Metric::Wrong if read_backs().next().is_none() => {
-            Some("add a [[check]] with `when = \"after\"` that asks for what was acknowledged")
+            Some("add a [[check]] with `when = \"after\"` that reads acknowledged writes back")
         }
         Metric::Duplicated if read_backs().all(|after| after.count.is_none()) => {
             Some("add `count` to a [[check]] with `when = \"after\"`, or leave this out")

@@ -25,7 +25,7 @@ pub(super) fn check(
                     &Place::top(),
                     "F0507",
                     format!(
-                        "check `{}` is about the load `{load}`, which is not there",
+                        "check `{}` refers to the load `{load}`, which does not exist",
                         check.name
                     ),
                 )
@@ -43,7 +43,7 @@ pub(super) fn check(
         let place = largest.map_or_else(Place::top, |(_, place)| place.place_of("name"));
         diagnostics
             .at(&place, "F0901", format!("up to {peak} would be sent"))
-            .label("most of them are from here")
+            .label("most of them come from this load")
             .help(format!(
                 "at most {} are allowed: lower the rate, or raise `max_rate` in [safety]",
                 experiment.safety.max_rate

@@ -57,8 +57,8 @@ fn places(service: &Service) -> Vec<(String, String)> {
     let here = std::env::current_dir().unwrap_or_default().join(&service.folder);
     let programs = service.programs.iter().map(|program| {
         let key = match program.name.as_str() {
-            "service" => "target.folder".to_owned(),
-            name => format!("program.{name}.folder"),
+            "service" => "target.working_dir".to_owned(),
+            name => format!("program.{name}.working_dir"),
         };
         let folder = program.folder.as_ref();
         (key, folder.map_or_else(|| here.clone(), |own| here.join(own)))

@@ -124,7 +124,7 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
     );
     let loads = loads.map_err(|error| error.to_string())?;
     let numbers = Numbers::of(&plan);
-    tally_clients::reserve_files(service.connection.most as usize);
+    tally_clients::reserve_files(service.connection.max_connections as usize);
     let Some(zero) = harness.start(&plan)? else {
         return Ok(());
     };

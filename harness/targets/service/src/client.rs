@@ -64,7 +64,7 @@ impl<'a> ServiceClient<'a> {
     }
 
     fn needs_reflection(&self) -> bool {
-        self.service.is_called() && self.scope.schema.is_none()
+        self.service.is_grpc() && self.scope.schema.is_none()
     }
 
     fn bind(&mut self) -> Result<(), TrialError> {
@@ -91,7 +91,7 @@ impl<'a> ServiceClient<'a> {
     /// # Errors
     /// If it does not in time, or does not have the methods that the experiment calls.
     pub fn wait_until_ready(&mut self) -> Result<(), TrialError> {
-        if let Err((tries, why)) = self.poll(self.service.patience) {
+        if let Err((tries, why)) = self.poll(self.service.ready_timeout) {
             let (url, word) = (&self.url, if tries == 1 { "try" } else { "tries" });
             return Err(TrialError::Setup(format!(
                 "{url} is not ready after {tries} {word}: {why}; is the service running there?"

@@ -71,7 +71,7 @@ impl Container {
         let url = match (url, managed.options.get("container_port")) {
             (Some(_), Some(_)) => {
                 return Err(TrialError::input(
-                    "`container_port` means nothing beside `url`",
+                    "`container_port` has no effect together with `url`",
                     "leave one out",
                 ));
             }

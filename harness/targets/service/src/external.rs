@@ -73,7 +73,7 @@ impl Deployment for External<'_> {
 
     fn check_recovery(&self, faults: &[FaultRecord]) -> Option<Crash> {
         let client = &self.service.client;
-        let timeout = client.service.patience.max(MIN_RECOVERY_TIMEOUT);
+        let timeout = client.service.ready_timeout.max(MIN_RECOVERY_TIMEOUT);
         self.service.check_recovery(faults, timeout, || {
             let (_, reason) = client.poll(timeout).err()?;
             Some(("the service".to_owned(), reason, self.save_log()))

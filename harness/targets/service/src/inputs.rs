@@ -23,7 +23,7 @@ pub(crate) struct Input {
 
 /// Reads the files of every load.
 pub(crate) fn read(service: &Service, plan: &Plan, authority: &str) -> Result<Vec<Input>, TrialError> {
-    let loads = service.asks.iter().zip(&plan.loads);
+    let loads = service.loads.iter().zip(&plan.loads);
     let inputs =
         loads.map(|(ask, planned)| input(service, ask, planned.requests, plan.seed, Some(authority)));
     inputs.collect()
@@ -58,8 +58,8 @@ fn input(
 /// # Errors
 /// If a file is over its limit, or is a pipe or device: each trial reads it again.
 pub fn fingerprint_files(service: &mut Service) -> Result<(), TrialError> {
-    for index in 0..service.asks.len() {
-        let ask = &service.asks[index];
+    for index in 0..service.loads.len() {
+        let ask = &service.loads[index];
         let table = ask.data.iter().map(|data| (data.file.as_path(), MAX_TABLE_BYTES));
         let targets = ask.targets.iter().map(|file| (file.as_path(), MAX_TARGETS_BYTES));
         let files: Vec<_> = table
@@ -82,7 +82,7 @@ pub fn fingerprint_files(service: &mut Service) -> Result<(), TrialError> {
             let rows = rows.used(u64::MAX).map(|(_, row)| {
                 serde_json::to_string(&order.iter().map(|column| &row[*column]).collect::<Vec<_>>())
             });
-            service.asks[index].set_contents([head].into_iter().chain(rows).flatten());
+            service.loads[index].set_contents([head].into_iter().chain(rows).flatten());
         }
     }
     Ok(())
@@ -138,7 +138,7 @@ pub(crate) fn environment(service: &Service) -> Result<BTreeMap<String, String>,
         .collect();
     let after = service.checks.iter().filter_map(|check| check.after.as_ref());
     let requests = service
-        .asks
+        .loads
         .iter()
         .flat_map(|ask| &ask.requests)
         .chain(&service.ready)

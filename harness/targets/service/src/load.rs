@@ -32,7 +32,7 @@ impl ServiceClient<'_> {
     /// # Errors
     /// If the trial cannot be recorded.
     pub fn load(&self) -> Result<Box<dyn Load + '_>, TrialError> {
-        tally_clients::reserve_files(self.service.connection.most as usize);
+        tally_clients::reserve_files(self.service.connection.max_connections as usize);
         Ok(Box::new(ServiceLoad {
             client: self,
             trial: self.trial,

@@ -52,7 +52,7 @@ impl<'a> LocalService<'a> {
             logs: &self.client.logs,
             probe: &self.client.probe,
             // Longer than at the first start, because a program must recover its data.
-            restart_limit: self.client.service.patience * 2,
+            restart_limit: self.client.service.ready_timeout * 2,
         };
         faults.capabilities()
     }

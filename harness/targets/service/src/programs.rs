@@ -84,7 +84,7 @@ impl RunningPrograms<'_> {
     fn until_ready(&self) -> Result<(), NotReady> {
         let client = &self.service.client;
         let is_ready = |state: &State| client.probe.is_ready(state);
-        (self.programs).until_ready(client.service.patience, &is_ready, &|| {
+        (self.programs).until_ready(client.service.ready_timeout, &is_ready, &|| {
             client.trial.is_cancelled()
         })
     }
@@ -117,7 +117,7 @@ impl Deployment for RunningPrograms<'_> {
     }
 
     fn check_recovery(&self, faults: &[FaultRecord]) -> Option<Crash> {
-        let timeout = self.service.client.service.patience;
+        let timeout = self.service.client.service.ready_timeout;
         let wait = || match self.until_ready() {
             Err(NotReady::Silent {
                 program, reason, log, ..

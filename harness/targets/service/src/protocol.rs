@@ -107,7 +107,7 @@ pub(crate) fn by_scheme(service: &Service) -> Option<(&'static dyn Protocol, Sch
 
 /// The protocol of the service's connections.
 pub(crate) fn of(service: &Service) -> &'static dyn Protocol {
-    select(service, service.is_called())
+    select(service, service.is_grpc())
 }
 
 /// gRPC is selected by the request, not by the URL: the same connection can carry other HTTP/2 requests.

@@ -137,7 +137,7 @@ fn holds<'a>(
 
 /// What the checkers have to examine of each load.
 pub fn contracts(experiment: &Experiment, service: &Service) -> Vec<LoadContract> {
-    let loads = experiment.loads.iter().zip(&service.asks);
+    let loads = experiment.loads.iter().zip(&service.loads);
     let contracts = loads.map(|(load, ask)| LoadContract {
         name: load.name.clone(),
         has_checks: service.checks_of(&load.name, false).next().is_some(),
@@ -191,7 +191,7 @@ impl BoundLoads {
         let all = experiment
             .loads
             .iter()
-            .zip(&service.asks)
+            .zip(&service.loads)
             .zip(&plan.loads)
             .zip(inputs);
         for (((load, ask), planned), input) in all {

@@ -31,7 +31,7 @@ pub(crate) struct Completed {
 pub(crate) fn connections_for_load(experiment: &Experiment, service: &Service, has_agents: bool) -> u32 {
     let reads_back =
         !experiment.faults.is_empty() && service.checks.iter().any(|check| check.after.is_some());
-    service.connection.most - u32::from(has_agents && reads_back)
+    service.connection.max_connections - u32::from(has_agents && reads_back)
 }
 
 /// The generator options for all requests to a service; their clones share one limit on rate and connections. An agent gets its
@@ -51,11 +51,11 @@ pub(crate) fn options(
         limits: Limits::new(per_second, most),
         connections_max: most,
         // The default is Tally's own limit, and reaching it is not the service's fault.
-        queues: connection.most != Connection::default().most,
+        queues: connection.max_connections != Connection::default().max_connections,
         shares_machine: service.managed.is_some() || endpoint.address.ip().to_canonical().is_loopback(),
         keep: false,
         redirects: connection.redirects,
-        response_limit: connection.max_answer as usize,
+        response_limit: connection.max_response as usize,
         ..Options::to(endpoint)
     }
 }

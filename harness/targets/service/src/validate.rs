@@ -26,7 +26,7 @@ pub fn check_files(experiment: &Experiment, service: &Service) -> Result<(), Tri
         any_environment: true,
         ..scope::with_ports(service, || Ok(1))?
     };
-    if service.is_called() && scope.schema.is_none() {
+    if service.is_grpc() && scope.schema.is_none() {
         return Ok(()); // only the running server can list its methods
     }
     let authority = match (&service.url, service.programs.last()) {

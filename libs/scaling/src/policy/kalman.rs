@@ -55,7 +55,7 @@ impl Kalman {
     /// objective less often, and costs more sets.
     const RATE_CAUTION: f64 = 0.45;
     const SERVICE_CAUTION: f64 = 0.6;
-    /// How many times `scale-down-after` the sets for a past surge are kept.
+    /// How many times `scale_down_after` the sets for a past surge are kept.
     const RESERVE: u32 = 8;
     /// Sets are tried until there are more than this many times those that the rate would keep busy.
     const MOST_TRIED: f64 = 3.2;

@@ -77,7 +77,7 @@ impl Launcher for Platform {
         if experiment.platform().scaling.start_delay.is_none() && start != Costs::default().pod_start {
             flags.extend([
                 "--set".to_owned(),
-                format!("platform.start-delay={}ms", start.as_millis()),
+                format!("platform.start_delay={}ms", start.as_millis()),
             ]);
         }
         flags.extend(["--target".to_owned(), self.target.name().to_owned()]);

@@ -192,7 +192,11 @@ fn seeds(
         let overrides: Vec<_> = set.iter().cloned().chain([seed]).collect();
         let (source, mut experiment) = load(file, &overrides, output)?;
         // The flag replaces the value of the file, but not one of `--set`.
-        if args.start_delay.is_some() && set.iter().all(|(key, _)| key != "platform.start-delay") {
+        if args.start_delay.is_some()
+            && set
+                .iter()
+                .all(|(key, _)| key.replace('-', "_") != "platform.start_delay")
+        {
             experiment.edit_platform(|platform| platform.scaling.start_delay = None);
         }
         Ok((source, experiment))

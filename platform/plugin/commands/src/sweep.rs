@@ -184,7 +184,7 @@ fn grid(sweep: &[String]) -> Result<Vec<Changes>, Vec<(String, String)>> {
             !key.trim().is_empty() && values.split(',').all(|value| !value.trim().is_empty())
         });
         let Some((key, values)) = pair else {
-            let help = "write --sweep platform.start-delay=100ms,2s".to_owned();
+            let help = "write --sweep platform.start_delay=100ms,2s".to_owned();
             problems.push((format!("--sweep {flag} is not a key with values"), help));
             continue;
         };

@@ -141,9 +141,7 @@ fn cluster_faults(experiment: &Experiment) -> impl Iterator<Item = Refusal> {
 fn simulated_machine(scaling: &Scaling) -> Option<Refusal> {
     scaling.processors.map(|count| {
         (
-            format!(
-                "`processors = {count}` of [platform] is about virtual time, and this machine has its own"
-            ),
+            format!("`cpus = {count}` of [platform] is about virtual time, and this machine has its own"),
             "leave it out, or run it with --target sim".to_owned(),
         )
     })
@@ -164,17 +162,17 @@ fn http_limits(limits: &Limits) -> Vec<Refusal> {
             number(usual.connections),
         ),
         (
-            "head-timeout",
+            "head_timeout",
             wait(limits.head_timeout),
             wait(usual.head_timeout),
         ),
         (
-            "body-timeout",
+            "body_timeout",
             wait(limits.body_timeout),
             wait(usual.body_timeout),
         ),
         (
-            "idle-timeout",
+            "idle_timeout",
             wait(limits.idle_timeout),
             wait(usual.idle_timeout),
         ),
@@ -215,12 +213,12 @@ mod tests {
             ("[platform]\nbody = \"2KiB\"", "`body`", &[Location::Sim]),
             (
                 "[platform]\nidle-timeout = \"1s\"",
-                "`idle-timeout`",
+                "`idle_timeout`",
                 &[Location::Sim],
             ),
             (
-                "[platform]\nprocessors = 2",
-                "`processors",
+                "[platform]\ncpus = 2",
+                "`cpus",
                 &[Location::Local, Location::Kind, Location::Kube],
             ),
             (

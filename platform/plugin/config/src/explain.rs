@@ -1,6 +1,6 @@
 //! The platform's part of `tally explain`.
 
-use tally_config::{Experiment, Explanation, say_duration};
+use tally_config::{Experiment, Explanation, format_duration};
 use tally_model::{Dispatch, Operation, PlatformConfig, Protocol, Scaler, WorkKind};
 
 use crate::experiment::PlatformExperiment;
@@ -27,7 +27,7 @@ pub(crate) fn explain(experiment: &Experiment) -> Explanation {
         inconclusive: never_scales
             .map(|expectation| {
                 format!(
-                    "`{}` needs something to be added, and `{scaler}` never adds anything",
+                    "`{}` needs a scale-up, and `{scaler}` never scales up",
                     expectation.that
                 )
             })
@@ -62,12 +62,12 @@ fn platform(config: &PlatformConfig) -> String {
     let work = Operation::ALL.map(|operation| match config.work_of(operation) {
         Some(work) => format!(
             "{operation} {} {} {}{}",
-            say_duration(work.mean),
+            format_duration(work.mean),
             work.distribution,
             work.kind,
             match (work.kind, work.processor) {
                 (WorkKind::Spin, _) | (WorkKind::Delay, 0) => String::new(),
-                (WorkKind::Delay, percent) => format!(" ({percent} % of it burnt)"),
+                (WorkKind::Delay, percent) => format!(" ({percent} % of it on the CPU)"),
             }
         ),
         None => format!("{operation} none"),

@@ -6,8 +6,8 @@ mod corrupt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tally_config::{
-    Diagnostics, Experiment, Fault, FaultEntry, FaultTarget, Kind, NEEDS_TARGET, Reader, SelectorKeys, keys,
-    overlap_by_name, say_duration,
+    Diagnostics, Experiment, Fault, FaultEntry, FaultTarget, Kind, NEEDS_TARGET, Reader, SelectorKeys,
+    format_duration, keys, overlap_by_name,
 };
 use tally_core::Capability::{Disk, Host, Partition, Pods, Processes, Traffic};
 use tally_core::{Capability, KindInfo, Pick, Primitive, Selector};
@@ -241,7 +241,7 @@ impl FaultTarget for Members {
 fn member(name: &str, table: &Reader, diagnostics: &mut Diagnostics) -> Option<NodeId> {
     table.refuse(
         &["role", "pick", "operation"],
-        "`member` says who is hit: leave it out",
+        "`member` says who is hit: remove it",
         diagnostics,
     );
     let member = name.parse().ok().filter(|member| *member != NodeId::Control);
@@ -266,7 +266,7 @@ fn check_role(role: FaultType, needs: Option<Capability>, table: &Reader, diagno
         table.no_effect(
             &["operation", "pick"],
             control_plane,
-            "leave it out: there is one control plane",
+            "remove it: there is one control plane",
             diagnostics,
         );
         if matches!(needs, Some(Traffic | Partition)) {
@@ -280,7 +280,7 @@ fn check_role(role: FaultType, needs: Option<Capability>, table: &Reader, diagno
     table.no_effect(
         &["part"],
         &format!("but {control_plane}"),
-        "leave it out, or select the control plane",
+        "remove it, or select the control plane",
         diagnostics,
     );
     if matches!(needs, Some(Disk | CLOCK)) {
@@ -336,10 +336,14 @@ pub(crate) fn validate(
         .checked_sub(fault.at.saturating_add(fault.length));
     let left = left.map(|left| left.saturating_add(experiment.phases.drain));
     if let Some(left) = left.filter(|left| *left < wait && !fault.kind.only_delays()) {
-        let message = format!("{} after `{}` the trial is over", say_duration(left), fault.name);
+        let message = format!(
+            "{} after `{}` the trial is over",
+            format_duration(left),
+            fault.name
+        );
         phases.invalid("drain", "F0603", message, diagnostics).label("too short").help(format!(
             "what was in flight comes back only after `{key}` ({}) and would count as lost: drain longer, end the fault earlier, or lower `{key}`",
-            say_duration(wait)
+            format_duration(wait)
         ));
     }
     if platform.protocol == Protocol::None && matches!(role, FaultType::Leader | FaultType::Follower) {

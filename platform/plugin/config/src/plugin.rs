@@ -84,7 +84,7 @@ impl Plugin for Platform {
 
     fn read_target(&self, file: &Reader, is_service: bool, diagnostics: &mut Diagnostics) -> Extension {
         if is_service {
-            let help = "a file tests a service of your own or Tally's platform: leave `[target]` or this out";
+            let help = "a file tests either your service or Tally's platform: remove this or `[target]`";
             file.refuse(&["platform"], help, diagnostics);
         }
         let table: Option<Reader> = file.get("platform", diagnostics);
@@ -97,11 +97,15 @@ impl Plugin for Platform {
 
     fn read_load(&self, load: &Reader, is_service: bool, diagnostics: &mut Diagnostics) -> Option<Extension> {
         if is_service {
-            load.refuse(&["expr"], "a service is asked by `request`", diagnostics);
+            load.refuse(
+                &["expr"],
+                "a service is sent `request`, not expressions",
+                diagnostics,
+            );
             return Some(Extension::new(Expressions::NONE));
         }
         if !load.has("expr") {
-            let help = "add `expr = { kind = \"flat\" }`: what is asked; or `[target]`, to ask a service of your own";
+            let help = "add `expr = { kind = \"flat\" }` to test Tally's platform, or `[target]` to test your own service";
             load.lacks("`expr` is missing in [[load]]", help, diagnostics);
         }
         load.get::<Expressions>("expr", diagnostics).map(Extension::new)
@@ -150,7 +154,7 @@ impl Plugin for Platform {
 
     fn topics(&self) -> &'static [(&'static str, &'static str)] {
         &[
-            ("fault.role", "Whom a fault hits"),
+            ("fault.role", "Roles that a fault can target"),
             ("fault.part", "Parts of the control plane"),
             ("load.expr.kind", "Shapes of expressions"),
             ("platform.scaler", "Policies"),

@@ -142,8 +142,8 @@ settings! {
         in_flight: usize = Kind::integer(1, 65_536), default 64 => [limits.in_flight];
     }
     @instead {
-        "minReplicas" | "min_replicas" => "`min` is the fewest worker sets of an operation",
-        "maxReplicas" | "max_replicas" => "`max` is the most worker sets of an operation",
+        "minReplicas" | "min_replicas" => "use `min`, the minimum number of sets per operation",
+        "maxReplicas" | "max_replicas" => "use `max`, the maximum number of sets per operation",
     }
 
     struct DriftKeys in "`drift`" {
@@ -211,17 +211,17 @@ fn check_bounds(config: &PlatformConfig, table: &Reader, diagnostics: &mut Diagn
         let message = format!("`min` is {min} and `max` is {max}");
         table
             .invalid(key, "F0205", message, diagnostics)
-            .label("no number fits")
+            .label("empty range")
             .help("write a `min` that is not above `max`");
     }
     if let Scaler::Fixed(count) = config.scaler
         && !(min..=max).contains(&count)
     {
-        let message = format!("`fixed-{count}` is outside of {min}..{max} sets");
+        let message = format!("`fixed-{count}` is outside {min}..{max} sets");
         table
             .invalid("scaler", "F0205", message, diagnostics)
             .label("never reached")
-            .help("widen `min` and `max`, or fix a number between them");
+            .help("widen `min` and `max`, or choose a number between them");
     }
 }
 
@@ -254,14 +254,14 @@ fn check_protocol(config: &PlatformConfig, table: &Reader, diagnostics: &mut Dia
             "replicas",
             "F0205",
             lacks(&format!("sets of {replicas} replicas")),
-            "no f fits",
+            "unsupported size",
             &help,
         );
     }
     let changes = protocol.leader_changes();
     if let Some(leader) = config.leader.filter(|leader| !changes.contains(leader)) {
         let help = match changes {
-            [] => "nobody leads there: leave `leader` out".to_owned(),
+            [] => "it has no leader: remove `leader`".to_owned(),
             _ => format!("it has {}", quoted(changes, " and ")),
         };
         refuse(
@@ -278,7 +278,7 @@ fn check_protocol(config: &PlatformConfig, table: &Reader, diagnostics: &mut Dia
             "F0210",
             lacks("`leader_lock`"),
             "without effect",
-            "leave it out, or write `protocol = \"collect\"`",
+            "remove it, or write `protocol = \"collect\"`",
         );
     }
     if config.dispatch == Dispatch::Whole && protocol != Protocol::None {
@@ -321,7 +321,7 @@ fn check_choices(config: &PlatformConfig, table: &Reader, diagnostics: &mut Diag
             table.no_effect(
                 keys,
                 &format!("without {needed}"),
-                &format!("leave it out, or write {needed}"),
+                &format!("remove it, or write {needed}"),
                 diagnostics,
             );
         }

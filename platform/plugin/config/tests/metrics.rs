@@ -94,8 +94,8 @@ fn a_fixed_number_of_sets_has_no_delay() {
         let text = format!("{PLATFORM}[platform]\nscaler = \"{scaler}\"\n{expect}\n");
         tally_config::explain(&parse(&text, format()).unwrap(), format())
     };
-    assert!(words("fixed-2").contains("`fixed-2` never adds anything"));
-    assert!(!words("kalman").contains("never adds anything"));
+    assert!(words("fixed-2").contains("`fixed-2` never scales up"));
+    assert!(!words("kalman").contains("never scales up"));
 }
 
 #[test]

@@ -106,7 +106,7 @@ fn unknown_keys_and_bad_values_are_errors() {
         ("name", "../../x", "F0301", "../../x"),
         ("name", "latest", "F0301", "latest"),
         ("name", "comparisons", "F0301", "comparisons"),
-        ("name", "-x", "F0301", "`-x` cannot be"),
+        ("name", "-x", "F0301", "`-x` cannot name"),
         ("phases.measure", "fast", "F0204", "--set phases.measure=fast"),
         ("trials", "0", "F0205", "--set trials=0"),
     ];

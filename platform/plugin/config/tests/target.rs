@@ -96,7 +96,7 @@ hosts = ["a"]
     let named = |key: &str| {
         diagnostics
             .iter()
-            .any(|problem| problem.message == format!("`{key}` means nothing here"))
+            .any(|problem| problem.message == format!("`{key}` has no effect here"))
     };
     assert!(
         named("request") && named("check") && named("hosts"),

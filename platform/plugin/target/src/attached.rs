@@ -102,13 +102,9 @@ fn settings(config: &PlatformConfig) -> BTreeMap<String, String> {
 }
 
 fn flatten(path: &str, value: &Value, found: &mut BTreeMap<String, String>) {
-    let name = || {
-        let name = path.replace('_', "-");
-        match UNNAMED.iter().find_map(|group| name.strip_prefix(group)) {
-            Some("interval") => "scale-interval".to_owned(),
-            Some(own) => own.to_owned(),
-            None => name,
-        }
+    let name = || match UNNAMED.iter().find_map(|group| path.strip_prefix(group)) {
+        Some("interval") => "scale_interval".to_owned(),
+        own => own.unwrap_or(path).to_owned(),
     };
     match value {
         Value::Null => {}
@@ -165,7 +161,7 @@ mod tests {
                 "min: 1 runs, the experiment asks for 2",
                 "objective: 500ms runs, the experiment asks for 1s",
                 "scaler: threshold runs, the experiment asks for fixed-3",
-                "task-timeout: 5s runs, the experiment asks for 1.5s",
+                "task_timeout: 5s runs, the experiment asks for 1.5s",
                 "work.add.distribution: none runs, the experiment asks for fixed",
                 "work.add.kind: none runs, the experiment asks for delay",
                 "work.add.mean: none runs, the experiment asks for 20ms",

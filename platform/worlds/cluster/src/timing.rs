@@ -29,26 +29,26 @@ pub fn waits_of_pods(timing: Timing) -> (Timing, Vec<(&'static str, Duration)>) 
         }
     };
     set(
-        "probe-interval",
+        "probe_interval",
         &mut waits.probe_interval,
         plain.probe_interval,
         PROBE_INTERVAL,
     );
     set(
-        "probe-timeout",
+        "probe_timeout",
         &mut waits.probe_timeout,
         plain.probe_timeout,
         PROBE_TIMEOUT,
     );
     set(
-        "quorum-timeout",
+        "quorum_timeout",
         &mut waits.quorum_timeout,
         plain.quorum_timeout,
         QUORUM,
     );
-    set("task-timeout", &mut waits.task_timeout, plain.task_timeout, TASK);
+    set("task_timeout", &mut waits.task_timeout, plain.task_timeout, TASK);
     let start = waits.start_timeout;
-    set("start-timeout", &mut waits.start_timeout, start, start.max(START));
+    set("start_timeout", &mut waits.start_timeout, start, start.max(START));
     (waits, changed)
 }
 
@@ -67,8 +67,8 @@ mod tests {
         };
         let (waits, changed) = waits_of_pods(own);
         assert_eq!((waits.quorum_timeout, waits.start_timeout), (second, START));
-        assert!(changed.contains(&("start-timeout", START)));
-        assert!(changed.iter().all(|(name, _)| *name != "quorum-timeout"));
+        assert!(changed.contains(&("start_timeout", START)));
+        assert!(changed.iter().all(|(name, _)| *name != "quorum_timeout"));
         let patient = Timing {
             start_timeout: START * 2,
             ..Timing::default()
@@ -84,7 +84,7 @@ mod tests {
         assert!(
             changed
                 .iter()
-                .any(|(name, wait)| *name == "task-timeout" && *wait == waits.task_timeout)
+                .any(|(name, wait)| *name == "task_timeout" && *wait == waits.task_timeout)
         );
         assert!(waits.probe_interval > plain.probe_interval && waits.probe_timeout > plain.probe_timeout);
         assert!(waits.quorum_timeout > plain.quorum_timeout && waits.task_timeout > plain.task_timeout);

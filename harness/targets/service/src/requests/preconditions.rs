@@ -19,7 +19,7 @@ pub(super) fn check(
 ) -> Result<(), TrialError> {
     let has_reads = loads.loads.iter().any(|load| load.read_value().is_some());
     let mut written = HashSet::new();
-    for (load, (ask, planned)) in (0..).zip(service.asks.iter().zip(&plan.loads)) {
+    for (load, (ask, planned)) in (0..).zip(service.loads.iter().zip(&plan.loads)) {
         let name = &experiment.loads[usize::from(load)].name;
         // Where only the row varies, a search for a repetition ends after one round of the table at the latest.
         let requests = || (0..planned.requests as u32).map(|ordinal| RequestPosition { load, ordinal, n: 0 });

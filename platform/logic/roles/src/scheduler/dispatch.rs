@@ -42,7 +42,7 @@ impl Scheduler {
         }
     }
 
-    /// The service time of a whole expression; zero for a single operation. It is added to `task-timeout`, since an
+    /// The service time of a whole expression; zero for a single operation. It is added to `task_timeout`, since an
     /// expression takes longer and would otherwise be computed again and again elsewhere.
     fn service_of_whole(&self, task: &TaskMessage) -> Duration {
         let whole = task.job.expression.as_ref();

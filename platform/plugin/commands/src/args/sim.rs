@@ -35,10 +35,10 @@ pub(crate) struct Sim {
     /// `[platform]`), and without these each file is run as it stands.
     #[arg(long, value_name = "NAME,...", value_delimiter = ',', requires = "files")]
     pub(crate) policies: Vec<String>,
-    /// Compare policies once per value: `--sweep platform.start-delay=100ms,2s,30s`. Several make a grid.
+    /// Compare policies once per value: `--sweep platform.start_delay=100ms,2s,30s`. Several make a grid.
     #[arg(long, value_name = "KEY=A,B,...", requires = "files")]
     pub(crate) sweep: Vec<String>,
-    /// How long a pod takes to start, instead of the file's `start-delay` [default: 60ms].
+    /// How long a pod takes to start, instead of the file's `start_delay` [default: 60ms].
     #[arg(long, value_name = "DURATION")]
     pub(crate) start_delay: Option<String>,
     /// Run every scenario of N rounds in which two replicas have one identity; 2 rounds are 4,096 scenarios.

@@ -135,7 +135,7 @@ fn shape(
     ];
     for (owner, names, example) in own_keys {
         if owner != kind {
-            let help = format!("leave it out, or write `kind = \"{}\"`", owner.name());
+            let help = format!("remove it, or write `kind = \"{}\"`", owner.name());
             table.no_effect(names, &context, &help, diagnostics);
         } else if !table.has(names[0]) {
             let help = format!("add `{} = {example}`", names[0]);
@@ -166,7 +166,7 @@ fn shape(
             .at(
                 &table.place,
                 "F0451",
-                format!("such a tree can have {} operands", shape.most_operands()),
+                format!("this tree can have {} operands", shape.most_operands()),
             )
             .label("too large")
             .help(format!(
@@ -330,10 +330,15 @@ fn listed(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<FixedExpre
     let actual = check(&node, &text, answer.as_ref(), diagnostics);
     if let Some(actual) = actual.filter(|actual| answer.as_ref().is_some_and(|answer| answer != actual)) {
         reader
-            .invalid("answer", "F0450", "this can never be the answer", diagnostics)
+            .invalid(
+                "answer",
+                "F0450",
+                "the expression does not have this answer",
+                diagnostics,
+            )
             .label(format!("it is {actual}"))
             .help(format!(
-                "write `answer = \"{actual}\"`, or leave it out: the checker computes it"
+                "write `answer = \"{actual}\"`, or remove it: the checker computes it"
             ));
     }
     Some(FixedExpression { text, answer })

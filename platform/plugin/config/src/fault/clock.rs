@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tally_config::{DAY, Diagnostics, FaultFamily, FaultTable, Key, keys, parse_duration, say_duration};
+use tally_config::{DAY, Diagnostics, FaultFamily, FaultTable, Key, format_duration, keys, parse_duration};
 use tally_core::{Built, Capabilities, Capability, FaultAction, Injection, KindInfo};
 
 pub(super) const CLOCK: Capability = Capability::Plugin("clock");
@@ -67,7 +67,7 @@ impl FaultAction for Clock {
         let side = if self.ahead < 0 { "behind" } else { "ahead" };
         format!(
             "{} {side}",
-            say_duration(Duration::from_millis(self.ahead.unsigned_abs()))
+            format_duration(Duration::from_millis(self.ahead.unsigned_abs()))
         )
     }
 }

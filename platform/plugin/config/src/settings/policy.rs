@@ -117,11 +117,11 @@ fn list(field: &Field<'_>, allows_all: bool, diagnostics: &mut Diagnostics) -> O
         }
         match named(&field.element(&node), diagnostics) {
             Some(scaler) if scalers.contains(&scaler) => {
-                let message = format!("`{scaler}` stands there twice");
+                let message = format!("`{scaler}` is listed twice");
                 diagnostics
                     .at(&node.place, "F0302", message)
-                    .label("second one")
-                    .help("name every policy once");
+                    .label("second use")
+                    .help("list each policy once");
             }
             scaler => scalers.extend(scaler),
         }

@@ -94,10 +94,10 @@ fn check(keys: &ServiceTime, table: &Reader, delays: bool, diagnostics: &mut Dia
             .invalid(
                 "cpu",
                 "F0210",
-                "`kind = \"spin\"` burns all of its time",
+                "`kind = \"spin\"` already uses the CPU all the time",
                 diagnostics,
             )
-            .label("without effect")
+            .label("no effect")
             .help("leave `cpu` out, or choose `kind = \"delay\"`");
     }
 }

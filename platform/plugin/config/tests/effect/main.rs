@@ -189,7 +189,7 @@ fn keys_of_two_kinds_of_target_are_refused() {
         ("command = ['x']\ncontainer_port = '80'", "container_port"),
     ] {
         let said = format!("{:?}", parse(&managed(target), format()).unwrap_err());
-        assert!(said.contains(&format!("`{key}` means nothing")), "{said}");
+        assert!(said.contains(&format!("`{key}` has no effect")), "{said}");
     }
 }
 
