@@ -81,14 +81,14 @@ impl ComparedTrial<'_> {
 
     /// Whether its times may be compared.
     pub(crate) fn is_valid(&self) -> bool {
-        self.trial.standing().counts() && self.unequal_start.is_none()
+        self.trial.validity().counts() && self.unequal_start.is_none()
     }
 
     /// Why they may not.
     pub(crate) fn invalid_reason(&self) -> Option<String> {
         let unequal =
             |[own, first]: [u32; 2]| format!("it began with {own} ready pod(s), the first arm with {first}");
-        self.trial.standing().reason().or(self.unequal_start.map(unequal))
+        self.trial.validity().reason().or(self.unequal_start.map(unequal))
     }
 
     /// The ready pods with which a trial of a workload began.

@@ -248,7 +248,8 @@ fn arm_result(arm: &Arm, trials: &[ComparedTrial<'_>], subject: &Subject) -> Arm
     ArmResult {
         label: arm.label.clone(),
         trials: trials.iter().map(line).collect(),
-        unsafe_answers: (known().count() == trials.len()).then(|| known().map(Correctness::not_kept).sum()),
+        unsafe_answers: (known().count() == trials.len())
+            .then(|| known().map(Correctness::lost_or_corrupted).sum()),
         accepted: found().map(|found| found.accepted).sum(),
         extra: Extra::default(),
     }

@@ -74,7 +74,7 @@ pub struct TrialReport {
     /// The trial's seed and plan; none in older reports, where those of the run apply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub draw: Option<Draw>,
-    /// Why it is invalid, apart from a late generator; see [`TrialReport::standing`].
+    /// Why it is invalid, apart from a late generator; see [`TrialReport::validity`].
     #[serde(default, skip_serializing_if = "TrialValidity::counts")]
     pub void: TrialValidity,
     /// Counts and latencies, per window and per second.
@@ -198,7 +198,7 @@ impl std::fmt::Display for Violation {
 
 impl Correctness {
     /// Requests that were lost, wrong, duplicated or conflicting.
-    pub const fn not_kept(&self) -> u64 {
+    pub const fn lost_or_corrupted(&self) -> u64 {
         self.lost + self.wrong + self.duplicated + self.conflicting
     }
 
@@ -242,13 +242,13 @@ pub struct GeneratorFacts {
     pub lag_p50: u64,
     /// 99th percentile.
     pub lag_p99: u64,
-    /// 99.9th percentile, which is compared with the bound.
+    /// 99.9th percentile, which is compared with the limit.
     pub lag_p999: u64,
     /// Maximum.
     pub lag_max: u64,
     /// The limit for the 99.9th percentile: the larger of 5 ms and 10 % of the measured p99.
     pub bound: u64,
-    /// Whether it was within the bound.
+    /// Whether it was within the limit.
     pub valid: bool,
     /// Whether the generator ran with realtime priority.
     pub realtime: bool,
@@ -293,7 +293,7 @@ pub struct Memory {
 pub struct Warning {
     /// Stable name: `generator-late`.
     pub code: String,
-    /// What was seen and what the limit is.
+    /// What was observed and what the limit is.
     pub text: String,
     /// What to do about it.
     pub remedy: String,
@@ -309,7 +309,7 @@ impl TrialReport {
     }
 
     /// Whether it is valid, and if not, why.
-    pub fn standing(&self) -> TrialValidity {
+    pub fn validity(&self) -> TrialValidity {
         let late = (!self.generator.valid).then_some(InvalidReason::GeneratorLate);
         TrialValidity::with(self.void.reasons().iter().copied().chain(late))
     }
@@ -317,9 +317,9 @@ impl TrialReport {
 
 impl RunReport {
     /// The trials whose times may be reported: the valid ones; simulated trials with the same seed and plan count once.
-    pub fn counting(&self) -> Vec<&TrialReport> {
-        let counting = self.trials.iter().filter(|trial| trial.standing().counts());
-        independent(counting.collect(), |trial| {
+    pub fn valid_trials(&self) -> Vec<&TrialReport> {
+        let valid_trials = self.trials.iter().filter(|trial| trial.validity().counts());
+        independent(valid_trials.collect(), |trial| {
             (self.target == SIMULATED).then_some(&trial.draw)
         })
     }

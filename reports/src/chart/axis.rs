@@ -168,7 +168,7 @@ impl Axis {
         }
     }
 
-    /// Where the names stand, in their order.
+    /// The positions of the names, in their order.
     pub(crate) fn places(&self) -> impl Iterator<Item = f64> {
         self.ticks.iter().map(|(place, _)| *place)
     }
@@ -233,7 +233,7 @@ impl Axis {
         }
     }
 
-    /// Where `value` stands; none if it has no place. Values beyond an end stand at that end.
+    /// The position of `value`; none if it has none on this scale. Values beyond an end are clamped to it.
     pub(crate) fn place(&self, value: f64) -> Option<f64> {
         let place = match self.scale {
             Scale::Linear => value,

@@ -31,7 +31,7 @@ pub(crate) fn percentiles(summary: &Summary) -> Result<Option<Chart>, Error> {
     chart("Latency by percentile", description, &curves, None).map(Some)
 }
 
-/// The generator's lag beside its bound; none if nothing was sent.
+/// The generator's lag beside its limit; none if nothing was sent.
 pub(crate) fn lag(summary: &Summary, facts: &GeneratorFacts) -> Result<Option<Chart>, Error> {
     let Some(window) = summary.window("always").filter(|window| window.lag.count > 0) else {
         return Ok(None);

@@ -17,7 +17,7 @@ pub(crate) struct Band {
     pub(crate) requested: f64,
     /// From the confirmed effect to the confirmed healing, or to the end if it was not healed; none if it never took effect.
     pub(crate) active: Option<(f64, f64)>,
-    /// Both ends, as far as they were seen.
+    /// Both ends, as far as they were observed.
     pub(crate) edges: Vec<f64>,
 }
 

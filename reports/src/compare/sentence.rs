@@ -78,8 +78,8 @@ pub(super) fn notes(comparison: &Comparison, interleaved: bool) -> Vec<String> {
 }
 
 fn certainty(comparison: &Comparison) -> Option<String> {
-    let counting = |arm: &ArmResult| arm.trials.iter().filter(|trial| trial.valid).count();
-    let fewest = comparison.arms.iter().map(counting).min().unwrap_or(0);
+    let valid_trials = |arm: &ArmResult| arm.trials.iter().filter(|trial| trial.valid).count();
+    let fewest = comparison.arms.iter().map(valid_trials).min().unwrap_or(0);
     let mut differences = comparison
         .numbers
         .iter()

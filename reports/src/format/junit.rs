@@ -33,11 +33,11 @@ pub struct JunitSuite<'a> {
     pub passed: bool,
     /// How long it took.
     pub seconds: f64,
-    /// What was found.
+    /// Its results.
     pub found: JunitFound<'a>,
 }
 
-/// What a suite is made of.
+/// The results that a suite reports.
 #[derive(Clone, Copy, Debug)]
 pub enum JunitFound<'a> {
     /// Nothing was recorded.

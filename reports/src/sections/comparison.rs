@@ -182,6 +182,8 @@ fn medians(doc: &mut Document, comparison: &Comparison) {
 }
 
 fn expectations(doc: &mut Document, comparison: &Comparison) {
+    // A terminal shows no header.
+    let on = if doc.shows(Full) { "" } else { "on " };
     let rows_of = |expected: &ExpectationResults| {
         let name = match phrase::scope(&expected.when) {
             scope if scope.is_empty() => Text::code(&expected.text),
@@ -198,7 +200,7 @@ fn expectations(doc: &mut Document, comparison: &Comparison) {
                 rows.push(row![
                     badge,
                     name.clone(),
-                    format!("on {}", arm.label),
+                    format!("{on}{}", arm.label),
                     comparison.measured(expected, index)
                 ]);
             }

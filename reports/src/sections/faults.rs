@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use tally_history::{Effect, FaultRecord};
 
-use crate::document::Detail::Full;
+use crate::document::Detail::{Full, Summary};
 use crate::document::Document;
 use crate::plugin::Subject;
 use crate::run_report::{RunReport, TrialReport};
@@ -16,6 +16,7 @@ const NOT_OBSERVED: &str = "(not observed)";
 
 pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
     let (full, found) = (doc.shows(Full), trial.correctness.as_ref());
+    let is_terminal = doc.shows(Summary) && !full;
     let has_losses = found.is_some_and(|found| !found.by_fault.is_empty());
     let has_problems = trial.faults.iter().any(|fault| problem(fault).is_some());
     let step = |fault: &FaultRecord, step: Option<&Effect>| {
@@ -54,8 +55,10 @@ pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
                 lost => unit::count(lost.copied().unwrap_or(0)).into(),
             },
         ),
-        ("problem:", has_problems, &|fault| {
-            problem(fault).unwrap_or_default().into()
+        ("problem", has_problems, &|fault| match problem(fault) {
+            // A terminal gives a note its own line.
+            Some(problem) if is_terminal => Text::default().note(format!("problem: {problem}")),
+            problem => problem.unwrap_or_default().into(),
         }),
     ];
     let columns = || columns.iter().filter(|(_, is_shown, _)| *is_shown);

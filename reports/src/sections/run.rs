@@ -237,7 +237,7 @@ fn tiles(report: &RunReport, subject: &Subject) -> Vec<(&'static str, Text)> {
     let read_back = checked.filter(|found| subject.needs_read_back && found.reads > 0);
     if read_back.clone().next().is_some() {
         let acknowledged = unit::count(read_back.clone().map(|found| found.accepted).sum());
-        let lost = Text::from(unit::count(read_back.map(Correctness::not_kept).sum()));
+        let lost = Text::from(unit::count(read_back.map(Correctness::lost_or_corrupted).sum()));
         tiles.push((
             faults::LOST_WRITES,
             lost.note(format!("of {acknowledged} acknowledged")),
@@ -262,11 +262,11 @@ fn over_trials(
     of: impl Fn(&TrialReport) -> Option<f64>,
     show: fn(f64) -> String,
 ) -> Text {
-    let valid = report.counting();
+    let valid = report.valid_trials();
     let mut values: Vec<f64> = valid.iter().filter_map(|trial| of(trial)).collect();
     values.sort_by(f64::total_cmp);
     let Some(middle) = median(&values) else {
-        let invalid = report.trials.iter().find_map(|trial| trial.standing().reason());
+        let invalid = report.trials.iter().find_map(|trial| trial.validity().reason());
         let reason = invalid.filter(|_| valid.is_empty());
         return Text::from("cannot tell").note(reason.unwrap_or_else(|| missing.into()));
     };

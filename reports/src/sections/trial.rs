@@ -90,7 +90,7 @@ pub(super) fn overview(doc: &mut Document, trials: &[TrialReport], subject: &Sub
         invalid(doc, trial, subject, &format!("trial {}: ", trial.number));
     }
     let rows = trials.iter().filter_map(|trial| {
-        let mark = if trial.standing().counts() {
+        let mark = if trial.validity().counts() {
             ""
         } else {
             " (invalid)"
@@ -105,7 +105,7 @@ pub(super) fn overview(doc: &mut Document, trials: &[TrialReport], subject: &Sub
 
 /// Warns above the timings of an invalid trial.
 fn invalid(doc: &mut Document, trial: &TrialReport, subject: &Subject, which: &str) {
-    if let Some(reason) = trial.standing().reason() {
+    if let Some(reason) = trial.validity().reason() {
         let text = format!(
             "{which}{reason}, so its timings say nothing about the {}",
             subject.name

@@ -126,11 +126,11 @@ fn sentence(summary: &WorkloadSummary) -> String {
         more => format!(", {more} container restarts"),
     };
     format!(
-        "{} on Kubernetes {}, reached at {}: {first} pods at first, {most} at most, {} pod-seconds, {turns}{restarts}.",
+        "{}: {first} pods at first, {most} at most, {} pod-seconds, {turns}{restarts}. Kubernetes {}, load sent to {}.",
         summary.workload,
+        unit::count(summary.pod_seconds.round() as u64),
         summary.server,
         summary.door,
-        unit::count(summary.pod_seconds.round() as u64),
     )
 }
 
@@ -150,7 +150,7 @@ mod tests {
         assert!(reported(0)[0].starts_with("No pod was ready") && reported(1).is_empty());
     }
 
-    /// A stage that was not seen has no number, and unaffected latency is reported as such.
+    /// A stage that was not observed has no number, and unaffected latency is reported as such.
     #[test]
     fn what_was_not_seen_has_no_number() {
         let mut one = WorkloadRise {

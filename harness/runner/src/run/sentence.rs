@@ -244,7 +244,7 @@ fn times(trials: &[Judgement]) -> Option<String> {
         trials
             .iter()
             .map(|trial| &trial.report)
-            .filter(|trial| trial.standing().counts())
+            .filter(|trial| trial.validity().counts())
     };
     let most = |function| {
         let times = counting().filter_map(|trial| trial.summary.decided(function, Metric::Latency));

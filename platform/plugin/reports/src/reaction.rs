@@ -14,15 +14,15 @@ use tally_reports::{
 pub struct Reaction {
     /// Episodes that began in the measure phase: overloads, and scale-ups without one.
     pub episodes: usize,
-    /// Of those, the ones in which the policy asked for more sets.
+    /// Of those, the ones in which the policy scaled up.
     pub answered: usize,
-    /// The episodes that `stages` and `parts` are computed from: the scale-ups that were seen in the most stages, or all episodes if
-    /// the policy never asked for more sets.
+    /// The episodes that `stages` and `parts` are computed from: the scale-ups that were observed in the most stages, or all episodes if
+    /// the policy never scaled up.
     #[serde(default)]
     pub timed: usize,
-    /// Per stage of `Stage::ALL`, over the timed episodes; none if it was never seen.
+    /// Per stage of `Stage::ALL`, over the timed episodes; none if it was never observed.
     pub stages: Vec<Option<Reached>>,
-    /// Per part of [`Part::ALL`], over the scale-ups in which both of its ends were seen; none if there were none.
+    /// Per part of [`Part::ALL`], over the scale-ups in which both of its ends were observed; none if there were none.
     #[serde(default)]
     pub parts: Vec<Option<Reached>>,
 }
@@ -63,7 +63,7 @@ impl Part {
         }
     }
 
-    /// The part's duration in nanoseconds; none unless both of its ends were seen.
+    /// The part's duration in nanoseconds; none unless both of its ends were observed.
     fn of(self, episode: &ScaleUp) -> Option<u64> {
         let between = |from, to| Some(episode.at(to)?.saturating_sub(episode.at(from)?));
         match self {
@@ -106,12 +106,12 @@ impl Reached {
 }
 
 impl Reaction {
-    /// When a stage was reached; none if it was never seen.
+    /// When a stage was reached; none if it was never observed.
     pub fn at(&self, stage: Stage) -> Option<Reached> {
         self.stages.get(stage as usize).copied().flatten()
     }
 
-    /// How long a part took; none if it was never seen.
+    /// How long a part took; none if it was never observed.
     pub fn part(&self, part: Part) -> Option<Reached> {
         self.parts.get(part as usize).copied().flatten()
     }
@@ -246,8 +246,7 @@ fn scale_up(scale_up: &ScaleUp) -> Vec<String> {
     cells
 }
 
-/// A sentence for overloads that the policy never reacted to, as with a fixed number of sets; none if it ever asked for more
-/// sets.
+/// A sentence for overloads that the policy never reacted to, as with a fixed number of sets; none if it ever scaled up.
 fn ignored(overloads: &[ScaleUp]) -> Option<String> {
     if overloads.is_empty() || overloads.iter().any(ScaleUp::is_answered) {
         return None;

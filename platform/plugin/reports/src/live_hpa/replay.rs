@@ -44,10 +44,10 @@ fn decide(recording: &Recording<'_>, object: &Object<'_>) -> Result<Vec<LiveReco
         return Err("its spec was changed while it was recorded".to_owned());
     }
     let external = ExternalObject::read(object.spec, compat)?;
-    let seen = recording.looks(object, &external.metric, &external.target);
+    let seen = recording.reconciles(object, &external.metric, &external.target);
     let start = seen.first().map_or(0, |seen| seen.at);
-    let looks: Vec<Reconcile> = seen.iter().map(|seen| look(seen, &external, start)).collect();
-    let decided = replay(&external.spec, &looks);
+    let reconciles: Vec<Reconcile> = seen.iter().map(|seen| input(seen, &external, start)).collect();
+    let decided = replay(&external.spec, &reconciles);
     Ok(seen
         .iter()
         .zip(decided)
@@ -55,7 +55,7 @@ fn decide(recording: &Recording<'_>, object: &Object<'_>) -> Result<Vec<LiveReco
         .collect())
 }
 
-fn look(seen: &RecordedReconcile<'_>, external: &ExternalObject, start: i64) -> Reconcile {
+fn input(seen: &RecordedReconcile<'_>, external: &ExternalObject, start: i64) -> Reconcile {
     let reading = match seen.read {
         // Thousandths are exact for every depth there can be.
         Some(value) => Ok(vec![(value * 1000.0).round() as i64]),
@@ -64,8 +64,8 @@ fn look(seen: &RecordedReconcile<'_>, external: &ExternalObject, start: i64) -> 
     Reconcile {
         at: Instant::from_nanos((seen.at - start).unsigned_abs()),
         scale: Scale {
-            spec: seen.asked,
-            status: seen.there,
+            spec: seen.desired,
+            status: seen.current,
             ready: seen.ready,
             selector: Selector::Valid,
         },
@@ -102,21 +102,21 @@ fn live(status: &Status<'_>) -> Live {
 }
 
 fn line(seen: &RecordedReconcile<'_>, decided: Decided) -> LiveReconcile {
-    let told = |found: Vec<tally_scaling::hpa::replay::Mismatch>| {
-        let told = found
+    let describe = |found: Vec<tally_scaling::hpa::replay::Mismatch>| {
+        let lines = found
             .into_iter()
             .map(|one| format!("{}: live {}, model {}", one.field, one.live, one.model));
-        told.collect()
+        lines.collect()
     };
     LiveReconcile {
         at: seen.at,
         read: seen.read,
-        desired: seen.asked,
-        current: seen.there,
+        desired: seen.desired,
+        current: seen.current,
         live: seen
             .status
             .map(|status| i32::try_from(status.desired).unwrap_or(i32::MAX)),
         model: decided.desired,
-        mismatches: decided.mismatches.map(told),
+        mismatches: decided.mismatches.map(describe),
     }
 }

@@ -5,16 +5,16 @@ use tally_history::HpaCondition;
 use tally_model::Operation;
 use tally_platform_history::{HPA_SETTLES, HpaFact, HpaLine};
 
-/// A status belongs to the answer before it if it came within this many nanoseconds; a later one belongs to a reconcile
-/// whose answer was not recorded.
-const PROMPT: i64 = HPA_SETTLES.as_nanos() as i64;
+/// A status belongs to the metric reading before it if it came within this many nanoseconds; a later one belongs to a reconcile
+/// whose reading was not recorded.
+const SETTLES: i64 = HPA_SETTLES.as_nanos() as i64;
 
-/// One record, sorted.
+/// The lines of one file, by kind.
 #[derive(Debug, Default)]
 pub(super) struct Recording<'a> {
     pub(super) version: &'a str,
     pub(super) objects: Vec<Object<'a>>,
-    answers: Vec<Answer<'a>>,
+    readings: Vec<MetricReading<'a>>,
     statuses: Vec<Status<'a>>,
     sizes: Vec<Size<'a>>,
 }
@@ -26,12 +26,12 @@ pub(super) struct Object<'a> {
     pub(super) name: &'a str,
     pub(super) operation: Operation,
     pub(super) spec: &'a Value,
-    /// Whether another spec was seen later.
+    /// Whether another spec was recorded later.
     pub(super) changed: bool,
 }
 
 #[derive(Debug)]
-struct Answer<'a> {
+struct MetricReading<'a> {
     at: i64,
     operation: Operation,
     metric: &'a str,
@@ -60,8 +60,8 @@ struct Size<'a> {
 pub(super) struct RecordedReconcile<'a> {
     pub(super) at: i64,
     pub(super) read: Option<f64>,
-    pub(super) asked: i32,
-    pub(super) there: i32,
+    pub(super) desired: i32,
+    pub(super) current: i32,
     pub(super) ready: i32,
     pub(super) status: Option<&'a Status<'a>>,
 }
@@ -96,7 +96,7 @@ impl<'a> Recording<'a> {
                 operation,
                 metric,
                 value,
-            } => self.answers.push(Answer {
+            } => self.readings.push(MetricReading {
                 at,
                 operation: *operation,
                 metric,
@@ -120,37 +120,37 @@ impl<'a> Recording<'a> {
             HpaFact::Deployment {
                 name,
                 wanted,
-                there,
+                there: current,
                 ready,
             } => self.sizes.push(Size {
                 at,
                 name,
-                counts: [*wanted, *there, *ready].map(|count| i32::try_from(count).unwrap_or(i32::MAX)),
+                counts: [*wanted, *current, *ready].map(|count| i32::try_from(count).unwrap_or(i32::MAX)),
             }),
         }
     }
 
     /// The reconciles of an autoscaler for `metric` and the Deployment `target`, in the order of time. Those before the
     /// size of the target was known are left out.
-    pub(super) fn looks(
+    pub(super) fn reconciles(
         &self,
         object: &Object<'_>,
         metric: &str,
         target: &str,
     ) -> Vec<RecordedReconcile<'_>> {
-        let of_it = |answer: &&Answer<'_>| {
-            answer.operation == object.operation && answer.metric == metric && answer.at >= object.since
+        let of_it = |served: &&MetricReading<'_>| {
+            served.operation == object.operation && served.metric == metric && served.at >= object.since
         };
         let mut moments: Vec<(i64, Option<f64>)> = self
-            .answers
+            .readings
             .iter()
             .filter(of_it)
-            .map(|answer| (answer.at, answer.value))
+            .map(|served| (served.at, served.value))
             .collect();
         let answered = |at: i64| {
             moments
                 .iter()
-                .any(|(asked, _)| (0..PROMPT).contains(&(at - asked)))
+                .any(|(read_at, _)| (0..SETTLES).contains(&(at - read_at)))
         };
         let mine = || self.statuses.iter().filter(|status| status.name == object.name);
         let unanswered: Vec<i64> = mine()
@@ -163,18 +163,18 @@ impl<'a> Recording<'a> {
         let ends = moments
             .iter()
             .zip(next)
-            .map(|((at, _), next)| next.min(at + PROMPT));
+            .map(|((at, _), next)| next.min(at + SETTLES));
         let seen = moments.iter().zip(ends).filter_map(|(&(at, read), end)| {
             let sizes = self
                 .sizes
                 .iter()
                 .filter(|size| size.name == target && size.at <= at);
-            let [asked, there, ready] = sizes.max_by_key(|size| size.at)?.counts;
+            let [desired, current, ready] = sizes.max_by_key(|size| size.at)?.counts;
             Some(RecordedReconcile {
                 at,
                 read,
-                asked,
-                there,
+                desired,
+                current,
                 ready,
                 // An unchanged status is not recorded again, so the latest one applies.
                 status: mine()

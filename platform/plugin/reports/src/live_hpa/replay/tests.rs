@@ -109,7 +109,7 @@ fn record() -> Vec<HpaLine> {
     ]
 }
 
-/// Reconciles are found with or without an answer, with the state known at that time.
+/// Reconciles are found with or without a metric reading, with the state known at that time.
 #[test]
 fn looks_are_put_together() {
     let all = against_model(&record());
@@ -137,7 +137,7 @@ fn looks_are_put_together() {
     assert_eq!(counts(&all[0]), [4, 0, 0], "{:?}", all[0].reconciles);
 }
 
-/// A status whose answer is not in the record says nothing about the reconcile before it.
+/// A status whose metric reading is not in the record says nothing about the reconcile before it.
 #[test]
 fn a_status_without_its_answer_is_of_no_look() {
     let mut lines = record();
