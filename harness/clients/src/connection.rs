@@ -5,6 +5,8 @@ use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::net::TcpStream;
 use std::ops::Range;
 
+use rustix::io::Errno;
+use rustix::net::{SendFlags, send};
 use rustls::ClientConnection;
 
 use crate::codec::Codec;
@@ -194,12 +196,12 @@ impl Connection {
     }
 }
 
-fn write(stream: &mut TcpStream, bytes: &[u8], written: &mut usize) -> io::Result<()> {
+fn write(stream: &TcpStream, bytes: &[u8], written: &mut usize) -> io::Result<()> {
     while *written < bytes.len() {
-        match stream.write(&bytes[*written..]) {
+        match send(stream, &bytes[*written..], SendFlags::NOSIGNAL) {
             Ok(count) => *written += count,
-            Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
+            Err(Errno::INTR) => {}
+            Err(error) => return Err(error.into()),
         }
     }
     Ok(())

@@ -86,8 +86,8 @@ pub(crate) struct ClaimedRequests {
     /// Blocks that the other side had no room for; given back later.
     waiting: Vec<Block>,
     len: u32,
-    /// Requests in a block.
-    block_len: usize,
+    /// A block has `1 << shift` requests; dividing instead would cost more than the lookup.
+    shift: u32,
     /// How often the next block was not ready when it was needed.
     pub(crate) stalled: u64,
 }
@@ -104,7 +104,7 @@ impl ClaimedRequests {
             first: 0,
             waiting: Vec::with_capacity(blocks),
             len,
-            block_len,
+            shift: block_len.ilog2(),
             stalled: 0,
         }
     }
@@ -115,7 +115,7 @@ impl ClaimedRequests {
 
     /// Makes sure that `id` is there; waits only if nothing was prepared.
     pub(crate) fn ensure(&mut self, id: u32) {
-        while id as usize / self.block_len >= self.first + self.held.len() {
+        while id as usize >> self.shift >= self.first + self.held.len() {
             let block = match self.ready.try_recv() {
                 Ok(block) => Some(block),
                 Err(TryRecvError::Empty) => {
@@ -138,7 +138,7 @@ impl ClaimedRequests {
     }
 
     fn block(&self, id: u32) -> &Block {
-        match &self.held[id as usize / self.block_len - self.first] {
+        match &self.held[(id as usize >> self.shift) - self.first] {
             Some(block) => block,
             None => unreachable!("a resolved request is not touched again"),
         }
@@ -146,25 +146,25 @@ impl ClaimedRequests {
 
     /// A request that was ensured and is not resolved.
     pub(crate) fn slot(&self, id: u32) -> &Slot {
-        &self.block(id).slots[id as usize % self.block_len]
+        &self.block(id).slots[id as usize & ((1 << self.shift) - 1)]
     }
 
     /// Like `slot`, but mutable.
     pub(crate) fn slot_mut(&mut self, id: u32) -> &mut Slot {
-        match &mut self.held[id as usize / self.block_len - self.first] {
-            Some(block) => &mut block.slots[id as usize % self.block_len],
+        match &mut self.held[(id as usize >> self.shift) - self.first] {
+            Some(block) => &mut block.slots[id as usize & ((1 << self.shift) - 1)],
             None => unreachable!("a resolved request is not touched again"),
         }
     }
 
     /// The bytes of the request.
     pub(crate) fn bytes(&self, id: u32) -> &[u8] {
-        self.block(id).bytes(id as usize % self.block_len)
+        self.block(id).bytes(id as usize & ((1 << self.shift) - 1))
     }
 
     /// `id` is resolved and will not be touched again. The last one of a block gives the block back.
     pub(crate) fn resolved(&mut self, id: u32) {
-        let place = &mut self.held[id as usize / self.block_len - self.first];
+        let place = &mut self.held[(id as usize >> self.shift) - self.first];
         let Some(block) = place else { return };
         block.open -= 1;
         if block.open > 0 {
@@ -252,14 +252,14 @@ pub(crate) fn prefetch<'a>(
     )
 }
 
-/// How many requests go into a block: fewer if they are large, or thousands of uploads would be in memory at once.
+/// How many requests go into a block, a power of two: fewer if they are large, or thousands of uploads would be in memory at once.
 fn block_len(source: &dyn Source) -> usize {
     let (mut bytes, mut count) = (Vec::new(), 0);
     while count < source.len().min(SAMPLE) && bytes.len() < BLOCK_BYTES {
         source.write(count, &mut bytes);
         count += 1;
     }
-    (BLOCK_BYTES * count / bytes.len().max(1)).clamp(1, BLOCK)
+    1 << (BLOCK_BYTES * count / bytes.len().max(1)).clamp(1, BLOCK).ilog2()
 }
 
 impl Prefetch<'_> {

@@ -3,11 +3,12 @@
 //! It never looks at a response to decide when to send. Reading stops while a send is near, so a response cannot delay a request.
 
 use std::collections::BTreeMap;
-use std::io::{self, ErrorKind, Read as _};
+use std::io::{self, ErrorKind};
 use std::time::Duration;
 
 use rustix::event::epoll::EventFlags;
 use rustix::io::Errno;
+use rustix::net::{RecvFlags, recv};
 
 use crate::clock::Clock;
 use crate::codec::{Decoded, Event, Message, TOO_LARGE};
@@ -401,8 +402,8 @@ impl Sender<'_> {
 
     /// Sends what is due, and trades connections with the other pools that share the limit.
     fn admit(&mut self) {
-        let now = self.clock.now();
-        let is_due = |due: Option<u64>| due.is_some_and(|due| due <= now);
+        let clock = self.clock;
+        let is_due = |due: Option<u64>| due.is_some_and(|due| due <= clock.now());
         let needs = is_due(self.next_request().map(|(due, _)| due)) || is_due(self.next_follow_up());
         self.pool.yield_connections(needs);
         // While connections are short, requests that have begun go first, or they would never get one.
@@ -726,18 +727,18 @@ impl Sender<'_> {
         let is_ending = flags.intersects(EventFlags::RDHUP | EventFlags::HUP | EventFlags::ERR);
         let mut has_more = is_ending || flags.contains(EventFlags::IN);
         while has_more && self.pool.slots[slot as usize].phase == Phase::Open {
-            let Some(stream) = &mut self.pool.slots[slot as usize].stream else {
+            let Some(stream) = &self.pool.slots[slot as usize].stream else {
                 return;
             };
-            match stream.read(&mut self.scratch) {
-                Ok(0) => return self.on_eof(slot),
-                Ok(count) => {
+            match recv(stream, &mut self.scratch[..], RecvFlags::empty()) {
+                Ok((0, _)) => return self.on_eof(slot),
+                Ok((count, _)) => {
                     self.receive(slot, count, is_ending);
                     has_more = is_ending || count == self.scratch.len();
                 }
-                Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(error) if error.kind() == ErrorKind::WouldBlock => return,
-                Err(error) if error.kind() == ErrorKind::BrokenPipe || self.raced(slot, 0) => {
+                Err(Errno::INTR) => {}
+                Err(Errno::AGAIN) => return,
+                Err(error) if error == Errno::PIPE || self.raced(slot, 0) => {
                     return self.disconnect(slot, true, Failure::Reset);
                 }
                 Err(_) => return self.lose(slot, Failure::Reset),

@@ -103,10 +103,12 @@ fn responded(
 ) -> (Completion, String) {
     let (load, request) = (loads.load(which.load), loads.request(which));
     let status = request.protocol.status(response);
-    let is_expected = load
-        .checks
-        .iter()
-        .any(|(_, check)| check.expects_for(status, values));
+    // A success needs no check that expects it, and asking the checks costs more than applying them.
+    let is_expected = !(200..300).contains(&status.http())
+        && load
+            .checks
+            .iter()
+            .any(|(_, check)| check.expects_for(status, values));
     let timing = Timing {
         sent: sent.sent_ns,
         first_byte: Some(sent.first_byte_ns),

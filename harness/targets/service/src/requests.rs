@@ -2,6 +2,7 @@
 
 mod preconditions;
 
+use std::fmt::Write as _;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -326,7 +327,11 @@ impl BoundLoads {
         captured: &str,
         with: impl FnOnce(&Values<'_>) -> T,
     ) -> T {
-        let id = format!("{}-{}", self.tag, which.n);
+        // Sized at once: `format!` would grow it twice.
+        let mut id = String::with_capacity(self.tag.len() + 11);
+        id.extend([&self.tag, "-"]);
+        // Writing to a string cannot fail.
+        let _ = write!(id, "{}", which.n);
         with(&Values {
             id: &id,
             n: u64::from(which.n),
