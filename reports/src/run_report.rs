@@ -209,7 +209,7 @@ impl Correctness {
             .any(|result| result.validity == Validity::CannotTell)
     }
 
-    /// The result in one line: `✓ clean: of 30 acknowledged, 0 lost, 0 wrong`.
+    /// The result in one line: `clean: of 30 acknowledged, 0 lost, 0 wrong`.
     pub fn summary<'a>(
         &self,
         violations: u64,

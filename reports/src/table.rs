@@ -41,7 +41,7 @@ impl Badge {
         Self { tone, icon, word }
     }
 
-    /// `✓ held`.
+    /// The symbol and the word.
     pub(crate) fn plain(&self) -> String {
         format!("{} {}", self.icon, self.word)
     }

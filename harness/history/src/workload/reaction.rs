@@ -66,14 +66,14 @@ impl WorkloadStage {
     pub const fn label(self) -> &'static str {
         match self {
             Self::LoadRises => "load rises",
-            Self::MetricSeen => "metric seen",
+            Self::MetricSeen => "metric visible",
             Self::Decision => "decision",
             Self::Created => "pod created",
             Self::Scheduled => "scheduled",
-            Self::ImageThere => "image there",
+            Self::ImageThere => "image pulled",
             Self::Started => "started",
             Self::Ready => "ready",
-            Self::LatencyBack => "latency back",
+            Self::LatencyBack => "latency recovered",
         }
     }
 }
