@@ -4,7 +4,7 @@ use std::path::Path;
 
 use tally_history::{FrameDecoder, FrameReader, FrameWriter, parse_line, split_lines};
 use tally_model::Outcome;
-use tally_platform_history::{CertificateLine, Fate, HistoryLine, Read, Sight};
+use tally_platform_history::{CertificateLine, HistoryLine, Read, RequestOutcome, Sight};
 
 use super::program::{Sandbox, turn};
 
@@ -112,7 +112,8 @@ impl Defect {
         match self {
             Self::WrongAnswer => first.outcome = Some(other),
             Self::LostAnswer => {
-                (first.outcome, first.done, first.folded, first.fate) = (None, None, None, Fate::Unknown);
+                (first.outcome, first.done, first.folded, first.fate) =
+                    (None, None, None, RequestOutcome::Unknown);
             }
             Self::TwoIds => first.id = second.id,
             _ => {}

@@ -236,7 +236,7 @@ impl Durability {
                 Some(1..) => {
                     "a redirect or an error status is no acknowledgement; if a redirect is how the service confirms a write, name it in a check: `status == 302`"
                 }
-                _ => "look at the causes of the failures",
+                _ => "check the causes of the failures",
             };
             return Some(Doubt {
                 cause: format!(
@@ -256,7 +256,7 @@ impl Durability {
                     self.writes.len(),
                     first.unwrap_or_default()
                 ),
-                remedy: "look at the read-back request, and let the run finish".to_owned(),
+                remedy: "check the read-back request, and let the run finish".to_owned(),
             });
         }
         trial.untested_fault(self.writes.iter().map(|write| write.acknowledged).min()?)
@@ -302,12 +302,11 @@ fn example(verdict: &Verdict, lines: &OpLines) -> Example {
             ..Step::default()
         })
     });
-    Example {
-        n: u64::from(verdict.id),
-        id: None,
+    Example::new(
+        u64::from(verdict.id),
         detail,
-        evidence: write.into_iter().chain(reads).collect(),
-    }
+        write.into_iter().chain(reads).collect(),
+    )
 }
 
 #[cfg(test)]

@@ -1,7 +1,5 @@
 //! How often a problem was found, with the first examples.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 use tally_history::Step;
 
@@ -23,6 +21,19 @@ pub struct Example {
     pub evidence: Vec<Step>,
 }
 
+impl Example {
+    /// An example of a request to which the service gave no id.
+    pub const fn new(n: u64, detail: String, evidence: Vec<Step>) -> Self {
+        let id = None;
+        Self {
+            n,
+            id,
+            detail,
+            evidence,
+        }
+    }
+}
+
 /// How often a problem occurred, and its first examples by plan number.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Finding {
@@ -33,72 +44,27 @@ pub struct Finding {
 }
 
 impl Finding {
-    /// Adds the occurrences that another checker found.
+    /// Records one occurrence for request `n`; `detail` is called only if the example is kept.
+    pub fn note(&mut self, n: u64, detail: impl FnOnce() -> String) {
+        self.note_example(n, || Example::new(n, detail(), Vec::new()));
+    }
+
+    /// Like [`Finding::note`], with a whole example. The result does not depend on the order of the calls.
+    pub fn note_example(&mut self, n: u64, example: impl FnOnce() -> Example) {
+        self.count += 1;
+        if self.examples.get(EXAMPLES - 1).is_none_or(|last| n <= last.n) {
+            self.absorb(Self {
+                count: 0,
+                examples: vec![example()],
+            });
+        }
+    }
+
+    /// Adds the occurrences of `other`.
     pub fn absorb(&mut self, other: Self) {
         self.count += other.count;
         self.examples.extend(other.examples);
         self.examples.sort();
         self.examples.truncate(EXAMPLES);
-    }
-}
-
-/// Collects a finding; adding in any order and merging in any order give the same [`Finding`].
-#[derive(Clone, Debug, Default)]
-pub struct Collector {
-    count: u64,
-    kept: BTreeMap<Example, u32>,
-    held: usize,
-}
-
-impl Collector {
-    /// Records one occurrence; `detail` is called only if the example is kept.
-    pub fn note(&mut self, n: u64, detail: impl FnOnce() -> String) {
-        self.note_example(n, || Example {
-            n,
-            id: None,
-            detail: detail(),
-            evidence: Vec::new(),
-        });
-    }
-
-    /// Records one occurrence; `example` is called only if it is kept.
-    pub fn note_example(&mut self, n: u64, example: impl FnOnce() -> Example) {
-        self.count += 1;
-        let beyond = self.kept.last_key_value().is_some_and(|(last, _)| n > last.n);
-        if self.held < EXAMPLES || !beyond {
-            self.keep(example(), 1);
-        }
-    }
-
-    fn keep(&mut self, example: Example, times: u32) {
-        *self.kept.entry(example).or_default() += times;
-        self.held += times as usize;
-        while self.held > EXAMPLES {
-            let Some(mut last) = self.kept.last_entry() else {
-                break;
-            };
-            *last.get_mut() -= 1;
-            self.held -= 1;
-            if *last.get() == 0 {
-                last.remove();
-            }
-        }
-    }
-
-    /// Adds what another thread found.
-    pub fn merge(&mut self, other: Self) {
-        self.count += other.count;
-        for (example, times) in other.kept {
-            self.keep(example, times);
-        }
-    }
-
-    /// Returns the collected finding.
-    pub fn finish(self) -> Finding {
-        let repeat = |(example, times): (Example, u32)| std::iter::repeat_n(example, times as usize);
-        Finding {
-            count: self.count,
-            examples: self.kept.into_iter().flat_map(repeat).collect(),
-        }
     }
 }

@@ -22,6 +22,6 @@ mod report;
 mod responses;
 
 pub use checker::{AuditLimit, Checker, DEFAULT_AUDIT, OpLines, Options, Trial, quoted, step};
-pub use finding::{Collector, EXAMPLES, Example, Finding};
+pub use finding::{EXAMPLES, Example, Finding};
 pub use registry::{NewChecker, Registry, new_checker};
 pub use report::{Anomaly, CheckReport, Gaps, Safety};

@@ -112,7 +112,7 @@ impl Checker for Register {
             Some((id, problem)) => Some(doubt(problem, &cite(id, &lines))),
             None if !is_tested => Some(Doubt {
                 cause: "no key was read after a write to it had been acknowledged".to_owned(),
-                remedy: "look at the causes of the failures, and let `reads` and `writes` use the same keys"
+                remedy: "check the causes of the failures, and let `reads` and `writes` use the same keys"
                     .to_owned(),
             }),
             None => trial.untested_fault(first_acknowledged as u64),
@@ -152,12 +152,11 @@ fn example(violation: &Violation, lines: &BTreeMap<u64, OpLines>) -> Example {
     };
     let mut evidence: Vec<Step> = violation.ops.iter().map(|id| cite(*id, lines)).collect();
     evidence.sort_by_key(|step| (step.sent, step.op));
-    Example {
-        n: violation.read,
-        id: None,
-        detail: format!("a read of key {} returned {}, {why}", key(&read), value(&read)),
+    Example::new(
+        violation.read,
+        format!("a read of key {} returned {}, {why}", key(&read), value(&read)),
         evidence,
-    }
+    )
 }
 
 fn doubt(problem: Problem, step: &Step) -> Doubt {

@@ -3,7 +3,7 @@
 use tally_history::{Cause, CheckResult, Doubt, Line, Outcome, RequestRecord, Result};
 
 use crate::checker::{Checker, Trial, step};
-use crate::finding::{Collector, Example};
+use crate::finding::{Example, Finding};
 use crate::report::CheckReport;
 
 #[derive(Debug, Default)]
@@ -16,11 +16,11 @@ pub(crate) struct Responses {
     too_slow: u64,
     /// By load: responses that were held against its checks.
     examined: Vec<u64>,
-    unmet: Collector,
-    undecided: Collector,
-    declined: Collector,
-    failed: Collector,
-    recovered: Collector,
+    unmet: Finding,
+    undecided: Finding,
+    declined: Finding,
+    failed: Finding,
+    recovered: Finding,
 }
 
 impl Checker for Responses {
@@ -37,12 +37,11 @@ impl Checker for Responses {
             let line: Vec<&str> = step.transcript.request.split(' ').take(2).collect();
             let check = done.failed_check.as_ref().map(|name| format!("{name}: "));
             let reason = done.reason.as_deref().unwrap_or_default();
-            Example {
-                n: op.id,
-                id: None,
-                detail: format!("{}: {}{reason}", line.join(" "), check.unwrap_or_default()),
-                evidence: vec![step],
-            }
+            Example::new(
+                op.id,
+                format!("{}: {}{reason}", line.join(" "), check.unwrap_or_default()),
+                vec![step],
+            )
         };
         match done.outcome {
             Outcome::Ok => {
@@ -78,7 +77,7 @@ impl Checker for Responses {
         report: &mut CheckReport,
     ) -> Result<Option<CheckResult>> {
         self.ids.sort_unstable();
-        let mut malformed = Collector::default();
+        let mut malformed = Finding::default();
         for pair in self.ids.windows(2).filter(|pair| pair[0] == pair[1]) {
             malformed.note(u64::from(pair[0]), || "recorded twice".into());
         }
@@ -89,12 +88,12 @@ impl Checker for Responses {
         report.refused += self.refused;
         report.unknown += self.unknown;
         report.too_slow += self.too_slow;
-        report.gaps.malformed.absorb(malformed.finish());
-        report.declined.absorb(self.declined.finish());
-        report.failed.absorb(self.failed.finish());
-        report.recovered.absorb(self.recovered.finish());
-        report.unmet.absorb(self.unmet.finish());
-        report.undecided.absorb(self.undecided.finish());
+        report.gaps.malformed.absorb(malformed);
+        report.declined.absorb(self.declined);
+        report.failed.absorb(self.failed);
+        report.recovered.absorb(self.recovered);
+        report.unmet.absorb(self.unmet);
+        report.undecided.absorb(self.undecided);
 
         let loads = trial.contract.loads.iter().zip(&self.examined);
         let checked: Vec<_> = loads.filter(|(load, _)| load.has_checks).collect();
@@ -113,7 +112,7 @@ impl Checker for Responses {
                     "no request of the load `{}` succeeded, so its checks were never applied",
                     load.name
                 ),
-                remedy: "look at the causes of the failures".to_owned(),
+                remedy: "check the causes of the failures".to_owned(),
             })
         });
         let violated = report.unmet.count > 0;

@@ -16,7 +16,7 @@ use crate::error::{HistoryError, Result};
 use crate::name::{COMPARISON_RECORD as RECORD, COMPARISONS, check_name};
 use crate::reader::resolve;
 use crate::record::SCHEMA_VERSION;
-use crate::run::{RunStatus, fresh_directory, process_start, unix_nanos};
+use crate::run::{RunStatus, current_status, fresh_directory, this_process, unix_nanos};
 
 /// One arm: the experiment with some values changed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,7 +25,7 @@ pub struct ArmRecord {
     pub label: String,
     /// Its folder in the comparison.
     pub folder: String,
-    /// What was changed: `platform.scaler`, `hpa`.
+    /// What was changed: `target.connections`, `64`.
     pub changes: Vec<(String, String)>,
 }
 
@@ -92,13 +92,14 @@ pub struct ComparisonStart<'a> {
     pub arms: &'a [ArmRecord],
 }
 
-/// Writes one comparison.
+/// Writes one comparison. Its methods fail if a file cannot be written.
 #[derive(Debug)]
 pub struct ComparisonWriter {
     directory: PathBuf,
     record: ComparisonRecord,
 }
 
+#[expect(clippy::missing_errors_doc, reason = "stated once, on the type")]
 impl ComparisonWriter {
     /// Makes `root/comparisons/NAME/STAMP` and points `latest` beside it and in `root/comparisons` at it.
     ///
@@ -122,7 +123,7 @@ impl ComparisonWriter {
             pairs: start.pairs,
             arms: start.arms.to_vec(),
             trials: Vec::new(),
-            writer: (std::process::id(), process_start(std::process::id())),
+            writer: this_process(),
         };
         let writer = Self { directory, record };
         write_json(&writer.directory, RECORD, &writer.record)?;
@@ -134,9 +135,6 @@ impl ComparisonWriter {
     }
 
     /// Continues a stored comparison up to `pairs`, with those of its trials that are `kept`.
-    ///
-    /// # Errors
-    /// If writing to disk fails.
     pub fn resume(stored: ComparisonReader, kept: Vec<ArmTrial>, pairs: u32) -> Result<Self> {
         let record = ComparisonRecord {
             status: RunStatus::Running,
@@ -144,7 +142,7 @@ impl ComparisonWriter {
             ended: None,
             pairs: pairs.max(stored.record.pairs),
             trials: kept,
-            writer: (std::process::id(), process_start(std::process::id())),
+            writer: this_process(),
             ..stored.record
         };
         write_json(&stored.directory, RECORD, &record)?;
@@ -171,9 +169,6 @@ impl ComparisonWriter {
     }
 
     /// Adds a trial that has run; durable when this returns.
-    ///
-    /// # Errors
-    /// If writing to disk fails.
     pub fn add_trial(&mut self, mut trial: ArmTrial) -> Result<()> {
         let below = |run: PathBuf| {
             run.strip_prefix(&self.directory)
@@ -186,9 +181,6 @@ impl ComparisonWriter {
     }
 
     /// Records how it ended.
-    ///
-    /// # Errors
-    /// If writing to disk fails.
     pub fn finish(&mut self, status: RunStatus, exit_code: u8) -> Result<()> {
         self.record.status = status;
         self.record.exit_code = Some(exit_code);
@@ -250,17 +242,7 @@ impl ComparisonReader {
         }
         refuse_link(&directory)?;
         let mut record: ComparisonRecord = read_json(&path)?;
-        if record.schema_version > SCHEMA_VERSION {
-            return Err(HistoryError::Schema {
-                path,
-                found: record.schema_version,
-                known: SCHEMA_VERSION,
-            });
-        }
-        let (id, start) = record.writer;
-        if record.status == RunStatus::Running && (start.is_none() || process_start(id) != start) {
-            record.status = RunStatus::Crashed;
-        }
+        record.status = current_status(path, record.schema_version, record.status, record.writer)?;
         Ok(Some(Self { directory, record }))
     }
 

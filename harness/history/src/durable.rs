@@ -79,8 +79,8 @@ fn write_with(
 ) -> Result<()> {
     let target = dir.join(name);
     let temporary = dir.join(format!(".{name}.tmp"));
-    let file = fresh(&temporary)?;
-    let mut writer = BufWriter::new(file);
+    remove_stale(&temporary)?;
+    let mut writer = BufWriter::new(create_new(&temporary)?);
     fill(&mut writer, &target)?;
     let file = writer
         .into_inner()
@@ -90,15 +90,14 @@ fn write_with(
     sync_directory(dir)
 }
 
-/// A new temporary file. One that an earlier crash left is removed first, and a link there is not followed.
-fn fresh(path: &Path) -> Result<File> {
+/// Removes a temporary file that an earlier crash left; a link there is not followed.
+fn remove_stale(path: &Path) -> Result<()> {
     match std::fs::remove_file(path) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            return Err(HistoryError::io("remove", path)(error));
+            Err(HistoryError::io("remove", path)(error))
         }
-        _ => {}
+        _ => Ok(()),
     }
-    create_new(path)
 }
 
 /// A file that did not exist before; never opens something that is already there.
@@ -143,12 +142,7 @@ pub(crate) fn sync_directory(dir: &Path) -> Result<()> {
 pub(crate) fn point_latest(dir: &Path, target: &Path) -> Result<()> {
     let link = dir.join("latest");
     let temporary: PathBuf = dir.join(format!(".latest.{}.tmp", std::process::id()));
-    match std::fs::remove_file(&temporary) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            return Err(HistoryError::io("remove", &temporary)(error));
-        }
-        _ => {}
-    }
+    remove_stale(&temporary)?;
     std::os::unix::fs::symlink(target, &temporary).map_err(HistoryError::io("create", &temporary))?;
     std::fs::rename(&temporary, &link).map_err(HistoryError::io("rename to", &link))?;
     sync_directory(dir)

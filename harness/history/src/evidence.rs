@@ -57,7 +57,7 @@ impl CheckResult {
         let doubt = doubt.or_else(|| {
             (examined == 0 && !violated).then(|| Doubt {
                 cause: format!("the `{checker}` checker had no operation to examine"),
-                remedy: "look at the causes of the failures".to_owned(),
+                remedy: "check the causes of the failures".to_owned(),
             })
         });
         Self {

@@ -28,7 +28,7 @@ pub const FRAME_LIMIT: usize = 64 << 20;
 /// The zstd level. Lines are compressed while load is sent, so CPU time matters more than size.
 const LEVEL: i32 = 1;
 
-/// Writes lines; a crash loses at most the open frame.
+/// Writes lines; a crash loses at most the open frame. Its methods fail if a file cannot be written.
 pub struct FrameWriter {
     path: PathBuf,
     file: Appender,
@@ -48,11 +48,9 @@ impl std::fmt::Debug for FrameWriter {
     }
 }
 
+#[expect(clippy::missing_errors_doc, reason = "stated once, on the type")]
 impl FrameWriter {
     /// Creates `path`.
-    ///
-    /// # Errors
-    /// If it exists or cannot be created.
     pub fn create(path: &Path) -> Result<Self> {
         let failed = |error| HistoryError::io("compress for", path)(error);
         let mut compressor = Compressor::new(LEVEL).map_err(failed)?;
@@ -118,9 +116,6 @@ impl FrameWriter {
     }
 
     /// Closes the open frame if it is old enough; call it about once a second while nothing is written.
-    ///
-    /// # Errors
-    /// If the file cannot be written.
     pub fn tick(&mut self) -> Result<()> {
         match self.opened {
             Some(opened) if opened.elapsed() >= FRAME_AGE => self.flush(),
@@ -152,9 +147,6 @@ impl FrameWriter {
     }
 
     /// Closes the last frame and makes the file durable.
-    ///
-    /// # Errors
-    /// If the file cannot be written or synced.
     pub fn finish(mut self) -> Result<()> {
         self.flush()?;
         self.file
@@ -287,7 +279,7 @@ impl FrameReader {
     }
 }
 
-/// True if `bytes` may continue to a frame: the magic number, a part of it, or zeros that a crash of the machine left.
+/// True if `bytes` may continue to a frame: the magic number, a part of it, or zeros that a crash of the host left.
 fn could_begin_frame(bytes: &[u8]) -> bool {
     let magic = zstd_safe::MAGICNUMBER.to_le_bytes();
     let known = bytes.len().min(4);

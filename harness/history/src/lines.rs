@@ -14,7 +14,7 @@ use crate::frame::Tail;
 /// The longest line that is read, in bytes.
 const LINE_LIMIT: u64 = 16 << 20;
 
-/// Appends lines, each handed to the kernel at once, so that a crash of the harness loses none.
+/// Appends lines, each handed to the kernel at once, so that a crash of the harness loses none. Its methods fail if a file cannot be written.
 #[derive(Debug)]
 pub struct LineWriter {
     path: PathBuf,
@@ -22,11 +22,9 @@ pub struct LineWriter {
     line: Vec<u8>,
 }
 
+#[expect(clippy::missing_errors_doc, reason = "stated once, on the type")]
 impl LineWriter {
     /// Creates `path`.
-    ///
-    /// # Errors
-    /// If it exists or cannot be created.
     pub fn create(path: &Path) -> Result<Self> {
         let file = Appender::create(path)?;
         Ok(Self {
@@ -37,9 +35,6 @@ impl LineWriter {
     }
 
     /// Appends one line.
-    ///
-    /// # Errors
-    /// If it cannot be turned into JSON or written.
     pub fn line(&mut self, value: &impl Serialize) -> Result<()> {
         self.line.clear();
         serde_json::to_writer(&mut self.line, value).map_err(HistoryError::json(&self.path))?;
@@ -50,9 +45,6 @@ impl LineWriter {
     }
 
     /// Makes the file durable.
-    ///
-    /// # Errors
-    /// If it cannot be synced.
     pub fn finish(self) -> Result<()> {
         self.file
             .finish()

@@ -155,17 +155,17 @@ metrics! {
     SendLag = "send_lag", ALL, DuringTrial, Source::Requests(Row::lag, |window| &window.lag),
         "How long after it was due a request was sent: the load generator's own error.";
     TimeToRecover = "time_to_recover", ALL, DuringTrial, Source::Faults(|fault| fault.time_to_recover),
-        "The time from a fault taking effect to the end of the last outage that it caused, in the load that took longest. On the built-in platform, until the victim or its replacement responds again. Without a function, the slowest fault in the window.";
+        "The time from a fault taking effect to the end of the last outage that it caused, in the load that took longest. Without a function, the slowest fault in the window.";
     AnswerGap = "answer_gap", ALL, DuringTrial, Source::Faults(|fault| fault.answer_gap),
         "The longest time without a successful response during a fault's impact window. Without a function, the worst fault in the window.";
     ScaleUpDelay = "scale_up_delay", SCALED, AtTheEnd, Source::Reactions(|reaction| reaction.served),
-        "The time from a rise in load until new capacity serves requests: a new pod is ready, or a new worker set gives its first answer. Without a function, the slowest rise in the window. No data if nothing was added.";
+        "The time from a rise in load until new capacity serves requests, for example until a new pod is ready. Without a function, the slowest rise in the window. No data if nothing was added.";
     ScaleDecisionDelay = "scale_decision_delay", SCALED, AtTheEnd, Source::Reactions(|reaction| reaction.decided),
         "The time from a rise in load until the autoscaler decides to scale up. Without a function, the slowest rise in the window.";
     PodSeconds = "pod_seconds", SCALED, AtTheEnd, Source::Scaling(Scaling::pod_seconds),
-        "The number of pods, integrated over time. On the built-in platform each member of a worker set counts as a pod, also where it is a local process.";
+        "The number of pods, integrated over time.";
     ScaleFlaps = "scale_flaps", SCALED, AtTheEnd, Source::Scaling(Scaling::flaps),
-        "How often the autoscaler changed direction, from scaling up to scaling down or back. On the built-in platform, summed over all layers.";
+        "How often the autoscaler changed direction, from scaling up to scaling down or back.";
     SuccessRate = "success_rate", ALL, DuringTrial, Source::Share(Counts::success_rate),
         "Successful requests divided by sent requests, 0 to 1.";
     Goodput = "goodput", ALL, DuringTrial, Source::Pace(WindowSummary::goodput),
@@ -181,9 +181,9 @@ metrics! {
     Refused = "refused", ALL, DuringTrial, Source::Requested(|counts| counts.refused),
         "Requests that were definitely rejected, for example with status 429.";
     Accepted = "accepted", ALL, DuringTrial, Source::Requested(|counts| counts.accepted),
-        "Requests that the service acknowledged. On the built-in platform, those accepted with status 202.";
+        "Requests that the service acknowledged, or accepted with status 202 to complete them later.";
     Answered = "answered", ALL, DuringTrial, Source::Requested(|counts| counts.answered),
-        "Successful requests: the response passed its checks. On the built-in platform, those that ended in a value or an arithmetic error.";
+        "Successful requests: the response passed its checks. An error that is the correct result, such as a division by zero, counts as a success.";
     Failed = "failed", ALL, DuringTrial, Source::Requested(|counts| counts.failed),
         "Requests whose response reports a failure of the service, such as status 500 or `internal`.";
     Timeout = "timeout", ALL, AtTheEnd, Source::Requested(|counts| counts.timeout),

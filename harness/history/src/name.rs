@@ -32,21 +32,12 @@ pub(crate) fn check_name(name: &str) -> Result<()> {
 
 /// True if `text` has the form of a stamp, `20260101T101500Z-4f2a`.
 pub(crate) fn is_stamp(text: &str) -> bool {
-    let pattern = "dddddddd-dddddd";
-    text.len() == 21
-        && text
-            .bytes()
-            .zip(pattern.bytes())
-            .enumerate()
-            .all(|(i, (b, p))| match p {
-                b'-' => i == 8 && b == b'T',
-                _ => b.is_ascii_digit(),
-            })
-        && &text.as_bytes()[15..17] == b"Z-"
-        && text
-            .bytes()
-            .skip(17)
-            .all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b))
+    let fits = |(byte, pattern): (u8, u8)| match pattern {
+        b'd' => byte.is_ascii_digit(),
+        b'x' => matches!(byte, b'0'..=b'9' | b'a'..=b'f'),
+        literal => byte == literal,
+    };
+    text.len() == 21 && text.bytes().zip(*b"ddddddddTddddddZ-xxxx").all(fits)
 }
 
 /// A new stamp: the UTC second and four hexadecimal digits. If it exists already, `create_dir` fails and another one is
@@ -63,30 +54,8 @@ pub(crate) fn fresh_stamp(now: SystemTime, attempt: u32) -> String {
 
 /// `20260101T101500Z` for seconds since the Unix epoch.
 fn utc_compact(seconds: u64) -> String {
-    let (days, rest) = (seconds / 86_400, seconds % 86_400);
-    let (year, month, day) = civil_from_days(days);
-    format!(
-        "{year:04}{month:02}{day:02}T{:02}{:02}{:02}Z",
-        rest / 3600,
-        rest / 60 % 60,
-        rest % 60
-    )
-}
-
-/// Year, month and day of a day since 1970-01-01 (Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms").
-fn civil_from_days(days: u64) -> (u64, u64, u64) {
-    let shifted = days + 719_468;
-    let (era, day_of_era) = (shifted / 146_097, shifted % 146_097);
-    let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let shifted_month = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * shifted_month + 2) / 5 + 1;
-    let month = if shifted_month < 10 {
-        shifted_month + 3
-    } else {
-        shifted_month - 9
-    };
-    (year_of_era + era * 400 + u64::from(month <= 2), month, day)
+    let time = jiff::Timestamp::from_second(seconds as i64).unwrap_or_default();
+    time.strftime("%Y%m%dT%H%M%SZ").to_string()
 }
 
 #[cfg(test)]

@@ -76,6 +76,20 @@ pub struct Op {
     pub register: Option<RegisterOp>,
 }
 
+impl Op {
+    /// An operation that is not a read or write of a key.
+    pub fn new(id: u64, load: u16, function: impl Into<String>, intended: u64) -> Self {
+        let (function, register) = (function.into(), None);
+        Self {
+            id,
+            load,
+            function,
+            intended,
+            register,
+        }
+    }
+}
+
 /// A read or a write of one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RegisterOp {

@@ -10,18 +10,18 @@ use crate::durable::{open, read_json, refuse_link, write_bytes, write_json};
 use crate::environment::Environment;
 use crate::error::{HistoryError, Result};
 use crate::name::{check_name, is_stamp};
-use crate::record::SCHEMA_VERSION;
-use crate::run::{Document, RunRecord, RunStatus, process_start};
+use crate::run::{Document, RunRecord, current_status};
 use crate::seal::{changed, renew};
 use crate::trial::TrialReader;
 
-/// Reads one run directory.
+/// Reads one run directory. Its methods fail if a file is missing, damaged or cannot be replaced.
 #[derive(Clone, Debug)]
 pub struct RunReader {
     directory: PathBuf,
     record: RunRecord,
 }
 
+#[expect(clippy::missing_errors_doc, reason = "stated once, on the type")]
 impl RunReader {
     /// Opens `wanted`: `latest`, `NAME` or `NAME/latest`, `NAME/STAMP`, a stamp alone, or the path of a run directory.
     ///
@@ -39,17 +39,7 @@ impl RunReader {
             return Err(missing());
         }
         let mut record: RunRecord = read_json(&path)?;
-        if record.schema_version > SCHEMA_VERSION {
-            return Err(HistoryError::Schema {
-                path,
-                found: record.schema_version,
-                known: SCHEMA_VERSION,
-            });
-        }
-        let (id, start) = record.writer;
-        if record.status == RunStatus::Running && (start.is_none() || process_start(id) != start) {
-            record.status = RunStatus::Crashed;
-        }
+        record.status = current_status(path, record.schema_version, record.status, record.writer)?;
         Ok(Self { directory, record })
     }
 
@@ -69,9 +59,6 @@ impl RunReader {
     }
 
     /// The experiment file, byte for byte.
-    ///
-    /// # Errors
-    /// If it cannot be read.
     pub fn experiment(&self) -> Result<Vec<u8>> {
         let path = self.directory.join("experiment.toml");
         let mut text = Vec::new();
@@ -83,67 +70,43 @@ impl RunReader {
 
     /// The files that were changed, removed or added since the run ended. Empty for a run that was never sealed because it
     /// did not end.
-    ///
-    /// # Errors
-    /// If a file cannot be read.
     pub fn changed(&self) -> Result<Vec<PathBuf>> {
         changed(&self.directory)
     }
 
     /// `resolved.json`.
-    ///
-    /// # Errors
-    /// If it cannot be read as a `T`.
     pub fn resolved<T: DeserializeOwned>(&self) -> Result<T> {
         read_json(&self.directory.join("resolved.json"))
     }
 
     /// `plan.json`.
-    ///
-    /// # Errors
-    /// If it cannot be read as a `T`.
     pub fn plan<T: DeserializeOwned>(&self) -> Result<T> {
         read_json(&self.directory.join("plan.json"))
     }
 
     /// `env.json`.
-    ///
-    /// # Errors
-    /// If it cannot be read.
     pub fn environment(&self) -> Result<Environment> {
         read_json(&self.directory.join("env.json"))
     }
 
     /// A JSON document that was written when the run was evaluated.
-    ///
-    /// # Errors
-    /// If it is not there or not a `T`.
     pub fn document<T: DeserializeOwned>(&self, document: Document) -> Result<T> {
         read_json(&self.directory.join(document.file_name()))
     }
 
     /// Replaces a document of the evaluation and renews only its checksum, so that changes of other files stay visible.
-    ///
-    /// # Errors
-    /// If writing to disk fails.
     pub fn write_json<T: Serialize + ?Sized>(&self, document: Document, value: &T) -> Result<()> {
         write_json(&self.directory, document.file_name(), value)?;
         renew(&self.directory, document.file_name())
     }
 
     /// Like `write_json`, for a text document.
-    ///
-    /// # Errors
-    /// If writing to disk fails.
     pub fn write_text(&self, document: Document, text: &str) -> Result<()> {
         write_bytes(&self.directory, document.file_name(), text.as_bytes())?;
         renew(&self.directory, document.file_name())
     }
 
     /// Its trials, in order.
-    ///
-    /// # Errors
-    /// If the directory cannot be listed.
     pub fn trials(&self) -> Result<Vec<TrialReader>> {
         let parent = self.directory.join("trials");
         if !parent.exists() {

@@ -107,7 +107,7 @@ impl Document {
     }
 }
 
-/// Writes one run directory.
+/// Writes one run directory. Its methods fail if a file cannot be written.
 #[derive(Debug)]
 pub struct RunWriter {
     directory: PathBuf,
@@ -116,6 +116,7 @@ pub struct RunWriter {
     plugins: Vec<&'static dyn Plugin>,
 }
 
+#[expect(clippy::missing_errors_doc, reason = "stated once, on the type")]
 impl RunWriter {
     /// Makes `root/NAME/STAMP`, points `root/NAME/latest` and `root/latest` at it, and writes phase 0.
     ///
@@ -148,7 +149,7 @@ impl RunWriter {
             command: start.command.to_vec(),
             started: unix_nanos(),
             ended: None,
-            writer: (std::process::id(), process_start(std::process::id())),
+            writer: this_process(),
         };
         let writer = Self {
             directory,
@@ -233,25 +234,16 @@ impl RunWriter {
     }
 
     /// Writes a document of phase 2 as JSON.
-    ///
-    /// # Errors
-    /// If it cannot be turned into JSON or written.
     pub fn write_json<T: Serialize + ?Sized>(&self, document: Document, value: &T) -> Result<()> {
         write_json(&self.directory, document.file_name(), value)
     }
 
     /// Writes a document of phase 2.
-    ///
-    /// # Errors
-    /// If writing to disk fails.
     pub fn write_text(&self, document: Document, text: &str) -> Result<()> {
         write_bytes(&self.directory, document.file_name(), text.as_bytes())
     }
 
     /// Writes the final `run.json` and the checksums; the run is then only read.
-    ///
-    /// # Errors
-    /// If writing to disk fails.
     pub fn finish(mut self, status: RunStatus, verdict: &str, exit_code: u8) -> Result<PathBuf> {
         self.environment.load_after = load_average();
         write_json(&self.directory, "env.json", &self.environment)?;
@@ -288,8 +280,27 @@ pub(crate) fn unix_nanos() -> u64 {
         .map_or(0, |since| since.as_nanos() as u64)
 }
 
+/// The status of the record at `path`: the stored one, or `Crashed` if its writer is gone. Refuses a newer schema.
+pub(crate) fn current_status(
+    path: PathBuf,
+    found: u32,
+    stored: RunStatus,
+    (id, start): (u32, Option<u64>),
+) -> Result<RunStatus> {
+    if found > SCHEMA_VERSION {
+        let known = SCHEMA_VERSION;
+        return Err(HistoryError::Schema { path, found, known });
+    }
+    let has_crashed = stored == RunStatus::Running && (start.is_none() || process_start(id) != start);
+    Ok(if has_crashed { RunStatus::Crashed } else { stored })
+}
+
+pub(crate) fn this_process() -> (u32, Option<u64>) {
+    (std::process::id(), process_start(std::process::id()))
+}
+
 /// When process `id` was started, in clock ticks since boot (field 22 of `/proc/ID/stat`, proc_pid_stat(5)).
-pub(crate) fn process_start(id: u32) -> Option<u64> {
+fn process_start(id: u32) -> Option<u64> {
     let text = std::fs::read_to_string(format!("/proc/{id}/stat")).ok()?;
     let (_, rest) = text.rsplit_once(')')?;
     rest.split_whitespace().nth(19)?.parse().ok()

@@ -184,19 +184,11 @@ mod tests {
             })
         };
         FaultRecord {
-            name: name.into(),
-            kind: "kill".into(),
-            role: "worker".into(),
-            target: "add-0/worker".into(),
-            planned: from,
-            duration: to - from,
             requested: Some(from),
             effective: effect(from),
-            symptom: None,
-            detected: None,
-            recovered: None,
+
             healed: effect(to),
-            problem: None,
+            ..FaultRecord::planned(name, "kill", "worker", from, to - from)
         }
     }
 

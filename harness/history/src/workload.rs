@@ -67,7 +67,8 @@ pub enum WorkloadFact {
         spec: Value,
     },
     /// The autoscaler's status, when it has changed.
-    Look {
+    #[serde(rename = "look")]
+    Status {
         /// `desiredReplicas`.
         desired: u32,
         /// The largest ratio of a metric to its target: above 1 the autoscaler wants more pods. None before it has read a metric.

@@ -46,13 +46,7 @@ fn request(n: u64) -> RequestRecord {
         gave_up: None,
     };
     RequestRecord {
-        op: Op {
-            id: n,
-            load: 0,
-            function: "GET /".into(),
-            intended,
-            register: None,
-        },
+        op: Op::new(n, 0, "GET /", intended),
         done: Completion::new(Outcome::Ok, 200, timing),
     }
 }

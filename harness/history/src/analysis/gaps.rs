@@ -2,16 +2,16 @@
 
 use crate::window::Window;
 
-/// The longest time between two successive answers that overlaps `impact`, in nanoseconds. None if no answer came after the start
-/// of `impact`, or if answers stopped for good before both its end and `last_due`. `answers` are times, ascending.
-pub(crate) fn longest(answers: &[u64], impact: Window, last_due: u64) -> Option<u64> {
-    if *answers.last()? < impact.to.min(last_due) {
+/// The longest time between two successive responses that overlaps `impact`, in nanoseconds. None if no response came after the start
+/// of `impact`, or if responses stopped for good before both its end and `last_due`. `responses` are times, ascending.
+pub(crate) fn longest(responses: &[u64], impact: Window, last_due: u64) -> Option<u64> {
+    if *responses.last()? < impact.to.min(last_due) {
         return None;
     }
-    let first = answers.partition_point(|at| *at <= impact.from);
-    let after = answers.get(first..).filter(|after| !after.is_empty())?;
-    // Time before the first answer does not count.
-    let before = first.checked_sub(1).and_then(|index| answers.get(index));
+    let first = responses.partition_point(|at| *at <= impact.from);
+    let after = responses.get(first..).filter(|after| !after.is_empty())?;
+    // Time before the first response does not count.
+    let before = first.checked_sub(1).and_then(|index| responses.get(index));
     let starts = before.into_iter().chain(after);
     let gaps = starts.zip(before.map_or(&after[1..], |_| after));
     gaps.take_while(|(start, _)| **start < impact.to)
@@ -25,9 +25,9 @@ mod tests {
 
     /// The gap that a fault causes begins before its impact window and ends with the first response after it.
     #[test]
-    fn the_longest_gap_reaches_from_answer_to_answer() {
-        let answers = [10, 20, 30, 90, 100, 300];
-        let gap = |from, to| longest(&answers, Window { from, to }, 290);
+    fn the_longest_gap_reaches_from_response_to_response() {
+        let responses = [10, 20, 30, 90, 100, 300];
+        let gap = |from, to| longest(&responses, Window { from, to }, 290);
         assert_eq!(gap(31, 95), Some(60));
         assert_eq!(gap(40, 50), Some(60));
         assert_eq!(gap(12, 25), Some(10));

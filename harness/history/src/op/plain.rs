@@ -88,13 +88,7 @@ pub(crate) struct PlainReader(RequestRecord);
 impl Default for PlainReader {
     fn default() -> Self {
         Self(RequestRecord {
-            op: Op {
-                id: 0,
-                load: 0,
-                function: String::new(),
-                intended: 0,
-                register: None,
-            },
+            op: Op::new(0, 0, String::new(), 0),
             done: Completion::new(Outcome::Ok, 0, Timing::default()),
         })
     }
@@ -178,13 +172,7 @@ mod tests {
                 done: end,
                 gave_up: None,
             };
-            let mut op = Op {
-                id,
-                load,
-                function,
-                intended,
-                register: None,
-            };
+            let mut op = Op::new(id, load, function, intended);
             let mut done = Completion {
                 attempts,
                 owed,

@@ -339,7 +339,7 @@ fn find_metric_seen(rise: &mut WorkloadRise, lines: &[WorkloadLine]) {
     let from = rise.at(WorkloadStage::LoadRises).or(decision).unwrap_or(0);
     let until = decision.map_or(u64::MAX, |at| at + 2 * SECOND);
     let seen = lines.iter().find_map(|line| match &line.fact {
-        WorkloadFact::Look {
+        WorkloadFact::Status {
             pressure: Some(pressure),
             age,
             ..

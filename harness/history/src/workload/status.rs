@@ -10,7 +10,7 @@ pub(super) fn messages(
     is_wanted: impl Fn(&HpaCondition) -> bool,
 ) -> BTreeSet<String> {
     let conditions = lines.iter().flat_map(|line| match &line.fact {
-        WorkloadFact::Look { conditions, .. } => conditions.as_slice(),
+        WorkloadFact::Status { conditions, .. } => conditions.as_slice(),
         _ => &[],
     });
     let wanted = conditions.filter(|one| is_wanted(one));
@@ -27,7 +27,7 @@ pub(super) fn demand(lines: &[WorkloadLine]) -> Vec<(u64, f64)> {
             WorkloadFact::Size { ready, .. } => {
                 has_changed |= pods.replace(ready).is_some_and(|before| before != ready);
             }
-            WorkloadFact::Look {
+            WorkloadFact::Status {
                 pressure: Some(pressure),
                 ..
             } if !std::mem::take(&mut has_changed) => {

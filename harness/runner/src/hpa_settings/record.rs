@@ -144,7 +144,7 @@ impl Record {
                     }
                 }
                 WorkloadFact::Size { wanted: size, .. } => wanted = *size,
-                WorkloadFact::Look { desired, metrics, .. } => syncs.push((at, *desired, metrics)),
+                WorkloadFact::Status { desired, metrics, .. } => syncs.push((at, *desired, metrics)),
                 WorkloadFact::Pod(pod) => starts.extend(pods.see(pod, line.at)),
                 WorkloadFact::Pulled { .. } => {}
                 WorkloadFact::Gone { uid } => drop(pods.0.remove(uid.as_str())),

@@ -17,7 +17,7 @@ fn spec(target: i32, max: i32) -> Value {
 }
 
 fn sync(at: i64, desired: u32, percent: u32) -> WorkloadLine {
-    let fact = WorkloadFact::Look {
+    let fact = WorkloadFact::Status {
         desired,
         pressure: None,
         age: None,

@@ -45,7 +45,7 @@ fn measured(summary: &Summary, judged: &[ExpectationLine], warnings: &mut Vec<(S
         } else {
             (
                 "no request succeeded, so nothing was measured",
-                "look at the causes of the failures, or expect them: `refused > 0`",
+                "check the causes of the failures, or expect them: `refused > 0`",
             )
         };
         warnings.push((text.into(), remedy.into()));

@@ -102,9 +102,9 @@ mod tests {
         }
     }
 
-    /// A wrong answer is reported although the trial did not finish; the answer that is missing does not count.
+    /// A wrong response is reported although the trial did not finish; the response that is missing does not count.
     #[test]
-    fn a_wrong_answer_in_what_was_recorded_is_unsafe() {
+    fn a_wrong_response_in_what_was_recorded_is_unsafe() {
         let (exit, text) = after(wrong(request(0, 0, 1, 2)), &full());
         assert_eq!(exit, Exit::Unsafe);
         assert!(

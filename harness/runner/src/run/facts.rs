@@ -167,7 +167,7 @@ impl Evaluator<'_> {
             let count = self.check?.count(what)?;
             // A count of zero proves nothing if no requests were due, or its checker could not test them.
             let vacuous = count == 0 && (self.due(window) == 0 || self.check?.doubt_about(what).is_some());
-            // An incomplete record lacks some requests, so their answers would look unexpected.
+            // An incomplete record lacks some requests, so their responses would look unexpected.
             let missed = what.name() == "unexpected"
                 && self.validity.reasons().contains(&InvalidReason::RecordIncomplete);
             let vacuous = vacuous || missed;

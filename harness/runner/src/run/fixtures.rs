@@ -40,13 +40,7 @@ pub(super) fn request(id: u64, intended: u64, lag: u64, latency: u64) -> Request
         gave_up: None,
     };
     RequestRecord {
-        op: Op {
-            id,
-            load: 0,
-            function: "GET /".into(),
-            intended,
-            register: None,
-        },
+        op: Op::new(id, 0, "GET /", intended),
         done: Completion::new(Outcome::Ok, 200, timing),
     }
 }

@@ -92,7 +92,7 @@ fn safety(evidence: &Evidence<'_>, warnings: &mut Vec<(String, String)>) -> Exit
                     "they are overdue, but not known to be lost: lower the rate or the scaling limits, or use a larger host".into(),
                 ));
             }
-            // A late generator can explain late answers, but not unexpected or vanished ones.
+            // A late generator can explain late responses, but not unexpected or vanished ones.
             let beyond_doubt = check.unexpected.count + check.non_monotonic.count > 0;
             let is_whole = !evidence
                 .validity

@@ -30,18 +30,10 @@ mod tests {
     use super::*;
 
     fn warns(count: u64, begun: u64, ended: u64) -> bool {
-        let times = |ms: u64| {
-            let ns = ms * 1_000_000;
-            serde_json::json!({
-                "count": count, "min": ns, "mean": ns, "p50": ns, "p75": ns, "p90": ns, "p95": ns, "p99": ns, "p999": ns,
-                "p9999": ns, "max": ns,
-            })
-        };
-        let window = serde_json::from_value(serde_json::json!({
-            "name": "steady", "spans": [], "length": 1, "counts": tally_history::Counts::default(), "latency": times(ended),
-            "service": times(ended), "lag": times(0), "first_byte": times(begun),
-        }));
-        held_back(&window.unwrap()).is_some()
+        let mut window = WindowSummary::default();
+        (window.service.count, window.service.p50) = (count, ended * 1_000_000);
+        window.first_byte.p50 = begun * 1_000_000;
+        held_back(&window).is_some()
     }
 
     /// A slow service or a long response does not trigger the warning.

@@ -169,7 +169,7 @@ fn number(answer: &str) -> Result<u32, String> {
 
 /// What the record says when the program did not decide.
 fn undecided(wanted: u32, error: &str) -> WorkloadFact {
-    WorkloadFact::Look {
+    WorkloadFact::Status {
         desired: wanted,
         pressure: None,
         age: None,

@@ -106,7 +106,7 @@ impl WorkloadState {
         if self.pods_changed.is_some() && since(self.pods_changed) < ROUTED {
             return Some("its Service's endpoints are updating".to_owned());
         }
-        let Some(WorkloadFact::Look { conditions, .. }) = &self.status else {
+        let Some(WorkloadFact::Status { conditions, .. }) = &self.status else {
             let why = "its autoscaler has no status yet";
             return self.is_scaled.then(|| why.to_owned());
         };
@@ -134,7 +134,7 @@ impl WorkloadState {
                 self.rule = Some((name.clone(), spec.clone()));
                 (self.status, self.since) = (None, Some(received));
             }
-            WorkloadFact::Look { .. } => self.status = Some(fact.clone()),
+            WorkloadFact::Status { .. } => self.status = Some(fact.clone()),
             WorkloadFact::Pod(pod) => {
                 self.pods.insert(pod.uid.clone(), pod.clone());
                 self.pods_changed = Some(received);
@@ -155,7 +155,7 @@ impl WorkloadState {
                 .rule
                 .as_ref()
                 .is_none_or(|known| (&known.0, &known.1) != (name, spec)),
-            WorkloadFact::Look { .. } => self.status.as_ref() != Some(fact),
+            WorkloadFact::Status { .. } => self.status.as_ref() != Some(fact),
             WorkloadFact::Pod(pod) => self.pods.get(&pod.uid) != Some(pod),
             WorkloadFact::Gone { uid } | WorkloadFact::Pulled { uid } => self.pods.contains_key(uid),
             WorkloadFact::Tested { .. } => true,
@@ -313,7 +313,7 @@ mod tests {
         assert_eq!(instability(3), None);
         view.with(|now| now.is_scaled = true);
         assert!(instability(99).is_some_and(|why| why.contains("no status")));
-        let status = |reason: &str| WorkloadFact::Look {
+        let status = |reason: &str| WorkloadFact::Status {
             desired: 1,
             pressure: None,
             age: None,

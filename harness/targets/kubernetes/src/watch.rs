@@ -72,7 +72,7 @@ pub(crate) async fn autoscalers(
                     } else {
                         None
                     };
-                    let synced = WorkloadFact::Look {
+                    let synced = WorkloadFact::Status {
                         desired: status["desiredReplicas"].as_u64().unwrap_or(0) as u32,
                         pressure,
                         age,

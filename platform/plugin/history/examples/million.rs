@@ -3,10 +3,7 @@
 //! `cargo run --release -p tally-platform-history --example million [REQUESTS]`; `million write DIR [REQUESTS]` and `million check DIR` do the
 //! two halves apart.
 
-#![allow(
-    clippy::unwrap_used,
-    reason = "support code of tests ends the test where it fails"
-)]
+#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "an example")]
 
 #[allow(dead_code, reason = "shared with tests that use more of it")]
 #[path = "../tests/support/platform.rs"]
@@ -18,12 +15,12 @@ use std::time::Instant;
 use platform::{Mint, certify, set_of, trial_keys};
 use tally_checkers::{CheckReport, Options};
 use tally_consensus::hexadecimal;
-use tally_history::{Environment, Function, HistoryError, Metric, RunReader, RunStart, RunWriter, Window};
+use tally_history::{Function, Metric, TrialReader, TrialWriter, Window};
 use tally_model::{CertifiedTask, Instant as Moment, Job, Outcome, RequestId, TaskId};
 use tally_platform_history::metric::{CRITICAL_PATH, DAG_WAIT, QUEUE_WAIT};
 use tally_platform_history::reference::trace;
 use tally_platform_history::{Audit, PlatformReader as _, PlatformWriter as _, registry};
-use tally_platform_history::{Fate, Operation as Line};
+use tally_platform_history::{Operation as Line, RequestOutcome};
 
 /// The peak of this process's resident memory in MiB, as the kernel counts it.
 fn peak() -> u64 {
@@ -34,9 +31,9 @@ fn peak() -> u64 {
         / 1024
 }
 
-/// Seconds of processor time of this process so far (fields 14 and 15 of proc_pid_stat(5), in hundredths): on a machine with
+/// Seconds of CPU time of this process so far (fields 14 and 15 of proc_pid_stat(5), in hundredths): on a machine with
 /// other work, this estimates the time that idle cores would need.
-fn processor() -> f64 {
+fn cpu_seconds() -> f64 {
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let fields = stat
         .rsplit_once(')')
@@ -50,13 +47,9 @@ fn processor() -> f64 {
         / 100.0
 }
 
-#[allow(clippy::print_stdout, reason = "an example speaks to its user")]
 fn say(what: &str, begun: Instant, used: f64) {
-    let (wall, used) = (begun.elapsed().as_secs_f64(), processor() - used);
-    println!(
-        "{what:8} {wall:6.2} s  processor {used:6.2} s  peak {:4} MiB",
-        peak()
-    );
+    let (wall, used) = (begun.elapsed().as_secs_f64(), cpu_seconds() - used);
+    println!("{what:8} {wall:6.2} s  CPU {used:6.2} s  peak {:4} MiB", peak());
 }
 
 fn forget_peak() {
@@ -120,7 +113,7 @@ fn operation(n: u64, count: u64, state: &mut u64, pool: &[String]) -> Line {
         sent: Some(sent),
         first_byte: Some(sent + 400_000 + next(200_000)),
         done: Some(sent + 2_000_000 + next(9_000_000)),
-        fate: Fate::Ok,
+        fate: RequestOutcome::Ok,
         status: 202,
         accepted: true,
         id: Some(id),
@@ -145,17 +138,9 @@ fn pool(state: &mut u64) -> Vec<String> {
     (0..4096).map(&mut text).collect()
 }
 
-#[allow(clippy::print_stdout, reason = "an example speaks to its user")]
-fn write(root: &FilePath, count: u64) -> Result<(), HistoryError> {
-    let start = RunStart {
-        seed: 1,
-        plan: "plan",
-        target: "local",
-        command: &[],
-        experiment: b"",
-    };
-    let run = RunWriter::create(root, "million", start, &(), &(), Environment::observe("release"))?;
-    let mut writer = run.trial(1)?;
+fn write(root: &FilePath, count: u64) -> Result<(), Box<dyn std::error::Error>> {
+    std::fs::create_dir_all(root)?;
+    let mut writer = TrialWriter::create(root)?;
     writer.keys(&trial_keys())?;
     let mut state = 1;
     let pool = pool(&mut state);
@@ -163,7 +148,7 @@ fn write(root: &FilePath, count: u64) -> Result<(), HistoryError> {
     for n in 0..count {
         writer.operation(operation(n, count, &mut state, &pool))?;
     }
-    let trial = tally_history::TrialReader::at(writer.directory());
+    let trial = TrialReader::at(writer.directory());
     writer.finish()?;
     let size = |path| std::fs::metadata(path).map_or(0, |file| file.len() / count);
     println!(
@@ -180,23 +165,23 @@ fn write(root: &FilePath, count: u64) -> Result<(), HistoryError> {
 }
 
 fn measure(root: &FilePath) -> Result<(), Box<dyn std::error::Error>> {
-    let trial = RunReader::open(root, "latest")?.trials()?.remove(0);
+    let trial = TrialReader::at(root);
     forget_peak();
-    let (begun, used) = (Instant::now(), processor());
+    let (begun, used) = (Instant::now(), cpu_seconds());
     let (analysis, report) = registry().analyze(&trial, Vec::new(), &Options::default())?;
     say("check", begun, used);
     report_audit(&report);
 
-    let (begun, used) = (Instant::now(), processor());
+    let (begun, used) = (Instant::now(), cpu_seconds());
     let summary = analysis.summary(Window::ALWAYS);
     say("summary", begun, used);
     for metric in [Metric::Latency, QUEUE_WAIT, DAG_WAIT, CRITICAL_PATH] {
-        report_metric(metric.name(), summary.number(Function::P99, metric, ""));
+        let p99 = summary.number(Function::P99, metric, "");
+        println!("  p99({}) {p99:?} ns", metric.name());
     }
     Ok(())
 }
 
-#[allow(clippy::print_stdout, reason = "an example speaks to its user")]
 fn report_audit(report: &CheckReport) {
     let audit = Audit::of(&report.extra);
     println!(
@@ -209,19 +194,14 @@ fn report_audit(report: &CheckReport) {
     );
 }
 
-#[allow(clippy::print_stdout, reason = "an example speaks to its user")]
-fn report_metric(name: &str, value: Option<f64>) {
-    println!("  p99({name}) {value:?} ns");
-}
-
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let count = |text: Option<&String>| text.map_or(Ok(1_000_000), |text| text.parse());
     match arguments.first().map(String::as_str) {
-        Some("write") => Ok(write(
+        Some("write") => write(
             arguments.get(1).ok_or("write DIR [REQUESTS]")?.as_ref(),
             count(arguments.get(2))?,
-        )?),
+        ),
         Some("check") => measure(arguments.get(1).ok_or("check DIR")?.as_ref()),
         _ => {
             let root = tempfile::tempdir()?;

@@ -42,7 +42,7 @@ mod stray;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use tally_checkers::{Anomaly, CheckReport, Checker, Collector, Example, Finding, Safety, Trial, quoted};
+use tally_checkers::{Anomaly, CheckReport, Checker, Example, Finding, Safety, Trial, quoted};
 use tally_history::{CheckResult, Extra, Line, Result};
 use tally_model::{Outcome, RequestId};
 
@@ -51,7 +51,7 @@ use self::entry::{Entry, LaterRead};
 use self::sample::Sample;
 use self::stray::Strays;
 use crate::files::PlatformReader as _;
-use crate::record::{Fate, HistoryLine, Operation, TrialKeys};
+use crate::record::{HistoryLine, Operation, RequestOutcome, TrialKeys};
 use crate::reference::evaluate;
 
 /// The audit of certificates.
@@ -106,12 +106,12 @@ impl Audit {
     }
 }
 
-/// [`Collector::note`] for a request that the platform may have given an id.
+/// [`Finding::note`] for a request that the platform may have given an id.
 trait NoteWithId {
     fn note_id(&mut self, n: u64, id: Option<RequestId>, detail: impl FnOnce() -> String);
 }
 
-impl NoteWithId for Collector {
+impl NoteWithId for Finding {
     fn note_id(&mut self, n: u64, id: Option<RequestId>, detail: impl FnOnce() -> String) {
         self.note_example(n, || Example {
             n,
@@ -142,16 +142,16 @@ pub(crate) struct PlatformChecker {
     answered: u64,
     refused: u64,
     unknown: u64,
-    lost: Collector,
-    overdue: Collector,
-    duplicated: Collector,
-    wrong: Collector,
-    unexpected: Collector,
-    failed: Collector,
-    recovered: Collector,
-    malformed: Collector,
-    conflicting: Collector,
-    non_monotonic: Collector,
+    lost: Finding,
+    overdue: Finding,
+    duplicated: Finding,
+    wrong: Finding,
+    unexpected: Finding,
+    failed: Finding,
+    recovered: Finding,
+    malformed: Finding,
+    conflicting: Finding,
+    non_monotonic: Finding,
     strays: Strays,
 }
 
@@ -195,7 +195,7 @@ impl Checker for PlatformChecker {
             (&mut report.recovered, self.recovered),
             (&mut report.gaps.malformed, self.malformed),
         ] {
-            finding.absorb(found.finish());
+            finding.absorb(found);
         }
         // A checker's own result would count as proven, but an answer that is lost here may merely be outstanding.
         Ok(None)
@@ -250,9 +250,7 @@ impl PlatformChecker {
             answers_audited: audited.answers,
             certificates_audited: audited.certificates,
             uncertified: audited.uncertified,
-            flaws: flaws
-                .map(|(name, found)| (name.to_owned(), found.finish()))
-                .collect(),
+            flaws: flaws.map(|(name, found)| (name.to_owned(), found)).collect(),
         };
         audit.add_to(report);
     }
@@ -282,7 +280,7 @@ impl PlatformChecker {
 
     fn answer(&mut self, op: &Operation, outcome: &Outcome) {
         self.answered += 1;
-        if op.fate == Fate::Fail {
+        if op.fate == RequestOutcome::Fail {
             self.unexpected.note_id(op.n, op.id, || {
                 format!("{outcome} for a request that was refused with {}", op.status)
             });
@@ -343,10 +341,10 @@ impl PlatformChecker {
                     op.status, op.attempts
                 )
             });
-        } else if op.fate == Fate::Ok {
+        } else if op.fate == RequestOutcome::Ok {
             self.malformed
                 .note_id(op.n, op.id, || "recorded as answered, without an outcome".into());
-        } else if op.fate == Fate::Fail {
+        } else if op.fate == RequestOutcome::Fail {
             self.refused += u64::from(op.sent.is_some());
         } else {
             self.unknown += 1;

@@ -28,7 +28,9 @@ pub use files::{PlatformReader, PlatformWriter};
 pub use hpa::{HPA_SETTLES, HpaFact, HpaLine};
 pub use measurements::{PlatformHistory, layers, view_changes};
 pub use reaction::{ScaleUp, Stage, scale_ups};
-pub use record::{CertificateLine, Fate, HistoryLine, LayerSample, Operation, Read, Sight, Stray, TrialKeys};
+pub use record::{
+    CertificateLine, HistoryLine, LayerSample, Operation, Read, RequestOutcome, Sight, Stray, TrialKeys,
+};
 pub use reference::{Reference, ReferenceTask};
 pub use scaling::{PlatformScaling, scale_ups_of};
 pub use tasks::LayerTimes;

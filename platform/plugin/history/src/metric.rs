@@ -3,134 +3,47 @@
 use tally_history::Known::{AtTheEnd, DuringTrial};
 use tally_history::{Form, Metric, MetricDef, Source, Subject};
 
-/// All of them.
-pub const ALL: &[Metric] = &[
-    QUEUE_WAIT,
-    DAG_WAIT,
-    CRITICAL_PATH,
-    TIME_TO_DETECT,
-    BACKLOG_TIME,
-    QUEUE_DEPTH,
-    SET_SECONDS,
-    UNEXPECTED,
-    VIEW_CHANGES,
-    DEAD_LETTERED,
+macro_rules! metrics {
+    ($($id:ident = $name:literal, after $after:literal, $known:expr, $source:expr, $other_names:expr, $help:literal;)+) => {
+        /// All of them.
+        pub const ALL: &[Metric] = &[$($id),+];
+        $(#[doc = $help] pub const $id: Metric = Metric::Plugin(&MetricDef {
+            name: $name, subjects: &[Subject::Platform], known: $known, source: $source, help: $help, after: $after,
+            other_names: $other_names,
+        });)+
+    };
+}
+
+metrics! {
+    QUEUE_WAIT = "queue_wait", after "first_byte", DuringTrial, Source::PluginTimes, &[],
+        "How long a request's tasks waited in their layers' queues for a worker, summed along the chain of tasks that produced the answer.";
+    DAG_WAIT = "dag_wait", after "queue_wait", DuringTrial, Source::PluginTimes, &[],
+        "The time from a request's first ready task to its last certified answer, including the waits for other tasks, queues and workers.";
+    CRITICAL_PATH = "critical_path", after "dag_wait", DuringTrial, Source::PluginTimes, TASK_NAMES,
+        "The longest chain of service times (from dispatch to certified answer) through a request's tasks. No scheduler could be faster.";
+    TIME_TO_DETECT = "time_to_detect", after "send_lag", DuringTrial, Source::Faults(|fault| fault.time_to_detect), &[],
+        "The time from a fault taking effect until the platform reports it. Without a function, the slowest fault in the window. On the platform, `time_to_recover` ends when the victim or its replacement responds again.";
+    BACKLOG_TIME = "backlog_time", after "scale_decision_delay", AtTheEnd, Source::Plugin(Form::Time), &[],
+        "The time from a layer's queue exceeding the scaling threshold until it is empty again, summed over all overloads and layers.";
+    QUEUE_DEPTH = "queue_depth", after "backlog_time", DuringTrial, Source::Plugin(Form::Levels), &[],
+        "Tasks waiting for a worker in all layers together, sampled every 200 ms.";
+    SET_SECONDS = "set_seconds", after "queue_depth", AtTheEnd, Source::Plugin(Form::Counter), &[],
+        "The number of serving or starting worker sets, integrated over time: the cost of scaling. In `pod_seconds`, each member of a set counts as a pod, also where it is a local process. `scale_flaps` is summed over all layers.";
+    UNEXPECTED = "unexpected", after "wrong", AtTheEnd, Source::Checked, &[],
+        "Answers to requests that were rejected or never sent. Must be 0.";
+    VIEW_CHANGES = "view_changes", after "recovered", AtTheEnd, Source::Counted(|window| window.extra.get("view_changes")), &[],
+        "How often replica sets changed their view because a primary was dead, silent or slow. The first view of an epoch does not count.";
+    DEAD_LETTERED = "dead_lettered", after "view_changes", DuringTrial, Source::Requested(|counts| counts.extra.get("dead_lettered")), &[],
+        "Requests abandoned because they crashed too many schedulers in a row.";
+}
+
+const USE_CRITICAL_PATH: &str = "`critical_path` is the time of computing and voting together";
+const USE_RATIO: &str = "`p95(dag_wait / critical_path)` compares a request with its longest chain of tasks";
+const TASK_NAMES: &[(&str, &str)] = &[
+    ("compute", USE_CRITICAL_PATH),
+    ("vote", USE_CRITICAL_PATH),
+    ("speedup_vs_serial", USE_RATIO),
 ];
-
-const DEFAULTS: MetricDef = MetricDef {
-    name: "",
-    subjects: &[Subject::Platform],
-    known: DuringTrial,
-    source: Source::PluginTimes,
-    help: "",
-    after: "",
-    other_names: &[],
-};
-
-/// `queue_wait`.
-pub const QUEUE_WAIT: Metric = Metric::Plugin(&MetricDef {
-    name: "queue_wait",
-    after: "first_byte",
-    help: "How long a request's tasks waited in their layers' queues for a worker, summed along the chain of tasks that produced the answer.",
-    ..DEFAULTS
-});
-
-/// `dag_wait`.
-pub const DAG_WAIT: Metric = Metric::Plugin(&MetricDef {
-    name: "dag_wait",
-    after: "queue_wait",
-    help: "The time from a request's first ready task to its last certified answer, including the waits for other tasks, queues and workers.",
-    ..DEFAULTS
-});
-
-/// `critical_path`.
-pub const CRITICAL_PATH: Metric = Metric::Plugin(&MetricDef {
-    name: "critical_path",
-    after: "dag_wait",
-    help: "The longest chain of service times (from dispatch to certified answer) through a request's tasks. No scheduler could be faster.",
-    other_names: &[
-        (
-            "compute",
-            "`critical_path` is the time of computing and voting together",
-        ),
-        (
-            "vote",
-            "`critical_path` is the time of computing and voting together",
-        ),
-        (
-            "speedup_vs_serial",
-            "`p95(dag_wait / critical_path)` compares a request with its longest chain of tasks",
-        ),
-    ],
-    ..DEFAULTS
-});
-
-/// `time_to_detect`.
-pub const TIME_TO_DETECT: Metric = Metric::Plugin(&MetricDef {
-    name: "time_to_detect",
-    after: "send_lag",
-    source: Source::Faults(|fault| fault.time_to_detect),
-    help: "The time from a fault taking effect until the platform reports it. Without a function, the slowest fault in the window.",
-    ..DEFAULTS
-});
-
-/// `backlog_time`.
-pub const BACKLOG_TIME: Metric = Metric::Plugin(&MetricDef {
-    name: "backlog_time",
-    after: "scale_decision_delay",
-    known: AtTheEnd,
-    source: Source::Plugin(Form::Time),
-    help: "The time from a layer's queue exceeding the scaling threshold until it is empty again, summed over all overloads and layers.",
-    ..DEFAULTS
-});
-
-/// `queue_depth`.
-pub const QUEUE_DEPTH: Metric = Metric::Plugin(&MetricDef {
-    name: "queue_depth",
-    after: "backlog_time",
-    source: Source::Plugin(Form::Levels),
-    help: "Tasks waiting for a worker in all layers together, sampled every 200 ms.",
-    ..DEFAULTS
-});
-
-/// `set_seconds`.
-pub const SET_SECONDS: Metric = Metric::Plugin(&MetricDef {
-    name: "set_seconds",
-    after: "queue_depth",
-    known: AtTheEnd,
-    source: Source::Plugin(Form::Counter),
-    help: "The number of serving or starting worker sets, integrated over time: the cost of scaling.",
-    ..DEFAULTS
-});
-
-/// `unexpected`.
-pub const UNEXPECTED: Metric = Metric::Plugin(&MetricDef {
-    name: "unexpected",
-    after: "wrong",
-    known: AtTheEnd,
-    source: Source::Checked,
-    help: "Answers to requests that were rejected or never sent. Must be 0.",
-    ..DEFAULTS
-});
-
-/// `view_changes`.
-pub const VIEW_CHANGES: Metric = Metric::Plugin(&MetricDef {
-    name: "view_changes",
-    after: "recovered",
-    known: AtTheEnd,
-    source: Source::Counted(|window| window.extra.get("view_changes")),
-    help: "How often replica sets changed their view because a primary was dead, silent or slow. The first view of an epoch does not count.",
-    ..DEFAULTS
-});
-
-/// `dead_lettered`.
-pub const DEAD_LETTERED: Metric = Metric::Plugin(&MetricDef {
-    name: "dead_lettered",
-    after: "view_changes",
-    source: Source::Requested(|counts| counts.extra.get("dead_lettered")),
-    help: "Requests abandoned because they crashed too many schedulers in a row.",
-    ..DEFAULTS
-});
 
 #[cfg(test)]
 mod tests {

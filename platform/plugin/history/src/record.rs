@@ -7,7 +7,7 @@ use tally_history::{End, Extra, PluginLine, Row, Sample, Timing};
 use tally_model::{CertifiedTask, Failure, Outcome, PlatformConfig, RequestId, SetRecord};
 
 /// What the client knows about a request. In this crate an [`Outcome`] is the value of an expression; a named error counts as `Ok`.
-pub type Fate = tally_history::Outcome;
+pub type RequestOutcome = tally_history::Outcome;
 
 /// The [`Row::tag`] of a dead-lettered request.
 pub(crate) const DEAD_LETTERED: u8 = 1;
@@ -33,7 +33,7 @@ impl PluginLine for HistoryLine {
             (Some(Outcome::Error(failure)), _) if !failure.is_deterministic() => End::Failed,
             (Some(_), _) => End::Answered,
             (None, _) if op.sent.is_none() => End::Dropped,
-            (None, Fate::Fail) => End::Refused,
+            (None, RequestOutcome::Fail) => End::Refused,
             (None, _) => End::Unanswered,
         };
         let timing = Timing {
@@ -72,7 +72,7 @@ pub struct Operation {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub done: Option<u64>,
     /// What became of it.
-    pub fate: Fate,
+    pub fate: RequestOutcome,
     /// HTTP status of the last response to the POST; 0 if there was none.
     pub status: u16,
     /// True if the client got 202 (or 200): then the platform must give exactly one answer.
@@ -116,7 +116,7 @@ impl Operation {
             sent: None,
             first_byte: None,
             done: None,
-            fate: Fate::Fail,
+            fate: RequestOutcome::Fail,
             status: 0,
             accepted: false,
             id: None,

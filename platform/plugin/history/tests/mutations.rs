@@ -15,7 +15,7 @@ use platform::{Mint, certify, set_of, trial_keys};
 use tally_checkers::{CheckReport, Options, Safety};
 use tally_expression::{Frontier, apply, parse};
 use tally_model::{CertifiedTask, Failure, Instant, Job, Outcome, RequestId, TaskId};
-use tally_platform_history::{Fate, HistoryLine, Operation, Read, Sight};
+use tally_platform_history::{HistoryLine, Operation, Read, RequestOutcome, Sight};
 use trial::Laboratory;
 
 /// SplitMix64; equal seeds give equal histories everywhere.
@@ -100,7 +100,7 @@ fn clean(random: &mut Random) -> Vec<HistoryLine> {
         let mut op = Operation {
             sent: Some(n * 1000),
             first_byte: Some(n * 1000 + 10),
-            fate: Fate::Ok,
+            fate: RequestOutcome::Ok,
             status: 202,
             accepted: true,
             id: Some(id),
@@ -111,7 +111,7 @@ fn clean(random: &mut Random) -> Vec<HistoryLine> {
         match if n == 0 { 9 } else { random.below(10) } {
             0 => {
                 op = Operation {
-                    fate: Fate::Fail,
+                    fate: RequestOutcome::Fail,
                     status: 429,
                     accepted: false,
                     id: None,
@@ -120,7 +120,7 @@ fn clean(random: &mut Random) -> Vec<HistoryLine> {
             }
             1 => {
                 op = Operation {
-                    fate: Fate::Unknown,
+                    fate: RequestOutcome::Unknown,
                     status: 0,
                     accepted: false,
                     id: None,
@@ -213,7 +213,7 @@ fn plant_in_history(which: u64, op: &mut Operation, extra: &mut Vec<HistoryLine>
             *op = Operation {
                 outcome: None,
                 tasks: Vec::new(),
-                fate: Fate::Unknown,
+                fate: RequestOutcome::Unknown,
                 ..op.clone()
             };
             ("lost", |r| r.lost.count)
@@ -239,7 +239,7 @@ fn plant_in_history(which: u64, op: &mut Operation, extra: &mut Vec<HistoryLine>
             ("two ids", |r| r.duplicated.count)
         }
         6 => {
-            op.fate = Fate::Fail;
+            op.fate = RequestOutcome::Fail;
             ("unexpected", |r| r.unexpected.count)
         }
         _ => {
@@ -344,7 +344,7 @@ fn the_task_of_a_whole_expression_is_checked() {
     whole.outcome = outcome.clone();
     let op = Operation {
         sent: Some(1),
-        fate: Fate::Ok,
+        fate: RequestOutcome::Ok,
         status: 202,
         accepted: true,
         id: Some(id),

@@ -18,7 +18,7 @@ use tally_platform_history::metric::{
     CRITICAL_PATH, DAG_WAIT, DEAD_LETTERED, QUEUE_DEPTH, SET_SECONDS, TIME_TO_DETECT, UNEXPECTED,
     VIEW_CHANGES,
 };
-use tally_platform_history::{Fate, LayerSample, Operation, PlatformWriter as _};
+use tally_platform_history::{LayerSample, Operation, PlatformWriter as _, RequestOutcome};
 
 /// A kill that has an impact from 1 s to 2 s.
 fn kill() -> FaultRecord {
@@ -29,19 +29,13 @@ fn kill() -> FaultRecord {
         })
     };
     FaultRecord {
-        name: "kill".into(),
-        kind: "kill".into(),
-        role: "worker".into(),
-        target: "add-0/worker".into(),
-        planned: 900 * MILLI,
-        duration: 1000 * MILLI,
         requested: Some(990 * MILLI),
         effective: effect(1000),
-        symptom: None,
+
         detected: effect(1400),
         recovered: effect(1900),
         healed: effect(2000),
-        problem: None,
+        ..FaultRecord::planned("kill", "kill", "worker", 900 * MILLI, 1000 * MILLI)
     }
 }
 
@@ -53,7 +47,7 @@ fn known_trial(root: &Path) -> TrialReader {
         match n {
             3000..3010 => {
                 op = Operation {
-                    fate: Fate::Fail,
+                    fate: RequestOutcome::Fail,
                     status: 429,
                     accepted: false,
                     outcome: None,
@@ -64,7 +58,7 @@ fn known_trial(root: &Path) -> TrialReader {
             3010..3015 => op = Operation::planned(n, 0, "1", n * MILLI),
             3015..3018 => {
                 op = Operation {
-                    fate: Fate::Unknown,
+                    fate: RequestOutcome::Unknown,
                     outcome: None,
                     done: None,
                     ..op

@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use tally_clients::{SendError, Sent};
 use tally_model::{AnswerMessage, Outcome, RequestId};
 use tally_platform_history::PlatformWriter as _;
-use tally_platform_history::{Fate, Operation, Read, Sight, Stray};
+use tally_platform_history::{Operation, Read, RequestOutcome, Sight, Stray};
 use tally_trial::SharedWriter;
 
 use super::fault::Answered;
@@ -165,7 +165,7 @@ impl Recorder {
                     table.open(id, operation);
                 }
                 None => {
-                    operation.fate = Fate::Fail;
+                    operation.fate = RequestOutcome::Fail;
                     table.counts.refused += 1;
                     table.end(operation);
                 }
@@ -218,12 +218,12 @@ impl Table {
         operation.accepted = matches!(sent.status, 200 | 202) && id.is_some();
         self.counts.sent += u64::from(sent.sent_ns.is_some());
         self.counts.accepted += u64::from(operation.accepted);
-        self.counts.refused += u64::from(fate == Fate::Fail && sent.sent_ns.is_some());
+        self.counts.refused += u64::from(fate == RequestOutcome::Fail && sent.sent_ns.is_some());
         let Some(id) = id.filter(|_| operation.accepted) else {
             match fate {
                 // Sending it again under its key shows whether it was accepted.
-                Fate::Unknown => drop(self.open.insert(sent.n, operation)),
-                Fate::Fail | Fate::Ok => self.end(operation),
+                RequestOutcome::Unknown => drop(self.open.insert(sent.n, operation)),
+                RequestOutcome::Fail | RequestOutcome::Ok => self.end(operation),
             }
             return;
         };
@@ -260,7 +260,7 @@ impl Table {
             return;
         };
         operation.done = Some(at);
-        operation.fate = Fate::Ok;
+        operation.fate = RequestOutcome::Ok;
         operation.folded = folded;
         operation.reason = message
             .detail
@@ -306,15 +306,15 @@ impl Table {
 }
 
 /// What the client knows after the last attempt.
-fn fate_of(sent: &Sent) -> (Fate, Option<&'static str>) {
+fn fate_of(sent: &Sent) -> (RequestOutcome, Option<&'static str>) {
     match (sent.error, sent.status) {
-        (Some(SendError::NeverSent), _) => (Fate::Fail, Some("never sent")),
-        (Some(SendError::Refused), _) => (Fate::Fail, Some("no attempt reached the platform")),
-        (Some(SendError::Unknown), _) => (Fate::Unknown, Some("sent, and no response came")),
-        (None, 200 | 202) => (Fate::Unknown, None),
+        (Some(SendError::NeverSent), _) => (RequestOutcome::Fail, Some("never sent")),
+        (Some(SendError::Refused), _) => (RequestOutcome::Fail, Some("no attempt reached the platform")),
+        (Some(SendError::Unknown), _) => (RequestOutcome::Unknown, Some("sent, and no response came")),
+        (None, 200 | 202) => (RequestOutcome::Unknown, None),
         // The platform itself says that the fate of the request is unknown.
-        (None, 503) => (Fate::Unknown, Some("unavailable")),
-        (None, 429) => (Fate::Fail, Some("busy")),
-        (None, _) => (Fate::Fail, Some("refused")),
+        (None, 503) => (RequestOutcome::Unknown, Some("unavailable")),
+        (None, 429) => (RequestOutcome::Fail, Some("busy")),
+        (None, _) => (RequestOutcome::Fail, Some("refused")),
     }
 }

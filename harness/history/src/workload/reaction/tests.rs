@@ -42,7 +42,7 @@ fn pulled(at: i64, uid: &str) -> WorkloadLine {
 }
 
 fn saw(at: i64, pressure: f64) -> WorkloadLine {
-    let fact = WorkloadFact::Look {
+    let fact = WorkloadFact::Status {
         desired: 2,
         pressure: Some(pressure),
         age: Some(9),

@@ -37,19 +37,13 @@ fn kill(name: &str, at: u64, detected: u64) -> FaultRecord {
         })
     };
     FaultRecord {
-        name: name.into(),
-        kind: "kill".into(),
-        role: "worker".into(),
-        target: "add-0/worker".into(),
-        planned: at * MILLI,
-        duration: 1_000 * MILLI,
         requested: Some(at * MILLI),
         effective: effect(at),
-        symptom: None,
+
         detected: effect(at + detected),
         recovered: effect(at + 2 * detected),
         healed: effect(at + 1_000),
-        problem: None,
+        ..FaultRecord::planned(name, "kill", "service", at * MILLI, 1_000 * MILLI)
     }
 }
 

@@ -1,7 +1,7 @@
 //! A checker that the harness does not know reaches the verdict, the sentence and the report through its registry line alone.
 
 use tally_checkers::{
-    Anomaly, CheckReport, Checker, Collector, NewChecker, Registry, Safety, Trial, new_checker,
+    Anomaly, CheckReport, Checker, Finding, NewChecker, Registry, Safety, Trial, new_checker,
 };
 use tally_history::{CheckResult, Line, Result, Validity};
 use tally_output::Exit;
@@ -15,7 +15,7 @@ use crate::run::sentence::sentence;
 #[derive(Default)]
 struct Order<const STATUS: u16, const BAD: u64, const IS_UNSAFE: bool> {
     examined: u64,
-    reordered: Collector,
+    reordered: Finding,
 }
 
 impl<const STATUS: u16, const BAD: u64, const IS_UNSAFE: bool> Checker for Order<STATUS, BAD, IS_UNSAFE> {
@@ -31,7 +31,7 @@ impl<const STATUS: u16, const BAD: u64, const IS_UNSAFE: bool> Checker for Order
     }
 
     fn finish(self: Box<Self>, _: &Trial<'_>, report: &mut CheckReport) -> Result<Option<CheckResult>> {
-        let found = self.reordered.finish();
+        let found = self.reordered;
         let result = CheckResult::new("order", &[], self.examined, found.count > 0, None);
         let severity = if IS_UNSAFE { Safety::Unsafe } else { Safety::Broken };
         report.anomalies.push(Anomaly::new("reordered", severity, found));

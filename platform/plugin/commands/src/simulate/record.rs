@@ -1,7 +1,7 @@
 //! Converts the results of simulated clients into lines of the run directory.
 
 use tally_model::{Instant, Outcome};
-use tally_platform_history::{Fate, Operation, Read, Sight as How};
+use tally_platform_history::{Operation, Read, RequestOutcome, Sight as How};
 use tally_simulated::{Missing, Request, Sighting};
 
 /// The simulated instant at which the trial began.
@@ -26,13 +26,15 @@ pub(super) fn operation(zero: TrialStart, load: u16, request: Request) -> Operat
     operation.other_ids = request.other_ids;
     operation.attempts = request.attempts;
     let (fate, reason) = match (request.missing, request.status) {
-        _ if request.answer.is_some() => (Fate::Ok, None),
-        (Some(Missing::Refused), _) => (Fate::Fail, Some("no attempt reached the platform")),
-        (Some(Missing::Unknown), _) | (None, 0) => (Fate::Unknown, Some("sent, and no response came")),
-        (None, 200 | 202) => (Fate::Unknown, None),
-        (None, 503) => (Fate::Unknown, Some("unavailable")),
-        (None, 429) => (Fate::Fail, Some("busy")),
-        (None, _) => (Fate::Fail, Some("refused")),
+        _ if request.answer.is_some() => (RequestOutcome::Ok, None),
+        (Some(Missing::Refused), _) => (RequestOutcome::Fail, Some("no attempt reached the platform")),
+        (Some(Missing::Unknown), _) | (None, 0) => {
+            (RequestOutcome::Unknown, Some("sent, and no response came"))
+        }
+        (None, 200 | 202) => (RequestOutcome::Unknown, None),
+        (None, 503) => (RequestOutcome::Unknown, Some("unavailable")),
+        (None, 429) => (RequestOutcome::Fail, Some("busy")),
+        (None, _) => (RequestOutcome::Fail, Some("refused")),
     };
     operation.fate = fate;
     operation.reason = reason.map(str::to_owned);

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use tally_checkers::{Collector, Options, quoted};
+use tally_checkers::{Finding, Options, quoted};
 use tally_consensus::{CertificateError, Verifier, hexadecimal};
-use tally_model::{CertifiedTask, Failure, Outcome, Protocol};
+use tally_model::{CertifiedTask, Failure, Outcome, Protocol, RequestId};
 
 use super::entry::Entry;
 use super::sample::Sample;
@@ -18,7 +18,7 @@ pub(super) struct Audited {
     pub(super) answers: u64,
     pub(super) certificates: u64,
     pub(super) uncertified: u64,
-    pub(super) flaws: BTreeMap<&'static str, Collector>,
+    pub(super) flaws: BTreeMap<&'static str, Finding>,
 }
 
 impl Audited {
@@ -26,8 +26,8 @@ impl Audited {
         self.answers += other.answers;
         self.certificates += other.certificates;
         self.uncertified += other.uncertified;
-        for (name, collector) in other.flaws {
-            self.flaws.entry(name).or_default().merge(collector);
+        for (name, finding) in other.flaws {
+            self.flaws.entry(name).or_default().absorb(finding);
         }
     }
 }
@@ -53,46 +53,45 @@ pub(super) struct Auditor {
     pub(super) verifier: Option<Verifier>,
     pub(super) certifies: bool,
     pub(super) found: Audited,
+    /// The number and id of the answer being audited.
+    current: (u64, Option<RequestId>),
 }
 
 impl Auditor {
     /// Checks the line of one answer against what the history says about it; `line` is none if it cannot be read.
     pub(super) fn answer(&mut self, n: u64, line: Option<CertificateLine>, chosen: Option<&Chosen>) {
         self.found.answers += 1;
+        self.current = (n, None);
         let Some(line) = line else {
-            return self.flaw(n, None, "malformed", || "not a line of certificates".into());
+            return self.flaw("malformed", "not a line of certificates");
         };
         let Some(chosen) = chosen else {
-            return self.flaw(n, None, "other_request", || {
-                "of a request that is not in the history".into()
-            });
+            return self.flaw("other_request", "of a request that is not in the history");
         };
+        self.current = (n, chosen.id);
         let reference = trace(&chosen.expression);
         let mut present = vec![false; reference.tasks.len()];
         for task in &line.tasks {
-            self.task(n, chosen, &reference, &mut present, task);
-            self.certificate(n, chosen, task);
+            self.task(chosen, &reference, &mut present, task);
+            self.certificate(task);
         }
-        self.fold(n, chosen, &reference, &present);
+        self.fold(chosen, &reference, &present);
     }
 
-    fn flaw(&mut self, n: u64, chosen: Option<&Chosen>, name: &'static str, detail: impl FnOnce() -> String) {
-        let id = chosen.and_then(|chosen| chosen.id);
-        self.found.flaws.entry(name).or_default().note_id(n, id, detail);
+    fn flaw(&mut self, name: &'static str, detail: &str) {
+        let (n, id) = self.current;
+        self.found
+            .flaws
+            .entry(name)
+            .or_default()
+            .note_id(n, id, || detail.to_owned());
     }
 
     /// Checks that the task belongs to the expression and has the right operands and result.
-    fn task(
-        &mut self,
-        n: u64,
-        chosen: &Chosen,
-        reference: &Reference,
-        present: &mut [bool],
-        task: &CertifiedTask,
-    ) {
+    fn task(&mut self, chosen: &Chosen, reference: &Reference, present: &mut [bool], task: &CertifiedTask) {
         let job = &task.job;
         if let Some(text) = &job.expression {
-            return self.whole(n, chosen, reference, present, task, text);
+            return self.whole(chosen, reference, present, task, text);
         }
         let index = usize::from(job.task.index);
         let right = reference.tasks.get(index).filter(|right| {
@@ -102,33 +101,25 @@ impl Auditor {
                 && chosen.id == Some(job.task.request)
         });
         let Some(right) = right else {
-            let what = || {
-                format!(
-                    "{} {} {}",
-                    quoted(&job.left),
-                    job.operation.symbol(),
-                    quoted(&job.right)
-                )
-            };
-            let detail = || {
-                format!(
-                    "task {index} is {}, which is not of {}",
-                    what(),
-                    quoted(&chosen.expression)
-                )
-            };
-            return self.flaw(n, Some(chosen), "other_task", detail);
+            let what = format!(
+                "{} {} {}",
+                quoted(&job.left),
+                job.operation.symbol(),
+                quoted(&job.right)
+            );
+            let detail = format!(
+                "task {index} is {}, which is not of {}",
+                what,
+                quoted(&chosen.expression)
+            );
+            return self.flaw("other_task", &detail);
         };
         if std::mem::replace(&mut present[index], true) {
-            self.flaw(n, Some(chosen), "repeated_task", || {
-                format!("task {index} appears twice")
-            });
+            self.flaw("repeated_task", &format!("task {index} appears twice"));
         }
         if right.outcome != task.outcome {
             let (right, found) = (shown_outcome(&right.outcome), shown_outcome(&task.outcome));
-            self.flaw(n, Some(chosen), "other_result", || {
-                format!("task {index} is {right}, not {found}")
-            });
+            self.flaw("other_result", &format!("task {index} is {right}, not {found}"));
         }
     }
 
@@ -136,7 +127,6 @@ impl Auditor {
     /// same operands however its text is written, and have the right result.
     fn whole(
         &mut self,
-        n: u64,
         chosen: &Chosen,
         reference: &Reference,
         present: &mut [bool],
@@ -152,38 +142,33 @@ impl Auditor {
             && job.left.is_empty()
             && job.right.is_empty();
         if !is_it {
-            let detail = || {
-                format!(
-                    "the whole of {}, not of {}",
-                    quoted(text),
-                    quoted(&chosen.expression)
-                )
-            };
-            return self.flaw(n, Some(chosen), "other_task", detail);
+            let detail = format!(
+                "the whole of {}, not of {}",
+                quoted(text),
+                quoted(&chosen.expression)
+            );
+            return self.flaw("other_task", &detail);
         }
         if present.contains(&true) {
-            self.flaw(n, Some(chosen), "repeated_task", || {
-                "there are tasks beside the whole expression".into()
-            });
+            self.flaw("repeated_task", "there are tasks beside the whole expression");
         }
         present.fill(true);
         if reference.outcome != task.outcome {
             let (right, found) = (shown_outcome(&reference.outcome), shown_outcome(&task.outcome));
-            self.flaw(n, Some(chosen), "other_result", || {
-                format!("the whole expression is {right}, not {found}")
-            });
+            self.flaw(
+                "other_result",
+                &format!("the whole expression is {right}, not {found}"),
+            );
         }
     }
 
     /// Verifies the task's certificate.
-    fn certificate(&mut self, n: u64, chosen: &Chosen, task: &CertifiedTask) {
+    fn certificate(&mut self, task: &CertifiedTask) {
         let index = task.job.task.index;
         let Some(text) = &task.certificate else {
             self.found.uncertified += 1;
             if self.certifies {
-                self.flaw(n, Some(chosen), "missing", || {
-                    format!("task {index} has no certificate")
-                });
+                self.flaw("missing", &format!("task {index} has no certificate"));
             }
             return;
         };
@@ -198,44 +183,32 @@ impl Auditor {
             None => Err(CertificateError::Malformed),
         };
         if let Err(flaw) = verdict {
-            self.flaw(n, Some(chosen), name(flaw), || {
-                format!("task {index} by {}: {flaw}", task.set)
-            });
+            self.flaw(name(flaw), &format!("task {index} by {}: {flaw}", task.set));
         }
     }
 
     /// Checks that the tasks yield the answer: a value needs all tasks, an arithmetic error needs the failed one.
-    fn fold(&mut self, n: u64, chosen: &Chosen, reference: &Reference, present: &[bool]) {
+    fn fold(&mut self, chosen: &Chosen, reference: &Reference, present: &[bool]) {
         match &chosen.outcome {
-            None => self.flaw(n, Some(chosen), "answer", || {
-                "tasks of a request without an outcome".into()
-            }),
+            None => self.flaw("answer", "tasks of a request without an outcome"),
             Some(Outcome::Error(failure)) if !failure.is_deterministic() => {}
             Some(outcome) if *outcome != reference.outcome => {
                 let (folded, answer) = (shown_outcome(&reference.outcome), shown_outcome(outcome));
-                self.flaw(n, Some(chosen), "answer", || {
-                    format!("the tasks come to {folded}, the answer is {answer}")
-                });
+                self.flaw(
+                    "answer",
+                    &format!("the tasks come to {folded}, the answer is {answer}"),
+                );
             }
-            Some(Outcome::Error(failure)) => self.culprit(n, chosen, reference, present, *failure),
+            Some(Outcome::Error(failure)) => self.culprit(reference, present, *failure),
             Some(Outcome::Value(_)) => {
                 if let Some(index) = present.iter().position(|present| !present) {
-                    self.flaw(n, Some(chosen), "incomplete", || {
-                        format!("task {index} is missing")
-                    });
+                    self.flaw("incomplete", &format!("task {index} is missing"));
                 }
             }
         }
     }
 
-    fn culprit(
-        &mut self,
-        n: u64,
-        chosen: &Chosen,
-        reference: &Reference,
-        present: &[bool],
-        failure: Failure,
-    ) {
+    fn culprit(&mut self, reference: &Reference, present: &[bool], failure: Failure) {
         let ran = |task: &ReferenceTask| {
             matches!((&task.left, &task.right), (Outcome::Value(_), Outcome::Value(_)))
         };
@@ -246,9 +219,10 @@ impl Auditor {
             .zip(present)
             .filter(|(task, _)| ran(task) && task.outcome == failed);
         if !reference.tasks.is_empty() && !culprits.any(|(_, present)| *present) {
-            self.flaw(n, Some(chosen), "incomplete", || {
-                format!("the task that ended in {failure} is missing")
-            });
+            self.flaw(
+                "incomplete",
+                &format!("the task that ended in {failure} is missing"),
+            );
         }
     }
 }
@@ -285,6 +259,7 @@ pub(super) fn audit(
             verifier: keys.and_then(verifier),
             certifies: certifies(keys),
             found: Audited::default(),
+            current: (0, None),
         };
         for (n, line) in part {
             let line = serde_json::from_slice::<CertificateLine>(line).ok();

@@ -2,7 +2,7 @@
 
 use tally_model::{Outcome, RequestId};
 
-use crate::record::{Fate, Operation, Read, Sight};
+use crate::record::{Operation, Read, RequestOutcome, Sight};
 
 /// A request's id as bytes, which need no alignment and sort as the number does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,7 +52,7 @@ pub(crate) struct Entry {
     pub(crate) key: Option<Id>,
     pub(crate) outcome: Option<Mark>,
     pub(crate) folded: Option<u64>,
-    pub(crate) fate: Fate,
+    pub(crate) fate: RequestOutcome,
     /// Whether the request was sent at all.
     pub(crate) sent: bool,
     /// The answer is a value, so that all of its tasks must be there.

@@ -6,7 +6,7 @@ use tally_model::{Observation, RequestId, Step};
 
 use super::entry::{Entry, Id, LaterRead};
 use super::{NoteWithId as _, PlatformChecker};
-use crate::record::{Fate, Sight};
+use crate::record::{RequestOutcome, Sight};
 
 impl PlatformChecker {
     /// Compares lines with each other; both slices are sorted. Returns how many planned requests have a line.
@@ -85,7 +85,7 @@ impl PlatformChecker {
                 }
                 continue;
             };
-            if entry.fate == Fate::Fail || !entry.sent {
+            if entry.fate == RequestOutcome::Fail || !entry.sent {
                 let detail = || {
                     format!(
                         "{}: an outcome for a request that was refused or never sent",

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use tally_checkers::Collector;
+use tally_checkers::Finding;
 use tally_model::{Outcome, RequestId};
 
 use super::NoteWithId as _;
@@ -51,7 +51,7 @@ impl Strays {
     }
 
     /// Reports answers that no such request explains, and ids with two different outcomes.
-    pub(crate) fn relate(mut self, unexpected: &mut Collector, conflicting: &mut Collector) {
+    pub(crate) fn relate(mut self, unexpected: &mut Finding, conflicting: &mut Finding) {
         let mut given_up = Vec::new();
         for (id, mut answers) in self.answers {
             answers.sort_by_key(|answer| (answer.at, answer.mark));
@@ -75,7 +75,7 @@ impl Strays {
     }
 }
 
-fn note(unexpected: &mut Collector, id: RequestId, shown: &str) {
+fn note(unexpected: &mut Finding, id: RequestId, shown: &str) {
     unexpected.note_id(NOBODY, Some(id), || {
         format!("{shown} under the id {id}, which no accepted request was given")
     });

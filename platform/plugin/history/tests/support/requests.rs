@@ -4,7 +4,7 @@ use std::path::Path;
 
 use tally_history::{Analysis, TrialReader, TrialWriter};
 use tally_model::{Outcome, RequestId};
-use tally_platform_history::{Fate, Operation, PlatformHistory};
+use tally_platform_history::{Operation, PlatformHistory, RequestOutcome};
 
 pub(crate) const MILLI: u64 = 1_000_000;
 
@@ -27,7 +27,7 @@ pub(crate) fn answered(n: u64, latency: u64) -> Operation {
         sent: Some(due + 10_000),
         first_byte: Some(due + 500_000),
         done: Some(due + latency * MILLI),
-        fate: Fate::Ok,
+        fate: RequestOutcome::Ok,
         status: 202,
         accepted: true,
         id: Some(RequestId(u128::from(n) + 1)),
