@@ -97,7 +97,7 @@ impl Checker for Durability {
         let load = usize::from(op.load);
         self.unconfirmed.resize(self.unconfirmed.len().max(load + 1), 0);
         self.unconfirmed[load] += u64::from(done.unconfirmed);
-        if done.owed {
+        if done.needs_read_back {
             self.writes.push(Write {
                 id: op.id as u32,
                 load: op.load,

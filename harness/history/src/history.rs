@@ -35,10 +35,6 @@ impl<'a> Line<'a> {
 }
 
 #[derive(Deserialize)]
-#[expect(
-    clippy::large_enum_variant,
-    reason = "a box would cost an allocation per line"
-)]
 enum Tagged {
     #[serde(rename = "asked")]
     Request(RequestRecord),

@@ -52,16 +52,16 @@ pub enum DurationOf {
 /// The kind of system under test, which decides the available metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Subject {
-    /// Tally's own platform, in any world.
-    Platform,
+    /// The system that a plug-in provides.
+    Plugin,
     /// A service of the user's own: a URL or a program.
     Service,
     /// A workload of the user's own on Kubernetes.
     Workload,
 }
 
-const ALL: &[Subject] = &[Subject::Platform, Subject::Service, Subject::Workload];
-const SCALED: &[Subject] = &[Subject::Platform, Subject::Workload];
+const ALL: &[Subject] = &[Subject::Plugin, Subject::Service, Subject::Workload];
+const SCALED: &[Subject] = &[Subject::Plugin, Subject::Workload];
 
 /// When a metric is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -163,7 +163,7 @@ pub struct Completion {
     /// check expects.
     pub unconfirmed: bool,
     /// The request is acknowledged and has to be read back.
-    pub owed: bool,
+    pub needs_read_back: bool,
     /// The name of the check that the response failed.
     pub failed_check: Option<String>,
     /// That check failed only because of the response's duration.
@@ -188,7 +188,7 @@ impl Completion {
             resent: 0,
             may_repeat: false,
             unconfirmed: false,
-            owed: false,
+            needs_read_back: false,
             failed_check: None,
             too_slow: false,
             observed: None,

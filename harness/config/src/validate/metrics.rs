@@ -9,7 +9,7 @@ use crate::{Experiment, Metric, MetricRef, Service, When};
 /// Refuses metrics of which a trial of this kind never has data.
 pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
     let subject = match experiment.service() {
-        None => Subject::Platform,
+        None => Subject::Plugin,
         Some(service) if service.workload.is_some() => Subject::Workload,
         Some(_) => Subject::Service,
     };

@@ -31,7 +31,7 @@ impl RequestRecord {
             resent: 0,
             may_repeat: false,
             unconfirmed: false,
-            owed: _,
+            needs_read_back: _,
             failed_check: None,
             too_slow: false,
             observed: None,
@@ -74,7 +74,7 @@ impl RequestRecord {
         field(line, br#","done":"#, done.timing.done.unwrap_or_default());
         field(line, br#","fate":"ok","status":"#, done.status.into());
         field(line, br#","attempts":"#, done.attempts.into());
-        if done.owed {
+        if done.needs_read_back {
             line.extend_from_slice(br#","owed":true"#);
         }
         line.extend_from_slice(b"}}");
@@ -116,9 +116,9 @@ impl PlainReader {
         done.timing.done = Some(field(rest, br#","done":"#)?);
         done.status = field(rest, br#","fate":"ok","status":"#)?.try_into().ok()?;
         done.attempts = field(rest, br#","attempts":"#)?.try_into().ok()?;
-        done.owed = *rest == br#","owed":true}}"#;
+        done.needs_read_back = *rest == br#","owed":true}}"#;
         // The general path marks a success with an error status as unconfirmed.
-        ((done.owed || *rest == b"}}") && done.status < 400).then_some(&self.0)
+        ((done.needs_read_back || *rest == b"}}") && done.status < 400).then_some(&self.0)
     }
 }
 
@@ -165,7 +165,7 @@ mod tests {
         let op = (number(), any::<u16>(), function, number());
         let done = (time(), time(), time(), 0..500_u16, any::<u32>(), any::<bool>());
         (op, done, 0..30).prop_map(|((id, load, function, intended), done, change)| {
-            let (sent, first_byte, end, status, attempts, owed) = done;
+            let (sent, first_byte, end, status, attempts, needs_read_back) = done;
             let timing = Timing {
                 sent,
                 first_byte,
@@ -175,7 +175,7 @@ mod tests {
             let mut op = Op::new(id, load, function, intended);
             let mut done = Completion {
                 attempts,
-                owed,
+                needs_read_back,
                 ..Completion::new(Outcome::Ok, status, timing)
             };
             let text = || "x".to_owned();
@@ -195,11 +195,11 @@ mod tests {
                     op.register = Some(RegisterOp::Write {
                         key: text(),
                         value: text(),
-                    })
+                    });
                 }
                 12 => {
                     (op.register, done.observed) =
-                        (Some(RegisterOp::Read { key: text() }), Some(Observed::Absent))
+                        (Some(RegisterOp::Read { key: text() }), Some(Observed::Absent));
                 }
                 _ => {}
             }

@@ -84,7 +84,7 @@ impl Serialize for RequestRecord {
             resent: done.resent,
             may_repeat: done.may_repeat,
             unconfirmed: done.unconfirmed,
-            owed: done.owed,
+            owed: done.needs_read_back,
             unmet: done.failed_check.as_ref().map(Cow::from),
             too_slow: done.too_slow,
             access: access.map(|(key, value, write)| Access {
@@ -143,7 +143,7 @@ impl<'de> Deserialize<'de> for RequestRecord {
                 resent: stored.resent,
                 may_repeat: stored.may_repeat,
                 unconfirmed,
-                owed: stored.owed && !unconfirmed,
+                needs_read_back: stored.owed && !unconfirmed,
                 failed_check: stored.unmet.map(Cow::into_owned),
                 too_slow: stored.too_slow,
                 observed,
@@ -177,7 +177,7 @@ mod tests {
         let write = read(
             r#"{"n":1,"load":0,"request":"PUT /k","intended":5,"fate":"ok","status":503,"attempts":1,"owed":true}"#,
         );
-        assert!(!write.done.is_acknowledged() && !write.done.owed);
+        assert!(!write.done.is_acknowledged() && !write.done.needs_read_back);
         let line = r#"{"n":1,"load":0,"request":"GET /k","intended":5,"fate":"info","status":503,"attempts":1,"access":{"key":"k","value":"busy"}}"#;
         assert_eq!(read(line).done.observed, None);
     }

@@ -137,7 +137,7 @@ fn responded(
     let objection = match examined {
         Ok((captured, observed)) => {
             done.unconfirmed = !confirms;
-            done.owed = confirms && !load.read_backs.is_empty();
+            done.needs_read_back = confirms && !load.read_backs.is_empty();
             done.observed = done.observed.or(observed);
             return (done, captured);
         }

@@ -64,7 +64,7 @@ impl Recorder {
             if let Some(cause) = done.cause.filter(|cause| *cause != Cause::Stopped) {
                 *counts.failures.entry(cause).or_default() += 1;
             }
-            if done.owed {
+            if done.needs_read_back {
                 if !captured.is_empty() {
                     table.captured.resize(table.writes.len(), Box::default());
                     table.captured.push(captured.into_boxed_str());

@@ -8,7 +8,7 @@ macro_rules! metrics {
         /// All of them.
         pub const ALL: &[Metric] = &[$($id),+];
         $(#[doc = $help] pub const $id: Metric = Metric::Plugin(&MetricDef {
-            name: $name, subjects: &[Subject::Platform], known: $known, source: $source, help: $help, after: $after,
+            name: $name, subjects: &[Subject::Plugin], known: $known, source: $source, help: $help, after: $after,
             other_names: $other_names,
         });)+
     };
@@ -67,7 +67,7 @@ mod tests {
                 metric.help()
             );
             assert!(
-                metric.is_available_for(Subject::Platform) && metric.help().ends_with('.'),
+                metric.is_available_for(Subject::Plugin) && metric.help().ends_with('.'),
                 "{metric:?}"
             );
         }

@@ -15,7 +15,7 @@ pub(crate) const DEAD_LETTERED: u8 = 1;
 /// One of the platform's lines in the history.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[expect(clippy::large_enum_variant, reason = "almost every line is an operation")]
+#[allow(clippy::large_enum_variant, reason = "almost every line is an operation")]
 pub enum HistoryLine {
     /// A planned request.
     Op(Operation),

@@ -73,7 +73,7 @@ fn a_trial_of_a_service_has_the_fields_of_the_platform() {
     trial.finish().unwrap();
     assert!(reader.certificates_path().exists() && root.path().join("events.jsonl").exists());
     let (analysis, check) = registry()
-        .analyze(&reader, Vec::new(), &Default::default())
+        .analyze(&reader, Vec::new(), &tally_checkers::Options::default())
         .unwrap();
     assert!(!check.is_asynchronous);
     let stored = serde_json::json!({
