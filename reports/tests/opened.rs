@@ -31,7 +31,7 @@ fn of_workload() -> RunReport {
     let second = |seconds: u64| Some(seconds * 1_000_000_000);
     report.trials[0].workload = Some(WorkloadSummary {
         workload: "shop-of-a-long-name/deployment/checkout-with-a-long-name".into(),
-        door: "http://checkout.shop-of-a-long-name.svc:8080/".into(),
+        endpoint: "http://checkout.shop-of-a-long-name.svc:8080/".into(),
         server: "v1.33.1".into(),
         autoscaler: Some("checkout".into()),
         rises: vec![WorkloadRise {
@@ -50,7 +50,7 @@ fn of_workload() -> RunReport {
             image_there: None,
             metric_age: second(15),
             bound: second(1),
-            felt: true,
+            latency_affected: true,
             ..WorkloadRise::default()
         }],
         sizes: vec![

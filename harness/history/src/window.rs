@@ -186,7 +186,6 @@ mod tests {
         FaultRecord {
             requested: Some(from),
             effective: effect(from),
-
             healed: effect(to),
             ..FaultRecord::planned(name, "kill", "worker", from, to - from)
         }

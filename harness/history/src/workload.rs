@@ -46,7 +46,8 @@ pub enum WorkloadFact {
         /// `shop/deployment/checkout`.
         workload: String,
         /// Where the load goes: `http://172.18.0.2:30123/`.
-        door: String,
+        #[serde(rename = "door")]
+        endpoint: String,
         /// The version of the API server: `v1.20.2`.
         server: String,
     },

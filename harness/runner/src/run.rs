@@ -1,19 +1,19 @@
 //! Runs an experiment: its trials in turn, a verdict for each, and a report at the end.
 
 mod assess;
-mod broken;
 mod checking;
 mod conclusion;
+mod expectations;
 mod experiment;
-mod facts;
+mod failure;
 #[cfg(test)]
 mod fixtures;
 mod interrupt;
 mod judge;
 mod launcher;
 mod nagle;
-mod outcome;
 mod repeat;
+mod report_data;
 mod repro;
 mod sentence;
 mod settings;
@@ -27,8 +27,8 @@ pub use conclusion::Finished;
 pub use experiment::execute;
 pub use interrupt::Interrupt;
 pub use launcher::{Launch, Launcher, Services};
-pub use outcome::{check_line, violations};
 pub use repeat::{seed, with_seed};
+pub use report_data::{check_line, violations};
 pub use repro::sets;
 pub use settings::Settings;
 pub use watch::Watch;

@@ -51,7 +51,9 @@ fn rise(rise: &WorkloadRise) -> Vec<String> {
         (Some(at), Some(risen)) => unit::nanos(at.saturating_sub(risen)),
         (Some(at), None) => format!("at {}", unit::moment(at)),
         (None, _) if *stage == WorkloadStage::LatencyBack && rise.latency_masked => "unknown".to_owned(),
-        (None, _) if *stage == WorkloadStage::LatencyBack && !rise.felt && rise.bound.is_some() => {
+        (None, _)
+            if *stage == WorkloadStage::LatencyBack && !rise.latency_affected && rise.bound.is_some() =>
+        {
             "unaffected".to_owned()
         }
         (None, _) => "-".to_owned(),
@@ -130,7 +132,7 @@ fn sentence(summary: &WorkloadSummary) -> String {
         summary.workload,
         unit::count(summary.pod_seconds.round() as u64),
         summary.server,
-        summary.door,
+        summary.endpoint,
     )
 }
 
@@ -174,7 +176,7 @@ mod tests {
                 "unaffected"
             ]
         );
-        one.felt = true;
+        one.latency_affected = true;
         one.to = 4;
         one.stages[0] = Some(10_000_000_000);
         one.stages[2] = Some(25_000_000_000);

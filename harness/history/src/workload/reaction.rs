@@ -95,7 +95,8 @@ pub struct WorkloadRise {
     /// The latency bound for a second's p99, in nanoseconds; none if there were no responses before the rise.
     pub bound: Option<u64>,
     /// Whether latency exceeded the bound, other than during a fault.
-    pub felt: bool,
+    #[serde(rename = "felt")]
+    pub latency_affected: bool,
     /// Whether a fault hides when latency came back, or whether the rise affected it at all.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub latency_masked: bool,
@@ -132,7 +133,8 @@ pub struct WorkloadSummary {
     /// `shop/deployment/checkout`.
     pub workload: String,
     /// Where the load went.
-    pub door: String,
+    #[serde(rename = "door")]
+    pub endpoint: String,
     /// The version of the API server.
     pub server: String,
     /// Its autoscaler; none if it has none.
@@ -199,12 +201,12 @@ impl WorkloadSummary {
         let first = lines.first()?;
         if let WorkloadFact::Tested {
             workload,
-            door,
+            endpoint,
             server,
         } = &first.fact
         {
             summary.workload.clone_from(workload);
-            summary.door.clone_from(door);
+            summary.endpoint.clone_from(endpoint);
             summary.server.clone_from(server);
         }
         let end = (seconds.len() as u64).max(1) * SECOND;
@@ -403,7 +405,7 @@ fn latency(rise: &mut WorkloadRise, seconds: &[Second], faults: &[Window], next:
         let back = length.map(|length| rest[length].0);
         // Smoothing can move the beginning by a second.
         if !has_fault(began.saturating_sub(1), began + 1) {
-            rise.felt = true;
+            rise.latency_affected = true;
             rise.latency_masked = has_fault(began, back.unwrap_or(seconds.len() as u64).saturating_sub(1));
             let back = back.filter(|_| !rise.latency_masked);
             rise.reach(WorkloadStage::LatencyBack, back.map(|second| second * SECOND));

@@ -51,7 +51,7 @@ fn record() -> Vec<WorkloadLine> {
     };
     let tested = WorkloadFact::Tested {
         workload: "shop/deployment/checkout".into(),
-        door: "http://127.0.0.1:1/".into(),
+        endpoint: "http://127.0.0.1:1/".into(),
         server: "v1.33.1".into(),
     };
     let rule = WorkloadFact::Rule {

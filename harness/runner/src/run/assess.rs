@@ -9,9 +9,9 @@ use tally_reports::{Attachment, ExpectationLine, TrialReport};
 use tally_trial::{Crash, TrialResult};
 
 use super::checking::check_options;
-use super::facts::{Evaluator, measure};
+use super::expectations::{Evaluator, measure};
 use super::judge::{Evidence, Generator, ran_dry, verdict, warn_of_lanes};
-use super::outcome::{memory_lines, report_correctness};
+use super::report_data::{memory_lines, report_correctness};
 use super::watch::Stop;
 use tally_output::Exit;
 
@@ -130,20 +130,20 @@ pub(super) fn assess(
     let workload = analysis.workload().cloned();
     let is_changed = workload.as_ref().is_some_and(|workload| workload.changed);
     let validity = validity(&generator, &result, &summary, is_changed);
-    let facts = Evaluator {
+    let evaluator = Evaluator {
         analysis: &analysis,
         summary: &summary,
         check: Some(&check),
         so_far: false,
         validity: &validity,
     };
-    let mut expectations = facts.judge(experiment, plan);
+    let mut expectations = evaluator.judge(experiment, plan);
     if result
         .lanes
         .iter()
         .any(|lane| lane.open && lane.report.is_crowded())
     {
-        facts.excuse_latency(experiment, plan, &mut expectations);
+        evaluator.excuse_latency(experiment, plan, &mut expectations);
     }
     let mut warnings = Vec::new();
     let mut exit = Exit::Pass;

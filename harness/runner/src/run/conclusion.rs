@@ -9,7 +9,7 @@ use tally_reports::{RunReport, TrialReport, Warning};
 
 use super::assess::Judgement;
 use super::nagle::held_back;
-use super::outcome::{environment_lines, merge, not_run};
+use super::report_data::{environment_lines, merge, not_run};
 use super::repro;
 use super::sentence::sentence;
 use super::settings::Settings;

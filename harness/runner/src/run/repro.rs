@@ -5,7 +5,7 @@ use std::path::Path;
 use tally_agents::Agents;
 use tally_config::{Experiment, Service};
 
-use super::outcome::shell_line;
+use super::report_data::shell_line;
 use super::settings::Settings;
 
 /// Changed values of a file as `--set` flags; seed and trials have flags of their own.

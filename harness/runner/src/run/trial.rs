@@ -11,7 +11,7 @@ use tally_output::{Exit, Progress};
 use tally_trial::{Ended, Runner, Trial, TrialError, TrialResult};
 
 use super::assess::{Judgement, assess};
-use super::broken::{Failure, exit_of, with_cleanup, with_record};
+use super::failure::{Failure, exit_of, with_cleanup, with_record};
 use super::interrupt::Interrupt;
 use super::launcher::Launch;
 use super::settings::Settings;

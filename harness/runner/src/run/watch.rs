@@ -16,7 +16,7 @@ use tally_core::FaultSpec;
 use tally_history::{Analysis, FaultRecord, InvalidReason, Result, TrialReader, TrialValidity};
 use tally_reports::ExpectationLine;
 
-use super::facts::{Evaluator, measure};
+use super::expectations::{Evaluator, measure};
 
 /// Interval between two checks of whether the trial must be stopped.
 const PERIOD: Duration = Duration::from_secs(1);
@@ -216,14 +216,14 @@ impl<'a> Watch<'a> {
         // While the generator is late, latencies do not stop the trial.
         let latency = summary.window("always").map_or(0, |window| window.latency.p99);
         let late = !is_valid(&analysis.lags(), Duration::from_nanos(latency));
-        let facts = Evaluator {
+        let evaluator = Evaluator {
             analysis: &analysis,
             summary: &summary,
             check: check.as_ref(),
             so_far: true,
             validity: &TrialValidity::with(late.then_some(InvalidReason::GeneratorLate)),
         };
-        let judge = |(index, one)| (index, facts.judge_one(one, self.plan));
+        let judge = |(index, one)| (index, evaluator.judge_one(one, self.plan));
         Ok(chosen.into_iter().map(judge).collect())
     }
 

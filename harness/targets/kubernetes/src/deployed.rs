@@ -359,7 +359,7 @@ impl Deployed {
     pub(crate) fn begin(&self, start: Instant, trial: &Path) -> Result<(), TrialError> {
         let tested = WorkloadFact::Tested {
             workload: self.workload.object.to_string(),
-            door: self.route.to_string(),
+            endpoint: self.route.to_string(),
             server: self.server.version.clone(),
         };
         self.view.record(start, trial, tested)?;

@@ -379,7 +379,7 @@ mod tests {
         view.update(Instant::now(), [pod("a", false)]);
         let tested = WorkloadFact::Tested {
             workload: "w".into(),
-            door: "d".into(),
+            endpoint: "d".into(),
             server: "s".into(),
         };
         let start = Instant::now() + Duration::from_mins(1);

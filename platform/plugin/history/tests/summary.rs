@@ -31,7 +31,6 @@ fn kill() -> FaultRecord {
     FaultRecord {
         requested: Some(990 * MILLI),
         effective: effect(1000),
-
         detected: effect(1400),
         recovered: effect(1900),
         healed: effect(2000),

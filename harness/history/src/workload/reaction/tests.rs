@@ -99,7 +99,7 @@ fn a_reaction_is_read_in_stages() {
     let stages = rise.stages.map(|at| at.map(|at| at / SECOND));
     assert_eq!(stages, [10, 20, 20, 22, 23, 24, 26, 30].map(Some));
     assert_eq!(
-        (rise.from, rise.to, rise.metric_age, rise.felt),
+        (rise.from, rise.to, rise.metric_age, rise.latency_affected),
         (1, 3, Some(9), true)
     );
     assert_eq!(summary.pod_seconds, 20.0 + 40.0 * 3.0);
@@ -169,7 +169,7 @@ fn one_slow_second_is_chance() {
             .rises
             .remove(0);
         (
-            rise.felt,
+            rise.latency_affected,
             rise.at(WorkloadStage::LatencyBack).map(|at| at / SECOND),
         )
     };
@@ -214,7 +214,7 @@ fn latency_that_a_fault_causes_is_not_the_reaction() {
     let of = |own: Range<u64>, of_fault: Range<u64>| {
         let rise = rise_with_fault(&lines, &[own, of_fault.clone()], of_fault);
         let back = rise.at(WorkloadStage::LatencyBack).map(|at| at / SECOND);
-        (rise.felt, back, rise.latency_masked)
+        (rise.latency_affected, back, rise.latency_masked)
     };
     assert_eq!(
         of(0..0, 40..46),
@@ -262,7 +262,10 @@ fn a_replacement_is_not_the_pod_of_a_scale_up() {
 fn latency_of_a_later_rise_is_not_that_of_an_earlier_one() {
     let lines = [size(-1, 2, 2), size(15, 3, 2), size(25, 2, 2), size(40, 3, 2)];
     let rise = rise_with_fault(&lines, &[41..44, 44..50], 0..0);
-    assert_eq!((rise.felt, rise.at(WorkloadStage::LatencyBack)), (false, None));
+    assert_eq!(
+        (rise.latency_affected, rise.at(WorkloadStage::LatencyBack)),
+        (false, None)
+    );
 }
 
 /// A Kubernetes workload has the same metrics, computed from its pods.

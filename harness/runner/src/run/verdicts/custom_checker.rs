@@ -8,7 +8,7 @@ use tally_output::Exit;
 
 use super::{Behaviour, Design, Encoding, run};
 use crate::run::assess::Judgement;
-use crate::run::outcome::check_line;
+use crate::run::report_data::check_line;
 use crate::run::sentence::sentence;
 
 /// Examines the responses with `STATUS`, and objects to that of request `BAD`.

@@ -8,7 +8,7 @@ use tally_history::TrialReader;
 use tally_trial::TrialError;
 
 use super::checking::check_options;
-use super::outcome::check_line;
+use super::report_data::check_line;
 use tally_output::Exit;
 
 /// An exit code and its error message.

@@ -39,7 +39,6 @@ fn kill(name: &str, at: u64, detected: u64) -> FaultRecord {
     FaultRecord {
         requested: Some(at * MILLI),
         effective: effect(at),
-
         detected: effect(at + detected),
         recovered: effect(at + 2 * detected),
         healed: effect(at + 1_000),
@@ -97,14 +96,14 @@ fn judged_with(
         .analyze(reader, faults, &tally_checkers::Options::default())
         .unwrap();
     let summary = analysis.summary(measure(&plan));
-    let facts = Evaluator {
+    let evaluator = Evaluator {
         analysis: &analysis,
         summary: &summary,
         check: Some(&check),
         so_far,
         validity,
     };
-    facts.judge(&experiment, &plan).remove(0)
+    evaluator.judge(&experiment, &plan).remove(0)
 }
 
 #[test]
@@ -118,15 +117,15 @@ fn latency_that_tally_may_have_caused_fails_no_service() {
         ("p90(latency) < 1ms && success_rate < 50%", Some(false)),
     ] {
         let (experiment, plan) = experiment(that, "measure");
-        let facts = Evaluator {
+        let evaluator = Evaluator {
             analysis: &analysis,
             summary: &analysis.summary(measure(&plan)),
             check: None,
             so_far: false,
             validity: &TrialValidity::default(),
         };
-        let mut judged = facts.judge(&experiment, &plan);
-        facts.excuse_latency(&experiment, &plan, &mut judged);
+        let mut judged = evaluator.judge(&experiment, &plan);
+        evaluator.excuse_latency(&experiment, &plan, &mut judged);
         assert_eq!(judged[0].held, held, "{that}");
     }
 }
