@@ -6,7 +6,6 @@
 //! less than the load demanded.
 
 mod pod_counts;
-mod policies;
 mod record;
 #[cfg(test)]
 mod tests;
@@ -115,7 +114,7 @@ pub fn try_settings(lines: &[WorkloadLine], others: &Alternatives) -> Result<Wha
         }
     }
     for scaler in &others.policies {
-        rows.push(policies::simulate(*scaler, &recorded, &record)?.row(
+        rows.push(pod_counts::with_policy(*scaler, &recorded, &record)?.row(
             &scaler.to_string(),
             &record,
             &recorded,

@@ -11,4 +11,4 @@ mod watch;
 pub use connect::{Access, connect, connect_without_retries};
 pub use discover::{NodeInfo, autoscaling_version, nodes, server_version};
 pub use error::{Error, in_time};
-pub use watch::{Change, Objects, RELIST, watch_named, watch_objects};
+pub use watch::{Change, Mapped, Objects, RELIST, watch_named, watch_objects};

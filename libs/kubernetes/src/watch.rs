@@ -114,6 +114,11 @@ impl<K: Resource + Clone> Objects<K> {
         }
     }
 
+    /// The same watch, with each object converted by `read`.
+    pub const fn map<T>(self, read: fn(&K) -> T) -> Mapped<K, T> {
+        Mapped(self, read)
+    }
+
     /// Waits until `holds` is true of the objects that exist.
     pub async fn until(mut self, holds: impl Fn(&[&K]) -> bool) {
         while self.next().await.is_some() && !holds(&self.known.values().collect::<Vec<_>>()) {}
@@ -152,6 +157,22 @@ impl<K: Resource + Clone> Objects<K> {
                 Some(vec![Change::Deleted(object)])
             }
         }
+    }
+}
+
+/// A watch of objects `K` that yields them as `T`.
+#[derive(Debug)]
+pub struct Mapped<K, T>(Objects<K>, fn(&K) -> T);
+
+impl<K: Resource + Clone, T> Mapped<K, T> {
+    /// See [`Objects::next`].
+    pub async fn next(&mut self) -> Option<Vec<Change<T>>> {
+        let changes = self.0.next().await?.into_iter();
+        Some(
+            changes
+                .map(|change| change.map(|object| self.1(&object)))
+                .collect(),
+        )
     }
 }
 

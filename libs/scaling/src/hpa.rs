@@ -26,10 +26,8 @@ mod proposal;
 pub mod rate;
 mod reconcile;
 pub mod replay;
-mod scale;
 mod spec;
 pub mod stabilize;
-mod tolerance;
 
 pub use behavior::{Behavior, Change, ScalingPolicy, ScalingRules, Select};
 pub use compat::Compat;
@@ -41,6 +39,4 @@ pub use pods::{Phase, Pod, PodSample, PodState};
 pub use policy::HpaPolicy;
 pub use proposal::{Proposals, propose};
 pub use reconcile::{Outcome, State, reconcile, written};
-pub use scale::{Scale, Selector};
-pub use spec::{Calculation, Spec};
-pub use tolerance::Tolerance;
+pub use spec::{Calculation, Scale, Selector, Spec, Tolerance};

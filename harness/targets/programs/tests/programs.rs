@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 #![allow(
     clippy::print_stdout,
-    reason = "a process that a test starts tells it so that it is up"
+    reason = "a child process reports on standard output that it is up"
 )]
 
 #[path = "programs/commands.rs"]
@@ -48,6 +48,14 @@ fn with_python(name: &str, test: fn()) -> Trial {
     with("python3", "--version", name, test)
 }
 
+fn with_nginx(name: &str, test: fn()) -> Trial {
+    with("nginx", "-v", name, test)
+}
+
+macro_rules! trials {
+    ($($needs:ident: $module:ident::$test:ident,)+) => { vec![$($needs(stringify!($test), $module::$test)),+] };
+}
+
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
@@ -55,87 +63,28 @@ fn main() {
         ["starter", folder, how] => return ends::starter(folder.as_ref(), how),
         _ => {}
     }
-    let trials = vec![
-        with_python(
-            "a_wrapper_does_not_save_its_server",
-            faults::a_wrapper_does_not_save_its_server,
-        ),
-        with_python(
-            "a_paused_server_is_silent_until_it_is_resumed",
-            faults::a_paused_server_is_silent_until_it_is_resumed,
-        ),
-        with_python(
-            "a_server_that_outlives_its_program_is_reported",
-            faults::a_server_that_outlives_its_program_is_reported,
-        ),
-        with_python(
-            "a_greedy_program_is_killed_for_its_memory",
-            faults::a_greedy_program_is_killed_for_its_memory,
-        ),
-        with(
-            "nginx",
-            "-v",
-            "workers_of_nginx_do_not_outlive_their_master",
-            software::workers_of_nginx_do_not_outlive_their_master,
-        ),
-        plain(
-            "whoever_leaves_the_session_dies_too",
-            faults::whoever_leaves_the_session_dies_too,
-        ),
-        plain(
-            "one_or_all_instances_are_hit",
-            faults::one_or_all_instances_are_hit,
-        ),
-        plain(
-            "a_fault_that_is_called_off_ends_at_once",
-            faults::a_fault_that_is_called_off_ends_at_once,
-        ),
-        plain(
-            "who_does_not_come_back_is_reported",
-            faults::who_does_not_come_back_is_reported,
-        ),
-        plain(
-            "a_crash_is_reported_with_its_last_lines",
-            starts::a_crash_is_reported_with_its_last_lines,
-        ),
-        plain(
-            "what_cannot_be_started_is_refused",
-            starts::what_cannot_be_started_is_refused,
-        ),
-        plain(
-            "output_that_nobody_reads_blocks_nothing",
-            starts::output_that_nobody_reads_blocks_nothing,
-        ),
-        plain("a_daemon_is_kept_too", starts::a_daemon_is_kept_too),
-        plain(
-            "who_ignores_the_end_is_killed",
-            ends::who_ignores_the_end_is_killed,
-        ),
-        plain(
-            "nothing_outlives_a_killed_starter",
-            ends::nothing_outlives_a_killed_starter,
-        ),
-        plain(
-            "a_command_is_proven_and_undone",
-            commands::a_command_is_proven_and_undone,
-        ),
-        plain(
-            "a_command_may_go_on_as_long_as_its_fault",
-            commands::a_command_may_go_on_as_long_as_its_fault,
-        ),
-        plain(
-            "what_is_not_proven_is_reported",
-            commands::what_is_not_proven_is_reported,
-        ),
-        plain(
-            "a_killed_starter_leaves_no_fault",
-            commands::a_killed_starter_leaves_no_fault,
-        ),
-        plain("nothing_outlives_a_panic", ends::nothing_outlives_a_panic),
-        plain(
-            "a_lost_supervisor_leaves_nothing",
-            ends::a_lost_supervisor_leaves_nothing,
-        ),
-    ];
+    let trials = trials! {
+        with_python: faults::a_wrapper_does_not_save_its_server,
+        with_python: faults::a_paused_server_is_silent_until_it_is_resumed,
+        with_python: faults::a_server_that_outlives_its_program_is_reported,
+        with_python: faults::a_greedy_program_is_killed_for_its_memory,
+        with_nginx: software::workers_of_nginx_do_not_outlive_their_master,
+        plain: faults::whoever_leaves_the_session_dies_too,
+        plain: faults::one_or_all_instances_are_hit,
+        plain: faults::a_fault_that_is_called_off_ends_at_once,
+        plain: faults::who_does_not_come_back_is_reported,
+        plain: starts::a_crash_is_reported_with_its_last_lines,
+        plain: starts::what_cannot_be_started_is_refused,
+        plain: starts::output_that_nobody_reads_blocks_nothing,
+        plain: starts::a_daemon_is_kept_too,
+        plain: ends::who_ignores_the_end_is_killed,
+        plain: ends::nothing_outlives_a_killed_starter,
+        plain: commands::a_command_is_proven_and_undone,
+        plain: commands::a_command_may_go_on_as_long_as_its_fault,
+        plain: commands::what_is_not_proven_is_reported,
+        plain: commands::a_killed_starter_leaves_no_fault,
+        plain: ends::nothing_outlives_a_panic,
+        plain: ends::a_lost_supervisor_leaves_nothing,
+    };
     libtest_mimic::run(&Arguments::from_args(), trials).exit();
 }

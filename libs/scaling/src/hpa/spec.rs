@@ -1,8 +1,8 @@
-//! The specification of an autoscaler, and the flags of its controller.
+//! The settings of an autoscaler, and the scale subresource of its target.
 
 use std::time::Duration;
 
-use super::{Behavior, Compat, Tolerance};
+use super::{Behavior, Compat};
 
 /// How metrics are compared with their targets.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -72,5 +72,82 @@ impl Spec {
             problems.extend(behavior.problems());
         }
         problems
+    }
+}
+
+/// Numbers of replicas, and whether their pods can be found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Scale {
+    /// Replicas asked for (`spec.replicas`): "current" in every rule.
+    pub spec: i32,
+    /// Replicas that exist (`status.replicas`): used for average values of objects and external metrics, and to see that a value
+    /// has no pods at all.
+    pub status: i32,
+    /// Running and ready replicas: used only for values of objects and external metrics.
+    pub ready: i32,
+    /// Whether the pods can be found.
+    pub selector: Selector,
+}
+
+impl Scale {
+    /// A scale in which `replicas` are requested, exist and are ready.
+    pub const fn settled(replicas: i32) -> Self {
+        Self {
+            spec: replicas,
+            status: replicas,
+            ready: replicas,
+            selector: Selector::Valid,
+        }
+    }
+}
+
+/// The label selector of the pods.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Selector {
+    /// It selects the pods of this target alone.
+    Valid,
+    /// It is missing or cannot be parsed.
+    Invalid,
+    /// Another autoscaler selects the same pods.
+    Ambiguous,
+}
+
+/// Fractions of the target, at least 0; 0.1 is the default of the controller's flag.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Tolerance {
+    /// Below the target.
+    pub down: f64,
+    /// Above the target.
+    pub up: f64,
+}
+
+impl Default for Tolerance {
+    fn default() -> Self {
+        Self { down: 0.1, up: 0.1 }
+    }
+}
+
+impl Tolerance {
+    /// True if this ratio of usage to target asks for no change. The bounds belong to the interval; NaN does not.
+    ///
+    /// `1 - down` and `1 + up` are computed as written: the form of 1.32 and before, `|1 - ratio|`, rounds differently.
+    pub fn within(self, ratio: f64, compat: Compat) -> bool {
+        if compat.has_tolerance_interval() {
+            1.0 - self.down <= ratio && ratio <= 1.0 + self.up
+        } else {
+            let tolerance = if ratio > 1.0 { self.up } else { self.down };
+            (1.0 - ratio).abs() <= tolerance
+        }
+    }
+
+    /// Applies the tolerances of a behavior over the flag's. Versions up to 1.32 know only the flag.
+    pub(super) fn overridden(self, behavior: Option<&Behavior>, compat: Compat) -> Self {
+        let Some(behavior) = behavior.filter(|_| compat.has_tolerance_interval()) else {
+            return self;
+        };
+        Self {
+            down: behavior.down.tolerance.unwrap_or(self.down),
+            up: behavior.up.tolerance.unwrap_or(self.up),
+        }
     }
 }

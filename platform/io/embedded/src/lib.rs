@@ -16,7 +16,6 @@ mod embedded;
 mod error;
 mod feed;
 mod health;
-mod joint;
 mod limits;
 mod log;
 mod memory;

@@ -11,8 +11,7 @@ use serde_json::{Value, json};
 use tally_model::{AnswerMessage, Outcome, RequestId};
 use tally_roles::gateway::Response;
 
-use crate::handle::App;
-use crate::handle::GatewayHandle;
+use crate::handle::{App, GatewayHandle};
 use crate::input;
 use crate::problem::{Problem, visible};
 

@@ -1,18 +1,23 @@
-//! What an operator does to a platform on a cluster: configure, scale, delete, list, read logs.
+//! What an operator does to a platform on a cluster: configure, scale, delete, list, run jobs, read logs.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
 use futures::{AsyncBufReadExt, StreamExt, TryStreamExt};
 use k8s_openapi::api::apps::v1::Deployment;
-use k8s_openapi::api::core::v1::{ConfigMap, Pod as KubePod};
-use kube::api::{DeleteParams, ListParams, LogParams, Patch, PatchParams};
+use k8s_openapi::api::batch::v1::{Job, JobSpec};
+use k8s_openapi::api::core::v1::{ConfigMap, Pod as KubePod, PodTemplateSpec, Service};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use kube::api::{DeleteParams, ListParams, LogParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
-use tally_kubernetes::{Change, Error, NodeInfo, Objects, in_time, watch_objects};
+use tally_kubernetes::{Error, Mapped, NodeInfo, in_time, watch_objects};
 
-use crate::deployment::DeploymentFacts;
+use crate::deployment::DeploymentFact;
 use crate::fact::PodFact;
+use crate::pod::Template;
 
 /// An operator's calls.
 #[derive(Clone)]
@@ -23,19 +28,6 @@ pub struct ApiClient {
 impl Debug for ApiClient {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Operate").finish_non_exhaustive()
-    }
-}
-
-/// Changes of pods.
-#[derive(Debug)]
-pub struct PodFacts(Objects<KubePod>);
-
-impl PodFacts {
-    /// The next changes: first everything that exists; none if the watch has ended. Cancel safe.
-    pub async fn next(&mut self) -> Option<Vec<Change<PodFact>>> {
-        let changes = self.0.next().await?;
-        let read = |change: Change<KubePod>| change.map(|pod| PodFact::read(&pod));
-        Some(changes.into_iter().map(read).collect())
     }
 }
 
@@ -135,24 +127,18 @@ impl ApiClient {
     }
 
     /// Watches the pods that `labels` chooses, in all namespaces.
-    pub fn watch_pods(&self, labels: &str) -> PodFacts {
-        PodFacts(watch_objects(Api::all(self.client.clone()), labels))
+    pub fn watch_pods(&self, labels: &str) -> Mapped<KubePod, PodFact> {
+        watch_objects(Api::all(self.client.clone()), labels).map(PodFact::read)
     }
 
     /// Watches the pods of one namespace that `labels` chooses.
-    pub fn watch_pods_of(&self, namespace: &str, labels: &str) -> PodFacts {
-        PodFacts(watch_objects(
-            Api::namespaced(self.client.clone(), namespace),
-            labels,
-        ))
+    pub fn watch_pods_of(&self, namespace: &str, labels: &str) -> Mapped<KubePod, PodFact> {
+        watch_objects(Api::namespaced(self.client.clone(), namespace), labels).map(PodFact::read)
     }
 
     /// Watches the Deployments of one namespace that `labels` chooses.
-    pub fn watch_deployments(&self, namespace: &str, labels: &str) -> DeploymentFacts {
-        DeploymentFacts(watch_objects(
-            Api::namespaced(self.client.clone(), namespace),
-            labels,
-        ))
+    pub fn watch_deployments(&self, namespace: &str, labels: &str) -> Mapped<Deployment, DeploymentFact> {
+        watch_objects(Api::namespaced(self.client.clone(), namespace), labels).map(DeploymentFact::read)
     }
 
     /// The version of the API server, and so of its controllers if they are of one release: `v1.20.2`.
@@ -197,5 +183,140 @@ impl ApiClient {
             line(&text?);
         }
         Ok(())
+    }
+
+    /// Starts a Job that runs one pod of `template` to completion, for at most `longest`.
+    ///
+    /// # Errors
+    /// If the API call fails, or a Job of that name exists.
+    pub async fn run_job(
+        &self,
+        namespace: &str,
+        name: &str,
+        template: &Template,
+        longest: Duration,
+    ) -> Result<(), Error> {
+        let api: Api<Job> = Api::namespaced(self.client.clone(), namespace);
+        let (parameters, job) = (PostParams::default(), template.job(name, longest));
+        let work = api.create(&parameters, &job);
+        in_time(format!("create job {namespace}/{name}"), work)
+            .await
+            .map(|_| ())
+    }
+
+    /// Deletes every Job that `labels` chooses; its pods follow.
+    ///
+    /// # Errors
+    /// If the API call fails.
+    pub async fn delete_jobs(&self, namespace: &str, labels: &str) -> Result<(), Error> {
+        let api: Api<Job> = Api::namespaced(self.client.clone(), namespace);
+        let (parameters, chosen) = (DeleteParams::background(), ListParams::default().labels(labels));
+        let work = api.delete_collection(&parameters, &chosen);
+        in_time(format!("delete jobs of {namespace}"), work)
+            .await
+            .map(|_| ())
+    }
+
+    /// A key of a config map; none if there is no such key.
+    ///
+    /// # Errors
+    /// If the API call fails, or there is no such map.
+    pub async fn setting(&self, namespace: &str, map: &str, key: &str) -> Result<Option<String>, Error> {
+        let api: Api<ConfigMap> = Api::namespaced(self.client.clone(), namespace);
+        let found = in_time(format!("read config map {namespace}/{map}"), api.get(map)).await?;
+        Ok(found.data.and_then(|mut data| data.remove(key)))
+    }
+
+    /// The image of a Deployment's first container.
+    ///
+    /// # Errors
+    /// If the API call fails, or there is no such Deployment.
+    pub async fn image(&self, namespace: &str, deployment: &str) -> Result<Option<String>, Error> {
+        let api: Api<Deployment> = Api::namespaced(self.client.clone(), namespace);
+        let call = format!("read deployment {namespace}/{deployment}");
+        let found = in_time(call, api.get(deployment)).await?;
+        let spec = found.spec.and_then(|spec| spec.template.spec);
+        let first = spec.and_then(|spec| spec.containers.into_iter().next());
+        Ok(first.and_then(|container| container.image))
+    }
+
+    /// Where pods reach the port `port` of a service; none if it has no address of its own, or no such port.
+    ///
+    /// # Errors
+    /// If the API call fails, or there is no such service.
+    pub async fn service(
+        &self,
+        namespace: &str,
+        service: &str,
+        port: &str,
+    ) -> Result<Option<SocketAddr>, Error> {
+        let api: Api<Service> = Api::namespaced(self.client.clone(), namespace);
+        let call = format!("read service {namespace}/{service}");
+        let spec = in_time(call, api.get(service)).await?.spec.unwrap_or_default();
+        let ip = spec.cluster_ip.and_then(|ip| ip.parse::<IpAddr>().ok());
+        let mut ports = spec.ports.into_iter().flatten();
+        let named = ports.find(|known| known.name.as_deref() == Some(port));
+        let number = named.and_then(|known| u16::try_from(known.port).ok());
+        Ok(ip.zip(number).map(|(ip, number)| SocketAddr::new(ip, number)))
+    }
+}
+
+/// How long an ended Job stays unless it is deleted, in seconds; servers before 1.21 leave it.
+const KEPT: i32 = 60;
+
+impl Template {
+    /// A Job with one pod of this template, which is not retried and is stopped after `longest`.
+    fn job(&self, name: &str, longest: Duration) -> Job {
+        let pod = self.pod();
+        Job {
+            metadata: ObjectMeta {
+                name: Some(name.to_owned()),
+                labels: pod.metadata.labels.clone(),
+                ..ObjectMeta::default()
+            },
+            spec: Some(JobSpec {
+                backoff_limit: Some(0),
+                active_deadline_seconds: Some(i64::try_from(longest.as_secs()).unwrap_or(i64::MAX)),
+                ttl_seconds_after_finished: Some(KEPT),
+                template: PodTemplateSpec {
+                    metadata: Some(ObjectMeta {
+                        labels: pod.metadata.labels.clone(),
+                        ..ObjectMeta::default()
+                    }),
+                    spec: pod.spec.clone(),
+                },
+                ..JobSpec::default()
+            }),
+            status: None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// A Job has the template's pod and labels, runs once, and ends by itself.
+    #[test]
+    fn a_job_is_one_pod_that_is_not_tried_again() {
+        let template = json!({
+            "metadata": { "labels": { "app.kubernetes.io/part-of": "tally" } },
+            "spec": { "restartPolicy": "Never", "containers": [{ "name": "tally", "image": "tally:dev" }] },
+        });
+        let template = Template::parse(&template.to_string(), Some("tally:other")).unwrap();
+        let job = serde_json::to_value(template.job("agent-0", Duration::from_secs(90))).unwrap();
+        assert_eq!(job["metadata"]["name"], "agent-0");
+        assert_eq!(job["metadata"]["labels"]["app.kubernetes.io/part-of"], "tally");
+        let spec = &job["spec"];
+        assert_eq!(
+            (&spec["backoffLimit"], &spec["activeDeadlineSeconds"]),
+            (&json!(0), &json!(90))
+        );
+        assert_eq!(spec["template"]["metadata"]["labels"], job["metadata"]["labels"]);
+        let pod = &spec["template"]["spec"];
+        assert_eq!(pod["containers"][0]["image"], "tally:other");
+        assert_eq!(pod["restartPolicy"], "Never");
     }
 }

@@ -16,7 +16,7 @@ use kube::api::{ApiResource, DeleteParams, ListParams, Patch, PatchParams};
 use kube::core::{DynamicObject, GroupVersionKind, Object};
 use kube::{Api, Client};
 use serde_json::{Value, json};
-use tally_kubernetes::{Change, Error, Objects, in_time, watch_objects};
+use tally_kubernetes::{Error, Mapped, in_time, watch_objects};
 use tally_model::Operation;
 
 use crate::labels::{COMPONENT, OPERATION, PART_OF, PLATFORM};
@@ -209,19 +209,6 @@ impl ConditionFact {
     }
 }
 
-/// Changes of autoscalers.
-#[derive(Debug)]
-pub struct AutoscalerFacts(Objects<Live>);
-
-impl AutoscalerFacts {
-    /// The next changes: first everything that exists; none if the watch has ended. Cancel safe.
-    pub async fn next(&mut self) -> Option<Vec<Change<AutoscalerFact>>> {
-        let changes = self.0.next().await?;
-        let read = |change: Change<Live>| change.map(|live| AutoscalerFact::read(&live));
-        Some(changes.into_iter().map(read).collect())
-    }
-}
-
 /// The autoscalers of one namespace.
 #[derive(Clone, Debug)]
 pub struct Autoscalers {
@@ -279,8 +266,8 @@ impl Autoscalers {
     }
 
     /// Watches the platform's autoscalers.
-    pub fn watch(&self) -> AutoscalerFacts {
-        AutoscalerFacts(watch_objects(self.api.clone(), &format!("{PART_OF}={PLATFORM}")))
+    pub fn watch(&self) -> Mapped<Live, AutoscalerFact> {
+        watch_objects(self.api.clone(), &format!("{PART_OF}={PLATFORM}")).map(AutoscalerFact::read)
     }
 
     /// The oldest timestamp among the latest CPU samples of a Deployment's pods, as `metrics.k8s.io` writes it (RFC 3339, to

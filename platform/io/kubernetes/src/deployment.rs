@@ -1,7 +1,6 @@
 //! Deployments as an operator sees them: what was asked for, and what is there.
 
 use k8s_openapi::api::apps::v1::Deployment;
-use tally_kubernetes::{Change, Objects};
 
 use crate::labels::OPERATION;
 
@@ -21,7 +20,7 @@ pub struct DeploymentFact {
 }
 
 impl DeploymentFact {
-    fn read(deployment: &Deployment) -> Self {
+    pub(crate) fn read(deployment: &Deployment) -> Self {
         let labels = deployment.metadata.labels.as_ref();
         let status = deployment.status.as_ref();
         let count = |number: Option<i32>| number.unwrap_or(0).max(0) as u32;
@@ -32,19 +31,6 @@ impl DeploymentFact {
             there: count(status.and_then(|status| status.replicas)),
             ready: count(status.and_then(|status| status.ready_replicas)),
         }
-    }
-}
-
-/// Changes of Deployments.
-#[derive(Debug)]
-pub struct DeploymentFacts(pub(crate) Objects<Deployment>);
-
-impl DeploymentFacts {
-    /// The next changes: first everything that exists; none if the watch has ended. Cancel safe.
-    pub async fn next(&mut self) -> Option<Vec<Change<DeploymentFact>>> {
-        let changes = self.0.next().await?;
-        let read = |change: Change<Deployment>| change.map(|one| DeploymentFact::read(&one));
-        Some(changes.into_iter().map(read).collect())
     }
 }
 

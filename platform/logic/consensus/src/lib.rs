@@ -10,6 +10,7 @@
 mod authenticator;
 mod certificate;
 mod client;
+mod codec;
 mod collect;
 mod corrupt;
 mod digest;

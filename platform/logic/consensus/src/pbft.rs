@@ -39,7 +39,6 @@ mod catch_up;
 mod checkpoint;
 mod client;
 mod client_table;
-mod codec;
 mod epochs;
 mod execution;
 mod flight;
@@ -62,7 +61,6 @@ mod timer;
 mod view;
 mod view_change;
 mod view_transition;
-mod waiting;
 
 pub use crate::message::pbft::{
     Batch, Body, Checkpoint, CheckpointProof, Commit, NewView, Order, PrePrepare, Prepare, PreparedProof,

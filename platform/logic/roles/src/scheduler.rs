@@ -19,10 +19,8 @@ mod dispatch;
 mod flight;
 mod intake;
 mod interface;
-mod leases;
 mod receipts;
 pub mod recovery;
-mod reporting;
 mod requests;
 mod sending;
 mod sets;
@@ -33,13 +31,14 @@ use std::time::Duration;
 
 use tally_expression::{MAX_NODES, MAX_TEXT_BYTES};
 use tally_model::{
-    Deadline, Dispatch, Instant, Machine, Observation, Operation, PlatformConfig, QueueName, SetId, Step,
+    Deadline, Dispatch, Instant, Machine, Observation, Operation, PlatformConfig, Precondition, QueueName,
+    SetId, Step,
 };
 
-use crate::load::LoadReport;
-use crate::packet::Packet;
+use crate::load::{LOAD_KEY, LoadReport, TaskTimes};
+use crate::packet::{Packet, TaskDone};
 use crate::port::{PortCommand, PortEvent};
-use flight::Flights;
+use flight::{AnsweredTask, Flights};
 use recovery::Recovery;
 use requests::Requests;
 use sending::Sending;
@@ -248,6 +247,68 @@ impl Scheduler {
             | PortEvent::PodDeleted(..)
             | PortEvent::Pods(_) => {}
         }
+    }
+
+    /// Extends every lease that would end within two thirds of the visibility timeout; called each third of it.
+    fn extend_leases(&mut self, now: Instant, out: &mut Vec<Command>) {
+        let visibility = self.config.timing.visibility;
+        self.next_lease = now + visibility / 3;
+        let until = now + visibility * 2 / 3;
+        let renewed = now + visibility;
+        let mut extend = |queue, receipts: Vec<_>| {
+            if !receipts.is_empty() {
+                out.push(Command::Port(PortCommand::Extend {
+                    queue,
+                    receipts,
+                    lease: visibility,
+                }));
+            }
+        };
+        let (inbound, mut dead) = self.requests.renew(until, renewed);
+        dead.extend(self.suspects.renew(until, renewed));
+        extend(QueueName::Inbound, inbound);
+        extend(QueueName::Dead, dead);
+        for operation in Operation::ALL {
+            extend(
+                QueueName::Layer(operation),
+                self.flights.renew(operation, until, renewed),
+            );
+        }
+    }
+
+    fn begin_reports(&mut self, now: Instant) {
+        self.load = LoadReport::begin(now);
+        self.next_report = now + self.config.scaling.interval;
+    }
+
+    /// Counts an answered task. It waited here until it was sent, and again at its worker.
+    fn count(&mut self, now: Instant, done: &TaskDone, landed: &AnsweredTask) {
+        let times = TaskTimes {
+            worked: done.worked,
+            waiting: landed.departed.since(landed.ready).saturating_add(done.waited),
+            response: now.since(landed.ready),
+        };
+        self.load.answered(done.job.operation, times);
+    }
+
+    /// Stores the counters, unless the last write is still under way: they are totals, so the next report has everything.
+    fn report(&mut self, now: Instant, out: &mut Vec<Command>) {
+        self.next_report = now + self.config.scaling.interval;
+        if self.reporting.is_some() {
+            return;
+        }
+        self.load.at = now;
+        let Ok(value) = serde_json::to_string(&self.load) else {
+            return;
+        };
+        let token = self.token();
+        self.reporting = Some(token);
+        out.push(Command::Port(PortCommand::Put {
+            token,
+            key: LOAD_KEY.to_owned(),
+            value,
+            when: Precondition::Any,
+        }));
     }
 }
 

@@ -13,8 +13,10 @@ use tally_model::{Instant, NodeId, Observation, Step};
 use tally_ports::Clock;
 use tally_process::scheduler::Hints;
 use tally_process::status::Status;
-use tally_process::{Error, History, RoleContext, World, end_with_a_panic, keep, until_the_end};
-use tally_process::{admin, autoscaler, fleet, gateway, scheduler, status};
+use tally_process::{
+    Error, History, RoleContext, World, admin, autoscaler, end_with_a_panic, fleet, gateway, keep, scheduler,
+    status, until_the_end,
+};
 use tally_roles::gateway::GatewayEvent;
 use tally_runtime::{Inbox, ObservationLog, Ports, SystemClock};
 use tokio::net::TcpListener;

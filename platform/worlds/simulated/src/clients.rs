@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use tally_roles::gateway::{CallId, GatewayEvent, Submission};
 
-use crate::state::clients::{Clients, Group, Open, Purpose};
+use crate::state::{Clients, Group, Open, Purpose};
 use crate::timeline::{Missing, Request, Timeline, TimelineRequest};
 use crate::world::World;
-use crate::world_event::ClientEvent;
-use crate::world_event::{ClientCall, WorldEvent};
+use crate::world_event::{ClientCall, ClientEvent, WorldEvent};
 
 /// Attempts of one request (as the generator of real runs).
 const ATTEMPTS: u32 = 64;

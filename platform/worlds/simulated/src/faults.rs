@@ -6,7 +6,7 @@ use tally_substrate::{Link, PodIndex};
 use crate::control::Control;
 use crate::coverage::Sometimes;
 use crate::pods::PodEvent;
-use crate::state::host::Thread;
+use crate::state::Thread;
 use crate::world::World;
 use crate::world_event::{Life, Role, WorldEvent};
 

@@ -19,8 +19,7 @@ mod refusal;
 mod restraint;
 mod validity;
 
-use tally_consensus::pbft;
-use tally_consensus::{Body, Message};
+use tally_consensus::{Body, Message, pbft};
 use tally_model::{Epoch, PlatformConfig, Protocol, SetId};
 use tally_roles::packet::Packet;
 

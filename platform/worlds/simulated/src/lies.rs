@@ -7,8 +7,7 @@ use tally_roles::packet::Packet;
 use tally_substrate::PodIndex;
 
 use crate::coverage::Sometimes;
-use crate::pods::Lying;
-use crate::pods::{PodEvent, PodMachine};
+use crate::pods::{Lying, PodEvent, PodMachine};
 use crate::world::World;
 
 /// The coverage counter of a lie.

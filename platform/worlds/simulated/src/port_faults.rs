@@ -7,7 +7,7 @@ use tally_model::{NodeId, QueueName};
 use tally_roles::port::{PortCommand, PortError, PortEvent};
 
 use crate::coverage::Sometimes;
-use crate::state::faults::PortFaults;
+use crate::state::PortFaults;
 use crate::world::World;
 use crate::world_event::{Role, WorldEvent};
 

@@ -7,7 +7,7 @@ use tally_roles::port::PortEvent;
 
 use crate::coverage::Sometimes;
 use crate::ports::wrap;
-use crate::state::receivers::Waiter;
+use crate::state::Waiter;
 use crate::world::World;
 use crate::world_event::{Role, Station, WorldEvent};
 

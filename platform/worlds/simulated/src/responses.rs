@@ -6,7 +6,7 @@ use tally_model::{AnswerMessage, RequestId};
 use tally_roles::gateway::{CallId, GatewayEvent, Response};
 
 use crate::clients::REREAD;
-use crate::state::clients::Purpose;
+use crate::state::Purpose;
 use crate::timeline::{Missing, Sighting};
 use crate::world::World;
 use crate::world_event::ClientEvent;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tally_substrate::PodIndex;
 
 use crate::pods::{PodEvent, PodRequest};
-use crate::state::host::{Job, Thread};
+use crate::state::{Job, Thread};
 use crate::world::World;
 use crate::world_event::{Station, WorldEvent};
 

@@ -1,8 +1,284 @@
-//! The parts of a world's state. None of them knows the world; the files beside this folder act on them.
+//! The parts of a world's state. None of them knows the world; the other modules act on them.
 
-pub(crate) mod clients;
-pub(crate) mod faults;
-pub(crate) mod host;
-pub(crate) mod receivers;
-pub(crate) mod totals;
-pub(crate) mod unwritten;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tally_model::{AnswerMessage, Instant, NodeId, QueueName, RequestId};
+use tally_roles::gateway::CallId;
+use tally_roles::port::Token;
+use tally_substrate::{MessageId, PodIndex};
+
+use crate::costs::Host;
+use crate::cpus::Cpus;
+use crate::pods::{PodEvent, PodRequest};
+use crate::timeline::{Request, Schedule, Sighting, TimelineRequest};
+use crate::world_event::{Life, Role, RoleEvent, WorldEvent};
+
+/// Why the gateway was asked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Submit,
+    Reread,
+    Sample,
+}
+
+pub(crate) struct Group {
+    pub(crate) think: Duration,
+    pub(crate) requests: Schedule,
+}
+
+pub(crate) struct Open {
+    pub(crate) request: Request,
+    pub(crate) work_key: u64,
+    /// The group of users that it belongs to.
+    pub(crate) group: Option<usize>,
+    pub(crate) reached: bool,
+}
+
+/// All clients of a run.
+pub(crate) struct Clients {
+    pub(crate) origin: Instant,
+    pub(crate) tag: String,
+    pub(crate) timeout: Duration,
+    pub(crate) closed_end: Instant,
+    pub(crate) schedule: Schedule,
+    pub(crate) next: Option<TimelineRequest>,
+    /// A user had no further request to send.
+    pub(crate) ran_dry: bool,
+    pub(crate) groups: Vec<Group>,
+    pub(crate) open: BTreeMap<u64, Open>,
+    pub(crate) by_id: BTreeMap<RequestId, u64>,
+    /// Answers whose id belongs to no known request yet, with the time at which they came.
+    pub(crate) early: BTreeMap<RequestId, Vec<(Instant, Arc<AnswerMessage>)>>,
+    pub(crate) calls: BTreeMap<CallId, (u64, Purpose)>,
+    pub(crate) next_call: CallId,
+    pub(crate) rereading: bool,
+    /// No new requests are sent; only those whose acceptance is unknown are repeated.
+    pub(crate) draining: bool,
+    pub(crate) finished: Vec<Request>,
+    pub(crate) sights: Vec<Sighting>,
+}
+
+impl std::fmt::Debug for Clients {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Clients")
+            .field("open", &self.open.len())
+            .finish_non_exhaustive()
+    }
+}
+
+impl Default for Clients {
+    fn default() -> Self {
+        Self {
+            origin: Instant::ZERO,
+            tag: String::new(),
+            timeout: Duration::ZERO,
+            closed_end: Instant::ZERO,
+            schedule: Box::new(std::iter::empty()),
+            next: None,
+            ran_dry: false,
+            groups: Vec::new(),
+            open: BTreeMap::new(),
+            by_id: BTreeMap::new(),
+            early: BTreeMap::new(),
+            calls: BTreeMap::new(),
+            next_call: 1,
+            rereading: false,
+            draining: false,
+            finished: Vec::new(),
+            sights: Vec::new(),
+        }
+    }
+}
+
+impl Clients {
+    /// Requests that were begun and are not over.
+    pub(crate) fn open(&self) -> usize {
+        self.open.len()
+    }
+
+    /// Whether requests with due times are still to come.
+    pub(crate) const fn has_more(&self) -> bool {
+        self.next.is_some()
+    }
+
+    /// Takes all open requests in their current state.
+    pub(crate) fn take_open(&mut self) -> Vec<Request> {
+        let left = std::mem::take(&mut self.open).into_values();
+        left.map(|open| open.request).collect()
+    }
+
+    pub(crate) fn call(&mut self, n: u64, purpose: Purpose) -> CallId {
+        let call = self.next_call;
+        self.next_call += 1;
+        self.calls.insert(call, (n, purpose));
+        call
+    }
+}
+
+/// Faults of queues and store. Numbers are probabilities in millionths.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PortFaults {
+    /// A sent message is duplicated.
+    pub duplicate: u32,
+    /// A delete is confirmed and does not happen.
+    pub lost_delete: u32,
+    /// A receive is counted, but its messages get lost.
+    pub lost_receive: u32,
+    /// A sent message becomes visible only after `late_by`, and later ones before it.
+    pub late: u32,
+    /// See `late`.
+    pub late_by: Duration,
+    /// A call fails; half of those that write have written.
+    pub failure: u32,
+}
+
+/// Links whose messages are held back, in order.
+#[derive(Debug, Default)]
+pub(crate) struct HeldLinks {
+    pub(crate) nodes: BTreeSet<NodeId>,
+    pub(crate) held: BTreeMap<NodeId, Vec<WorldEvent>>,
+}
+
+impl HeldLinks {
+    /// The end of this link at which messages are held back, if any.
+    pub(crate) fn at(&self, from: NodeId, to: NodeId) -> Option<NodeId> {
+        if self.nodes.is_empty() {
+            return None;
+        }
+        [from, to].into_iter().find(|node| self.nodes.contains(node))
+    }
+
+    pub(crate) fn hold(&mut self, node: NodeId, event: WorldEvent) {
+        self.held.entry(node).or_default().push(event);
+    }
+}
+
+/// A thread that uses the CPUs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Thread {
+    /// A role of the control plane, including the work of queue and store for it.
+    Role(Role),
+    /// One of the threads that start pods.
+    Starter(u32),
+    /// The state machine of a pod.
+    Pod(PodIndex),
+    /// A task that burns CPU time in a pod.
+    Spin(PodIndex),
+}
+
+/// What happens when a thread finishes a job.
+#[derive(Debug)]
+pub(crate) enum Job {
+    /// A role gets an event.
+    Tell(RoleEvent),
+    /// A role is woken.
+    Wake(Role),
+    /// A pod gets an event.
+    Turn(PodIndex, PodEvent),
+    /// A pod has signed its messages; the flag is set for the twin machine of a liar.
+    Say(PodIndex, Vec<PodRequest>, bool),
+    /// A step of a pod's start is done, and this many are left.
+    Start(PodIndex, u32),
+    /// Nothing: another thread of the same step ends it.
+    Nothing,
+}
+
+/// The host, if there is one.
+#[derive(Debug)]
+pub(crate) struct Shared {
+    pub(crate) costs: Host,
+    pub(crate) cpus: Cpus<Thread, Job>,
+    pub(crate) armed: Option<Instant>,
+    /// Pods that are starting, and those that wait to start.
+    pub(crate) starting: BTreeSet<PodIndex>,
+    pub(crate) waiting: VecDeque<PodIndex>,
+}
+
+impl Shared {
+    pub(crate) fn new(costs: Host) -> Self {
+        Self {
+            costs,
+            cpus: Cpus::new(costs.cpus)
+                .with_light(|thread| matches!(thread, Thread::Pod(_) | Thread::Spin(_))),
+            armed: None,
+            starting: BTreeSet::new(),
+            waiting: VecDeque::new(),
+        }
+    }
+}
+
+/// A receive that waits for messages.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Waiter {
+    pub(crate) life: Life,
+    pub(crate) role: Role,
+    pub(crate) limit: usize,
+    pub(crate) until: Instant,
+}
+
+/// The waiting receives of each queue.
+#[derive(Debug, Default)]
+pub(crate) struct Receivers {
+    pub(crate) waiters: [Vec<Waiter>; QueueName::ALL.len()],
+    /// Whether a delivery is scheduled already.
+    pub(crate) noted: [bool; QueueName::ALL.len()],
+    pub(crate) armed: [Option<Instant>; QueueName::ALL.len()],
+}
+
+impl Receivers {
+    /// Whether this wake-up of the queue is the current one; it counts once.
+    pub(crate) fn disarm(&mut self, queue: QueueName, now: Instant) -> bool {
+        let armed = &mut self.armed[queue.index()];
+        let counts = *armed == Some(now);
+        if counts {
+            *armed = None;
+        }
+        counts
+    }
+
+    /// Drops all waiting receives.
+    pub(crate) fn clear(&mut self) {
+        self.waiters.iter_mut().for_each(Vec::clear);
+    }
+}
+
+/// What was used so far.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Usage {
+    /// Seconds that pods existed, workers and replicas together.
+    pub pod_seconds: f64,
+    /// Seconds that sets existed, by operation (workers' seconds).
+    pub set_seconds: [f64; 4],
+}
+
+/// What the simulation itself did.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Work {
+    /// Events that were passed to a machine: a role, a pod, or a model of an external service.
+    pub events: u64,
+    /// The events that went to the platform's own machines.
+    pub turns: u64,
+    /// Packets that were put on links, whether they arrive or not.
+    pub packets: u64,
+}
+
+/// One send that is on its way to the disk.
+#[derive(Debug)]
+pub(crate) struct Sent {
+    /// The role to notify when it is durable; none if the sender saw the call fail.
+    pub(crate) sender: Option<(Role, Token)>,
+    pub(crate) messages: Vec<MessageId>,
+    /// The key and value that are written with it, if it is not only a send.
+    pub(crate) key: Option<(String, String)>,
+}
+
+/// Every send that is on its way to the disk.
+#[derive(Debug, Default)]
+pub(crate) struct Unwritten {
+    pub(crate) next: u64,
+    pub(crate) sends: BTreeMap<u64, Sent>,
+    /// Sends that wait to share a commit, in order.
+    pub(crate) riding: Vec<u64>,
+}

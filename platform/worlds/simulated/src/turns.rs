@@ -5,7 +5,7 @@ use tally_substrate::PodIndex;
 
 use crate::control::RoleRequest;
 use crate::pods::{PodEvent, PodMachine, PodRequest};
-use crate::state::host::{Job, Thread};
+use crate::state::{Job, Thread};
 use crate::world::World;
 use crate::world_event::{Role, RoleEvent, Station, WorldEvent};
 

@@ -13,7 +13,7 @@ use tally_substrate::MessageId;
 
 use crate::coverage::Sometimes;
 use crate::ports::wrap;
-use crate::state::unwritten::Sent;
+use crate::state::Sent;
 use crate::world::World;
 use crate::world_event::{Role, WorldEvent};
 

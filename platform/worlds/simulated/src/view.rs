@@ -4,7 +4,7 @@ use tally_model::{Instant, NodeId, Observation, Operation, PlatformConfig, SetRe
 
 use crate::checker::Violation;
 use crate::invariant::Last;
-use crate::state::totals::{Usage, Work};
+use crate::state::{Usage, Work};
 use crate::timeline::{Request, Sighting, Stray};
 use crate::world::World;
 

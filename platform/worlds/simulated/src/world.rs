@@ -19,12 +19,7 @@ use crate::costs::Costs;
 use crate::disk::Disk;
 use crate::invariant::Oracle;
 use crate::pods::{Out, Places, PodEvent, PodLife, PodRequest};
-use crate::state::clients::Clients;
-use crate::state::faults::{HeldLinks, PortFaults};
-use crate::state::host::Shared;
-use crate::state::receivers::Receivers;
-use crate::state::totals::{Usage, Work};
-use crate::state::unwritten::Unwritten;
+use crate::state::{Clients, HeldLinks, PortFaults, Receivers, Shared, Unwritten, Usage, Work};
 use crate::trace::Trace;
 use crate::world_event::{RoleEvent, WorldEvent};
 

@@ -30,13 +30,13 @@ const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 /// The desired state of the program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum DesiredState {
+enum Goal {
     /// It runs.
     Run,
-    /// All its processes are stopped until `until`; `confirmed` is set once that was confirmed.
-    Pause { until: Instant, confirmed: bool },
+    /// All its processes are stopped until `until`; `acked` is set once that was reported.
+    Pause { until: Instant, acked: bool },
     /// Killed, and restarted at `until`.
-    Down { until: Instant, confirmed: bool },
+    Down { until: Instant, acked: bool },
     /// The program exited by itself or could not be started, so there is no desired state.
     Exited,
     /// Shutting down; the program has until `until` to exit by itself.
@@ -45,14 +45,14 @@ enum DesiredState {
 
 struct Supervisor {
     config: Config,
-    desired: DesiredState,
+    goal: Goal,
     disk: ProgramDisk,
     /// The memory limit for all its processes in bytes, and when the limit ends.
     memory_limit: Option<(u64, Instant)>,
     /// The process that was started, until it is reaped.
     first: Option<u32>,
     /// The exit status of `first`.
-    exit_status: Option<ExitStatus>,
+    exit: Option<ExitStatus>,
     log: Log,
     /// Signals when there is output to read.
     output: PipeReceiver,
@@ -79,10 +79,10 @@ pub(super) async fn supervise(
     };
     let mut supervisor = Supervisor {
         disk,
-        desired: DesiredState::Run,
+        goal: Goal::Run,
         memory_limit: None,
         first: None,
-        exit_status: None,
+        exit: None,
         log: Log::new(Path::new(&config.log)),
         pipe: reader.try_clone()?,
         output: PipeReceiver::from_owned_fd(reader.into())?,
@@ -92,7 +92,7 @@ pub(super) async fn supervise(
     supervisor.start();
     loop {
         let due = supervisor.due().into_iter().chain(supervisor.disk.due()).min();
-        let ends = matches!(supervisor.desired, DesiredState::End { .. });
+        let ends = matches!(supervisor.goal, Goal::End { .. });
         tokio::select! {
             instruction = instructions.recv(), if !ends => supervisor.apply(instruction),
             _ = terminate.recv(), if !ends => supervisor.apply(None),
@@ -129,18 +129,18 @@ impl Supervisor {
     fn start(&mut self) {
         self.log.copy(|buffer| self.pipe.read(buffer));
         self.log.clear_recent();
-        self.exit_status = None;
+        self.exit = None;
         // `reconcile` reaps the child, and the program's orphans.
         let command = self.tree.command(&self.config.command);
         match command.and_then(|mut command| Ok(command.process_group(0).spawn()?.id())) {
             Ok(process) => {
                 self.log.note(&format!("started, process {process}"));
                 self.first = Some(process);
-                self.desired = DesiredState::Run;
+                self.goal = Goal::Run;
                 report(&Event::Started(process));
             }
             Err(error) => {
-                self.desired = DesiredState::Exited;
+                self.goal = Goal::Exited;
                 report(&Event::Refused(explain(&error)));
             }
         }
@@ -152,76 +152,67 @@ impl Supervisor {
         if matches!(instruction, None | Some(Instruction::Heal)) {
             self.disk.heal(now);
         }
-        match (instruction, self.desired) {
-            (None, desired) => {
+        match (instruction, self.goal) {
+            (None, goal) => {
                 self.tree.signal(Signal::TERM);
-                if matches!(desired, DesiredState::Pause { .. }) {
+                if matches!(goal, Goal::Pause { .. }) {
                     self.tree.signal(Signal::CONT);
                 }
-                self.desired = DesiredState::End { until: now + GRACE };
+                self.goal = Goal::End { until: now + GRACE };
             }
-            (Some(Instruction::Kill(millis)), DesiredState::Run | DesiredState::Pause { .. }) => {
-                self.desired = DesiredState::Down {
+            (Some(Instruction::Kill(millis)), Goal::Run | Goal::Pause { .. }) => {
+                self.goal = Goal::Down {
                     until: until(millis),
-                    confirmed: false,
+                    acked: false,
                 };
             }
-            (Some(Instruction::PowerLoss(millis)), DesiredState::Run | DesiredState::Pause { .. }) => {
+            (Some(Instruction::PowerLoss(millis)), Goal::Run | Goal::Pause { .. }) => {
                 self.disk.cut_power();
                 self.apply(Some(Instruction::Kill(millis)));
             }
-            (Some(Instruction::Disk(fault, millis)), DesiredState::Run | DesiredState::Pause { .. }) => {
+            (Some(Instruction::Disk(fault, millis)), Goal::Run | Goal::Pause { .. }) => {
                 self.disk.inject(fault, until(millis));
             }
-            (Some(Instruction::Pause(millis)), DesiredState::Run) => {
-                self.desired = DesiredState::Pause {
+            (Some(Instruction::Pause(millis)), Goal::Run) => {
+                self.goal = Goal::Pause {
                     until: until(millis),
-                    confirmed: false,
+                    acked: false,
                 };
             }
             // Overlapping pauses merge into the one that ends later; a kill keeps the duration of its first instruction.
-            (Some(Instruction::Pause(millis)), DesiredState::Pause { until: before, .. }) => {
-                self.desired = DesiredState::Pause {
+            (Some(Instruction::Pause(millis)), Goal::Pause { until: before, .. }) => {
+                self.goal = Goal::Pause {
                     until: before.max(until(millis)),
-                    confirmed: false,
+                    acked: false,
                 };
             }
-            (
-                Some(Instruction::LimitMemory(bytes, millis)),
-                DesiredState::Run | DesiredState::Pause { .. },
-            ) => {
+            (Some(Instruction::LimitMemory(bytes, millis)), Goal::Run | Goal::Pause { .. }) => {
                 self.memory_limit = Some((bytes, until(millis)));
             }
-            (Some(Instruction::Heal), DesiredState::Run) => self.memory_limit = None,
-            (Some(Instruction::Heal), DesiredState::Pause { confirmed, .. }) => {
-                self.desired = DesiredState::Pause {
-                    until: now,
-                    confirmed,
-                }
+            (Some(Instruction::Heal), Goal::Run) => self.memory_limit = None,
+            (Some(Instruction::Heal), Goal::Pause { acked, .. }) => {
+                self.goal = Goal::Pause { until: now, acked }
             }
-            (Some(Instruction::Heal), DesiredState::Down { confirmed, .. }) => {
+            (Some(Instruction::Heal), Goal::Down { acked, .. }) => {
                 self.memory_limit = None;
-                self.desired = DesiredState::Down {
-                    until: now,
-                    confirmed,
-                };
+                self.goal = Goal::Down { until: now, acked };
             }
-            (Some(_), DesiredState::Down { .. } | DesiredState::Exited | DesiredState::End { .. }) => {}
+            (Some(_), Goal::Down { .. } | Goal::Exited | Goal::End { .. }) => {}
         }
     }
 
     /// When to check the program again if no event comes first.
     fn due(&self) -> Option<Instant> {
-        let fails = self.exit_status.is_some_and(|exit_status| !exit_status.success());
-        match self.desired {
-            DesiredState::Run if fails => Some(Instant::now() + POLL_INTERVAL),
-            DesiredState::Run if self.memory_limit.is_some() => Some(Instant::now() + MEMORY_INTERVAL),
-            DesiredState::Run | DesiredState::Exited => None,
-            DesiredState::Pause { confirmed: false, .. } | DesiredState::Down { confirmed: false, .. } => {
+        let fails = self.exit.is_some_and(|exit| !exit.success());
+        match self.goal {
+            Goal::Run if fails => Some(Instant::now() + POLL_INTERVAL),
+            Goal::Run if self.memory_limit.is_some() => Some(Instant::now() + MEMORY_INTERVAL),
+            Goal::Run | Goal::Exited => None,
+            Goal::Pause { acked: false, .. } | Goal::Down { acked: false, .. } => {
                 Some(Instant::now() + POLL_INTERVAL)
             }
-            DesiredState::Pause { until, .. } | DesiredState::Down { until, .. } => Some(until),
-            DesiredState::End { until } => Some(until.max(Instant::now() + POLL_INTERVAL)),
+            Goal::Pause { until, .. } | Goal::Down { until, .. } => Some(until),
+            Goal::End { until } => Some(until.max(Instant::now() + POLL_INTERVAL)),
         }
     }
 
@@ -229,69 +220,52 @@ impl Supervisor {
     fn reconcile(&mut self) -> bool {
         let is_empty = self.tree.reap(|process, status| {
             if self.first.take_if(|first| *first == process).is_some() {
-                self.exit_status = Some(status);
+                self.exit = Some(status);
             }
         });
         let now = Instant::now();
         if self.disk.due().is_some_and(|due| now >= due) {
             self.disk.heal(now);
         }
-        let desired = self.desired;
-        match desired {
-            DesiredState::Run | DesiredState::Pause { .. } if self.is_over(is_empty) => {}
+        let goal = self.goal;
+        match goal {
+            Goal::Run | Goal::Pause { .. } if self.is_over(is_empty) => {}
             // Even a short pause lasts until it is confirmed, unless a process cannot be stopped.
-            DesiredState::Pause { until, confirmed }
-                if now >= until && (confirmed || now >= until + KILL_TIMEOUT) =>
-            {
+            Goal::Pause { until, acked } if now >= until && (acked || now >= until + KILL_TIMEOUT) => {
                 self.tree.signal(Signal::CONT);
-                self.desired = DesiredState::Run;
+                self.goal = Goal::Run;
                 report(&Event::Resumed);
             }
-            DesiredState::Pause {
-                until,
-                confirmed: false,
-            } => {
+            Goal::Pause { until, acked: false } => {
                 if let Some(stopped) = self.tree.pause() {
-                    self.desired = DesiredState::Pause {
-                        until,
-                        confirmed: true,
-                    };
+                    self.goal = Goal::Pause { until, acked: true };
                     report(&Event::Paused(stopped));
                 }
             }
-            DesiredState::Run if self.memory_limit.is_some() => self.enforce_memory_limit(now),
-            DesiredState::Down { until, confirmed } if is_empty => {
-                if !confirmed {
+            Goal::Run if self.memory_limit.is_some() => self.enforce_memory_limit(now),
+            Goal::Down { until, acked } if is_empty => {
+                if !acked {
                     self.disk.program_is_gone();
-                    let exit_status = self.exit_status.map_or_else(String::new, describe_exit);
-                    self.log.note(&format!("killed ({exit_status})"));
-                    report(&Event::Killed(
-                        exit_status,
-                        self.config.port.is_some_and(port::is_open),
-                    ));
-                    self.desired = DesiredState::Down {
-                        until,
-                        confirmed: true,
-                    };
+                    let exit = self.exit.map_or_else(String::new, describe_exit);
+                    self.log.note(&format!("killed ({exit})"));
+                    report(&Event::Killed(exit, self.config.port.is_some_and(port::is_open)));
+                    self.goal = Goal::Down { until, acked: true };
                 }
                 if now >= until {
                     self.start();
                 }
             }
-            DesiredState::Down { .. } => {
+            Goal::Down { .. } => {
                 self.tree.signal(Signal::KILL);
                 self.disk.program_is_killed();
             }
-            DesiredState::End { .. } if is_empty => return true,
-            DesiredState::End { until } if now >= until + KILL_TIMEOUT => {
+            Goal::End { .. } if is_empty => return true,
+            Goal::End { until } if now >= until + KILL_TIMEOUT => {
                 report(&Event::Left(super::describe(&self.tree.processes())));
                 return true;
             }
-            DesiredState::End { until } if now >= until => self.tree.signal(Signal::KILL),
-            DesiredState::Run
-            | DesiredState::Pause { .. }
-            | DesiredState::Exited
-            | DesiredState::End { .. } => {}
+            Goal::End { until } if now >= until => self.tree.signal(Signal::KILL),
+            Goal::Run | Goal::Pause { .. } | Goal::Exited | Goal::End { .. } => {}
         }
         false
     }
@@ -307,9 +281,9 @@ impl Supervisor {
             report(&Event::Exceeded(resident));
             self.log.note(&format!("held {resident} bytes, of {limit}"));
             self.tree.signal(Signal::KILL);
-            self.desired = DesiredState::Down {
+            self.goal = Goal::Down {
                 until: now + RESTART_DELAY,
-                confirmed: false,
+                acked: false,
             };
         }
     }
@@ -317,27 +291,24 @@ impl Supervisor {
     /// Whether the program ended by itself. If the first process exits successfully while others run, it has daemonised; if it
     /// fails, the others are ended too, as with systemd.
     fn is_over(&mut self, is_empty: bool) -> bool {
-        let Some(exit_status) = self.exit_status else {
+        let Some(exit) = self.exit else {
             return false;
         };
         if !is_empty {
-            if !exit_status.success() {
+            if !exit.success() {
                 self.tree.signal(Signal::KILL);
             }
-            return !exit_status.success();
+            return !exit.success();
         }
         self.log.copy(|buffer| self.pipe.read(buffer));
-        let text = describe_exit(exit_status);
+        let text = describe_exit(exit);
         self.log.note(&format!("ended by itself: {text}"));
         // Exiting is a correct reaction to a failing disk: a later sync may succeed without the data.
         if let Some(until) = self.disk.restart_at(Instant::now()) {
-            self.desired = DesiredState::Down {
-                until,
-                confirmed: true,
-            };
+            self.goal = Goal::Down { until, acked: true };
             report(&Event::GaveUp(text));
         } else {
-            self.desired = DesiredState::Exited;
+            self.goal = Goal::Exited;
             report(&Event::Ended(text, self.log.last_lines()));
         }
         true

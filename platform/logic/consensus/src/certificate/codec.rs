@@ -4,7 +4,7 @@ use crate::Signature;
 use tally_model::{Epoch, Operation, Outcome, SetId};
 
 use super::{Certificate, NO_COLLECTOR, Vote};
-use crate::digest::Digest;
+use crate::codec::Reader;
 use crate::merkle::{MAX_PATH, Path};
 
 /// First byte of a certificate that a leader collected.
@@ -77,21 +77,19 @@ impl Certificate {
     }
 }
 
-struct Reader<'a>(&'a [u8]);
-
-impl<'a> Reader<'a> {
+impl Reader<'_> {
     fn certificate(&mut self) -> Option<Certificate> {
         let format = self.u8()?;
         let certificate = Certificate {
             set: SetId {
                 operation: *Operation::ALL.get(usize::from(self.u8()?))?,
-                number: u32::from_be_bytes(self.array()?),
+                number: self.u32()?,
             },
-            epoch: Epoch(u32::from_be_bytes(self.array()?)),
-            view: u32::from_be_bytes(self.array()?),
-            sequence: u64::from_be_bytes(self.array()?),
+            epoch: Epoch(self.u32()?),
+            view: self.u32()?,
+            sequence: self.u64()?,
             leader: self.u8()?,
-            job: Digest(self.array()?),
+            job: self.digest()?,
             outcome: self.outcome()?,
             path: self.path()?,
             votes: self.votes()?,
@@ -120,9 +118,7 @@ impl<'a> Reader<'a> {
         if count > MAX_PATH {
             return None;
         }
-        let siblings = (0..count)
-            .map(|_| self.array().map(Digest))
-            .collect::<Option<_>>()?;
+        let siblings = (0..count).map(|_| self.digest()).collect::<Option<_>>()?;
         Some(Path {
             index,
             leaves,
@@ -143,23 +139,5 @@ impl<'a> Reader<'a> {
                 Some(Vote { member, signature })
             })
             .collect()
-    }
-
-    fn take(&mut self, count: usize) -> Option<&'a [u8]> {
-        let (taken, rest) = self.0.split_at_checked(count)?;
-        self.0 = rest;
-        Some(taken)
-    }
-
-    fn array<const N: usize>(&mut self) -> Option<[u8; N]> {
-        self.take(N)?.try_into().ok()
-    }
-
-    fn u8(&mut self) -> Option<u8> {
-        self.array::<1>().map(|[byte]| byte)
-    }
-
-    fn u16(&mut self) -> Option<u16> {
-        self.array().map(u16::from_be_bytes)
     }
 }

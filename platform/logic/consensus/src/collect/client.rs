@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use tally_model::{Deadline, Instant, NodeId, SetRecord};
+use tally_model::{Deadline, FaultType, Instant, NodeId, SetRecord};
 
 use super::early::EarlyMessages;
 use super::flight::Flight;
@@ -12,10 +12,8 @@ use super::{SLOTS, Signer, is_news, resend_after, wrap};
 use crate::Signature;
 use crate::client::{Client, ClientEvent};
 use crate::membership::{Membership, MembershipError};
-use crate::message::{Body, Item, MAX_BATCH, Message, Propose, Reply};
+use crate::message::{Body, Health, Item, MAX_BATCH, Message, NoQuorum, Propose, Reply};
 use crate::replica::{Effort, MemberIdentity, Outgoing, Refusal, Refusals};
-
-mod blame;
 
 /// Bytes of operands in one batch, unless a single job has more.
 const BATCH_BYTES: usize = 128 * 1024;
@@ -28,7 +26,7 @@ pub(crate) struct CollectClient {
     waiting: VecDeque<Item>,
     flights: BTreeMap<u8, Flight>,
     timestamp: u64,
-    base_timeout: QuorumTimeout,
+    quorum_timer: QuorumTimeout,
     suspected: BTreeMap<NodeId, (u32, Instant)>,
     /// Members that the leader reported as silent, and since when.
     silent: BTreeMap<u8, Instant>,
@@ -41,7 +39,7 @@ pub(crate) struct CollectClient {
 impl CollectClient {
     pub(crate) fn new(identity: MemberIdentity) -> Self {
         Self {
-            base_timeout: QuorumTimeout::new(identity.config.timing.quorum_timeout),
+            quorum_timer: QuorumTimeout::new(identity.config.timing.quorum_timeout),
             signer: Signer {
                 identity,
                 effort: Effort::default(),
@@ -88,8 +86,8 @@ impl CollectClient {
                     propose,
                     digests,
                     proposed: now,
-                    resend: now + resend_after(self.base_timeout.timeout()),
-                    blame: Some(now + self.base_timeout.timeout()),
+                    resend: now + resend_after(self.quorum_timer.timeout()),
+                    blame: Some(now + self.quorum_timer.timeout()),
                 },
             );
         }
@@ -158,7 +156,7 @@ impl CollectClient {
         let Some(flight) = self.flights.remove(&slot) else {
             return Ok(());
         };
-        self.base_timeout.answered(now.since(flight.proposed));
+        self.quorum_timer.answered(now.since(flight.proposed));
         let certified = landed.outcomes.into_iter().zip(landed.certificates);
         for (item, (outcome, certificate)) in flight.propose.items.into_iter().zip(certified) {
             out.push(ClientEvent::Certified {
@@ -171,6 +169,118 @@ impl CollectClient {
         }
         self.pump(now, out);
         Ok(())
+    }
+
+    /// The leader reports that a batch has no quorum.
+    fn no_quorum(
+        &mut self,
+        membership: &Membership,
+        now: Instant,
+        report: &NoQuorum,
+        out: &mut Vec<ClientEvent>,
+    ) -> Result<(), Refusal> {
+        let timeout = self.quorum_timer.timeout();
+        let leader = membership.leader();
+        let flight = self.flights.get_mut(&report.slot);
+        let flight = flight
+            .filter(|flight| flight.propose.timestamp == report.timestamp)
+            .ok_or(Refusal::Stale)?;
+        let statement = report.statement(&membership.scope, leader);
+        self.signer
+            .verify_replica(membership, leader, &statement, &report.signature)?;
+        if !self.quorum_timer.hears_reports_of(flight.proposed, now) {
+            return Ok(());
+        }
+        flight.resend = now + timeout;
+        flight.blame = Some(now + timeout * 2);
+        self.quorum_timer.give_up();
+        for member in &report.missing {
+            self.suspect(membership, now, *member, "no vote within the quorum timeout", out);
+        }
+        let occupant = membership.replica(leader).map(|peer| (leader, peer.incarnation));
+        if occupant.is_some_and(|occupant| self.quorum_timer.no_quorum(occupant, membership.epoch())) {
+            self.suspect(
+                membership,
+                now,
+                leader,
+                "no quorum, even after replacing members",
+                out,
+            );
+        }
+        Ok(())
+    }
+
+    /// The leader reports which members are silent.
+    fn on_health(
+        &mut self,
+        membership: &Membership,
+        now: Instant,
+        health: &Health,
+        out: &mut Vec<ClientEvent>,
+    ) -> Result<(), Refusal> {
+        if health.number <= self.health.0 {
+            return Err(Refusal::Stale);
+        }
+        let statement = health.statement(&membership.scope, membership.leader());
+        self.signer
+            .verify_replica(membership, membership.leader(), &statement, &health.signature)?;
+        let full = health.silent.is_empty();
+        let members = membership.size();
+        if self.health.1 != Some(full) {
+            out.push(if full {
+                ClientEvent::Full { members }
+            } else {
+                ClientEvent::Degraded {
+                    voting: members.saturating_sub(health.silent.len() as u8),
+                    members,
+                }
+            });
+        }
+        self.health = (health.number, Some(full));
+        self.silent.retain(|member, _| health.silent.contains(member));
+        for member in &health.silent {
+            let since = *self.silent.entry(*member).or_insert(now);
+            if now.since(since) >= self.quorum_timer.grace() {
+                self.quorum_timer.give_up();
+                let reason = "votes of others only, for a quorum timeout";
+                self.suspect(membership, now, *member, reason, out);
+            }
+        }
+        Ok(())
+    }
+
+    /// Reports a member once, and again after a long while, in case the first report was lost.
+    fn suspect(
+        &mut self,
+        membership: &Membership,
+        now: Instant,
+        member: u8,
+        reason: &str,
+        out: &mut Vec<ClientEvent>,
+    ) {
+        let Some(peer) = membership.replica(member) else {
+            return;
+        };
+        let node = NodeId::Replica(membership.set(), member);
+        let again = self.quorum_timer.timeout() * SUSPECT_AGAIN;
+        if self
+            .suspected
+            .get(&node)
+            .is_some_and(|(incarnation, at)| *incarnation == peer.incarnation && now.since(*at) < again)
+        {
+            return;
+        }
+        self.suspected.insert(node, (peer.incarnation, now));
+        out.push(ClientEvent::Suspect {
+            kind: if member == membership.leader() {
+                FaultType::Leader
+            } else {
+                FaultType::Follower
+            },
+            node,
+            incarnation: peer.incarnation,
+            reason: reason.to_owned(),
+        });
     }
 }
 
@@ -193,7 +303,7 @@ impl Client for CollectClient {
         self.membership = Some(Arc::new(fresh));
         self.health = (0, None);
         self.silent.clear();
-        self.base_timeout.turn(!self.flights.is_empty());
+        self.quorum_timer.turn(!self.flights.is_empty());
         // Proposes the batches under way to the new epoch, the oldest first (M30).
         let mut flights: Vec<Flight> = std::mem::take(&mut self.flights).into_values().collect();
         flights.sort_by_key(|flight| flight.propose.timestamp);
@@ -236,7 +346,7 @@ impl Client for CollectClient {
         let Some(membership) = self.membership.clone() else {
             return;
         };
-        let timeout = self.base_timeout.timeout();
+        let timeout = self.quorum_timer.timeout();
         let mut mute = false;
         for flight in self.flights.values_mut() {
             if flight.blame.is_some_and(|at| at <= now) {
@@ -256,7 +366,7 @@ impl Client for CollectClient {
             }
         }
         if mute {
-            self.base_timeout.give_up();
+            self.quorum_timer.give_up();
             self.suspect(
                 &membership,
                 now,
@@ -298,3 +408,6 @@ fn to_leader(membership: &Membership, propose: &Propose) -> ClientEvent {
         message: wrap(membership, Body::Propose(propose.clone())),
     })
 }
+
+/// Timeouts until the same member is reported again, in case the first report was lost.
+const SUSPECT_AGAIN: u32 = 10;

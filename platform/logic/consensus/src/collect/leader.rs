@@ -46,7 +46,7 @@ impl Leader {
 
     /// How long votes are collected. It is less than the worker waits, so that the worker learns who is missing before it
     /// reports the leader.
-    fn base_timeout(&self) -> Duration {
+    fn vote_timeout(&self) -> Duration {
         collecting(self.quorum_timeout)
     }
 
@@ -113,7 +113,7 @@ impl Leader {
         let mut round = Round::new(ballot, order, digests);
         round.record(self.index, ballot.root, signature, Vec::new());
         round.phase = Phase::Collecting {
-            until: now + self.base_timeout(),
+            until: now + self.vote_timeout(),
         };
         round.resend = Some(now + resend_after(self.quorum_timeout));
         round
@@ -128,7 +128,7 @@ impl Leader {
         sequence: u64,
         out: &mut Vec<Outgoing>,
     ) -> Result<(), Refusal> {
-        let until = now + self.base_timeout();
+        let until = now + self.vote_timeout();
         let round = self.rounds.get_mut(&sequence).ok_or(Refusal::UnknownSequence)?;
         let order = round.order.as_ref().ok_or(Refusal::UnknownSequence)?;
         if order.propose.signature != propose.signature {

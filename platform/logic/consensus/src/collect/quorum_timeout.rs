@@ -95,35 +95,35 @@ mod tests {
     /// halve it.
     #[test]
     fn the_timeout_doubles_with_what_achieved_nothing_and_comes_back() {
-        let mut base_timeout = QuorumTimeout::new(BASE);
-        base_timeout.turn(true);
-        assert_eq!(base_timeout.timeout(), BASE, "somebody else was replaced");
-        base_timeout.give_up();
-        base_timeout.turn(false);
-        assert_eq!(base_timeout.timeout(), BASE, "nothing waits");
+        let mut quorum_timer = QuorumTimeout::new(BASE);
+        quorum_timer.turn(true);
+        assert_eq!(quorum_timer.timeout(), BASE, "somebody else was replaced");
+        quorum_timer.give_up();
+        quorum_timer.turn(false);
+        assert_eq!(quorum_timer.timeout(), BASE, "nothing waits");
         for _ in 0..20 {
-            base_timeout.give_up();
-            base_timeout.turn(true);
+            quorum_timer.give_up();
+            quorum_timer.turn(true);
         }
-        assert_eq!(base_timeout.timeout(), BASE * 64);
-        assert_eq!(base_timeout.grace(), BASE * 63);
-        base_timeout.answered(BASE * 16);
-        assert_eq!(base_timeout.timeout(), BASE * 64, "it needed them");
+        assert_eq!(quorum_timer.timeout(), BASE * 64);
+        assert_eq!(quorum_timer.grace(), BASE * 63);
+        quorum_timer.answered(BASE * 16);
+        assert_eq!(quorum_timer.timeout(), BASE * 64, "it needed them");
         for _ in 0..20 {
-            base_timeout.answered(Duration::ZERO);
+            quorum_timer.answered(Duration::ZERO);
         }
-        assert_eq!(base_timeout.timeout(), BASE);
+        assert_eq!(quorum_timer.timeout(), BASE);
     }
 
     /// A leader that reports no quorum is believed in one epoch only; an answer or a new leader resets that.
     #[test]
     fn a_leader_without_a_quorum_is_believed_once() {
-        let mut base_timeout = QuorumTimeout::new(BASE);
-        assert!(!base_timeout.no_quorum((2, 0), Epoch(5)));
-        assert!(!base_timeout.no_quorum((2, 0), Epoch(5)), "the same report again");
-        assert!(base_timeout.no_quorum((2, 0), Epoch(6)));
-        assert!(!base_timeout.no_quorum((2, 1), Epoch(7)), "another occupant");
-        base_timeout.answered(BASE);
-        assert!(!base_timeout.no_quorum((2, 1), Epoch(8)));
+        let mut quorum_timer = QuorumTimeout::new(BASE);
+        assert!(!quorum_timer.no_quorum((2, 0), Epoch(5)));
+        assert!(!quorum_timer.no_quorum((2, 0), Epoch(5)), "the same report again");
+        assert!(quorum_timer.no_quorum((2, 0), Epoch(6)));
+        assert!(!quorum_timer.no_quorum((2, 1), Epoch(7)), "another occupant");
+        quorum_timer.answered(BASE);
+        assert!(!quorum_timer.no_quorum((2, 1), Epoch(8)));
     }
 }

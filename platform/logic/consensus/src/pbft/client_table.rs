@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use tally_model::Outcome;
 
-use super::codec::{Reader, Writer};
+use crate::codec::{Reader, Writer};
 use crate::digest::Digest;
 use crate::membership::{Membership, Peer};
 use crate::message::pbft::Request;

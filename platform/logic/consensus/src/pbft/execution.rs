@@ -9,7 +9,7 @@ use tally_model::{Epoch, Outcome, Suite};
 
 use super::batch::StoredBatch;
 use super::client_table::{Answered, ClientId, ClientTable, Freshness};
-use super::codec::{Reader, Writer};
+use crate::codec::{Reader, Writer};
 use crate::collect::{execute, leaves};
 use crate::digest::{Digest, Domain, digest};
 use crate::merkle;

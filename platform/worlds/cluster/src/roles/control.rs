@@ -9,8 +9,10 @@ use tally_model::{NodeId, Observation, Step};
 use tally_platform_kubernetes::{ApiClient, Kubernetes, Settings, Template};
 use tally_ports::{Clock, Cluster, MetadataStore, Watch};
 use tally_process::status::Status;
-use tally_process::{Error, History, Observer, RoleContext, World, until_terminated, until_the_end};
-use tally_process::{admin, autoscaler, fleet, gateway, scheduler, status};
+use tally_process::{
+    Error, History, Observer, RoleContext, World, admin, autoscaler, fleet, gateway, scheduler, status,
+    until_terminated, until_the_end,
+};
 use tally_runtime::{ObservationLog, Ports, SystemClock};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;

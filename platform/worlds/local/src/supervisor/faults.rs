@@ -46,7 +46,7 @@ pub(super) struct Faults {
 }
 
 impl Faults {
-    /// Lists a fault that is started and ended elsewhere.
+    /// Lists a fault as active.
     pub(super) fn list_until(&self, kind: &str, pod: &str, process: u32, until: Instant) {
         let mut active = self.active.lock().unwrap_or_else(PoisonError::into_inner);
         active.retain(|fault| fault.until > Instant::now());
@@ -60,27 +60,14 @@ impl Faults {
 
     /// Injects a fault now; it ends after `duration`.
     pub(super) fn inject(&self, kind: Kind, pod: &str, process: u32, duration: Duration) {
-        match kind {
-            Kind::Kill => signal(process, Signal::KILL),
-            Kind::Pause => signal(process, Signal::STOP),
-            Kind::Corrupt => signal(process, Signal::USR1),
-        }
-        let name = match kind {
-            Kind::Kill => "kill",
-            Kind::Pause => "pause",
-            Kind::Corrupt => "corrupt",
+        let (name, with) = match kind {
+            Kind::Kill => ("kill", Signal::KILL),
+            Kind::Pause => ("pause", Signal::STOP),
+            Kind::Corrupt => ("corrupt", Signal::USR1),
         };
+        signal(process, with);
         let until = Instant::now() + duration;
-        let fault = Active {
-            kind: name.to_owned(),
-            pod: pod.to_owned(),
-            process,
-            until,
-        };
-        self.active
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .push(fault);
+        self.list_until(name, pod, process, until);
         let active = Arc::clone(&self.active);
         tokio::spawn(async move {
             tokio::time::sleep_until(until.into()).await;

@@ -14,7 +14,7 @@ use tally_substrate::LinkConditions;
 use super::case::{Draw, SAFETY, chance};
 use super::fault::{Clock, Fault, FaultKind};
 use super::scenario;
-use crate::state::faults::PortFaults;
+use crate::state::PortFaults;
 
 /// Salt that derives a separate random stream from a seed.
 const APART: u64 = 0xc10c_1e55;

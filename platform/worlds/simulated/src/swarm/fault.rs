@@ -7,7 +7,7 @@ use tally_roles::lies::Lie;
 use tally_substrate::LinkConditions;
 
 use crate::coverage::Sometimes;
-use crate::state::faults::PortFaults;
+use crate::state::PortFaults;
 use crate::world::World;
 
 /// The kinds of faults. The first number selects the victim among the pods that run when the fault begins.

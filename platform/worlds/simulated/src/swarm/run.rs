@@ -12,7 +12,7 @@ use super::fault::Undo;
 use crate::checker::Violation;
 use crate::coverage::Coverage;
 use crate::invariant::Oracle;
-use crate::state::totals::Work;
+use crate::state::Work;
 use crate::timeline::{Stray, Timeline, TimelineRequest};
 use crate::world::{Options, World};
 

@@ -8,7 +8,7 @@ use tally_model::{Protocol, Work, WorkDistribution, WorkKind};
 
 use super::case::{Draw, SAFETY, chance};
 use super::fault::{Clock, Fault, FaultKind};
-use crate::state::faults::PortFaults;
+use crate::state::PortFaults;
 
 /// The percentage of seeds that get each scenario.
 const OFTEN: u32 = 15;

@@ -2,13 +2,12 @@
 
 use super::samples::{STABLE, TO, claimed, is_untouched, request, sealed, spoilt, stable, take};
 use super::{listener, proof, replicas};
-use crate::Refusal;
-use crate::Signature;
 use crate::digest::Digest;
 use crate::message::pbft::{Body, NewView, Order, PreparedProof, ViewChange};
 use crate::pbft::Replica;
 use crate::pbft::log::Log;
 use crate::pbft::view::View;
+use crate::{Refusal, Signature};
 
 /// The changes and openings among what is said, each without certificates first.
 fn turns(replicas: &mut [Replica]) -> ([ViewChange; 2], [NewView; 2]) {
