@@ -8,7 +8,7 @@ mod sanitize;
 mod style;
 
 use std::io::{IsTerminal, Write};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -29,7 +29,7 @@ pub struct Output {
     quiet: bool,
     colors: Colors,
     progress: ProgressForm,
-    printed_so_far: Arc<Mutex<Printed>>,
+    state: Arc<Mutex<Printed>>,
 }
 
 /// Which streams take colour: each for itself, because one may be a terminal and the other a file.
@@ -50,20 +50,15 @@ impl Colors {
     }
 
     /// Decides from the `asked` setting, whether colour is `wanted` at all, and which streams are terminals.
-    const fn choose(asked: Color, wanted: bool, results: bool, problems: bool) -> Self {
-        match asked {
-            Color::Always => Self {
-                results: true,
-                problems: true,
-            },
-            Color::Never => Self {
-                results: false,
-                problems: false,
-            },
-            Color::Auto => Self {
-                results: wanted && results,
-                problems: wanted && problems,
-            },
+    fn choose(asked: Color, wanted: bool, results: bool, problems: bool) -> Self {
+        let on = |is_terminal| match asked {
+            Color::Always => true,
+            Color::Never => false,
+            Color::Auto => wanted && is_terminal,
+        };
+        Self {
+            results: on(results),
+            problems: on(problems),
         }
     }
 }
@@ -96,8 +91,12 @@ impl Output {
             quiet: style.quiet,
             colors,
             progress: style.progress,
-            printed_so_far: Arc::default(),
+            state: Arc::default(),
         }
+    }
+
+    fn state(&self) -> MutexGuard<'_, Printed> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// True if results are one JSON document.
@@ -127,30 +126,23 @@ impl Output {
         if !self.json {
             return;
         }
-        let mut printed_so_far = self.printed_so_far.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state();
         let mut value = serde_json::to_value(value).unwrap_or_default();
-        if let Some(fields) = value
-            .as_object_mut()
-            .filter(|_| !printed_so_far.errors.is_empty())
-        {
+        if let Some(fields) = value.as_object_mut().filter(|_| !state.errors.is_empty()) {
             fields.insert(
                 "errors".to_owned(),
-                Value::Array(std::mem::take(&mut printed_so_far.errors)),
+                Value::Array(std::mem::take(&mut state.errors)),
             );
         }
         if let Ok(text) = serde_json::to_string_pretty(&value) {
-            printed_so_far.printed = true;
+            state.printed = true;
             write_out(&mask_json(&text));
         }
     }
 
     /// Ends a command. With `--json`, prints a document with the exit code and errors if no result was printed.
     pub fn finish(&self, exit: Exit) {
-        let printed = self
-            .printed_so_far
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .printed;
+        let printed = self.state().printed;
         if !printed {
             self.document(&json!({ "exit_code": exit.code(), "verdict": exit.word() }));
         }
@@ -158,20 +150,13 @@ impl Output {
 
     /// Text that is the result whatever the format (a schema, a script).
     pub fn raw(&self, text: &str) {
-        self.printed_so_far
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .printed = true;
+        self.state().printed = true;
         write_out(text);
     }
 
     fn note_errors(&self, errors: impl IntoIterator<Item = Value>) {
         if self.json {
-            self.printed_so_far
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .errors
-                .extend(errors);
+            self.state().errors.extend(errors);
         }
     }
 
@@ -184,12 +169,12 @@ impl Output {
 
     /// Prints a remark only the first time that it occurs.
     pub fn note_once(&self, text: &str) {
-        let mut printed_so_far = self.printed_so_far.lock().unwrap_or_else(PoisonError::into_inner);
-        if printed_so_far.notes.iter().any(|note| note == text) {
+        let mut state = self.state();
+        if state.notes.iter().any(|note| note == text) {
             return;
         }
-        printed_so_far.notes.push(text.to_owned());
-        drop(printed_so_far);
+        state.notes.push(text.to_owned());
+        drop(state);
         self.note(text);
     }
 
@@ -201,14 +186,14 @@ impl Output {
             ));
             return;
         }
-        let mut printed_so_far = sanitize(text, false);
+        let mut line = sanitize(text, false);
         if event == "error" {
-            printed_so_far.insert_str(0, "error: ");
+            line.insert_str(0, "error: ");
         }
         if let Some(help) = help {
-            printed_so_far.push_str(&format!("\n  help: {}", sanitize(help, false)));
+            line.push_str(&format!("\n  help: {}", sanitize(help, false)));
         }
-        write_err(&printed_so_far);
+        write_err(&line);
     }
 
     /// A problem without a place in a file.

@@ -1,6 +1,6 @@
 //! Progress of long work on standard error: a bar on a terminal, lines in CI, JSON for programs.
 
-use std::io::{IsTerminal, Write};
+use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
@@ -8,6 +8,7 @@ use serde_json::json;
 
 use super::sanitize::{mask_json, sanitize};
 use super::style::ProgressForm as Kind;
+use super::write_err;
 
 /// Plain lines at most this often within a phase.
 const PERIOD: Duration = Duration::from_secs(5);
@@ -44,29 +45,27 @@ impl Progress {
 
     /// Reports that a step was reached.
     pub fn step(&mut self, text: &str) {
-        self.marked('\u{2713}', text);
+        self.line("\u{2713}", "phase", text);
+        self.last = None;
     }
 
     /// Reports a step that came out badly.
     pub fn failed(&mut self, text: &str) {
-        self.marked('\u{2717}', text);
+        self.line("\u{2717}", "phase", text);
+        self.last = None;
     }
 
-    fn marked(&mut self, mark: char, text: &str) {
-        match self.kind {
-            Kind::Auto => {
-                if let Some(bar) = &self.bar {
-                    bar.println(sanitize(&format!(" {mark} {text}"), false));
-                }
-            }
-            Kind::Plain => write_plain(&format!(
-                " {mark} {:>6.1} s  {text}",
-                self.started.elapsed().as_secs_f64()
+    /// Prints `text` after `mark`, or as a JSON object of the kind `event`.
+    fn line(&self, mark: &str, event: &str, text: &str) {
+        let seconds = self.started.elapsed().as_secs_f64();
+        match (self.kind, &self.bar) {
+            (_, Some(bar)) => bar.println(sanitize(&format!(" {mark} {text}"), false)),
+            (Kind::Plain, _) => write_err(&sanitize(&format!(" {mark} {seconds:>6.1} s  {text}"), false)),
+            (Kind::Json, _) => write_err(&mask_json(
+                &json!({ "event": event, "seconds": seconds, "text": text }).to_string(),
             )),
-            Kind::Json => self.json("phase", text),
-            Kind::None => {}
+            (Kind::Auto | Kind::None, _) => {}
         }
-        self.last = None;
     }
 
     /// Reports the current status; in line mode at most every five seconds.
@@ -79,38 +78,12 @@ impl Progress {
             return;
         }
         self.last = Some(Instant::now());
-        match self.kind {
-            Kind::Plain => write_plain(&format!(
-                "   {:>6.1} s  {text}",
-                self.started.elapsed().as_secs_f64()
-            )),
-            Kind::Json => self.json("tick", text),
-            Kind::Auto | Kind::None => {}
-        }
+        self.line(" ", "tick", text);
     }
 
     /// Reports a notable event.
     pub fn event(&mut self, text: &str) {
-        match self.kind {
-            Kind::Auto => {
-                if let Some(bar) = &self.bar {
-                    bar.println(sanitize(&format!(" !  {text}"), false));
-                }
-            }
-            Kind::Plain => write_plain(&format!(
-                " ! {:>6.1} s  {text}",
-                self.started.elapsed().as_secs_f64()
-            )),
-            Kind::Json => self.json("event", text),
-            Kind::None => {}
-        }
-    }
-
-    fn json(&self, kind: &str, text: &str) {
-        let seconds = self.started.elapsed().as_secs_f64();
-        write(&mask_json(
-            &json!({ "event": kind, "seconds": seconds, "text": text }).to_string(),
-        ));
+        self.line("!", "event", text);
     }
 }
 
@@ -120,13 +93,4 @@ impl Drop for Progress {
             bar.finish_and_clear();
         }
     }
-}
-
-fn write(line: &str) {
-    let _ = writeln!(std::io::stderr().lock(), "{line}");
-}
-
-/// Prints a line of plain text. JSON output does not come here, because it does its own escaping.
-fn write_plain(line: &str) {
-    write(&sanitize(line, false));
 }
