@@ -60,11 +60,16 @@ pub(crate) fn what_cannot_be_started_is_refused() {
         ("a", &["plain"], here, "write `./plain`"),
         ("a", &["./plain"], here, "chmod +x"),
         ("a", &["./place"], here, "is not a file"),
-        ("a", &["./text"], here, "neither a program"),
+        ("a", &["./text"], here, "neither an executable"),
         ("a", &["./lost"], here, "interpreter"),
         ("a", &[], here, "has no command"),
         ("a/b", &["sh"], here, "cannot be the name"),
-        ("first-0", &["sh"], Path::new("/no/such/folder"), "no folder"),
+        (
+            "first-0",
+            &["sh"],
+            Path::new("/no/such/folder"),
+            "not a directory",
+        ),
     ] {
         let told = refusal(name, command, place);
         assert!(told.contains(expected), "{command:?}: {told}");

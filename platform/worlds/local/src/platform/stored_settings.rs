@@ -147,7 +147,7 @@ mod tests {
                 matches!(refused, Error::MadeOtherwise { made: None, .. }),
                 "{name}: {refused}"
             );
-            assert!(refused.to_string().contains("does not say"), "{refused}");
+            assert!(refused.to_string().contains("are not recorded"), "{refused}");
         }
     }
 }
