@@ -161,7 +161,7 @@ mod tests {
     fn records() -> impl Strategy<Value = RequestRecord> {
         let number = || (any::<u64>(), 0..64_u32).prop_map(|(bits, shift)| bits >> shift);
         let time = || weighted(0.95, number());
-        let function = prop_oneof!["GET /a?b?", "[ -~é\n\x7f]{0,6}"];
+        let function = prop_oneof!["GET /a?b?", "[ -~\u{e9}\n\x7f]{0,6}"];
         let op = (number(), any::<u16>(), function, number());
         let done = (time(), time(), time(), 0..500_u16, any::<u32>(), any::<bool>());
         (op, done, 0..30).prop_map(|((id, load, function, intended), done, change)| {
