@@ -88,9 +88,9 @@ impl Scheduler {
     /// Calls it; the number of requests it holds.
     fn trigger(&self) -> u64 {
         let call = async {
-            let mut client = SchedulerClient::connect(format!("http://{}", self.address))
-                .await
-                .unwrap();
+            let endpoint =
+                tonic::transport::Channel::from_shared(format!("http://{}", self.address)).unwrap();
+            let mut client = SchedulerClient::new(endpoint.connect().await.unwrap());
             let reply = client.trigger_parsing(TriggerParsingRequest {}).await;
             reply.unwrap().into_inner().pending
         };

@@ -4,6 +4,7 @@
     missing_docs,
     unreachable_pub,
     missing_debug_implementations,
+    unused_imports,
     unused_qualifications,
     dead_code,
     clippy::all,

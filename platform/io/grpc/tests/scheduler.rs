@@ -19,9 +19,8 @@ async fn served(room: usize) -> (SchedulerClient<Channel>, mpsc::Receiver<Trigge
     let address = listener.local_addr().unwrap();
     let server = tonic::transport::Server::builder().add_service(SchedulerServer::service(calls));
     tokio::spawn(server.serve_with_incoming(tally_grpc::incoming(listener)));
-    let client = SchedulerClient::connect(format!("http://{address}"))
-        .await
-        .unwrap();
+    let endpoint = Channel::from_shared(format!("http://{address}")).unwrap();
+    let client = SchedulerClient::new(endpoint.connect().await.unwrap());
     (client, waiting)
 }
 

@@ -19,6 +19,7 @@ pub use error::Error;
     missing_docs,
     unreachable_pub,
     missing_debug_implementations,
+    unused_imports,
     unused_qualifications,
     clippy::all,
     clippy::pedantic,

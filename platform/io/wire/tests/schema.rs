@@ -13,6 +13,16 @@ const SCHEMAS: &[(&str, &[&str], bool)] = &[
     ("etcd", &["etcd.proto"], false),
 ];
 
+/// Methods that nothing calls, and that the generator has no option to leave out.
+const UNUSED: [&str; 6] = [
+    "with_origin",
+    "with_interceptor",
+    "send_compressed",
+    "accept_compressed",
+    "as_str_name",
+    "from_str_name",
+];
+
 /// Each file under `generated/` is what its schema gives now, and there is no other.
 #[test]
 fn generated_code_is_what_the_schemas_say() {
@@ -22,9 +32,13 @@ fn generated_code_is_what_the_schemas_say() {
         let descriptors = protox::compile(files.iter(), [folder.join("proto")]).unwrap();
         tonic_prost_build::configure()
             .build_server(*serves)
+            .build_transport(false)
             .out_dir(fresh.path())
             .compile_fds(descriptors)
             .unwrap();
+        for (file, text) in texts(fresh.path()) {
+            fs::write(fresh.path().join(file), without_unused(&text)).unwrap();
+        }
         let stored = folder.join("generated");
         if std::env::var_os("TALLY_BLESS").is_some() {
             fs::remove_dir_all(&stored).unwrap();
@@ -38,6 +52,22 @@ fn generated_code_is_what_the_schemas_say() {
             "{name}: generated/ is not what proto/ says; TALLY_BLESS=1 stores it anew"
         );
     }
+}
+
+/// Removes the [`UNUSED`] methods with their attributes. The code is formatted, so a method ends at its own indentation.
+fn without_unused(code: &str) -> String {
+    let (mut lines, mut kept) = (code.lines(), Vec::new());
+    while let Some(line) = lines.next() {
+        match line.split_once("pub fn ") {
+            Some((indent, rest)) if UNUSED.iter().any(|name| rest.starts_with(name)) => {
+                let is_attribute = |above: &mut &str| above.trim_start().starts_with(['/', '#']);
+                while kept.pop_if(is_attribute).is_some() {}
+                lines.find(|below| below.strip_prefix(indent) == Some("}"));
+            }
+            _ => kept.push(line),
+        }
+    }
+    kept.join("\n") + "\n"
 }
 
 /// Name and text of every file in a folder, in order.

@@ -4,6 +4,8 @@ use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use tonic::transport::Channel;
+
 use crate::api::kv_client::KvClient;
 use crate::api::{CompactionRequest, RangeRequest};
 
@@ -78,7 +80,7 @@ impl Server {
 
     /// Forgets all history before now.
     pub(crate) async fn compact(&self) {
-        let mut client = KvClient::connect(self.endpoint()).await.unwrap();
+        let mut client = self.client().await.unwrap();
         let now = client.range(any()).await.unwrap().into_inner().header.unwrap();
         let before = CompactionRequest {
             revision: now.revision,
@@ -87,11 +89,16 @@ impl Server {
         client.compact(before).await.unwrap();
     }
 
+    async fn client(&self) -> Option<KvClient<Channel>> {
+        let endpoint = Channel::from_shared(self.endpoint()).unwrap();
+        endpoint.connect().await.ok().map(KvClient::new)
+    }
+
     async fn answers(&self) {
         let end = Instant::now() + START;
         loop {
             let asked = async {
-                let mut client = KvClient::connect(self.endpoint()).await.ok()?;
+                let mut client = self.client().await?;
                 client.range(any()).await.ok()
             };
             if let Ok(Some(_)) = tokio::time::timeout(Duration::from_secs(1), asked).await {
