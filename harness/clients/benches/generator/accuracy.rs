@@ -179,7 +179,7 @@ fn steal() -> u64 {
 }
 
 /// `count` different submissions, one every `gap`.
-pub(crate) fn constant(sink: &Sink, count: u64, gap: Duration) -> RequestList {
+fn constant(sink: &Sink, count: u64, gap: Duration) -> RequestList {
     let mut requests = RequestList::new();
     for n in 0..count {
         let body = "{\"expression\":\"((3+5)*(4/2))\"}";

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use tally_clients::{Control, Options, RequestList, RetryPolicy, run};
 
-use crate::services::Server;
+use crate::nginx::Nginx;
 
 const RATE: u64 = 1_000;
 const SECONDS: u64 = 10;
@@ -24,19 +24,19 @@ const PEERS: [(&str, &str, [&str; 2]); 2] = [
 
 pub(crate) fn measure(full: bool) {
     println!("\nA server that stands still for one second of ten (truth: p95 500 ms, p99 900 ms)");
-    let Some(server) = Server::start() else {
+    let Some(server) = Nginx::start() else {
         println!("SKIPPED: nginx is not installed, or did not start; not measured");
         return;
     };
     let seconds = if full { SECONDS } else { 1 };
-    let (p95, p99) = ours(server.addresses[0], seconds, &|| stand_still(&server, full));
+    let (p95, p99) = ours(server.address, seconds, &|| stand_still(&server, full));
     println!("tally  p95 {p95:.0} ms, p99 {p99:.0} ms");
     for (program, arguments, percentiles) in PEERS.iter().filter(|_| full) {
         let said = std::thread::scope(|scope| {
             scope.spawn(|| stand_still(&server, full));
             Command::new(program)
                 .args(arguments.split(' '))
-                .arg(format!("http://{}/", server.addresses[0]))
+                .arg(format!("http://{}/", server.address))
                 .stdin(Stdio::null())
                 .output()
         });
@@ -54,7 +54,7 @@ pub(crate) fn measure(full: bool) {
 }
 
 /// Stops the server for a second, in the middle of the load.
-fn stand_still(server: &Server, full: bool) {
+fn stand_still(server: &Nginx, full: bool) {
     std::thread::sleep(Duration::from_millis(if full { 4_500 } else { 500 }));
     let process = Pid::from_raw(server.process() as i32).unwrap();
     kill_process(process, Signal::STOP).unwrap();

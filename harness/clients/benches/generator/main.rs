@@ -1,6 +1,6 @@
-//! How well the schedule is kept and what a request costs, against the same sink as the usual generators.
+//! How well the schedule is kept, and what is reported for a server that stalls, beside the usual generators.
 //!
-//! `cargo bench -p tally-clients` measures (about two minutes); without `--bench` a short run shows that everything works.
+//! `cargo bench -p tally-clients` measures; without `--bench` a short run shows that everything works.
 //! Peers that are not installed are named and skipped. Sink and CPU hogs are this program again, as child processes.
 
 #![allow(clippy::print_stdout, reason = "a benchmark prints its table")]
@@ -9,10 +9,9 @@
 mod accuracy;
 mod floor;
 mod frozen;
+mod nginx;
 mod peer;
-mod services;
 mod sink;
-mod throughput;
 
 use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
@@ -37,10 +36,6 @@ fn main() -> ExitCode {
     }
     tally_benches::run([
         Benchmark::new("generator/accuracy", |args| accuracy::measure(args.measures())),
-        Benchmark::new("generator/throughput", |args| {
-            throughput::measure(args.measures());
-        }),
-        Benchmark::new("generator/services", |args| services::measure(args.measures())),
         Benchmark::new("generator/frozen", |args| frozen::measure(args.measures())),
     ])
 }
