@@ -99,7 +99,7 @@ pub fn evaluate(text: &str) -> Result<Vec<Evaluated>, Vec<CaseError>> {
         return Err(problems);
     }
     let evaluated = rows.into_iter().flatten().map(|(row, ignored)| Evaluated {
-        differences: row.differences(),
+        differences: row.expected.differences(&(row.evaluate)()),
         row: row.name,
         kind: row.kind,
         ignored,

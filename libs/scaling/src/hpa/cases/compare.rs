@@ -39,6 +39,9 @@ pub(super) struct ModelResult {
     pub(super) log_len: Option<usize>,
 }
 
+/// Runs the model on a row. Called only if the whole file could be read, because a row with a problem holds placeholders.
+pub(super) type Evaluation = Box<dyn FnOnce() -> ModelResult>;
+
 impl Expected {
     /// `exp` or `error`, `util`, `usage`.
     pub(super) fn of_metric(fields: &Fields<'_>) -> Self {

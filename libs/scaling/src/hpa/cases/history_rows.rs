@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::Value;
 use tally_base::Instant;
 
-use super::compare::ModelResult;
+use super::compare::{Evaluation, ModelResult};
 use super::fields::{Fields, kind_of};
 use crate::hpa::{
     Behavior, Change, Compat, Event, History, Reason, Recommendation, ScalingPolicy, ScalingRules, Select,
@@ -18,147 +18,67 @@ pub(super) fn now() -> Instant {
 }
 
 /// `kind = "rate"`: the limits of a step.
-#[derive(Debug)]
-pub(super) struct RateRow {
-    spec: Spec,
-    behavior: Behavior,
-    history: History,
-    current: i32,
-    proposal: i32,
-}
-
-impl RateRow {
-    pub(super) fn read(fields: &Fields<'_>, compat: Compat) -> Self {
-        let (min, max) = bounds(fields);
-        let mut spec = Spec::new(min, max);
-        spec.compat = compat;
-        Self {
-            behavior: behavior(fields, spec.downscale_stabilization),
-            spec,
-            history: history(fields, None),
-            current: fields.replicas("cur"),
-            proposal: proposal(fields),
-        }
-    }
-
-    pub(super) fn evaluate(&self) -> ModelResult {
-        let Self {
-            spec,
-            behavior,
-            history,
-            current,
-            proposal,
-        } = self;
-        let limited = rate::with_behavior(spec, behavior, history, now(), *current, *proposal);
-        ModelResult {
-            replicas: Some(limited.replicas),
-            reason: Some(limited.reason),
-            ..ModelResult::default()
-        }
-    }
+pub(super) fn rate_row(fields: &Fields<'_>, compat: Compat) -> Evaluation {
+    let (min, max) = bounds(fields);
+    let mut spec = Spec::new(min, max);
+    spec.compat = compat;
+    let behavior = behavior(fields, spec.downscale_stabilization);
+    let history = history(fields, None);
+    let (current, proposal) = (fields.replicas("cur"), proposal(fields));
+    Box::new(move || {
+        let step = rate::with_behavior(&spec, &behavior, &history, now(), current, proposal);
+        limited(step)
+    })
 }
 
 /// `kind = "rate_legacy"`: the limits of a step without a behavior.
-#[derive(Debug)]
-pub(super) struct LegacyRateRow {
-    current: i32,
-    proposal: i32,
-    min: i32,
-    max: i32,
-}
-
-impl LegacyRateRow {
-    pub(super) fn read(fields: &Fields<'_>) -> Self {
-        let (min, max) = bounds(fields);
-        Self {
-            current: fields.replicas("cur"),
-            proposal: proposal(fields),
-            min,
-            max,
-        }
-    }
-
-    pub(super) fn evaluate(&self) -> ModelResult {
-        let limited = rate::without_behavior(self.current, self.proposal, self.min, self.max);
-        ModelResult {
-            replicas: Some(limited.replicas),
-            reason: Some(limited.reason),
-            ..ModelResult::default()
-        }
-    }
+pub(super) fn legacy_rate_row(fields: &Fields<'_>) -> Evaluation {
+    let (min, max) = bounds(fields);
+    let (current, proposal) = (fields.replicas("cur"), proposal(fields));
+    Box::new(move || limited(rate::without_behavior(current, proposal, min, max)))
 }
 
 /// `kind = "stabilize"`: the windows of a behavior.
-#[derive(Debug)]
-pub(super) struct StabilizeRow {
-    behavior: Behavior,
-    recommendations: Vec<Recommendation>,
-    current: i32,
-    proposal: i32,
-    compat: Compat,
-}
-
-impl StabilizeRow {
-    pub(super) fn read(fields: &Fields<'_>, compat: Compat) -> Self {
-        let window = |name| fields.optional_seconds(name, ScalingRules::MAX_WINDOW);
-        let mut behavior = Behavior::defaults(Spec::DOWNSCALE_STABILIZATION);
-        behavior.up.window = window("up_window").unwrap_or(behavior.up.window);
-        behavior.down.window = window("down_window").unwrap_or(behavior.down.window);
-        Self {
-            behavior,
-            recommendations: recommendations(fields).unwrap_or_default(),
-            current: fields.replicas("cur"),
-            proposal: proposal(fields),
-            compat,
-        }
-    }
-
-    pub(super) fn evaluate(&self) -> ModelResult {
-        let mut history = History {
-            recommendations: Some(self.recommendations.clone()),
-            ..History::default()
-        };
-        let (stable, blame) = stabilize::both_ways(
-            &mut history,
-            now(),
-            self.current,
-            self.proposal,
-            &self.behavior,
-            self.compat,
-        );
-        stabilized(stable, self.proposal, blame, &history)
-    }
+pub(super) fn stabilize_row(fields: &Fields<'_>, compat: Compat) -> Evaluation {
+    let window = |name| fields.optional_seconds(name, ScalingRules::MAX_WINDOW);
+    let mut behavior = Behavior::defaults(Spec::DOWNSCALE_STABILIZATION);
+    behavior.up.window = window("up_window").unwrap_or(behavior.up.window);
+    behavior.down.window = window("down_window").unwrap_or(behavior.down.window);
+    let mut history = recommended(fields);
+    let (current, proposal) = (fields.replicas("cur"), proposal(fields));
+    Box::new(move || {
+        let (stable, blame) = stabilize::both_ways(&mut history, now(), current, proposal, &behavior, compat);
+        stabilized(stable, proposal, blame, &history)
+    })
 }
 
 /// `kind = "stabilize_legacy"`: the window of the controller's flag.
-#[derive(Debug)]
-pub(super) struct LegacyRow {
-    recommendations: Vec<Recommendation>,
-    proposal: i32,
-    window: Duration,
+pub(super) fn legacy_stabilize_row(fields: &Fields<'_>) -> Evaluation {
+    // The current size does not matter to this rule; rows may give it all the same.
+    let _ = fields.optional_replicas("cur");
+    let (mut history, proposal) = (recommended(fields), proposal(fields));
+    let window = fields
+        .optional_seconds("down_window", Duration::from_secs(1_000_000_000))
+        .unwrap_or(Spec::DOWNSCALE_STABILIZATION);
+    Box::new(move || {
+        let stable = stabilize::down_only(&mut history, now(), proposal, window);
+        stabilized(stable, proposal, Reason::ScaleDownStabilized, &history)
+    })
 }
 
-impl LegacyRow {
-    pub(super) fn read(fields: &Fields<'_>) -> Self {
-        // The current size does not matter to this rule; rows may give it all the same.
-        let _ = fields.optional_replicas("cur");
-        let longest = Duration::from_secs(1_000_000_000);
-        Self {
-            recommendations: recommendations(fields).unwrap_or_default(),
-            proposal: proposal(fields),
-            window: fields
-                .optional_seconds("down_window", longest)
-                .unwrap_or(Spec::DOWNSCALE_STABILIZATION),
-        }
+/// A history of only `recs`.
+fn recommended(fields: &Fields<'_>) -> History {
+    History {
+        recommendations: Some(recommendations(fields).unwrap_or_default()),
+        ..History::default()
     }
+}
 
-    pub(super) fn evaluate(&self) -> ModelResult {
-        let mut history = History {
-            recommendations: Some(self.recommendations.clone()),
-            ..History::default()
-        };
-        let stable = stabilize::down_only(&mut history, now(), self.proposal, self.window);
-        stabilized(stable, self.proposal, Reason::ScaleDownStabilized, &history)
+fn limited(step: rate::Limited) -> ModelResult {
+    ModelResult {
+        replicas: Some(step.replicas),
+        reason: Some(step.reason),
+        ..ModelResult::default()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::compare::ModelResult;
+use super::compare::{Evaluation, ModelResult};
 use super::fields::Fields;
 use crate::hpa::{
     Calculation, Compat, Metric, PodReading, PodSample, PodState, PodTarget, Scale, Tolerance, TotalTarget,
@@ -36,40 +36,23 @@ pub(super) const KINDS: &[(&str, MetricKind)] = &[
 ];
 
 /// A row about one metric.
-#[derive(Debug)]
-pub(super) struct MetricRow {
-    metric: Metric,
-    scale: Scale,
-    by: Calculation,
-}
-
-impl MetricRow {
-    pub(super) fn read(fields: &Fields<'_>, kind: MetricKind, compat: Compat) -> Self {
-        let scale = scale(fields, fields.replicas("cur"));
-        Self {
-            metric: metric_of(fields, kind),
-            scale,
-            by: Calculation {
-                tolerance: tolerance(fields),
-                compat,
-            },
-        }
-    }
-
-    pub(super) fn evaluate(&self) -> ModelResult {
-        match self.metric.propose(&self.scale, &self.by) {
-            Ok(proposal) => ModelResult {
-                replicas: Some(proposal.replicas),
-                utilization: proposal.utilization,
-                usage: Some(proposal.usage),
-                ..ModelResult::default()
-            },
-            Err(error) => ModelResult {
-                error: Some(error.message),
-                ..ModelResult::default()
-            },
-        }
-    }
+pub(super) fn metric_row(fields: &Fields<'_>, kind: MetricKind, compat: Compat) -> Evaluation {
+    let scale = scale(fields, fields.replicas("cur"));
+    let metric = metric_of(fields, kind);
+    let tolerance = tolerance(fields);
+    let by = Calculation { tolerance, compat };
+    Box::new(move || match metric.propose(&scale, &by) {
+        Ok(proposal) => ModelResult {
+            replicas: Some(proposal.replicas),
+            utilization: proposal.utilization,
+            usage: Some(proposal.usage),
+            ..ModelResult::default()
+        },
+        Err(error) => ModelResult {
+            error: Some(error.message),
+            ..ModelResult::default()
+        },
+    })
 }
 
 /// `cur` replicas, of which `ready` are ready and `status` exist; both default to all.

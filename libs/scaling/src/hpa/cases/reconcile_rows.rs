@@ -2,64 +2,46 @@
 
 use std::time::Duration;
 
-use super::compare::ModelResult;
+use super::compare::{Evaluation, ModelResult};
 use super::fields::Fields;
 use super::history_rows::{behavior, bounds, history, now, recommendations};
 use super::metric_rows::{metric, scale, tolerance};
 use crate::hpa::{Compat, ConditionType, Metric, Reason, Scale, Spec, State, reconcile, written};
 
 /// `kind = "reconcile"`.
-#[derive(Debug)]
-pub(super) struct ReconcileRow {
-    spec: Spec,
-    state: State,
-    scale: Scale,
-    metrics: Vec<Metric>,
-}
-
-impl ReconcileRow {
-    pub(super) fn read(fields: &Fields<'_>, compat: Compat) -> Self {
-        let (min, max) = bounds(fields);
-        let mut spec = Spec::new(min, max);
-        spec.compat = compat;
-        spec.tolerance = tolerance(fields);
-        let longest = Duration::from_secs(1_000_000_000);
-        if let Some(window) = fields.optional_seconds("down_window", longest) {
-            spec.downscale_stabilization = window;
-        }
-        spec.behavior = fields.optional_object("behavior").map(|inner| {
-            let behavior = behavior(&inner, spec.downscale_stabilization);
-            inner.finish();
-            behavior
-        });
-        for problem in spec.behavior.iter().flat_map(|behavior| behavior.problems()) {
-            fields.problem("behavior", problem);
-        }
-        let mut state = State {
-            history: history(fields, recommendations(fields)),
-            ..State::default()
-        };
-        if fields.optional_bool("scaled_to_zero") == Some(true) {
-            state
-                .conditions
-                .set(ConditionType::ScaledToZero, true, Reason::ScaledToZero);
-        }
-        let mut scale = scale(fields, fields.replicas("cur"));
-        let metrics = metrics(fields, &mut scale);
-        Self {
-            spec,
-            state,
-            scale,
-            metrics,
-        }
+pub(super) fn reconcile_row(fields: &Fields<'_>, compat: Compat) -> Evaluation {
+    let (min, max) = bounds(fields);
+    let mut spec = Spec::new(min, max);
+    spec.compat = compat;
+    spec.tolerance = tolerance(fields);
+    let longest = Duration::from_secs(1_000_000_000);
+    if let Some(window) = fields.optional_seconds("down_window", longest) {
+        spec.downscale_stabilization = window;
     }
-
-    pub(super) fn evaluate(&self) -> ModelResult {
-        let mut state = self.state.clone();
-        let Some(outcome) = reconcile(&self.spec, &mut state, now(), Some(&self.scale), &self.metrics) else {
+    spec.behavior = fields.optional_object("behavior").map(|inner| {
+        let behavior = behavior(&inner, spec.downscale_stabilization);
+        inner.finish();
+        behavior
+    });
+    for problem in spec.behavior.iter().flat_map(|behavior| behavior.problems()) {
+        fields.problem("behavior", problem);
+    }
+    let mut state = State {
+        history: history(fields, recommendations(fields)),
+        ..State::default()
+    };
+    if fields.optional_bool("scaled_to_zero") == Some(true) {
+        state
+            .conditions
+            .set(ConditionType::ScaledToZero, true, Reason::ScaledToZero);
+    }
+    let mut scale = scale(fields, fields.replicas("cur"));
+    let metrics = metrics(fields, &mut scale);
+    Box::new(move || {
+        let Some(outcome) = reconcile(&spec, &mut state, now(), Some(&scale), &metrics) else {
             return ModelResult::default();
         };
-        written(&self.spec, &mut state, now(), &outcome, true);
+        written(&spec, &mut state, now(), &outcome, true);
         let limited = state.conditions.get(ConditionType::ScalingLimited);
         ModelResult {
             replicas: Some(outcome.desired),
@@ -68,7 +50,7 @@ impl ReconcileRow {
             conditions: state.conditions,
             ..ModelResult::default()
         }
-    }
+    })
 }
 
 /// `metric` or `metrics`, then as many of an unknown type as `invalid_metrics` says.

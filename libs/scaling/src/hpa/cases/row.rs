@@ -1,28 +1,18 @@
 //! One row: what is to be evaluated, and what is expected of it.
 
-use super::compare::{Expected, ModelResult};
+use super::compare::{Evaluation, Expected};
 use super::fields::Fields;
-use super::{Difference, history_rows, metric_rows, reconcile_rows};
+use super::history_rows::{legacy_rate_row, legacy_stabilize_row, rate_row, stabilize_row};
+use super::metric_rows::{self, metric_row};
+use super::reconcile_rows::reconcile_row;
 use crate::hpa::Compat;
 
 /// A row that could be read.
-#[derive(Debug)]
 pub(super) struct Row {
     pub(super) name: String,
     pub(super) kind: String,
-    what: What,
-    expected: Expected,
-}
-
-/// What a row is about.
-#[derive(Debug)]
-enum What {
-    Metric(metric_rows::MetricRow),
-    Reconcile(reconcile_rows::ReconcileRow),
-    Rate(history_rows::RateRow),
-    RateLegacy(history_rows::LegacyRateRow),
-    Stabilize(history_rows::StabilizeRow),
-    StabilizeLegacy(history_rows::LegacyRow),
+    pub(super) evaluate: Evaluation,
+    pub(super) expected: Expected,
 }
 
 #[derive(Clone, Copy)]
@@ -51,13 +41,13 @@ impl Row {
         ]);
         let compat = compat(fields);
         let kind = fields.choice("kind", &kinds)?;
-        let what = match kind {
-            Kind::Metric(kind) => What::Metric(metric_rows::MetricRow::read(fields, kind, compat)),
-            Kind::Reconcile => What::Reconcile(reconcile_rows::ReconcileRow::read(fields, compat)),
-            Kind::Rate => What::Rate(history_rows::RateRow::read(fields, compat)),
-            Kind::RateLegacy => What::RateLegacy(history_rows::LegacyRateRow::read(fields)),
-            Kind::Stabilize => What::Stabilize(history_rows::StabilizeRow::read(fields, compat)),
-            Kind::StabilizeLegacy => What::StabilizeLegacy(history_rows::LegacyRow::read(fields)),
+        let evaluate = match kind {
+            Kind::Metric(kind) => metric_row(fields, kind, compat),
+            Kind::Reconcile => reconcile_row(fields, compat),
+            Kind::Rate => rate_row(fields, compat),
+            Kind::RateLegacy => legacy_rate_row(fields),
+            Kind::Stabilize => stabilize_row(fields, compat),
+            Kind::StabilizeLegacy => legacy_stabilize_row(fields),
         };
         let expected = match kind {
             Kind::Metric(_) => Expected::of_metric(fields),
@@ -68,25 +58,9 @@ impl Row {
         Some(Self {
             name: fields.row.clone(),
             kind: fields.optional_text("kind").unwrap_or_default().to_owned(),
-            what,
+            evaluate,
             expected,
         })
-    }
-
-    /// Evaluates and compares.
-    pub(super) fn differences(&self) -> Vec<Difference> {
-        self.expected.differences(&self.evaluate())
-    }
-
-    fn evaluate(&self) -> ModelResult {
-        match &self.what {
-            What::Metric(row) => row.evaluate(),
-            What::Reconcile(row) => row.evaluate(),
-            What::Rate(row) => row.evaluate(),
-            What::RateLegacy(row) => row.evaluate(),
-            What::Stabilize(row) => row.evaluate(),
-            What::StabilizeLegacy(row) => row.evaluate(),
-        }
     }
 }
 
