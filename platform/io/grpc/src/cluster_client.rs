@@ -42,24 +42,36 @@ impl ClusterClient {
     }
 }
 
-fn pods(call: &'static str, list: PodList) -> Result<Vec<Pod>, Error> {
-    let pods = list
-        .pods
-        .into_iter()
-        .map(pod_from_wire)
-        .collect::<Result<Vec<_>, _>>();
-    pods.map_err(|what| Error::Answer { call, what })
+type Reply<T> = Result<tonic::Response<T>, tonic::Status>;
+
+/// Converts the reply to `call` from the wire's type.
+fn read<W, T>(
+    call: &'static str,
+    reply: Reply<W>,
+    convert: impl FnOnce(W) -> Result<T, String>,
+) -> Result<T, Error> {
+    let message = reply.map_err(Error::call(call))?.into_inner();
+    convert(message).map_err(|what| Error::Answer { call, what })
 }
 
-fn found<T>(
+/// Like [`read`]; none if the object does not exist.
+fn found<W, T>(
     call: &'static str,
-    result: Result<tonic::Response<T>, tonic::Status>,
+    reply: Reply<W>,
+    convert: impl FnOnce(W) -> Result<T, String>,
 ) -> Result<Option<T>, Error> {
-    match result {
-        Ok(response) => Ok(Some(response.into_inner())),
+    match reply {
         Err(status) if status.code() == tonic::Code::NotFound => Ok(None),
-        Err(status) => Err(Error::call(call)(status)),
+        reply => read(call, reply, convert).map(Some),
     }
+}
+
+fn pods(list: PodList) -> Result<Vec<Pod>, String> {
+    list.pods.into_iter().map(pod_from_wire).collect()
+}
+
+fn named(name: &str) -> NameRequest {
+    NameRequest { name: name.into() }
 }
 
 impl Cluster for ClusterClient {
@@ -71,112 +83,51 @@ impl Cluster for ClusterClient {
             incarnation: spec.incarnation,
             config: spec.config.clone(),
         };
-        let pod = self
-            .calls
-            .clone()
-            .create_pod(request)
-            .await
-            .map_err(Error::call("CreatePod"))?;
-        pod_from_wire(pod.into_inner()).map_err(|what| Error::Answer {
-            call: "CreatePod",
-            what,
-        })
+        let reply = self.calls.clone().create_pod(request).await;
+        read("CreatePod", reply, pod_from_wire)
     }
 
     async fn get_pod(&self, name: &str) -> Result<Option<Pod>, Error> {
-        let result = self
-            .calls
-            .clone()
-            .get_pod(NameRequest { name: name.into() })
-            .await;
-        found("GetPod", result)?
-            .map(|pod| pod_from_wire(pod).map_err(|what| Error::Answer { call: "GetPod", what }))
-            .transpose()
+        let reply = self.calls.clone().get_pod(named(name)).await;
+        found("GetPod", reply, pod_from_wire)
     }
 
     async fn list_pods(&self) -> Result<Vec<Pod>, Error> {
-        let list = self
-            .calls
-            .clone()
-            .list_pods(ListRequest {})
-            .await
-            .map_err(Error::call("ListPods"))?;
-        pods("ListPods", list.into_inner())
+        let reply = self.calls.clone().list_pods(ListRequest {}).await;
+        read("ListPods", reply, pods)
     }
 
     async fn delete_pod(&self, name: &str) -> Result<(), Error> {
-        let request = NameRequest { name: name.into() };
-        self.calls
-            .clone()
-            .delete_pod(request)
-            .await
-            .map_err(Error::call("DeletePod"))
-            .map(|_| ())
+        let reply = self.calls.clone().delete_pod(named(name)).await;
+        reply.map(drop).map_err(Error::call("DeletePod"))
     }
 
     async fn create_service(&self, service: &Service) -> Result<(), Error> {
-        let request = service_to_wire(service);
-        self.calls
-            .clone()
-            .create_service(request)
-            .await
-            .map_err(Error::call("CreateService"))
-            .map(|_| ())
+        let reply = self.calls.clone().create_service(service_to_wire(service)).await;
+        reply.map(drop).map_err(Error::call("CreateService"))
     }
 
     async fn get_service(&self, name: &str) -> Result<Option<Service>, Error> {
-        let result = self
-            .calls
-            .clone()
-            .get_service(NameRequest { name: name.into() })
-            .await;
-        found("GetService", result)?
-            .map(|service| {
-                service_from_wire(service).map_err(|what| Error::Answer {
-                    call: "GetService",
-                    what,
-                })
-            })
-            .transpose()
+        let reply = self.calls.clone().get_service(named(name)).await;
+        found("GetService", reply, service_from_wire)
     }
 
     async fn list_services(&self) -> Result<Vec<Service>, Error> {
-        let list = self
-            .calls
-            .clone()
-            .list_services(ListRequest {})
-            .await
-            .map_err(Error::call("ListServices"))?;
-        let services = list
-            .into_inner()
-            .services
-            .into_iter()
-            .map(service_from_wire)
-            .collect::<Result<_, _>>();
-        services.map_err(|what| Error::Answer {
-            call: "ListServices",
-            what,
+        let reply = self.calls.clone().list_services(ListRequest {}).await;
+        read("ListServices", reply, |list| {
+            list.services.into_iter().map(service_from_wire).collect()
         })
     }
 
     async fn delete_service(&self, name: &str) -> Result<(), Error> {
-        let request = NameRequest { name: name.into() };
-        self.calls
-            .clone()
-            .delete_service(request)
-            .await
-            .map_err(Error::call("DeleteService"))
-            .map(|_| ())
+        let reply = self.calls.clone().delete_service(named(name)).await;
+        reply.map(drop).map_err(Error::call("DeleteService"))
     }
 
     async fn watch_pods(&self) -> Result<BoxSource<PodEvent>, Error> {
-        let stream = self
-            .watches
-            .clone()
-            .watch_pods(ListRequest {})
-            .await
-            .map_err(Error::call("WatchPods"))?;
-        Ok(Box::new(PodStream(stream.into_inner())))
+        let reply = self.watches.clone().watch_pods(ListRequest {}).await;
+        let stream = reply.map_err(Error::call("WatchPods"))?.into_inner();
+        Ok(Box::new(PodStream(stream)))
     }
 }
 
@@ -186,9 +137,11 @@ impl Source<PodEvent> for PodStream {
     fn next(&mut self) -> Pin<Box<dyn Future<Output = Option<Vec<PodEvent>>> + Send + '_>> {
         Box::pin(async move {
             match self.0.message().await {
-                Ok(Some(list)) => match pods("WatchPods", list) {
+                Ok(Some(list)) => match pods(list) {
                     Ok(pods) => Some(pods.into_iter().map(|pod| PodEvent { pod }).collect()),
-                    Err(error) => {
+                    Err(what) => {
+                        let call = "WatchPods";
+                        let error = Error::Answer { call, what };
                         tracing::warn!(%error, "the pod watch ends");
                         None
                     }
