@@ -9,12 +9,12 @@ use std::time::Duration;
 use tally_expression::compute;
 use tally_model::{Deadline, Epoch, Instant, NodeId, Outcome, SetRecord, Suite};
 
-use crate::Signature;
 use crate::digest::{Digest, leaf};
 use crate::membership::{Membership, MembershipError};
 use crate::message::{Body, Item, MAX_BATCH, Message, Propose};
 use crate::mutant::{self, Mutant};
 use crate::replica::{Effort, MemberIdentity, Outgoing, Refusal, Refusals, Replica};
+use crate::signer::Signer;
 
 mod client;
 mod early;
@@ -65,52 +65,16 @@ enum Duty {
     Follow(Follower),
 }
 
-/// Signs and verifies with this member's keys, and counts both.
-#[derive(Debug)]
-struct Signer {
-    identity: MemberIdentity,
-    effort: Effort,
-}
-
-impl Signer {
-    fn sign(&mut self, statement: &[u8]) -> Signature {
-        self.effort.signed += 1;
-        self.identity.keys.sign(statement)
-    }
-
-    fn verify(&mut self, key: &crate::PublicKey, statement: &[u8], signature: &[u8]) -> Result<(), Refusal> {
-        self.effort.verified += 1;
-        if key.verify(statement, signature) {
-            Ok(())
-        } else {
-            Err(Refusal::Signature)
-        }
-    }
-
-    fn verify_replica(
-        &mut self,
-        membership: &Membership,
-        member: u8,
-        statement: &[u8],
-        signature: &[u8],
-    ) -> Result<(), Refusal> {
-        let peer = membership.replica(member).ok_or(Refusal::NotAMember)?;
-        self.verify(&peer.key, statement, signature)
-    }
-
-    fn verify_propose(
-        &mut self,
-        membership: &Membership,
-        propose: &Propose,
-        digests: &[Digest],
-    ) -> Result<(), Refusal> {
-        let worker = membership.worker().ok_or(Refusal::NotAMember)?;
-        self.verify(
-            &worker.key,
-            &propose.statement(&membership.scope, digests),
-            &propose.signature,
-        )
-    }
+/// Verifies the worker's signature of a proposal.
+fn verify_propose(
+    signer: &mut Signer,
+    membership: &Membership,
+    propose: &Propose,
+    digests: &[Digest],
+) -> Result<(), Refusal> {
+    let worker = membership.worker().ok_or(Refusal::NotAMember)?;
+    let statement = propose.statement(&membership.scope, digests);
+    signer.verify(&worker.key, &statement, &propose.signature)
 }
 
 /// Wraps a body for this membership.
@@ -154,15 +118,9 @@ pub(crate) fn leaves(suite: Suite, digests: &[Digest], outcomes: &[Outcome]) -> 
 
 impl CollectReplica {
     pub(crate) fn new(identity: MemberIdentity) -> Self {
-        let index = match identity.node {
-            NodeId::Replica(_, index) => index,
-            NodeId::Control | NodeId::Worker(_) => u8::MAX,
-        };
+        let index = identity.index();
         Self {
-            signer: Signer {
-                identity,
-                effort: Effort::default(),
-            },
+            signer: Signer::new(identity),
             index,
             membership: None,
             duty: Duty::None,

@@ -20,6 +20,7 @@ mod message;
 mod protocol;
 mod proven;
 mod replica;
+mod signer;
 mod simulation;
 mod statement;
 mod verifier;

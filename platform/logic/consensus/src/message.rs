@@ -11,6 +11,8 @@
 
 pub(crate) mod pbft;
 
+use std::collections::VecDeque;
+
 use tally_model::{Epoch, Job, NodeId, Outcome, SetId, Suite};
 
 use crate::Signature;
@@ -20,6 +22,8 @@ use crate::statement::{Kind, Scope, Statement};
 
 /// Most jobs in one batch.
 pub const MAX_BATCH: usize = 64;
+/// Bytes of operands in one request or batch, unless a single job or request has more.
+pub(crate) const BATCH_BYTES: usize = 128 * 1024;
 
 /// A message between members of one set in one epoch.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,6 +71,20 @@ impl Item {
     pub(crate) const fn bytes(&self) -> usize {
         self.job.left.len() + self.job.right.len()
     }
+}
+
+/// Takes the jobs of the next batch from the front of `waiting`.
+pub(crate) fn take_batch(waiting: &mut VecDeque<Item>) -> Vec<Item> {
+    let mut items = Vec::new();
+    let mut bytes = 0;
+    while let Some(item) = waiting.front() {
+        bytes += item.bytes();
+        if items.len() == MAX_BATCH || (bytes > BATCH_BYTES && !items.is_empty()) {
+            break;
+        }
+        items.extend(waiting.pop_front());
+    }
+    items
 }
 
 /// The worker asks for a batch. For the replicas each slot of the worker is a client, with one batch under way and growing

@@ -52,7 +52,6 @@ mod replies;
 mod reply_monitor;
 mod requests;
 mod settings;
-mod signer;
 mod stability;
 mod statement;
 mod status_limiter;
@@ -62,18 +61,18 @@ mod view;
 mod view_change;
 mod view_transition;
 
+use crate::message::BATCH_BYTES;
 pub use crate::message::pbft::{
     Batch, Body, Checkpoint, CheckpointProof, Commit, NewView, Order, PrePrepare, Prepare, PreparedProof,
     Reconfig, Reply, Request, State, Status, ViewChange,
 };
+pub use crate::signer::Macs;
 pub use client::Client;
 pub use client_table::ClientId;
 pub use epochs::ReplicaStatus;
 pub use execution::Executed;
 pub use replica::Replica;
 pub use settings::Settings;
-pub use signer::Macs;
-pub(crate) use signer::Signer;
 pub(crate) use statement::{Content, request as request_statement};
 
 /// The most requests a worker has under way. For the replicas each slot is a client.
@@ -90,8 +89,6 @@ pub const MISSING: usize = 16;
 pub const MAX_PROVEN: usize = 256;
 /// Batches whose votes are sent again, at a time, to a member that is behind.
 const RESENT: usize = 8;
-/// Bytes of operands in one request or batch, unless a single job or request has more.
-const BATCH_BYTES: usize = 128 * 1024;
 
 #[cfg(test)]
 mod tests;

@@ -24,6 +24,16 @@ pub struct MemberIdentity {
     pub config: PlatformConfig,
 }
 
+impl MemberIdentity {
+    /// Its index among the replicas of its set; one that no replica has, if it is not a replica.
+    pub(crate) const fn index(&self) -> u8 {
+        match self.node {
+            NodeId::Replica(_, index) => index,
+            NodeId::Control | NodeId::Worker(_) => u8::MAX,
+        }
+    }
+}
+
 /// A message and where it goes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outgoing {

@@ -19,8 +19,9 @@ use crate::digest::Digest;
 use crate::membership::{Membership, MembershipError};
 use crate::merkle;
 use crate::message::Message;
-use crate::pbft::{self, ClientId, Reply, Request, Signer};
+use crate::pbft::{self, ClientId, Reply, Request};
 use crate::replica::{Effort, MemberIdentity, Outgoing, Refusal, Refusals, Replica};
+use crate::signer::Signer;
 
 /// A replica of a `vote` set.
 #[derive(Debug)]
@@ -36,10 +37,7 @@ pub(crate) struct VoteReplica {
 
 impl VoteReplica {
     pub(crate) fn new(identity: MemberIdentity) -> Self {
-        let me = match identity.node {
-            NodeId::Replica(_, index) => index,
-            NodeId::Control | NodeId::Worker(_) => u8::MAX,
-        };
+        let me = identity.index();
         Self {
             signer: Signer::new(identity),
             me,

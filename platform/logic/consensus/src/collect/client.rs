@@ -12,11 +12,8 @@ use super::{SLOTS, Signer, is_news, resend_after, wrap};
 use crate::Signature;
 use crate::client::{Client, ClientEvent};
 use crate::membership::{Membership, MembershipError};
-use crate::message::{Body, Health, Item, MAX_BATCH, Message, NoQuorum, Propose, Reply};
+use crate::message::{Body, Health, Item, Message, NoQuorum, Propose, Reply, take_batch};
 use crate::replica::{Effort, MemberIdentity, Outgoing, Refusal, Refusals};
-
-/// Bytes of operands in one batch, unless a single job has more.
-const BATCH_BYTES: usize = 128 * 1024;
 
 /// The worker's client of a `collect` set.
 #[derive(Debug)]
@@ -40,10 +37,7 @@ impl CollectClient {
     pub(crate) fn new(identity: MemberIdentity) -> Self {
         Self {
             quorum_timer: QuorumTimeout::new(identity.config.timing.quorum_timeout),
-            signer: Signer {
-                identity,
-                effort: Effort::default(),
-            },
+            signer: Signer::new(identity),
             membership: None,
             waiting: VecDeque::new(),
             flights: BTreeMap::new(),
@@ -68,7 +62,7 @@ impl CollectClient {
             if self.flights.contains_key(&slot) {
                 continue;
             }
-            let items = self.next_batch();
+            let items = take_batch(&mut self.waiting);
             self.timestamp += 1;
             let mut propose = Propose {
                 slot,
@@ -91,19 +85,6 @@ impl CollectClient {
                 },
             );
         }
-    }
-
-    fn next_batch(&mut self) -> Vec<Item> {
-        let mut items = Vec::new();
-        let mut bytes = 0;
-        while let Some(item) = self.waiting.front() {
-            bytes += item.bytes();
-            if items.len() == MAX_BATCH || (bytes > BATCH_BYTES && !items.is_empty()) {
-                break;
-            }
-            items.extend(self.waiting.pop_front());
-        }
-        items
     }
 
     fn take(&mut self, now: Instant, message: Message, out: &mut Vec<ClientEvent>) -> Result<(), Refusal> {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tally_model::NodeId;
 
-use super::{Signer, check_bounds, execute, leaves, wrap};
+use super::{Signer, check_bounds, execute, leaves, verify_propose, wrap};
 use crate::Signature;
 use crate::certificate::Ballot;
 use crate::membership::Membership;
@@ -80,7 +80,7 @@ impl Follower {
     ) -> Result<Commit, Refusal> {
         let suite = membership.suite();
         let digests = pre_prepare.propose.digests(suite);
-        signer.verify_propose(membership, &pre_prepare.propose, &digests)?;
+        verify_propose(signer, membership, &pre_prepare.propose, &digests)?;
         let outcomes = execute(&pre_prepare.propose.items);
         let mine = Ballot {
             sequence: pre_prepare.sequence,

@@ -7,7 +7,7 @@ use tally_model::{Deadline, Instant, NodeId};
 
 use super::round::{Phase, Round, VoteNovelty};
 use super::vote_monitor::VoteMonitor;
-use super::{RESENDS, Signer, check_bounds, collecting, execute, leaves, resend_after, wrap};
+use super::{RESENDS, Signer, check_bounds, collecting, execute, leaves, resend_after, verify_propose, wrap};
 use crate::Signature;
 use crate::certificate::Ballot;
 use crate::membership::Membership;
@@ -68,7 +68,7 @@ impl Leader {
             }
         }
         let digests = propose.digests(membership.suite());
-        signer.verify_propose(membership, &propose, &digests)?;
+        verify_propose(signer, membership, &propose, &digests)?;
         self.last += 1;
         let sequence = self.last;
         self.slots.insert(propose.slot, (propose.timestamp, sequence));

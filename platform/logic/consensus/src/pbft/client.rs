@@ -12,13 +12,13 @@ use super::quorum::primary;
 use super::reply_monitor::ReplyMonitor;
 use super::settings::Settings;
 use super::statement::{self, Content};
-use super::{BATCH_BYTES, EAGER, SLOTS, SMALL_BYTES};
+use super::{EAGER, SLOTS, SMALL_BYTES};
 use crate::Signature;
 use crate::client::ClientEvent;
 use crate::collect::{EarlyMessages, is_news};
 use crate::membership::{Membership, MembershipError};
 use crate::message::pbft::{Body, Reply, Request};
-use crate::message::{Item, MAX_BATCH, Message};
+use crate::message::{Item, MAX_BATCH, Message, take_batch};
 use crate::replica::{Effort, MemberIdentity, Outgoing, Refusal, Refusals};
 
 /// Parts of the quorum timeout after which an unanswered request goes to all replicas.
@@ -97,7 +97,7 @@ impl Client {
             if !self.is_worth(slot) {
                 return;
             }
-            let items = self.next_batch();
+            let items = take_batch(&mut self.waiting).into();
             self.timestamp += 1;
             self.launch(&membership, now, slot, self.timestamp, items, out);
         }
@@ -143,19 +143,6 @@ impl Client {
         let resend = now + self.resend_after();
         self.flights
             .insert(slot, Flight::new(request, content.jobs, resend));
-    }
-
-    fn next_batch(&mut self) -> Arc<[Item]> {
-        let mut items = Vec::new();
-        let mut bytes = 0;
-        while let Some(item) = self.waiting.front() {
-            bytes += item.bytes();
-            if items.len() == MAX_BATCH || (bytes > BATCH_BYTES && !items.is_empty()) {
-                break;
-            }
-            items.extend(self.waiting.pop_front());
-        }
-        items.into()
     }
 
     fn take(&mut self, now: Instant, message: Message, out: &mut Vec<ClientEvent>) -> Result<(), Refusal> {

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use super::signer::Signer;
 use super::statement::{checkpoint, pre_prepare, prepare, scope};
 use crate::certificate::Vote;
 use crate::membership::Membership;
 use crate::message::pbft::{CheckpointProof, PreparedProof};
 use crate::mutant::{self, Mutant};
 use crate::replica::Refusal;
+use crate::signer::Signer;
 use crate::statement::Statement;
 
 /// The primary of a view: v mod n.

@@ -19,7 +19,6 @@ use super::log::Log;
 use super::quorum::primary;
 use super::replies::Replies;
 use super::settings::Settings;
-use super::signer::{Macs, Signer};
 use super::status_limiter::StatusLimiter;
 use super::status_timer::StatusTimer;
 use super::timer::Timer;
@@ -31,6 +30,7 @@ use crate::membership::{Membership, MembershipError};
 use crate::message::Message;
 use crate::message::pbft::{Body, PreparedProof};
 use crate::replica::{Effort, MemberIdentity, Outgoing, Refusal, Refusals};
+use crate::signer::{Macs, Signer};
 
 /// A replica of a `pbft` set. Each part of its state has a type of its own; the handlers of messages are in one file per subprotocol.
 #[derive(Debug)]
@@ -66,10 +66,7 @@ impl Replica {
 
     /// A replica with other sizes. All replicas of a set need the same.
     pub fn with_settings(identity: MemberIdentity, settings: Settings) -> Self {
-        let me = match identity.node {
-            NodeId::Replica(_, index) => index,
-            NodeId::Control | NodeId::Worker(_) => u8::MAX,
-        };
+        let me = identity.index();
         Self {
             signer: Signer::new(identity),
             me,

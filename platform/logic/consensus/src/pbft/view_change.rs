@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use super::signer::Signer;
 use super::statement::view_change;
 use crate::digest::Digest;
 use crate::membership::Membership;
 use crate::message::pbft::{CheckpointProof, NewView, PreparedProof, ViewChange};
 use crate::mutant::{self, Mutant};
 use crate::replica::Refusal;
+use crate::signer::Signer;
 
 impl ViewChange {
     /// Whether it is valid: it is signed, C proves its checkpoint n_s, and each entry of P is a certificate of an earlier view between

@@ -10,8 +10,9 @@ use crate::certificate::Ballot;
 use crate::collect::{execute, leaves};
 use crate::membership::Membership;
 use crate::message::pbft::{Body, NewView, Reply};
+use crate::pbft::Client;
 use crate::pbft::statement::Content;
-use crate::pbft::{Client, Signer};
+use crate::signer::Signer;
 use crate::{Client as _, ClientEvent, Keys, MemberIdentity, Refusal, Refusals, merkle};
 
 /// A message with each of these changes in turn.

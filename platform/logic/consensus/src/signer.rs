@@ -1,4 +1,4 @@
-//! Signs and verifies with this member's keys, and counts both. COMMIT and STATUS, which are never shown to a third party, carry
+//! Signs and verifies with this member's keys, and counts both. In `pbft`, COMMIT and STATUS, which are never shown to a third party, carry
 //! MACs under keys that two members share; everything else is signed.
 
 use std::collections::BTreeMap;
@@ -21,7 +21,7 @@ pub struct Macs {
 pub(crate) struct Signer {
     pub(crate) identity: MemberIdentity,
     pub(crate) effort: Effort,
-    pub(super) macs: Macs,
+    pub(crate) macs: Macs,
     pairs: BTreeMap<u8, [u8; 32]>,
 }
 
@@ -36,7 +36,7 @@ impl Signer {
     }
 
     /// Derives the keys shared with every other member, in `modern`. Both ends derive the same, and nobody else can.
-    pub(super) fn pair_up(&mut self, membership: &Membership, me: u8) {
+    pub(crate) fn pair_up(&mut self, membership: &Membership, me: u8) {
         let own = self.identity.keys.public_key().to_string();
         self.pairs = membership
             .replicas()
@@ -79,7 +79,7 @@ impl Signer {
         }
     }
 
-    pub(super) fn verify_replica(
+    pub(crate) fn verify_replica(
         &mut self,
         membership: &Membership,
         member: u8,
@@ -91,7 +91,7 @@ impl Signer {
     }
 
     /// Authenticates a statement for one receiver.
-    pub(super) fn tag(&mut self, to: u8, statement: &[u8]) -> Signature {
+    pub(crate) fn tag(&mut self, to: u8, statement: &[u8]) -> Signature {
         self.macs.made += 1;
         match self.pairs.get(&to) {
             Some(key) => Signature::from_slice(blake3::keyed_hash(key, statement).as_bytes()),
@@ -100,7 +100,7 @@ impl Signer {
     }
 
     /// Whether `from` authenticated the statement for this member. The comparison takes the same time forevery wrong tag.
-    pub(super) fn check_tag(
+    pub(crate) fn check_tag(
         &mut self,
         membership: &Membership,
         from: u8,
