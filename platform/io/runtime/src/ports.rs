@@ -116,28 +116,16 @@ impl<Q: Queue, M: MetadataStore, C: Cluster, E: Send + 'static> PortRunner<Q, M,
         let queues = Arc::clone(&self.ports.queue);
         match command {
             PortCommand::Send { token, queue, bodies } => self.spawn(async move {
-                Some(PortEvent::Sent(
-                    token,
-                    queues.send(queue, bodies).await.map_err(|error| trouble(&error)),
-                ))
+                let result = queues.send(queue, bodies).await;
+                Some(PortEvent::Sent(token, result.map_err(trouble)))
             }),
             PortCommand::Receive { queue, limit, wait } => self.spawn(async move {
-                Some(PortEvent::Received(
-                    queue,
-                    queues
-                        .receive(queue, limit, wait)
-                        .await
-                        .map_err(|error| trouble(&error)),
-                ))
+                let result = queues.receive(queue, limit, wait).await;
+                Some(PortEvent::Received(queue, result.map_err(trouble)))
             }),
             PortCommand::Delete { queue, receipts } => self.spawn(async move {
-                Some(PortEvent::Deleted(
-                    queue,
-                    queues
-                        .delete(queue, receipts)
-                        .await
-                        .map_err(|error| trouble(&error)),
-                ))
+                let result = queues.delete(queue, receipts).await;
+                Some(PortEvent::Deleted(queue, result.map_err(trouble)))
             }),
             PortCommand::Extend {
                 queue,
@@ -150,10 +138,8 @@ impl<Q: Queue, M: MetadataStore, C: Cluster, E: Send + 'static> PortRunner<Q, M,
                 None
             }),
             PortCommand::Depth { queue } => self.spawn(async move {
-                Some(PortEvent::Depth(
-                    queue,
-                    queues.depth(queue).await.map_err(|error| trouble(&error)),
-                ))
+                let result = queues.depth(queue).await;
+                Some(PortEvent::Depth(queue, result.map_err(trouble)))
             }),
             _ => {}
         }
@@ -164,16 +150,14 @@ impl<Q: Queue, M: MetadataStore, C: Cluster, E: Send + 'static> PortRunner<Q, M,
         match command {
             PortCommand::Get { token, key } => {
                 self.spawn(async move {
-                    Some(PortEvent::Got(
-                        token,
-                        store.get(&key).await.map_err(|error| trouble(&error)),
-                    ))
+                    let result = store.get(&key).await;
+                    Some(PortEvent::Got(token, result.map_err(trouble)))
                 });
             }
             PortCommand::List { token, prefix, limit } => {
                 self.spawn(async move {
                     let listed = store.list(&prefix, limit).await;
-                    Some(PortEvent::Listed(token, listed.map_err(|error| trouble(&error))))
+                    Some(PortEvent::Listed(token, listed.map_err(trouble)))
                 });
             }
             PortCommand::Put {
@@ -182,13 +166,8 @@ impl<Q: Queue, M: MetadataStore, C: Cluster, E: Send + 'static> PortRunner<Q, M,
                 value,
                 when,
             } => self.spawn(async move {
-                Some(PortEvent::PutDone(
-                    token,
-                    store
-                        .put(&key, value, when)
-                        .await
-                        .map_err(|error| trouble(&error)),
-                ))
+                let result = store.put(&key, value, when).await;
+                Some(PortEvent::PutDone(token, result.map_err(trouble)))
             }),
             PortCommand::PutAndSend { token, entry } => {
                 let ports = self.ports.clone();
@@ -198,10 +177,8 @@ impl<Q: Queue, M: MetadataStore, C: Cluster, E: Send + 'static> PortRunner<Q, M,
                 });
             }
             PortCommand::DeleteKey { token, key, when } => self.spawn(async move {
-                Some(PortEvent::KeyDeleted(
-                    token,
-                    store.delete(&key, when).await.map_err(|error| trouble(&error)),
-                ))
+                let result = store.delete(&key, when).await;
+                Some(PortEvent::KeyDeleted(token, result.map_err(trouble)))
             }),
             PortCommand::Watch { prefix } => self.watch(prefix),
             _ => {}
@@ -230,13 +207,11 @@ impl<Q: Queue, M: MetadataStore, C: Cluster, E: Send + 'static> PortRunner<Q, M,
         let cluster = Arc::clone(&self.ports.cluster);
         match command {
             PortCommand::CreatePod(spec) => self.spawn(async move {
-                Some(PortEvent::PodCreated(
-                    spec.name(),
-                    cluster.create_pod(&spec).await.map_err(|error| trouble(&error)),
-                ))
+                let result = cluster.create_pod(&spec).await;
+                Some(PortEvent::PodCreated(spec.name(), result.map_err(trouble)))
             }),
             PortCommand::DeletePod(name) => self.spawn(async move {
-                let result = cluster.delete_pod(&name).await.map_err(|error| trouble(&error));
+                let result = cluster.delete_pod(&name).await.map_err(trouble);
                 Some(PortEvent::PodDeleted(name, result))
             }),
             PortCommand::WatchPods => self.watch_pods(),
@@ -280,13 +255,13 @@ async fn put_and_send<Q: Queue, M: MetadataStore, C>(
 ) -> Result<Put, PortError> {
     if let Some(joint) = &ports.joint {
         let put = joint.put_and_send(entry).await;
-        return put.map_err(|error| trouble(&*error));
+        return put.map_err(|error| port_error(&*error));
     }
     let put = ports.metadata.put(&entry.key, entry.value, Precondition::Absent);
-    let put = put.await.map_err(|error| trouble(&error))?;
+    let put = put.await.map_err(trouble)?;
     if matches!(put, Put::Written(_)) {
         let sent = ports.queue.send(entry.queue, vec![entry.body]).await;
-        sent.map_err(|error| trouble(&error))?;
+        sent.map_err(trouble)?;
     }
     Ok(put)
 }
@@ -331,7 +306,11 @@ async fn follow<M: MetadataStore, E>(
     }
 }
 
-fn trouble(error: &(impl Failure + ?Sized)) -> PortError {
+fn trouble(error: impl Failure) -> PortError {
+    port_error(&error)
+}
+
+fn port_error(error: &(impl Failure + ?Sized)) -> PortError {
     PortError {
         transient: error.is_transient(),
         message: error.to_string(),

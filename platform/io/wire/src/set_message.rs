@@ -153,10 +153,7 @@ fn to_propose(propose: Option<proto::Propose>) -> Result<Propose, Error> {
 }
 
 fn to_items(items: Vec<proto::Item>, field: &'static str) -> Result<Vec<Item>, Error> {
-    at_most(items, MAX_BATCH, field)?
-        .into_iter()
-        .map(to_item)
-        .collect()
+    each(items, MAX_BATCH, field, to_item)
 }
 
 fn to_item(item: proto::Item) -> Result<Item, Error> {
@@ -167,22 +164,16 @@ fn to_item(item: proto::Item) -> Result<Item, Error> {
 }
 
 fn to_votes(votes: Vec<proto::Vote>, field: &'static str) -> Result<Vec<Vote>, Error> {
-    at_most(votes, MAX_MEMBERS, field)?
-        .into_iter()
-        .map(|vote| {
-            Ok(Vote {
-                member: u8_of(vote.member, "vote.member")?,
-                signature: to_signature(vote.signature)?,
-            })
+    each(votes, MAX_MEMBERS, field, |vote| {
+        Ok(Vote {
+            member: u8_of(vote.member, "vote.member")?,
+            signature: to_signature(vote.signature)?,
         })
-        .collect()
+    })
 }
 
 fn to_outcomes(outcomes: Vec<String>) -> Result<Vec<Outcome>, Error> {
-    at_most(outcomes, MAX_BATCH, "outcomes")?
-        .into_iter()
-        .map(to_outcome)
-        .collect()
+    each(outcomes, MAX_BATCH, "outcomes", to_outcome)
 }
 
 fn to_signature(signature: Vec<u8>) -> Result<Signature, Error> {
@@ -194,4 +185,13 @@ fn at_most<T>(values: Vec<T>, most: usize, field: &'static str) -> Result<Vec<T>
         return Err(Error::OutOfRange(field));
     }
     Ok(values)
+}
+
+fn each<A, B>(
+    values: Vec<A>,
+    most: usize,
+    field: &'static str,
+    read: impl FnMut(A) -> Result<B, Error>,
+) -> Result<Vec<B>, Error> {
+    at_most(values, most, field)?.into_iter().map(read).collect()
 }

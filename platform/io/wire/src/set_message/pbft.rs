@@ -7,7 +7,7 @@ use tally_consensus::pbft::{
 use tally_consensus::{Digest, MAX_BATCH};
 use tally_model::Epoch;
 
-use super::{MAX_MEMBERS, at_most, items, texts, to_items, to_outcomes, to_signature, to_votes, vote};
+use super::{MAX_MEMBERS, each, items, texts, to_items, to_outcomes, to_signature, to_votes, vote};
 use crate::error::Error;
 use crate::proto;
 use crate::proto::set_message::Body as Wire;
@@ -266,13 +266,4 @@ fn to_status(status: proto::Status) -> Result<Status, Error> {
 
 fn to_digest(bytes: Vec<u8>) -> Result<Digest, Error> {
     Ok(Digest(bytes.try_into().map_err(|_| Error::OutOfRange("digest"))?))
-}
-
-fn each<A, B>(
-    values: Vec<A>,
-    most: usize,
-    field: &'static str,
-    read: impl FnMut(A) -> Result<B, Error>,
-) -> Result<Vec<B>, Error> {
-    at_most(values, most, field)?.into_iter().map(read).collect()
 }
