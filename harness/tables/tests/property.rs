@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed};
 use tally_tables::{Table, text};
 
-/// The same cases every time, and few enough forevery run.
+/// The same cases every time, and few enough for every run.
 fn config() -> Config {
     Config {
         cases: 200,

@@ -52,7 +52,7 @@ impl<K> Debug for Objects<K> {
     }
 }
 
-/// Watches what `labels` (a label selector; empty foreverything) selects. Lists are not streamed: API servers before 1.27
+/// Watches what `labels` (a label selector; empty for everything) selects. Lists are not streamed: API servers before 1.27
 /// always refuse that.
 pub fn watch_objects<K>(api: Api<K>, labels: &str) -> Objects<K>
 where

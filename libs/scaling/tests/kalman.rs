@@ -28,7 +28,7 @@ fn rules(max: u32) -> Rules {
     Rules::new(Bounds { min: 1, max }, 4, after, stale)
 }
 
-/// 80 % of a threefold step of the rate is believed in the same interval, forevery seed; before it, the rate of 60/s is
+/// 80 % of a threefold step of the rate is believed in the same interval, for every seed; before it, the rate of 60/s is
 /// off by a few percent on average.
 #[test]
 fn a_step_of_the_rate_is_followed_in_the_same_interval() {

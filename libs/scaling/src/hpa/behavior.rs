@@ -63,7 +63,7 @@ impl Behavior {
         }
     }
 
-    /// A message foreverything that Kubernetes would refuse.
+    /// A message for everything that Kubernetes would refuse.
     pub fn problems(&self) -> Vec<String> {
         let up = self.up.problems().into_iter().map(|text| format!("up: {text}"));
         let down = self

@@ -55,7 +55,7 @@ impl Spec {
         }
     }
 
-    /// A message foreverything that Kubernetes would refuse; empty if it would accept the spec.
+    /// A message for everything that Kubernetes would refuse; empty if it would accept the spec.
     pub fn problems(&self) -> Vec<String> {
         let mut problems = Vec::new();
         if self.min < 0 {

@@ -118,7 +118,7 @@ impl Default for Disk {
 }
 
 impl Disk {
-    /// A disk that works. `notify` is called foreverything that a fault does; it should not block.
+    /// A disk that works. `notify` is called for everything that a fault does; it should not block.
     pub fn new(notify: impl Fn(DiskEvent) + Send + Sync + 'static) -> Self {
         Self(Arc::new(Shared {
             is_faulty: AtomicBool::new(false),

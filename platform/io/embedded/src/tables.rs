@@ -93,7 +93,7 @@ impl<'t> Tables<'t> {
         Ok(())
     }
 
-    /// Calls `show` forevery message with the length of its body, in order.
+    /// Calls `show` for every message with the length of its body, in order.
     pub(crate) fn load(&self, mut show: impl FnMut(MessageId, Placement, usize)) -> Result<(), redb::Error> {
         for row in self.messages.iter()? {
             let (id, message) = row?;

@@ -157,7 +157,7 @@ impl ApiClient {
         tally_kubernetes::nodes(&self.client).await
     }
 
-    /// Calls `line` forevery line in the log of the pod's running container, from its beginning until it ends.
+    /// Calls `line` for every line in the log of the pod's running container, from its beginning until it ends.
     ///
     /// # Errors
     /// If the log cannot be opened, or its stream breaks.

@@ -95,7 +95,7 @@ impl Queue for Sqs {
         apply(&self.0, queue, receipts, ReceiptAction::extend(lease)).await
     }
 
-    /// Two approximations; at Amazon they may be a minute old and of different moments, and are asked forevery ten seconds at most.
+    /// Two approximations; at Amazon they may be a minute old and of different moments, and are asked for every ten seconds at most.
     async fn depth(&self, queue: QueueName) -> Result<Depth, Error> {
         let age = if self.0.config.endpoint.is_none() {
             depth::AGE

@@ -99,7 +99,7 @@ impl Signer {
         }
     }
 
-    /// Whether `from` authenticated the statement for this member. The comparison takes the same time forevery wrong tag.
+    /// Whether `from` authenticated the statement for this member. The comparison takes the same time for every wrong tag.
     pub(crate) fn check_tag(
         &mut self,
         membership: &Membership,

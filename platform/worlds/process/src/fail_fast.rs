@@ -6,7 +6,7 @@
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// The exit code after a panic, the same as forevery command.
+/// The exit code after a panic, the same as for every command.
 const PANICKED: i32 = 70;
 
 /// Makes every panic end the process, after its message was printed to standard error.

@@ -128,7 +128,7 @@ impl PodTarget {
         }
     }
 
-    /// Adds a sample forevery pod that has none, with the assumption that changes the size less.
+    /// Adds a sample for every pod that has none, with the assumption that changes the size less.
     fn fill_in(self, samples: &mut Vec<Sample>, reading: &PodReading, ratio: f64, compat: Compat) {
         for pod in &reading.pods {
             let usage = match pod.group() {

@@ -165,7 +165,7 @@ fn a_late_task_is_sent_again_and_answered_once() {
     assert_eq!(answers.len(), 1);
 }
 
-/// A fault event may be lost, so a worker that keeps lying is blamed again, but not forevery answer.
+/// A fault event may be lost, so a worker that keeps lying is blamed again, but not for every answer.
 #[test]
 fn a_worker_that_goes_on_lying_is_blamed_again() {
     let mut bench = Bench::new(|config| config.protocol = Protocol::Collect);

@@ -318,7 +318,7 @@ fn a_set_masks_f_lost_replicas_and_gives_way_when_it_lost_more() {
     world.assert_converged([1, 0, 0, 0], "made anew");
 }
 
-/// A fixed number of sets is there from the start and stays, and the minimum holds forevery operation.
+/// A fixed number of sets is there from the start and stays, and the minimum holds for every operation.
 #[test]
 fn a_fixed_number_of_sets_is_kept() {
     let mut config = config();

@@ -157,7 +157,7 @@ pub(crate) fn hear_lost<W: World>(context: &RoleContext<W>, inbox: Inbox<admin::
     context.tasks.spawn(follow(context.clone(), LOST, read));
 }
 
-/// Calls `read` forevery change of keys with the prefix; deletes the keys it returns.
+/// Calls `read` for every change of keys with the prefix; deletes the keys it returns.
 async fn follow<W: World>(
     context: RoleContext<W>,
     prefix: &'static str,

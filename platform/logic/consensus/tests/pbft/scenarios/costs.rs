@@ -34,7 +34,7 @@ fn a_request_costs_exactly_what_the_table_says() {
 }
 
 /// Suite and number of jobs change nothing in the counts of a request (docs/platform/consensus.md): five requests, of which one has 64
-/// jobs, cost five times what one costs, in `report` with a signature forevery MAC.
+/// jobs, cost five times what one costs, in `report` with a signature for every MAC.
 #[test]
 fn suite_and_batch_size_change_no_count() {
     for suite in [Suite::Modern, Suite::Report] {

@@ -13,7 +13,7 @@ fn whole(config: &mut PlatformConfig) {
     config.dispatch = Dispatch::Whole;
 }
 
-/// A bench with a set forevery operation.
+/// A bench with a set for every operation.
 fn bench(change: impl FnOnce(&mut PlatformConfig)) -> Bench {
     let mut bench = Bench::new(change);
     for operation in Operation::ALL {
