@@ -133,13 +133,11 @@ impl Frame {
     /// # Errors
     /// If the stream breaks, ends within a frame, or holds something else than frames.
     pub(crate) fn next(from: &mut impl Read) -> io::Result<Option<(Self, Vec<u8>)>> {
-        let mut bytes = vec![0; 5];
-        let got = read_up_to(from, &mut bytes)?;
-        if got == 0 {
-            return Ok(None);
-        }
+        let mut bytes = Vec::with_capacity(5);
+        from.by_ref().take(5).read_to_end(&mut bytes)?;
         let (kind, length) = match bytes[..] {
-            [kind, a, b, c, d] if got == 5 => (kind, u32::from_le_bytes([a, b, c, d]) as usize),
+            [] => return Ok(None),
+            [kind, a, b, c, d] => (kind, u32::from_le_bytes([a, b, c, d]) as usize),
             _ => return Err(io::ErrorKind::UnexpectedEof.into()),
         };
         if kind > 3 || length > BODY_MAX {
@@ -164,20 +162,6 @@ impl Frame {
 
 fn invalid(reason: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason)
-}
-
-/// Fills `bytes` as far as the stream goes.
-fn read_up_to(from: &mut impl Read, bytes: &mut [u8]) -> io::Result<usize> {
-    let mut got = 0;
-    while got < bytes.len() {
-        match from.read(&mut bytes[got..]) {
-            Ok(0) => break,
-            Ok(count) => got += count,
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(got)
 }
 
 #[cfg(test)]

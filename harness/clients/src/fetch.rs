@@ -87,21 +87,21 @@ impl Client {
         self.target
     }
 
-    /// Sends `request`, which is complete, and waits for its response, which may begin `delay` later than usual. If the server closed the
-    /// kept connection meanwhile, it is sent once more on another.
+    /// Sends `request`, which is complete, and waits for its response. If the server closed the kept connection meanwhile, it is
+    /// sent once more on another.
     ///
     /// # Errors
     /// The connection failed or stayed silent, or what came back is not HTTP (`InvalidData`).
-    pub fn exchange(&mut self, request: &[u8], delay: Duration) -> io::Result<Response> {
+    pub fn exchange(&mut self, request: &[u8]) -> io::Result<Response> {
         let was_kept = self.connection.is_some();
-        match self.attempt(request, delay) {
-            Err(error) if was_kept && may_be_stale(&error) => self.attempt(request, delay),
+        match self.attempt(request) {
+            Err(error) if was_kept && may_be_stale(&error) => self.attempt(request),
             outcome => outcome,
         }
     }
 
     /// The connection is kept only after a whole response.
-    fn attempt(&mut self, request: &[u8], delay: Duration) -> io::Result<Response> {
+    fn attempt(&mut self, request: &[u8]) -> io::Result<Response> {
         let (mut stream, mut session) = match self.connection.take() {
             Some(connection) => connection,
             None => (
@@ -110,7 +110,7 @@ impl Client {
             ),
         };
         stream.set_write_timeout(Some(self.timeout))?;
-        stream.set_read_timeout(Some(self.timeout.saturating_add(delay)))?;
+        stream.set_read_timeout(Some(self.timeout))?;
         let response = session.exchange(&mut stream, request)?;
         self.connection = session.keep_alive.then_some((stream, session));
         Ok(response)

@@ -110,12 +110,8 @@ fn a_stale_connection_is_replaced() {
     });
     let mut client = Client::new(sink.address, PATIENCE);
     assert_eq!(client.status().unwrap().body, b"/v1/status");
-    let wait = Some(Duration::from_secs(2));
     let path = format!("/v1/expressions/{:032x}?wait=2000ms", 5);
-    assert_eq!(
-        client.expression(RequestId(5), wait).unwrap().body,
-        path.as_bytes()
-    );
+    assert_eq!(client.get(&path).unwrap().body, path.as_bytes());
     assert_eq!(sink.arrivals().get(&path), Some(&2));
 }
 

@@ -23,17 +23,12 @@ pub fn start<W: World>(context: &RoleContext<W>) -> Inbox<Event> {
             let (probe, answers) = (probe.clone(), answers.clone());
             out.tasks.spawn(async move {
                 let answer = match probe.health(&address, timeout).await {
-                    Health::Well => Event::Probed {
-                        node,
-                        incarnation,
-                        ok: true,
-                    },
-                    Health::Refused => Event::Probed {
-                        node,
-                        incarnation,
-                        ok: false,
-                    },
                     Health::Silent => Event::Silent { node, incarnation },
+                    health => Event::Probed {
+                        node,
+                        incarnation,
+                        ok: health == Health::Well,
+                    },
                 };
                 let _ = answers.send(answer).await;
             });

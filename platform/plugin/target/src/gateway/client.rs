@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use tally_model::RequestId;
 use thiserror::Error;
 
 use super::submission::{Submission, serialise, serialise_get};
@@ -64,21 +63,9 @@ impl Client {
     /// # Errors
     /// See [`ClientError`].
     pub fn get(&mut self, path: &str) -> Result<Reply, ClientError> {
-        self.get_within(path, Duration::ZERO)
-    }
-
-    /// `GET /v1/expressions/{id}`; with `wait` the gateway holds the reply until the answer is there or time is up.
-    ///
-    /// # Errors
-    /// See [`ClientError`].
-    pub fn expression(&mut self, id: RequestId, wait: Option<Duration>) -> Result<Reply, ClientError> {
-        match wait {
-            None => self.get(&format!("/v1/expressions/{id}")),
-            Some(wait) => {
-                let path = format!("/v1/expressions/{id}?wait={}ms", wait.as_millis());
-                self.get_within(&path, wait)
-            }
-        }
+        let mut request = Vec::new();
+        serialise_get(self.connection.target(), path, &mut request);
+        self.exchange(&request)
     }
 
     /// `GET /v1/status`.
@@ -100,7 +87,7 @@ impl Client {
         let end = Instant::now() + within;
         let mut pause = PAUSE;
         loop {
-            let reply = self.exchange(&request, Duration::ZERO);
+            let reply = self.exchange(&request);
             let wait = match &reply {
                 Ok(reply) if matches!(reply.status, 429 | 503) => {
                     pause.max(Duration::from_secs(reply.retry_after.unwrap_or(0).into()))
@@ -116,18 +103,12 @@ impl Client {
         }
     }
 
-    fn get_within(&mut self, path: &str, timeout: Duration) -> Result<Reply, ClientError> {
-        let mut request = Vec::new();
-        serialise_get(self.connection.target(), path, &mut request);
-        self.exchange(&request, timeout)
-    }
-
-    fn exchange(&mut self, request: &[u8], timeout: Duration) -> Result<Reply, ClientError> {
+    fn exchange(&mut self, request: &[u8]) -> Result<Reply, ClientError> {
         let target = self.connection.target();
         let malformed = |reason| ClientError::Malformed { target, reason };
         let response = self
             .connection
-            .exchange(request, timeout)
+            .exchange(request)
             .map_err(|source| match source.kind() {
                 io::ErrorKind::InvalidData => malformed(source.to_string()),
                 _ => ClientError::Io { target, source },
