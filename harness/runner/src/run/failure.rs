@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use tally_checkers::Safety;
 use tally_clients::LoadError;
 use tally_config::Plan;
 use tally_history::TrialReader;
@@ -37,10 +38,15 @@ pub(super) fn with_record(problem: &TrialError, trial: &Path, plan: &Plan) -> Fa
         .check(&TrialReader::at(trial), &check_options(plan))
     {
         Ok(check) if check.is_unsafe_in_part() => {
+            let verdict = if check.safety == Safety::Unsafe {
+                Exit::Unsafe
+            } else {
+                Exit::Fail
+            };
             let found = check_line(&check);
             (
-                exit.worse(Exit::Unsafe),
-                format!("{text}; the history up to that point is unsafe: {found}"),
+                exit.worse(verdict),
+                format!("{text}; the history up to that point has violations: {found}"),
             )
         }
         Ok(_) => (exit, text),
@@ -111,6 +117,18 @@ mod tests {
             text.contains("is the disk full?") && text.contains("wrong 1"),
             "{text}"
         );
+    }
+
+    /// A response that only failed its check loses no data, whatever ended the trial.
+    #[test]
+    fn a_failed_check_in_what_was_recorded_is_not_unsafe() {
+        let mut record = request(0, 0, 1, 2);
+        record.done.outcome = tally_history::Outcome::Unknown;
+        record.done.cause = Some(tally_history::Cause::Check);
+        record.done.failed_check = Some("created".to_owned());
+        let (exit, text) = after(record, &full());
+        assert_eq!(exit, Exit::Environment.worse(Exit::Fail));
+        assert!(text.contains("has violations"), "{text}");
     }
 
     /// A failed cleanup is reported together with the problem that ended the trial.
