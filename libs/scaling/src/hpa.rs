@@ -1,6 +1,6 @@
 //! The HorizontalPodAutoscaler of Kubernetes (autoscaling/v2) as pure functions over plain values.
 //!
-//! One reconcile reads from top to bottom: [`pods`] sorts pods into counted, unready, missing and ignored; [`Metric`]
+//! One reconcile reads from top to bottom: [`PodState`] sorts pods into counted, unready, missing and ignored; [`Metric`]
 //! turns one metric into a [`Proposal`]; [`propose`] takes the largest of several; [`stabilize`] applies the
 //! stabilization windows; [`rate`] limits the step; [`reconcile`] runs these steps and sets the
 //! [`Conditions`]. `now` is an argument, [`State`] is everything that is remembered.
@@ -20,7 +20,7 @@ mod cpu;
 mod history;
 mod metric;
 mod object;
-pub mod pods;
+mod pods;
 mod policy;
 mod proposal;
 pub mod rate;
@@ -35,7 +35,7 @@ pub use condition::{Condition, ConditionType, Conditions, Reason};
 pub use history::{Event, History, Recommendation};
 pub use metric::{Metric, MetricError, PodReading, PodTarget, Proposal, TotalTarget};
 pub use object::{AverageObject, ExternalObject, averages, milli};
-pub use pods::{Phase, Pod, PodSample, PodState};
+pub use pods::{PodSample, PodState};
 pub use policy::HpaPolicy;
 pub use proposal::{Proposals, propose};
 pub use reconcile::{Outcome, State, reconcile, written};

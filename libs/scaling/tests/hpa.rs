@@ -12,8 +12,6 @@ mod memory;
 mod policies;
 #[path = "hpa/properties.rs"]
 mod properties;
-#[path = "hpa/readiness.rs"]
-mod readiness;
 #[path = "hpa/reconcile.rs"]
 mod reconcile;
 #[path = "hpa/replay.rs"]
