@@ -121,7 +121,7 @@ fn a_comparison_in_a_file_is_not_ignored() {
         sandbox.tally(&line).expect(0).out
     };
     let own = plan(&[]);
-    assert!(own.contains("on 2 arms: hpa, fixed-2, in"), "{own}");
+    assert!(own.contains("2 arms: hpa, fixed-2. The trials"), "{own}");
     assert!(
         own.contains("trial 6, seed") && own.contains("trial 2, seed"),
         "{own}"

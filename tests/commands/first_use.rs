@@ -139,7 +139,7 @@ fn help_is_short_and_in_order() {
             .tally(&["help", "run"])
             .expect(0)
             .out
-            .contains("`+` joins several")
+            .contains("`+` combines")
     );
 }
 

@@ -261,7 +261,7 @@ fn verdicts_and_exit_codes_are_explained() {
     let sandbox = Sandbox::new();
     for (asked, told) in [
         (&["inconclusive"][..], "inconclusive: a fault had no effect"),
-        (&["UNSAFE"], "unsafe: an answer was lost"),
+        (&["UNSAFE"], "unsafe: a safety violation"),
         (&["pass"], "exit code 0"),
         (&["fail"], "exit code 1"),
         (&["bad", "input"], "exit code 2"),

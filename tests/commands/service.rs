@@ -181,7 +181,7 @@ fn versions_of_a_service_are_compared() {
     let done = sandbox.tally(&["run", &file, "--trials", "1"]).expect_of_run(0);
     for said in [
         "versions: old, new and again",
-        "target.environment.WORK: 0.010 on old, 0.011 on new, 0.010 on again",
+        "target.environment.WORK  0.010  0.011  0.010",
     ] {
         assert!(done.out.contains(said), "{}", done.out);
     }

@@ -35,6 +35,7 @@ pub(crate) fn violations(files: &[File]) -> Vec<String> {
     found
 }
 
+#[allow(clippy::unwrap_used, reason = "the patterns are constants")]
 fn crates(files: &[File]) -> BTreeMap<&str, Modules> {
     let noise =
         Regex::new(r#"//.*|'\\?"'|"(?s:\\.|[^"\\])*"|(?ms:^#\[cfg\(test\)\]\n(#\[[^\n]*\n)*mod \w+ \{.*)"#)

@@ -117,7 +117,7 @@ impl<'a> Trial<'a> {
                 all.entry(record.op.id).or_default().record = Some(record.clone());
             }
             Line::ReadBack(read) if ids.contains(&read.n) => {
-                all.entry(read.n).or_default().read_backs.push(read.clone())
+                all.entry(read.n).or_default().read_backs.push(read.clone());
             }
             _ => {}
         })?;

@@ -716,7 +716,7 @@ impl Sender<'_> {
                 self.read(slot, flags);
             }
             Phase::HalfClosed(_) if flags.intersects(EventFlags::ERR | EventFlags::HUP) => {
-                self.lose(slot, Failure::Reset)
+                self.lose(slot, Failure::Reset);
             }
             Phase::HalfClosed(_) | Phase::Closed => {}
         }

@@ -64,9 +64,9 @@ impl<'a> Scope<'a> {
             match (&entry.node.value, known.map(|key| key.kind)) {
                 // The next part of the path selects a table of the list.
                 (Value::Table(items), Some(Kind::Tables(_))) => {
-                    items
-                        .iter()
-                        .for_each(|item| below.check_spellings(&item.node, diagnostics));
+                    for item in items {
+                        below.check_spellings(&item.node, diagnostics);
+                    }
                 }
                 _ => below.check_spellings(&entry.node, diagnostics),
             }
@@ -136,7 +136,9 @@ pub(crate) fn leaves(entries: &[Entry]) -> Vec<(Vec<&str>, &Entry)> {
             Value::Table(inner) => leaves(inner),
             _ => vec![(Vec::new(), entry)],
         };
-        below.iter_mut().for_each(|(path, _)| path.insert(0, &entry.key));
+        for (path, _) in below.iter_mut() {
+            path.insert(0, &entry.key);
+        }
         found.extend(below);
     }
     found

@@ -27,7 +27,7 @@ fn table(section: &Section, format: &Format) -> Value {
             (true, false) => {
                 let names = aliases.iter().map(String::as_str).chain([key.name]);
                 rules.push(
-                    json!({ "oneOf": Vec::from_iter(names.map(|name| json!({ "required": [name] }))) }),
+                    json!({ "oneOf": names.map(|name| json!({ "required": [name] })).collect::<Vec<_>>() }),
                 );
             }
             (false, _) => {}
@@ -78,7 +78,7 @@ fn of(kind: &Kind, format: &Format) -> Value {
         Kind::Rate => text("^[0-9]+(\\.[0-9]+)?/(s|m|h)$"),
         Kind::Size { .. } => text("^[0-9]+(\\.[0-9]+)?(B|kB|MB|GB|KiB|MiB|GiB)$"),
         Kind::Choice { of, aliases, .. } => {
-            json!({ "enum": Vec::from_iter(of.iter().chain(*aliases).map(|(name, _)| name)) })
+            json!({ "enum": of.iter().chain(*aliases).map(|(name, _)| name).collect::<Vec<_>>() })
         }
         Kind::OneOf(numbers) => json!({ "enum": numbers }),
         Kind::Counts => {
@@ -93,12 +93,11 @@ fn of(kind: &Kind, format: &Format) -> Value {
             json!({ "type": "object", "additionalProperties": { "oneOf": [{ "type": "string" }, of(Kind::Texts)] } })
         }
         Kind::Changes => {
-            let keys = Vec::from_iter(
-                FileKeys::SECTION
-                    .all_keys(&format.additions)
-                    .iter()
-                    .map(|key| key.name),
-            );
+            let keys = FileKeys::SECTION
+                .all_keys(&format.additions)
+                .iter()
+                .map(|key| key.name)
+                .collect::<Vec<_>>();
             json!({ "type": "object", "propertyNames": { "enum": keys }, "additionalProperties": {} })
         }
         Kind::Arms => json!({ "oneOf": [
@@ -107,8 +106,12 @@ fn of(kind: &Kind, format: &Format) -> Value {
         ] }),
         Kind::Table(section) | Kind::Flat(section) => table(section, format),
         Kind::Tables(section) => json!({ "type": "array", "items": table(section, format) }),
-        Kind::Custom(custom) => (custom.schema)(&Vec::from_iter(
-            custom.tables.iter().map(|section| table(section, format)),
-        )),
+        Kind::Custom(custom) => (custom.schema)(
+            &custom
+                .tables
+                .iter()
+                .map(|section| table(section, format))
+                .collect::<Vec<_>>(),
+        ),
     }
 }

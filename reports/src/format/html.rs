@@ -45,7 +45,7 @@ pub fn html(report: &RunReport, options: Options<'_>) -> Result<String, Error> {
 /// See [`to_html`].
 pub fn comparison_html(comparison: &Comparison, arms: &[Arm], options: Options<'_>) -> Result<String, Error> {
     to_html(&comparison.title, |doc| {
-        sections::comparison(doc, comparison, arms, options.plugins)
+        sections::comparison(doc, comparison, arms, options.plugins);
     })
 }
 

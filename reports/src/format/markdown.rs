@@ -27,7 +27,7 @@ pub fn markdown(report: &RunReport, options: Options<'_>) -> String {
 /// A short summary of a comparison.
 pub fn comparison_markdown(comparison: &Comparison, arms: &[Arm], options: Options<'_>) -> String {
     to_markdown(2, |doc| {
-        sections::comparison(doc, comparison, arms, options.plugins)
+        sections::comparison(doc, comparison, arms, options.plugins);
     })
 }
 

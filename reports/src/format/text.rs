@@ -32,7 +32,7 @@ pub fn text(report: &RunReport, options: Options<'_>) -> String {
 /// The summary of a comparison.
 pub fn comparison_text(comparison: &Comparison, arms: &[Arm], options: Options<'_>) -> String {
     to_text(options, |doc| {
-        sections::comparison(doc, comparison, arms, options.plugins)
+        sections::comparison(doc, comparison, arms, options.plugins);
     })
 }
 

@@ -63,7 +63,7 @@ pub(crate) fn comparison(doc: &mut Document, comparison: &Comparison, arms: &[Ar
     }
     let baseline = comparison.arms.first().map_or("", |arm| arm.label.as_str());
     doc.section(Brief, format!("differences from {baseline}"), |doc| {
-        differences(doc, comparison, baseline)
+        differences(doc, comparison, baseline);
     });
     doc.section(Summary, "medians over the trials", |doc| medians(doc, comparison));
     doc.section(Brief, "expectations by arm", |doc| expectations(doc, comparison));

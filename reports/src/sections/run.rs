@@ -73,12 +73,12 @@ pub(crate) fn run(doc: &mut Document, report: &RunReport, plugins: Plugins<'_>) 
         });
         for (index, one) in report.trials.iter().take(shown).enumerate() {
             doc.fold(format!("trial {}", one.number), index == 0, |doc| {
-                trial::trial(doc, one, system, false)
+                trial::trial(doc, one, system, false);
             });
         }
     }
     doc.section(Summary, "longest gap in responses, over all faults", |doc| {
-        faults::gaps(doc, report)
+        faults::gaps(doc, report);
     });
     if !doc.shows(Full) {
         warnings(doc, report);
@@ -88,7 +88,7 @@ pub(crate) fn run(doc: &mut Document, report: &RunReport, plugins: Plugins<'_>) 
         doc.table(Table::new(["name", "value"], rows).layout(Layout::Words));
     });
     doc.section(Full, "method", |doc| {
-        doc.definitions(METHOD.iter().chain(subject.run_method).copied())
+        doc.definitions(METHOD.iter().chain(subject.run_method).copied());
     });
     doc.section(Brief, "next steps", |doc| {
         let line = |label: &str, text: &String| Text::from(label).then_code(text);
@@ -188,7 +188,7 @@ fn warnings(doc: &mut Document, report: &RunReport) {
     };
     let heading = format!("warnings ({})", report.warnings.len());
     doc.section(Brief, heading, |doc| {
-        doc.warnings(report.warnings.iter().map(item))
+        doc.warnings(report.warnings.iter().map(item));
     });
 }
 

@@ -56,7 +56,7 @@ pub(super) fn trial(doc: &mut Document, trial: &TrialReport, system: &dyn Sectio
     system.trial(doc, Slot::BeforeFaults, trial);
     if let Some(summary) = &trial.workload {
         doc.section(Summary, "scaling of the workload", |doc| {
-            workload::workload(doc, summary, &time)
+            workload::workload(doc, summary, &time);
         });
     }
     doc.section(Brief, format!("faults ({})", trial.faults.len()), |doc| {

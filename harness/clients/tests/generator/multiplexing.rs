@@ -77,7 +77,7 @@ fn get(options: &Options, paths: &[&str], gap: Duration) -> Vec<Sent> {
     for (n, path) in (0..).zip(paths) {
         let request = format!("GET {path} HTTP/1.1\r\nHost: shop\r\n\r\n");
         requests.push(n.into(), gap * n, |bytes| {
-            bytes.extend_from_slice(request.as_bytes())
+            bytes.extend_from_slice(request.as_bytes());
         });
     }
     run(options, &requests, &Control::new(0).unwrap())
@@ -177,9 +177,9 @@ fn a_connection_that_stays_silent_for_a_whole_timeout_is_replaced() {
         let mut held = Vec::new();
         let (address, opened) = serve(100, move |stream| {
             if stream.path == "/hang" {
-                held.push(stream)
+                held.push(stream);
             } else {
-                stream.ok()
+                stream.ok();
             }
             true
         });
@@ -288,7 +288,7 @@ fn a_busy_connection_is_drained_for_a_run_that_has_none() {
     let (mut endless, control) = (RequestList::new(), Control::new(0).unwrap());
     for n in 0..60_000 {
         endless.push(n.into(), Duration::from_millis(5) * n, |bytes| {
-            bytes.extend_from_slice(b"GET / HTTP/1.1\r\nHost: shop\r\n\r\n")
+            bytes.extend_from_slice(b"GET / HTTP/1.1\r\nHost: shop\r\n\r\n");
         });
     }
     std::thread::scope(|scope| {

@@ -131,7 +131,7 @@ impl Reader {
             match reader.entry(&entry.key) {
                 _ if reader.key(&entry.key).is_none() => reader.unknown(entry, section, diagnostics),
                 Some(first) if first.key != entry.key => {
-                    diagnostics.same_key(&entry.key_place, &first.key, &entry.key)
+                    diagnostics.same_key(&entry.key_place, &first.key, &entry.key);
                 }
                 _ => {}
             }

@@ -123,19 +123,7 @@ pub(super) fn read(
     };
     let faults;
     (faults, places.faults) = fault_tables.iter().filter_map(read_fault).unzip();
-    // Invalid faults still count as known names, so that one mistake is reported once.
-    let fault_names: Vec<&str> = keys
-        .fault
-        .iter()
-        .filter_map(|table| table.node("name")?.text())
-        .collect();
-    let mut expectations = Vec::new();
-    for table in &keys.expect {
-        if let Some(expectation) = expect::read(table, &fault_names, &format.metrics(), diagnostics) {
-            places.expectations.push(table.place_of("that"));
-            expectations.push(expectation);
-        }
-    }
+    let expectations = read_expectations(&keys.expect, &keys.fault, format, &mut places, diagnostics);
     let plugin = format.plugin.filter(|_| service.is_none());
     let compare = keys.compare.map(|table| {
         let scope = Scope::new(FileKeys::SECTION, &format.additions);
@@ -172,6 +160,26 @@ pub(super) fn read(
     }
     validate::check(&experiment, format, &places, diagnostics);
     Some(experiment)
+}
+
+fn read_expectations(
+    tables: &[Reader],
+    faults: &[Reader],
+    format: &Format,
+    places: &mut Places,
+    diagnostics: &mut Diagnostics,
+) -> Vec<crate::expect::Expectation> {
+    // Invalid faults still count as known names, so that one mistake is reported once.
+    let names: Vec<&str> = faults
+        .iter()
+        .filter_map(|table| table.node("name")?.text())
+        .collect();
+    let read = |table: &Reader| {
+        let expectation = expect::read(table, &names, &format.metrics(), diagnostics)?;
+        places.expectations.push(table.place_of("that"));
+        Some(expectation)
+    };
+    tables.iter().filter_map(read).collect()
 }
 
 fn read_loads(

@@ -133,7 +133,7 @@ keys! {
         /// Reads are then checked too.
         writes: Option<Write>;
         /// Declares that `request` reads a key: `{ key = "{{ row.key }}", value = "json('$.value')" }`.
-        reads: Option<Read>;
+        reads: Option<ReadKeys>;
         /// Extracts the id of what `request` created from the response: `json('$.id')`, `header('location')`. Checks with
         /// `when = "after"` use it as `{{ captured }}`. At most 1,024 characters.
         capture: Option<Check>;
@@ -165,7 +165,7 @@ keys! {
         value: Template;
     }
 
-    pub(crate) struct Read in "`reads`" {
+    pub(crate) struct ReadKeys in "`reads`" {
         /// The key that is read: `{{ row.key }}`.
         key: Template;
         /// Where the response has the value: `json('$.value')` or `body`.
@@ -224,7 +224,7 @@ impl RequestKeys {
                 key: key.clone(),
                 value: value.clone(),
             }),
-            (_, Some(Read { key, value })) => Some(Register::Reads {
+            (_, Some(ReadKeys { key, value })) => Some(Register::Reads {
                 key: key.clone(),
                 value: value.clone(),
             }),

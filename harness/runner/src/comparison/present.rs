@@ -71,7 +71,10 @@ fn link_runs(arms: &mut [Arm], directory: &Path) {
     }
 }
 
-/// Like [`conclude`], but prints nothing, and fails unless every trial can be read.
+/// Like [`conclude`], but prints nothing.
+///
+/// # Errors
+/// Unless every trial can be read and the files written.
 pub fn write_comparison(root: &Path, directory: &Path) -> Result<(Comparison, Vec<Arm>), String> {
     let describe = |missing: &[Missing]| {
         let all = missing

@@ -173,10 +173,10 @@ fn crash(plan: &Plan) -> Vec<FaultRecord> {
 
 /// Runs the experiment against the store, through the same code as a real trial.
 fn run(checkers: &Registry, design: &Design, behaviour: &Behaviour) -> (Judgement, Truth) {
-    let experiment = tally_config::parse(&design.text(), &crate::registry().format).unwrap();
+    let experiment = tally_config::parse(&design.text(), tally_faults::format()).unwrap();
     let (service, plan) = (
         experiment.service().unwrap(),
-        Plan::expand(&experiment, &crate::registry().format),
+        Plan::expand(&experiment, tally_faults::format()),
     );
     let loads = BoundLoads::at(
         &experiment,

@@ -178,7 +178,7 @@ impl PreparedRequest {
         let mut result = None;
         self.protocol
             .decode(&self.bound, response, took, &mut |decoded| {
-                result = Some(with(decoded))
+                result = Some(with(decoded));
             })?;
         result.ok_or_else(|| "the response cannot be decoded".to_owned())
     }

@@ -28,6 +28,28 @@ pub(crate) struct ReadBackCheck {
     pub(crate) within: Duration,
 }
 
+impl ReadBackCheck {
+    /// None if the check is on the response itself.
+    fn bind(
+        check: &tally_config::ServiceCheck,
+        service: &Service,
+        plan: &Plan,
+        scope: &Scope,
+        authority: &str,
+    ) -> Result<Option<Self>, Flaw> {
+        let Some(after) = &check.after else {
+            return Ok(None);
+        };
+        Ok(Some(Self {
+            name: check.name.clone(),
+            within: after.within.unwrap_or(plan.phases.drain),
+            request: PreparedRequest::new(&after.request, service, scope, authority)?,
+            that: check.that.bind(scope)?,
+            count: after.count.as_ref().map(|count| count.bind(scope)).transpose()?,
+        }))
+    }
+}
+
 /// The requests of one load, with everything resolved that is the same for all of them.
 #[derive(Debug)]
 pub(crate) struct BoundLoad {
@@ -139,7 +161,7 @@ fn holds<'a>(
 /// What the checkers have to examine of each load.
 pub fn contracts(experiment: &Experiment, service: &Service) -> Vec<LoadContract> {
     let loads = experiment.loads.iter().zip(&service.loads);
-    let contracts = loads.map(|(load, ask)| LoadContract {
+    let contracts = loads.map(|(load, spec)| LoadContract {
         name: load.name.clone(),
         has_checks: service.checks_of(&load.name, false).next().is_some(),
         reads_keys: matches!(ask.register, Some(Register::Reads { .. })),
@@ -195,7 +217,7 @@ impl BoundLoads {
             .zip(&service.loads)
             .zip(&plan.loads)
             .zip(inputs);
-        for (((load, ask), planned), input) in all {
+        for (((load, spec), planned), input) in all {
             let Input {
                 requests: templates,
                 rows,
@@ -215,7 +237,7 @@ impl BoundLoads {
                     bound.map_err(|flaw| flawed(&place(&format!("the check `{}`", check.name)), flaw));
                 Ok((check.name.clone(), bound?))
             });
-            let capture = ask
+            let capture = spec
                 .capture
                 .as_ref()
                 .map(|capture| capture.bind(&scope))
@@ -226,23 +248,8 @@ impl BoundLoads {
                 ..scope.clone()
             };
             let read_backs = service.checks_of(&load.name, true).filter_map(|check| {
-                let after = check.after.as_ref()?;
-                let wrong = |flaw| flawed(&place(&format!("the check `{}`", check.name)), flaw);
-                Some((|| {
-                    Ok(ReadBackCheck {
-                        name: check.name.clone(),
-                        within: after.within.unwrap_or(plan.phases.drain),
-                        request: PreparedRequest::new(&after.request, service, &later, authority)
-                            .map_err(wrong)?,
-                        that: check.that.bind(&later).map_err(wrong)?,
-                        count: after
-                            .count
-                            .as_ref()
-                            .map(|count| count.bind(&later))
-                            .transpose()
-                            .map_err(wrong)?,
-                    })
-                })())
+                let bound = ReadBackCheck::bind(check, service, plan, &later, authority).transpose()?;
+                Some(bound.map_err(|flaw| flawed(&place(&format!("the check `{}`", check.name)), flaw)))
             });
             let requests: Vec<PreparedRequest> = requests.collect::<Result<_, _>>()?;
             let mut read_backs: Vec<ReadBackCheck> = read_backs.collect::<Result<_, TrialError>>()?;
@@ -274,7 +281,7 @@ impl BoundLoads {
                 requests,
                 lines: templates.iter().map(Request::line).collect(),
                 checks,
-                register: match &ask.register {
+                register: match &spec.register {
                     None => None,
                     Some(register) => {
                         let bound = bind(register, &scope);

@@ -36,7 +36,7 @@ impl PlatformHistory {
     pub fn lines(trial: &TrialReader) -> Result<(Vec<HistoryLine>, Tail)> {
         let mut lines = Vec::new();
         let tail = read_history(&trial.history_path(), &[&Self], |line| {
-            lines.extend(line.downcast().cloned())
+            lines.extend(line.downcast().cloned());
         })?;
         Ok((lines, tail))
     }

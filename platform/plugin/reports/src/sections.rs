@@ -103,7 +103,7 @@ impl Sections for Platform {
                     reaction::of_trial(doc, trial);
                 });
                 doc.section(Detail::Summary, "the live HPA and its model", |doc| {
-                    live_hpa::section(doc, trial)
+                    live_hpa::section(doc, trial);
                 });
             }
             Slot::Faults => {
@@ -117,7 +117,7 @@ impl Sections for Platform {
                 .iter()
                 .for_each(|found| correctness::section(doc, found)),
             Slot::AfterCorrectness => doc.section(Detail::Full, "where tasks spend their time", |doc| {
-                layers::task_times(doc, trial)
+                layers::task_times(doc, trial);
             }),
         }
     }

@@ -158,12 +158,13 @@ impl Topic {
         let entry =
             catalog_entry(self.experiment).ok_or(format!("no `{}` in the catalog", self.experiment))?;
         let parse = |changes: &[(String, String)]| {
-            tally_platform_config::parse_live(entry.source, changes, &tally_runner::registry().format)
-                .map_err(|problems| {
+            tally_platform_config::parse_live(entry.source, changes, tally_platform_config::format()).map_err(
+                |problems| {
                     let messages: Vec<&str> =
                         problems.iter().map(|problem| problem.message.as_str()).collect();
                     format!("{}: {}", self.experiment, messages.join("; "))
-                })
+                },
+            )
         };
         let first_seed = parse(&[])?.seed;
         let baseline = self.baseline(is_simulated);
