@@ -205,7 +205,7 @@ fn what_cannot_be_read_is_reported_with_its_place() {
         (b"1,2\n3,4\n", "line 1: the first row has numbers where the names"),
         (
             b"PK\x03\x04....",
-            "a workbook or a ZIP archive; save the sheet as `CSV UTF-8`",
+            "a workbook or a ZIP archive, not text; save the sheet as `CSV UTF-8`",
         ),
         (
             b"a,b\n1,Z\xfcrich\n",

@@ -27,9 +27,9 @@ fn reader(file: &Path) -> Command {
 /// An agent with another plan, because it runs another version of the program, is refused by name before anything is sent.
 #[test]
 fn an_agent_with_another_plan_is_refused() {
-    let format = tally_config::Format::default();
-    let experiment = tally_config::parse(format.templates()[0].1, &format).unwrap();
-    let plan = Plan::expand(&experiment, &format);
+    let format = tally_faults::format();
+    let experiment = tally_config::parse(format.templates()[0].1, format).unwrap();
+    let plan = Plan::expand(&experiment, format);
     let folder = tempfile::tempdir().unwrap();
     let assignment = Assignment {
         experiment,

@@ -163,18 +163,18 @@ pub(super) fn read(
 }
 
 fn read_expectations(
-    tables: &[Reader],
+    tables: &[Table<ExpectKeys>],
     faults: &[Reader],
     format: &Format,
     places: &mut Places,
     diagnostics: &mut Diagnostics,
-) -> Vec<crate::expect::Expectation> {
+) -> Vec<expect::Expectation> {
     // Invalid faults still count as known names, so that one mistake is reported once.
     let names: Vec<&str> = faults
         .iter()
         .filter_map(|table| table.node("name")?.text())
         .collect();
-    let read = |table: &Reader| {
+    let read = |table: &Table<_>| {
         let expectation = expect::read(table, &names, &format.metrics(), diagnostics)?;
         places.expectations.push(table.place_of("that"));
         Some(expectation)
