@@ -136,7 +136,7 @@ pub(crate) fn leaves(entries: &[Entry]) -> Vec<(Vec<&str>, &Entry)> {
             Value::Table(inner) => leaves(inner),
             _ => vec![(Vec::new(), entry)],
         };
-        for (path, _) in below.iter_mut() {
+        for (path, _) in &mut below {
             path.insert(0, &entry.key);
         }
         found.extend(below);

@@ -164,7 +164,7 @@ pub fn contracts(experiment: &Experiment, service: &Service) -> Vec<LoadContract
     let contracts = loads.map(|(load, spec)| LoadContract {
         name: load.name.clone(),
         has_checks: service.checks_of(&load.name, false).next().is_some(),
-        reads_keys: matches!(ask.register, Some(Register::Reads { .. })),
+        reads_keys: matches!(spec.register, Some(Register::Reads { .. })),
         read_backs: service
             .checks_of(&load.name, true)
             .map(|check| ReadBackContract {
