@@ -124,15 +124,15 @@ fn a_dead_platform_resumes_only_with_the_same_settings() {
     ];
     for other in others {
         let refused = sandbox.tally(other).expect(2);
-        for told in [
+        for reported in [
             "that was made with protocol none, suite modern;",
             "`tally up --protocol none --suite modern` brings it back",
             "`tally down` removes it",
             "TALLY_STATE_DIR",
         ] {
             assert!(
-                refused.err.contains(told),
-                "{other:?}: {told} is not in {}",
+                refused.err.contains(reported),
+                "{other:?}: {reported} is not in {}",
                 refused.err
             );
         }

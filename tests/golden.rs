@@ -54,8 +54,8 @@ pub(crate) fn judged(
             eprintln!("{name}: the generator was late, so its times are not judged");
             continue;
         }
-        let said = done.expect(0).json();
-        match judge(&sandbox, &said["experiments"][0]["report"]["trials"][0]) {
+        let message = done.expect(0).json();
+        match judge(&sandbox, &message["experiments"][0]["report"]["trials"][0]) {
             Ok(()) => return,
             Err(wrong) => {
                 eprintln!("{name}: {wrong}");

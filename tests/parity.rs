@@ -68,7 +68,7 @@ fn tasks(trial: &TrialReader) -> BTreeMap<u64, Vec<String>> {
         Ok(())
     })
     .unwrap();
-    let told = |task: &CertifiedTask| {
+    let reported = |task: &CertifiedTask| {
         let CertifiedTask {
             job, outcome, set, ..
         } = task;
@@ -77,12 +77,12 @@ fn tasks(trial: &TrialReader) -> BTreeMap<u64, Vec<String>> {
         format!("{}: {what} = {outcome} on {set}", job.task.index)
     };
     let all = lines.concat().into_iter();
-    all.map(|line| (line.n, line.tasks.iter().map(told).collect()))
+    all.map(|line| (line.n, line.tasks.iter().map(reported).collect()))
         .collect()
 }
 
 /// All answers on one target, in the order of the plan.
-fn played(protocol: &str, dispatch: &str, target: &str) -> Vec<Decided> {
+fn result(protocol: &str, dispatch: &str, target: &str) -> Vec<Decided> {
     let sandbox = Sandbox::new();
     let file = sandbox.write("parity.toml", PLAN);
     let [protocol, dispatch] = [("protocol", protocol), ("dispatch", dispatch)]
@@ -132,8 +132,8 @@ fn the_simulated_world_decides_as_the_local_one() {
     ];
     in_turns(cases, |(protocol, dispatch)| {
         let (local, simulated) = (
-            played(protocol, dispatch, "local"),
-            played(protocol, dispatch, "sim"),
+            result(protocol, dispatch, "local"),
+            result(protocol, dispatch, "sim"),
         );
         let both = local.len().min(simulated.len());
         assert!(both >= 12, "{protocol}, {dispatch}: only {both} requests");

@@ -160,12 +160,12 @@ fn receive_all(queue: &Queue) -> BTreeSet<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn acknowledged_messages_survive_kill_9() {
     let directory = tempfile::tempdir().unwrap();
-    let (acknowledged, mut told) = watch::channel(BTreeSet::new());
+    let (acknowledged, mut reported) = watch::channel(BTreeSet::new());
     for round in 0..3 {
         let mut server = Server::start(directory.path());
         let queue = server.queue();
         let gone = Arc::new(AtomicBool::new(false));
-        let enough = told.borrow().len() + 100 * (round + 1);
+        let enough = reported.borrow().len() + 100 * (round + 1);
         let senders: Vec<_> = (0..4)
             .map(|sender| {
                 let name = format!("{round}-{sender}");
@@ -173,7 +173,10 @@ async fn acknowledged_messages_survive_kill_9() {
                 tokio::task::spawn_blocking(move || send_forever(queue, name, acknowledged, gone))
             })
             .collect();
-        told.wait_for(|told| told.len() >= enough).await.unwrap();
+        reported
+            .wait_for(|reported| reported.len() >= enough)
+            .await
+            .unwrap();
         gone.store(true, Ordering::SeqCst);
         server.kill();
         for sender in senders {
@@ -181,8 +184,8 @@ async fn acknowledged_messages_survive_kill_9() {
         }
         let again = Server::start(directory.path());
         let found = receive_all(&again.queue());
-        let told = told.borrow();
-        let lost: Vec<_> = told.difference(&found).collect();
+        let reported = reported.borrow();
+        let lost: Vec<_> = reported.difference(&found).collect();
         assert!(
             lost.is_empty(),
             "acknowledged and lost in round {round}: {lost:?}"

@@ -192,8 +192,8 @@ fn a_fault_pauses_the_dispatcher_of_the_report() {
         resumed[0] - paused[0] >= 1_000_000_000,
         "the dispatcher woke up early"
     );
-    let told = moments(&events, "fault_taken");
-    assert!(told[0] <= paused[0], "the pause is the bus's doing");
+    let reported = moments(&events, "fault_taken");
+    assert!(reported[0] <= paused[0], "the pause is the bus's doing");
 }
 
 /// A burst makes the platform grow. With the threshold policy it shrinks again, after each set was drained; with the

@@ -107,7 +107,7 @@ fn a_call_takes_what_waits_for_the_period() {
     let sandbox = Sandbox::new();
     let (mut child, state) = up(&sandbox);
     let (gateway, scheduler) = (GatewayClient::of(&sandbox), Scheduler::of(&state));
-    let asked = |path: &str| gateway.exchange("GET", path, "text/plain", "").json();
+    let requested = |path: &str| gateway.exchange("GET", path, "text/plain", "").json();
     let accepted = |key: &str, expression: &str| {
         let reply = gateway.submit(key, expression);
         assert_eq!(reply.status, 202, "{}", reply.text());
@@ -118,7 +118,7 @@ fn a_call_takes_what_waits_for_the_period() {
         let path = accepted(key, "1+2");
         let answer = until("an answer", || {
             scheduler.trigger();
-            Some(asked(&path)).filter(|answer| answer["status"] == "done")
+            Some(requested(&path)).filter(|answer| answer["status"] == "done")
         });
         assert_eq!(answer["value"], "3");
     }
@@ -126,7 +126,7 @@ fn a_call_takes_what_waits_for_the_period() {
     let path = accepted("four", "(1+2)*3");
     until("the request in hand", || (scheduler.trigger() == 1).then_some(()));
     assert_eq!(scheduler.trigger(), 1);
-    assert_eq!(asked(&path)["status"], "pending");
+    assert_eq!(requested(&path)["status"], "pending");
     sandbox.tally(&["down"]).expect(0);
     assert!(child.wait().unwrap().success());
     sandbox.is_deserted();

@@ -99,10 +99,10 @@ fn agents_together_send_the_plan_once() {
         "{sent:?}"
     );
     sandbox.tally(&["check", "latest"]).expect(0);
-    let told = sandbox.tally(&["report", "latest"]).expect(0).out;
+    let reported = sandbox.tally(&["report", "latest"]).expect(0).out;
     assert!(
-        told.contains("of the 3 that reported theirs") && told.contains("agent 2: "),
-        "{told}"
+        reported.contains("of the 3 that reported theirs") && reported.contains("agent 2: "),
+        "{reported}"
     );
     sandbox.is_deserted();
 }
@@ -183,11 +183,11 @@ check = [{ name = "kept", when = "after", request = "GET /orders/{{ n }}", that 
     let environment = [("SHOP", "east".as_ref()), ("DOOR", "2".as_ref())];
     let done = sandbox.start_with(&line, &environment).wait().expect(4);
     assert!(done.out.contains("of 20 acknowledged, 1 lost"), "{}", done.out);
-    let asked = server.requests();
+    let requested = server.requests();
     for n in 0..20 {
         let start = format!("PUT /{n}/{}/east2 ", ["ann", "bob"][n % 2]);
         assert_eq!(
-            asked.iter().filter(|one| one.starts_with(&start)).count(),
+            requested.iter().filter(|one| one.starts_with(&start)).count(),
             1,
             "{start}"
         );

@@ -94,8 +94,11 @@ fn every_trial_has_its_interval_logs() {
 fn a_planned_request_missing_from_the_history_is_detected() {
     let sandbox = stored();
     forget_a_request(&sandbox);
-    let told = sandbox.tally(&["check", "latest"]).expect(3).out;
-    assert!(told.contains("1 planned request(s) have no line"), "{told}");
+    let reported = sandbox.tally(&["check", "latest"]).expect(3).out;
+    assert!(
+        reported.contains("1 planned request(s) have no line"),
+        "{reported}"
+    );
     let written = std::fs::read(sandbox.path("runs/small/latest/check.json")).unwrap();
     let written: Value = serde_json::from_slice(&written).unwrap();
     assert_eq!(written[0]["gaps"]["unrecorded"], 1);
@@ -126,8 +129,8 @@ fn an_unfinished_run_is_no_pass() {
         if status == "interrupted" {
             change(&sandbox, "run.json", |run| run["status"] = status.into());
         }
-        let told = sandbox.tally(&["check", "latest"]).expect(3).out;
-        assert!(told.contains(words), "{told}");
+        let reported = sandbox.tally(&["check", "latest"]).expect(3).out;
+        assert!(reported.contains(words), "{reported}");
         let document = sandbox.tally(&["check", "latest", "--json"]).expect(3).json();
         assert_eq!(document["runs"][0]["status"], status);
         assert_eq!(document["runs"][0]["trials"][0]["safety"], "clean");
@@ -139,13 +142,13 @@ fn an_unfinished_run_is_no_pass() {
 fn missing_files_are_named() {
     let sandbox = stored();
     std::fs::remove_dir_all(sandbox.path("runs/small/latest/trials/0002")).unwrap();
-    let told = sandbox.tally(&["check", "latest"]).expect(3).out;
-    assert!(told.contains("1 of its 2 trials have a record"), "{told}");
+    let reported = sandbox.tally(&["check", "latest"]).expect(3).out;
+    assert!(reported.contains("1 of its 2 trials have a record"), "{reported}");
 
     let sandbox = stored();
     std::fs::remove_file(sandbox.path("runs/small/latest/plan.json")).unwrap();
-    let told = sandbox.tally(&["check", "latest"]).expect(3).out;
-    assert!(told.contains("plan.json"), "{told}");
+    let reported = sandbox.tally(&["check", "latest"]).expect(3).out;
+    assert!(reported.contains("plan.json"), "{reported}");
 }
 
 /// If the harness was killed, missing lines prove nothing; a wrong answer in the record does.

@@ -55,7 +55,7 @@ fn an_arm_that_cannot_start_ends_the_comparison() {
 fn bad_arms_are_refused_before_anything_runs() {
     let sandbox = Sandbox::new();
     let file = sandbox.write("small.toml", SMALL);
-    for (arms, more, told) in [
+    for (arms, more, reported) in [
         ("hpa-cpu", vec![], "needs a cluster"),
         ("kubelet,whole", vec![], "`kubelet`"),
         (
@@ -73,7 +73,7 @@ fn bad_arms_are_refused_before_anything_runs() {
         let mut arguments = vec!["run", &file, "--against", arms];
         arguments.extend(more);
         let done = sandbox.tally(&arguments).expect(2);
-        assert!(done.err.contains(told), "{arms}: {}", done.err);
+        assert!(done.err.contains(reported), "{arms}: {}", done.err);
     }
     assert!(sandbox.files("runs").is_empty());
 }
@@ -223,15 +223,15 @@ fn a_comparison_names_the_arm_that_failed() {
         "--trials",
         "2",
     ];
-    let told = sandbox.tally(&line).expect(1).out;
-    let words = told.split_whitespace().collect::<Vec<_>>().join(" ");
+    let reported = sandbox.tally(&line).expect(1).out;
+    let words = reported.split_whitespace().collect::<Vec<_>>().join(" ");
     for part in [
         "failed in all 2 trials p90(latency) < 1s on fixed-1 p90(latency) = ",
         "held p90(latency) < 1s on fixed-3",
     ] {
-        assert!(words.contains(part), "{part}: {told}");
+        assert!(words.contains(part), "{part}: {reported}");
     }
-    let way = told
+    let way = reported
         .lines()
         .find_map(|line| line.trim().strip_prefix("see "))
         .unwrap();
@@ -254,8 +254,8 @@ fn a_comparison_names_the_arm_that_failed() {
         marked.contains("failed in all 2 trials | p90(latency) &lt; 1s"),
         "{marked}"
     );
-    let told = sandbox.tally(&["compare", "latest", "--json"]).expect(0).json();
-    let outcome = &told["comparison"]["expectations"][1]["arms"][0][0];
+    let reported = sandbox.tally(&["compare", "latest", "--json"]).expect(0).json();
+    let outcome = &reported["comparison"]["expectations"][1]["arms"][0][0];
     assert_eq!(outcome["held"], false, "{outcome}");
     // Compared elsewhere, the links lead to the same pages.
     sandbox
@@ -312,8 +312,8 @@ fn compare_alone_takes_what_was_run_last() {
         .tally(&[&run[..], &["--set", "platform.scaler=fixed-2"]].concat())
         .expect(0);
     let two = sandbox.tally(&["compare", "--json"]).expect(0).json();
-    let labels = |told: &Value| -> Vec<String> {
-        let arms = told["comparison"]["arms"].as_array().unwrap();
+    let labels = |reported: &Value| -> Vec<String> {
+        let arms = reported["comparison"]["arms"].as_array().unwrap();
         arms.iter()
             .map(|arm| format!("{}: {}", arm["label"], arm["scaler"]).replace('"', ""))
             .collect()

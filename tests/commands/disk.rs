@@ -60,12 +60,12 @@ fn a_disk_that_nobody_wrote_to_proves_nothing() {
     }
     let _turn = service_turn();
     let sandbox = Sandbox::new();
-    for (kind, told) in [
+    for (kind, reported) in [
         ("disk-fail", "did not sync"),
         ("power-loss", "had written nothing"),
     ] {
         let done = sandbox.tally(&["run", &reader(&sandbox, kind, 1)]).expect(3);
-        assert!(done.out.contains(told), "{}", done.out);
+        assert!(done.out.contains(reported), "{}", done.out);
     }
 }
 

@@ -32,9 +32,9 @@ fn a_simulated_trial_that_cannot_be_recorded_ends_with_5() {
     let sandbox = Sandbox::new();
     let flags = ["--target", "sim", "--set", "platform.protocol=pbft"];
     let done = limited(&sandbox, Some(8), &flags).output().unwrap();
-    let told = String::from_utf8_lossy(&done.stderr);
-    assert_eq!(done.status.code(), Some(5), "{told}");
-    assert!(told.contains("the trial could not be recorded"), "{told}");
+    let reported = String::from_utf8_lossy(&done.stderr);
+    assert_eq!(done.status.code(), Some(5), "{reported}");
+    assert!(reported.contains("the trial could not be recorded"), "{reported}");
 }
 
 /// The same on real processes, during the load; the platform is stopped.
@@ -57,11 +57,11 @@ fn a_trial_whose_disk_is_full_ends_with_5_and_leaves_nothing() {
         maximum: None,
     };
     prlimit(Pid::from_raw(job.id() as i32), Resource::Fsize, none).unwrap();
-    let told: Vec<String> = lines.map(Result::unwrap).collect();
-    assert_eq!(job.wait().unwrap().code(), Some(5), "{told:#?}");
-    let named = told
+    let reported: Vec<String> = lines.map(Result::unwrap).collect();
+    assert_eq!(job.wait().unwrap().code(), Some(5), "{reported:#?}");
+    let named = reported
         .iter()
         .any(|line| line.contains("the trial could not be recorded"));
-    assert!(named, "{told:#?}");
+    assert!(named, "{reported:#?}");
     sandbox.is_deserted();
 }

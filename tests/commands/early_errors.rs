@@ -126,8 +126,8 @@ fn a_comparison_in_a_file_is_not_ignored() {
         own.contains("trial 6, seed") && own.contains("trial 2, seed"),
         "{own}"
     );
-    let told = sandbox.tally(&["explain", "small.toml"]).expect(0).out;
-    assert!(told.contains("6 trials of each of 2 arms"), "{told}");
+    let reported = sandbox.tally(&["explain", "small.toml"]).expect(0).out;
+    assert!(reported.contains("6 trials of each of 2 arms"), "{reported}");
     let named = plan(&["--against", "kpa", "--trials", "1"]);
     assert!(named.contains("on 2 arms: kpa, fixed-1"), "{named}");
     assert!(!plan(&["--no-compare"]).contains("arms"));
@@ -192,10 +192,14 @@ fn the_files_of_an_experiment_are_validated() {
         );
         sandbox.write("orders.toml", &text)
     };
-    let told = sandbox.tally(&["validate", &orders("user")]).expect(2);
-    assert!(told.err.contains("users.csv cannot be read"), "{}", told.err);
+    let reported = sandbox.tally(&["validate", &orders("user")]).expect(2);
+    assert!(
+        reported.err.contains("users.csv cannot be read"),
+        "{}",
+        reported.err
+    );
     sandbox.write("users.csv", "user\nann\n");
     sandbox.tally(&["validate", &orders("user")]).expect(0);
-    let told = sandbox.tally(&["validate", &orders("name")]).expect(2);
-    assert!(told.err.contains("no column `name`"), "{}", told.err);
+    let reported = sandbox.tally(&["validate", &orders("name")]).expect(2);
+    assert!(reported.err.contains("no column `name`"), "{}", reported.err);
 }

@@ -74,11 +74,11 @@ fn an_expectation_that_aborts_ends_the_trial() {
         let names: Vec<_> = faults.iter().map(|fault| fault["name"].clone()).collect();
         assert_eq!(names, ["early"], "{target}");
         assert!(faults[0]["healed"]["at"].is_u64(), "{target}: {}", faults[0]);
-        let told = warning(&done);
-        assert!(told.contains("trial 1: stopped at "), "{target}: {told}");
+        let reported = warning(&done);
+        assert!(reported.contains("trial 1: stopped at "), "{target}: {reported}");
         assert!(
-            told.contains(&format!("`{that}` (measure) did not hold for ")),
-            "{target}: {told}"
+            reported.contains(&format!("`{that}` (measure) did not hold for ")),
+            "{target}: {reported}"
         );
         let document = report(&done);
         assert_eq!(document["verdict"], "FAIL", "{target}");
@@ -103,12 +103,12 @@ fn an_unhealthy_platform_gets_no_fault() {
         );
         let (done, faults) = stopped(&sandbox, &expectation, target, 6);
         assert!(faults.is_empty(), "{target}: {faults:?}");
-        let told = warning(&done);
+        let reported = warning(&done);
         let metric = that.split(' ').next().unwrap();
         let reason = format!(
             "nothing was injected: `{that}` (before) does not hold before the first fault: {metric} = "
         );
-        assert!(told.contains(&reason), "{target}: {told}");
+        assert!(reported.contains(&reason), "{target}: {reported}");
         assert_eq!(report(&done)["verdict"], "SETUP FAILED", "{target}");
         assert!(done.err.contains(&reason), "{target}: {}", done.err);
         sandbox.is_deserted();

@@ -23,8 +23,8 @@ fn an_experiment_may_be_saved_by_windows() {
     let old: Vec<u8> = old.into_iter().filter(|byte| *byte != 0xc3).collect();
     std::fs::write(sandbox.path("old.toml"), old).unwrap();
     let refused = sandbox.tally(&["validate", "old.toml"]).expect(2);
-    for told in ["old.toml: line 4", "not UTF-8", "save the file as UTF-8"] {
-        assert!(refused.err.contains(told), "{told}: {}", refused.err);
+    for reported in ["old.toml: line 4", "not UTF-8", "save the file as UTF-8"] {
+        assert!(refused.err.contains(reported), "{reported}: {}", refused.err);
     }
 }
 

@@ -56,7 +56,7 @@ fn a_fault_that_is_not_proven_is_inconclusive() {
              [[fault]]\nname = \"f\"\nat = \"1s\"\nfor = \"500ms\"\n{fault}\n"
         )
     };
-    for (fault, told) in [
+    for (fault, reported) in [
         ("kind = \"command\"\ndo = [\"true\"]", "it has no `proof`"),
         (
             "kind = \"slow\"\nloss = 0.0001\nway = \"there\"",
@@ -65,7 +65,7 @@ fn a_fault_that_is_not_proven_is_inconclusive() {
     ] {
         let file = sandbox.write("x.toml", &experiment(fault));
         let done = sandbox.tally(&["run", &file]).expect(3);
-        assert!(done.out.contains(told), "{}", done.out);
+        assert!(done.out.contains(reported), "{}", done.out);
     }
 }
 
@@ -108,7 +108,7 @@ fn faults_apply_to_a_service_behind_a_url() {
 #[test]
 fn faults_of_a_schedule_never_overlap() {
     let sandbox = Sandbox::new();
-    let play = |measure: &str, times: &str| {
+    let execute = |measure: &str, times: &str| {
         let turns = format!("schedule = \"s\"\nat = \"0s\"\n{times}");
         let text = format!(
             "version = 1\nname = \"x\"\nphases = {{ measure = \"{measure}\", drain = \"60s\" }}\n\
@@ -125,8 +125,8 @@ fn faults_of_a_schedule_never_overlap() {
             "--json",
         ])
     };
-    let told = play("6s", "for = \"1s\"\nevery = \"3s\"").expect(0).json();
-    let faults = told["experiments"][0]["report"]["trials"][0]["faults"]
+    let reported = execute("6s", "for = \"1s\"\nevery = \"3s\"").expect(0).json();
+    let faults = reported["experiments"][0]["report"]["trials"][0]["faults"]
         .as_array()
         .unwrap();
     let mut hit: Vec<&str> = faults
@@ -135,7 +135,7 @@ fn faults_of_a_schedule_never_overlap() {
         .collect();
     hit.sort_unstable();
     assert_eq!((hit[0].matches("add-1/").count(), hit[1]), (3, "mul-1/replica-0"));
-    let hurried = play("1s", "for = \"10ms\"\nevery = \"20ms\"").expect(3);
+    let hurried = execute("1s", "for = \"10ms\"\nevery = \"20ms\"").expect(3);
     assert!(
         hurried.out.contains("of its schedule was not over"),
         "{}",

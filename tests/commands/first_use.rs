@@ -8,18 +8,18 @@ use super::program::{Sandbox, turn};
 #[test]
 fn the_catalog_needs_no_checkout() {
     let sandbox = Sandbox::new();
-    let told = sandbox.tally(&["validate", "burst", "smoke"]).expect(0).out;
+    let reported = sandbox.tally(&["validate", "burst", "smoke"]).expect(0).out;
     assert!(
-        told.contains("ok     burst") && told.contains("ok     smoke"),
-        "{told}"
+        reported.contains("ok     burst") && reported.contains("ok     smoke"),
+        "{reported}"
     );
-    let told = sandbox.tally(&["explain", "burst"]).expect(0).out;
+    let reported = sandbox.tally(&["explain", "burst"]).expect(0).out;
     assert!(
-        told.contains("Load patterns") && told.contains("Timeline of one trial"),
-        "{told}"
+        reported.contains("Load patterns") && reported.contains("Timeline of one trial"),
+        "{reported}"
     );
-    let told = sandbox.tally(&["run", "burst", "--dry-run"]).expect(0).out;
-    assert!(told.starts_with("burst: "), "{told}");
+    let reported = sandbox.tally(&["run", "burst", "--dry-run"]).expect(0).out;
+    assert!(reported.starts_with("burst: "), "{reported}");
     let unknown = sandbox.tally(&["run", "brust"]).expect(2).err;
     for part in [
         "no file `brust`",
@@ -226,12 +226,13 @@ fn latest_has_one_meaning() {
         .to_owned();
     for command in ["report", "check"] {
         for name in ["latest", "small/latest", "small"] {
-            let told = sandbox.tally(&[command, name]).expect(0);
+            let reported = sandbox.tally(&[command, name]).expect(0);
             assert!(
-                told.err
+                reported
+                    .err
                     .contains(&format!("`{name}` is the comparison {directory}")),
                 "{}",
-                told.err
+                reported.err
             );
         }
     }
@@ -304,9 +305,9 @@ fn audit_all_verifies_every_certificate() {
 /// Words that reports use are explained, too.
 #[test]
 fn words_of_the_glossary_are_explained() {
-    let told = Sandbox::new().tally(&["explain", "void"]).expect(0).out;
+    let reported = Sandbox::new().tally(&["explain", "void"]).expect(0).out;
     assert!(
-        told.contains("its timings do not count") && !told.contains(".md"),
-        "{told}"
+        reported.contains("its timings do not count") && !reported.contains(".md"),
+        "{reported}"
     );
 }

@@ -160,7 +160,7 @@ pub(crate) fn commands(page: &str) -> Vec<String> {
 }
 
 /// The result of a call for comparisons: exit code and output.
-fn said(Done { code, out, err, .. }: Done) -> (i32, String, String) {
+fn message(Done { code, out, err, .. }: Done) -> (i32, String, String) {
     let is_time = |word: &str| word.trim_matches(['(', ')', ',', ';']).parse::<f64>().is_ok();
     let timeless = |text: String| {
         text.split_whitespace()
@@ -204,15 +204,15 @@ fn every_flag_acts_or_is_refused() {
     for (command, flag, proof) in FLAGS {
         match proof {
             Changes(line, more) => {
-                let without = said(sandbox.tally(line));
+                let without = message(sandbox.tally(line));
                 assert_eq!(
                     without,
-                    said(sandbox.tally(line)),
+                    message(sandbox.tally(line)),
                     "{line:?} is not the same twice"
                 );
                 assert_ne!(
                     without,
-                    said(sandbox.tally(&[*line, *more].concat())),
+                    message(sandbox.tally(&[*line, *more].concat())),
                     "{command} --{flag}"
                 );
             }

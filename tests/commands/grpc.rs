@@ -102,9 +102,9 @@ fn a_refusal_has_its_reason() {
     let changes = changes.iter().flat_map(|change| ["--set", change]);
     let words: Vec<&str> = ["run", &file].into_iter().chain(changes).collect();
     let done = sandbox.tally(&words);
-    let told = "the status is FAILED_PRECONDITION: nobody is paid for an order: 100 %";
+    let reported = "the status is FAILED_PRECONDITION: nobody is paid for an order: 100 %";
     assert!(
-        done.out.contains("refused: request") && done.out.contains(told),
+        done.out.contains("refused: request") && done.out.contains(reported),
         "{}{}",
         done.out,
         done.err
@@ -151,8 +151,8 @@ fn a_run_keeps_what_its_service_imports() {
         .env_remove("TALLY_RUNS_DIR")
         .output()
         .unwrap();
-    let told = String::from_utf8_lossy(&again.stdout);
-    assert!(told.contains(" 0 lost"), "{told}");
+    let reported = String::from_utf8_lossy(&again.stdout);
+    assert!(reported.contains(" 0 lost"), "{reported}");
 }
 
 /// Runs `tally load` on a method, with the extra flags `more`.
@@ -177,7 +177,7 @@ fn invalid_calls_are_reported() {
     sandbox.write("orders.proto", shop::PROTO);
     let server = MockServer::on("127.0.0.1:0", |_| response("400 Bad Request", "", b""));
     let at = |method: &str| format!("grpc://{}/{method}", server.address);
-    for (method, body, told) in [
+    for (method, body, reported) in [
         ("shop.Orders/Crate", "{}", "did you mean `Create`?"),
         ("shop.Order/Create", "{}", "did you mean `shop.Orders`?"),
         ("shop.Orders/Watch", "{}", "is a stream of messages"),
@@ -190,7 +190,7 @@ fn invalid_calls_are_reported() {
         ("shop.Orders/Create", r#"{"amount": 1"#, "it is not JSON"),
     ] {
         let done = call(&sandbox, &at(method), &["-d", body]).expect(2);
-        assert!(done.err.contains(told), "{method} {body}: {}", done.err);
+        assert!(done.err.contains(reported), "{method} {body}: {}", done.err);
     }
     let url = at("shop.Orders/Create");
     let done = call(&sandbox, &url, &["--check", "status == 200"]).expect(2);

@@ -38,7 +38,7 @@ fn a_recording_is_imported_and_run_without_its_secrets() {
         .flat_map(u16::to_le_bytes)
         .collect();
     std::fs::write(sandbox.path("Shop 1.har"), wide).unwrap();
-    let told = sandbox
+    let reported = sandbox
         .tally(&[
             "import",
             "Shop 1.har",
@@ -56,7 +56,7 @@ fn a_recording_is_imported_and_run_without_its_secrets() {
         "https://cdn.example (1)",
         ". ./shop.env",
     ] {
-        assert!(told.err.contains(part), "{part}: {}", told.err);
+        assert!(reported.err.contains(part), "{part}: {}", reported.err);
     }
     let file = std::fs::read_to_string(sandbox.path("shop.toml")).unwrap();
     assert!(
@@ -78,8 +78,8 @@ fn a_recording_is_imported_and_run_without_its_secrets() {
     );
     let run = sandbox.start_with(&["run", "shop.toml"], &[("COOKIE", Path::new("id=it's"))]);
     run.wait().expect_of_run(0);
-    let asked = server.requests();
-    let posted = asked
+    let requested = server.requests();
+    let posted = requested
         .iter()
         .find(|request| request.starts_with("POST /cart "))
         .unwrap();
@@ -126,14 +126,16 @@ fn a_curl_command_becomes_a_load() {
         "form.txt",
         "# upload\ncurl http://127.0.0.1:80/ \\\n  -F 'a=@b'\n",
     );
-    let told = sandbox.tally(&["import", &file]).expect(2);
+    let reported = sandbox.tally(&["import", &file]).expect(2);
     assert!(
-        told.err.contains("form.txt: line 3: `--form` is not taken over"),
+        reported
+            .err
+            .contains("form.txt: line 3: `--form` is not taken over"),
         "{}",
-        told.err
+        reported.err
     );
     for flags in [["--minutes", "5"], ["--host", "other"]] {
-        let told = sandbox.tally(&["import", &experiment.replace(".toml", ".txt"), flags[0], flags[1]]);
-        assert_eq!(told.code, 2, "{flags:?}: {}", told.err);
+        let reported = sandbox.tally(&["import", &experiment.replace(".toml", ".txt"), flags[0], flags[1]]);
+        assert_eq!(reported.code, 2, "{flags:?}: {}", reported.err);
     }
 }

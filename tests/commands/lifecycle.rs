@@ -103,13 +103,13 @@ fn a_platform_lives_from_up_to_down() {
 
     // Results would be recorded under the wrong settings, so each differing one is named before anything is sent.
     let other = sandbox.tally(&["run", &small, "--attach", "--set", "platform.task_timeout=3s"]);
-    let told = other.expect(2).err;
+    let reported = other.expect(2).err;
     for differs in [
         "scaler: threshold runs, the experiment asks for fixed-1",
         "task_timeout: 5s runs, the experiment asks for 3s",
         "leave out --attach",
     ] {
-        assert!(told.contains(differs), "`{differs}` is not in\n{told}");
+        assert!(reported.contains(differs), "`{differs}` is not in\n{reported}");
     }
     assert!(
         !std::fs::exists(sandbox.path("runs")).unwrap(),

@@ -37,8 +37,12 @@ fn redirects_are_followed_when_enabled() {
         &["-L", "--check", "status == 200 && body == 'here'"],
     )
     .expect_of_run(0);
-    let told = load(&sandbox, &format!("http://{}/away", server.address), &["-L"]).expect(3);
-    assert!(told.out.contains("could not be evaluated"), "{}", told.out);
+    let reported = load(&sandbox, &format!("http://{}/away", server.address), &["-L"]).expect(3);
+    assert!(
+        reported.out.contains("could not be evaluated"),
+        "{}",
+        reported.out
+    );
     assert!(elsewhere.requests().is_empty());
 }
 
@@ -63,8 +67,8 @@ fn a_server_is_reached_by_any_name() {
         load(&sandbox, &url, &["--connect-to", &place]).expect_of_run(0);
     }
     assert!(first.requests().is_empty() && !second.requests().is_empty());
-    let told = load(&sandbox, &url, &["--connect-to", "nowhere"]).expect(2);
-    assert!(told.err.contains("HOST:PORT"), "{}", told.err);
+    let reported = load(&sandbox, &url, &["--connect-to", "nowhere"]).expect(2);
+    assert!(reported.err.contains("HOST:PORT"), "{}", reported.err);
     if std::net::TcpListener::bind("[::1]:0").is_err() {
         return super::program::skip("there is no IPv6");
     }
@@ -97,11 +101,11 @@ fn responses_are_decoded() {
     let is_ann = ["--check", "json('$.user') == 'ann'"];
     load(&sandbox, &url("/packed"), &is_ann).expect_of_run(0);
     for (path, reason, code) in [("/damaged", "not valid gzip", 3), ("/", "not JSON", 1)] {
-        let told = load(&sandbox, &url(path), &is_ann).expect(code);
-        assert!(told.out.contains(reason), "{path}: {}", told.out);
+        let reported = load(&sandbox, &url(path), &is_ann).expect(code);
+        assert!(reported.out.contains(reason), "{path}: {}", reported.out);
     }
-    let told = load(&sandbox, &url("/long"), &[]).expect(3);
-    assert!(told.out.contains("max_response"), "{}", told.out);
+    let reported = load(&sandbox, &url("/long"), &[]).expect(3);
+    assert!(reported.out.contains("max_response"), "{}", reported.out);
     let file = sandbox.path("long.toml").display().to_string();
     load(&sandbox, &url("/long"), &["--save", &file]).expect(0);
     let longer = "target.max_answer=\"4MiB\"";
@@ -117,7 +121,7 @@ fn bad_input_is_reported_with_its_location() {
     let good = sandbox.write("users.csv", "user,age\nann,31\nbob,42\n");
     let broken = sandbox.write("broken.csv", "user,age\nann,31\nbob,42,7\n");
     let user = url("{{ row.user }}");
-    for (words, told) in [
+    for (words, reported) in [
         (vec![url("{{ nope }}")], "`nope` names nothing"),
         (vec![user.clone()], "there is no column `user`"),
         (
@@ -131,12 +135,12 @@ fn bad_input_is_reported_with_its_location() {
         ),
         (
             vec![url(""), "--check".into(), "status > 600".into()],
-            "no answer has such a status",
+            "no response has such a status",
         ),
     ] {
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         let done = load(&sandbox, words[0], &words[1..]).expect(2);
-        assert!(done.err.contains(told), "{told}: {}", done.err);
+        assert!(done.err.contains(reported), "{reported}: {}", done.err);
     }
     let file = sandbox.path("queue.toml").display().to_string();
     load(&sandbox, &user, &["--data", &good, "--save", &file]).expect(0);
@@ -162,11 +166,11 @@ fn an_unreachable_server_is_named() {
     let port = std::net::SocketAddr::try_from(rustix::net::getsockname(&held).unwrap())
         .unwrap()
         .port();
-    let told = load(&sandbox, &format!("http://127.0.0.1:{port}/"), &[]).expect(6);
+    let reported = load(&sandbox, &format!("http://127.0.0.1:{port}/"), &[]).expect(6);
     assert!(
-        told.err.contains(&port.to_string()) && told.err.contains(" tries: "),
+        reported.err.contains(&port.to_string()) && reported.err.contains(" tries: "),
         "{}",
-        told.err
+        reported.err
     );
     drop(held);
 }

@@ -48,10 +48,13 @@ fn help_lists_every_exit_code_and_every_command() {
     }
     assert!(table.contains("143"));
     for command in all_commands(&sandbox) {
-        let told = help
+        let reported = help
             .lines()
             .find_map(|line| line.strip_prefix(&format!("  {command} ")));
-        assert!(told.is_some_and(|told| told.trim().len() > 10), "{command}");
+        assert!(
+            reported.is_some_and(|reported| reported.trim().len() > 10),
+            "{command}"
+        );
         let own = sandbox.tally(&[&command, "--help"]).expect(0).out;
         assert!(own.contains(&format!("Usage: tally {command}")), "{own}");
     }
@@ -73,8 +76,11 @@ fn all_errors_of_a_file_are_reported_at_once() {
         }
         assert!(done.err.contains("protocol"), "no remedy in\n{}", done.err);
     }
-    let told = sandbox.tally(&["validate", &file, "--json"]).expect(2).json();
-    assert!(told.to_string().matches("\"line\"").count() >= 4, "{told:#}");
+    let reported = sandbox.tally(&["validate", &file, "--json"]).expect(2).json();
+    assert!(
+        reported.to_string().matches("\"line\"").count() >= 4,
+        "{reported:#}"
+    );
     assert!(!sandbox.path("runs").exists());
 }
 
@@ -143,8 +149,8 @@ fn an_expression_may_begin_with_a_minus() {
     ] {
         assert_eq!(sandbox.tally(arguments).expect(0).out, answer, "{arguments:?}");
     }
-    let told = sandbox.tally(&["explain", "--expr", "-(1/3)+1"]).expect(0).out;
-    assert!(told.contains("= 2/3"), "{told}");
+    let reported = sandbox.tally(&["explain", "--expr", "-(1/3)+1"]).expect(0).out;
+    assert!(reported.contains("= 2/3"), "{reported}");
     sandbox.tally(&["calc", "--reference", "--", "-1+2"]).expect(0);
     sandbox.tally(&["calc", "--refrence", "1+2"]).expect(2);
 }
@@ -259,7 +265,7 @@ fn explain_knows_codes_metrics_files_and_expressions() {
 #[test]
 fn verdicts_and_exit_codes_are_explained() {
     let sandbox = Sandbox::new();
-    for (asked, told) in [
+    for (requested, reported) in [
         (&["inconclusive"][..], "inconclusive: a fault had no effect"),
         (&["UNSAFE"], "unsafe: a safety violation"),
         (&["pass"], "exit code 0"),
@@ -270,8 +276,8 @@ fn verdicts_and_exit_codes_are_explained() {
         (&["exit"], "  130  interrupted"),
         (&["exit", "codes"], "  3  inconclusive"),
     ] {
-        let out = sandbox.tally(&[&["explain"], asked].concat()).expect(0).out;
-        assert!(out.contains(told), "{asked:?}: {out}");
+        let out = sandbox.tally(&[&["explain"], requested].concat()).expect(0).out;
+        assert!(out.contains(reported), "{requested:?}: {out}");
     }
     sandbox.tally(&["explain", "8"]).expect(2);
     let help = sandbox.tally(&["--help"]).expect(0).out;
@@ -398,10 +404,10 @@ fn another_users_platform_is_reported_as_such() {
             .uid(65_534)
             .output()
             .unwrap();
-        let told = String::from_utf8_lossy(&done.stderr);
-        assert_eq!(done.status.code(), Some(5), "{command}: {told}");
+        let reported = String::from_utf8_lossy(&done.stderr);
+        assert_eq!(done.status.code(), Some(5), "{command}: {reported}");
         for part in ["belongs to `root`", "sudo -u USER", "TALLY_STATE_DIR"] {
-            assert!(told.contains(part), "{command}: {part}: {told}");
+            assert!(reported.contains(part), "{command}: {part}: {reported}");
         }
     }
 }

@@ -61,12 +61,12 @@ fn bad_policies_and_sweeps_are_refused() {
         "platform.max",
     ];
     let done = sandbox.tally(&bad).expect(2);
-    for told in [
+    for reported in [
         "`kalmann`, `fixed-0`",
         "there are threshold,",
         "--sweep platform.max is not",
     ] {
-        assert!(done.err.contains(told), "{told}: {}", done.err);
+        assert!(done.err.contains(reported), "{reported}: {}", done.err);
     }
     let wrong = sandbox
         .tally(&["sim", &file, "--sweep", "platform.maxx=3"])

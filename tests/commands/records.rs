@@ -91,9 +91,9 @@ fn output_that_cannot_be_written_is_an_error() {
             .stdout(full)
             .output()
             .unwrap();
-        let said = String::from_utf8_lossy(&done.stderr);
-        assert_eq!(done.status.code(), Some(5), "{arguments:?}: {said}");
-        assert!(said.contains("cannot write to standard output"), "{said}");
+        let message = String::from_utf8_lossy(&done.stderr);
+        assert_eq!(done.status.code(), Some(5), "{arguments:?}: {message}");
+        assert!(message.contains("cannot write to standard output"), "{message}");
     }
     // As after `| head`.
     let (reader, writer) = std::io::pipe().unwrap();

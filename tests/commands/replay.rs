@@ -37,16 +37,16 @@ fn a_trial_is_replayed_and_compared_with_its_trace() {
     let trace = document["trace"].as_str().unwrap();
     let other = "0".repeat(trace.len());
     change("trials/0001/simulation.json", trace, &other);
-    let told = sandbox.tally(&["replay", "latest"]).expect(1);
+    let reported = sandbox.tally(&["replay", "latest"]).expect(1);
     assert!(
-        told.err.contains(trace) && told.err.contains(&other),
+        reported.err.contains(trace) && reported.err.contains(&other),
         "{}",
-        told.err
+        reported.err
     );
     sandbox.tally(&["replay", "latest", "--trial", "2"]).expect(2);
     change("run.json", "\"sim\"", "\"local\"");
-    let told = sandbox.tally(&["replay", "latest"]).expect(2);
-    assert!(told.err.contains("virtual time"), "{}", told.err);
+    let reported = sandbox.tally(&["replay", "latest"]).expect(2);
+    assert!(reported.err.contains("virtual time"), "{}", reported.err);
 }
 
 /// A seed always gives the same trace; without an expected one it is run twice.
@@ -54,9 +54,9 @@ fn a_trial_is_replayed_and_compared_with_its_trace() {
 fn a_seed_is_replayed() {
     let sandbox = Sandbox::new();
     let twice = ["replay", "--seed", "3", "--protocols", "none"];
-    let told = sandbox.tally(&twice).expect(0);
-    assert!(events(&told.out) > 100);
-    let trace = told.out.lines().last().unwrap();
+    let reported = sandbox.tally(&twice).expect(0);
+    assert!(events(&reported.out) > 100);
+    let trace = reported.out.lines().last().unwrap();
     let trace = trace.split("trace ").nth(1).unwrap().split(',').next().unwrap();
     let same = [&twice[..], &["--expect", trace]].concat();
     sandbox.tally(&same).expect(0);

@@ -43,12 +43,12 @@ fn the_lost_writes_of_the_page_are_found() {
     let file = sandbox.write("orders.toml", &blocks("guides/http-services.md", "toml")[0]);
     let done = sandbox.tally(&["run", &file]).expect(4);
     assert!(done.out.contains("before `crash`"), "{}", done.out);
-    let told = done
+    let reported = done
         .err
         .lines()
         .find(|line| line.ends_with("trial 1 of 1: UNSAFE"));
     assert!(
-        told.is_some_and(|line| line.starts_with(" \u{2717}")),
+        reported.is_some_and(|line| line.starts_with(" \u{2717}")),
         "{}",
         done.err
     );
@@ -179,11 +179,11 @@ fn versions_of_a_service_are_compared() {
     let changes = [("measure = \"4s\"", "measure = \"1s\"")];
     let file = with_orders(&sandbox, "versions", &changes);
     let done = sandbox.tally(&["run", &file, "--trials", "1"]).expect_of_run(0);
-    for said in [
+    for message in [
         "versions: old, new and again",
         "target.environment.WORK  0.010  0.011  0.010",
     ] {
-        assert!(done.out.contains(said), "{}", done.out);
+        assert!(done.out.contains(message), "{}", done.out);
     }
     assert_eq!(sandbox.directories("runs/comparisons/versions").len(), 1);
     // `repro.sh` repeats one trial, not the whole comparison.
@@ -195,16 +195,16 @@ fn versions_of_a_service_are_compared() {
         .env_remove("TALLY_RUNS_DIR")
         .output()
         .unwrap();
-    let (said, told) = (
+    let (message, reported) = (
         String::from_utf8(again.stdout).unwrap(),
         String::from_utf8(again.stderr).unwrap(),
     );
-    if again.status.code() == Some(3) && said.contains("the generator was late") {
+    if again.status.code() == Some(3) && message.contains("the generator was late") {
         super::program::skip("the generator was late, so the verdict of repro.sh was not judged");
     } else {
-        assert_eq!(again.status.code(), Some(0), "{said}{told}");
+        assert_eq!(again.status.code(), Some(0), "{message}{reported}");
     }
-    assert_eq!(said.lines().count(), 1, "{said}");
+    assert_eq!(message.lines().count(), 1, "{message}");
 }
 
 /// All processes in the folder of a test: the harness, keepers, programs and their children.
@@ -311,7 +311,7 @@ fn arms_of_a_workload_are_validated() {
         blocks("guides/kubernetes-workloads.md", "toml")[0]
     );
     sandbox.write("secret.yaml", "kind: Secret");
-    for (arm, code, told) in [
+    for (arm, code, reported) in [
         ("manifest = 'none.yaml'", 2, "none.yaml"),
         ("manifest = 'secret.yaml'", 2, "`Secret`"),
         ("patch = 'spec: {maxReplicas: 9'", 2, "YAML"),
@@ -319,6 +319,6 @@ fn arms_of_a_workload_are_validated() {
     ] {
         let file = sandbox.write("arms.toml", &format!("{head}[compare.arms.other]\n{arm}\n"));
         let done = sandbox.tally(&["validate", &file]).expect(code);
-        assert!(done.err.contains(told), "{}", done.err);
+        assert!(done.err.contains(reported), "{}", done.err);
     }
 }

@@ -118,8 +118,8 @@ fn the_second_signal_exits_immediately() {
         send(job.process(), Signal::INT);
         job.has_ended().then_some(())
     });
-    let said = job.wait().expect(130).err;
-    assert!(said.contains("interrupted twice"), "{said}");
+    let message = job.wait().expect(130).err;
+    assert!(message.contains("interrupted twice"), "{message}");
     assert_eq!(
         record(&sandbox)["status"],
         "running",
@@ -193,10 +193,10 @@ fn an_orphan_does_not_start() {
     let _ = child.kill();
     let done = child.wait_with_output().unwrap();
     assert_eq!(announced, "");
-    let said = String::from_utf8_lossy(&done.stderr);
+    let message = String::from_utf8_lossy(&done.stderr);
     assert!(
-        !done.status.success() && said.contains("the parent process is gone"),
-        "{said}"
+        !done.status.success() && message.contains("the parent process is gone"),
+        "{message}"
     );
     assert!(!sandbox.path("orphan").exists());
 }

@@ -44,8 +44,8 @@ fn every_planted_loss_is_counted() {
         server.address
     );
     let file = sandbox.write("planted.toml", &text);
-    let said = sandbox.tally(&["run", &file, "--json"]).expect(4).json();
-    let found: &Value = &said["experiments"][0]["report"]["trials"][0]["correctness"];
+    let message = sandbox.tally(&["run", &file, "--json"]).expect(4).json();
+    let found: &Value = &message["experiments"][0]["report"]["trials"][0]["correctness"];
     assert_eq!(found["lost"], FORGOTTEN.len(), "{found:#}");
     assert_eq!(found["wrong"], CHANGED.len(), "{found:#}");
     assert_eq!(found["accepted"], 50, "{found:#}");

@@ -52,12 +52,12 @@ pub(crate) fn turn() -> Turn {
 }
 
 /// Runs all cases, each with a platform of its own, as many at a time as there are slots.
-pub(crate) fn in_turns<T: Send>(cases: impl IntoIterator<Item = T>, play: impl Fn(T) + Sync) {
+pub(crate) fn in_turns<T: Send>(cases: impl IntoIterator<Item = T>, run: impl Fn(T) + Sync) {
     std::thread::scope(|scope| {
         for case in cases {
             scope.spawn(|| {
                 let _turn = turn();
-                play(case);
+                run(case);
             });
         }
     });
@@ -196,14 +196,14 @@ impl Job {
     pub(crate) fn says(&mut self, text: &str) {
         let err = self.err.clone();
         until(text, || {
-            let said = std::fs::read_to_string(&err).unwrap_or_default();
-            if said.contains(text) {
+            let message = std::fs::read_to_string(&err).unwrap_or_default();
+            if message.contains(text) {
                 return Some(());
             }
             let ended = self.child.try_wait().unwrap();
             assert!(
                 ended.is_none(),
-                "it ended ({ended:?}) without saying `{text}`:\n{said}"
+                "it ended ({ended:?}) without saying `{text}`:\n{message}"
             );
             None
         });

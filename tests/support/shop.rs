@@ -193,10 +193,10 @@ pub(crate) fn serve(address: SocketAddr, file: &Path, lossy: bool) {
         .open_file("orders.proto")
         .unwrap()
         .encode_file_descriptor_set();
-    let told =
+    let reported =
         tonic_reflection::server::Builder::configure().register_encoded_file_descriptor_set(&described);
     let server = tonic::transport::Server::builder()
         .add_service(shop)
-        .add_service(told.build_v1().unwrap());
+        .add_service(reported.build_v1().unwrap());
     runtime.block_on(server.serve(address)).unwrap();
 }

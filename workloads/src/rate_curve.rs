@@ -255,9 +255,9 @@ impl Pattern {
             Self::Trace { ref counts, bucket } => {
                 let bucket = bucket.as_nanos().max(1);
                 let within = |count: u32, time: u128| (u128::from(count) * time / bucket) as u64;
-                let played = usize::try_from(measure.as_nanos() / bucket).unwrap_or(usize::MAX);
-                let whole: u64 = counts.iter().take(played).map(|count| u64::from(*count)).sum();
-                let cut = counts.get(played).copied().unwrap_or_default();
+                let result = usize::try_from(measure.as_nanos() / bucket).unwrap_or(usize::MAX);
+                let whole: u64 = counts.iter().take(result).map(|count| u64::from(*count)).sum();
+                let cut = counts.get(result).copied().unwrap_or_default();
                 let first = counts.first().copied().unwrap_or_default();
                 whole
                     .saturating_add(within(cut, measure.as_nanos() % bucket))

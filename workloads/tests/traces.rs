@@ -30,9 +30,9 @@ fn read(invocations: &str, durations: &str, part: TracePart<'_>) -> Result<Recor
     )
 }
 
-fn told(result: Result<Recorded, Vec<TableError>>) -> String {
-    let told: Vec<String> = result.unwrap_err().iter().map(TableError::to_string).collect();
-    told.join("\n")
+fn reported(result: Result<Recorded, Vec<TableError>>) -> String {
+    let reported: Vec<String> = result.unwrap_err().iter().map(TableError::to_string).collect();
+    reported.join("\n")
 }
 
 fn only(function: &str) -> TracePart<'_> {
@@ -100,7 +100,8 @@ fn other_orders_names_and_separators_give_the_same() {
             .replace("363", "363,568"),
     ];
     for invocations in as_saved {
-        let found = read(&invocations, times, ALL).unwrap_or_else(|told| panic!("{told:?}\n{invocations}"));
+        let found =
+            read(&invocations, times, ALL).unwrap_or_else(|reported| panic!("{reported:?}\n{invocations}"));
         assert_eq!(found, wanted, "{invocations}");
     }
 }
@@ -139,7 +140,7 @@ fn single_invocations_are_counted_by_their_start() {
     );
     assert!((one.mean.unwrap() - 3_050.0 / 3.0).abs() < 1e-6, "{one:?}");
     let twice = trace.replace("b,h", "b,f");
-    let problem = told(read_trace(table(&twice, "2021.csv"), None, only("f")));
+    let problem = reported(read_trace(table(&twice, "2021.csv"), None, only("f")));
     assert_eq!(
         problem,
         "2021.csv: 2 applications have a function `f`; name one with its application: a/f, b/f"
@@ -199,10 +200,10 @@ fn problems_are_told_where_they_are() {
         ),
     ];
     for (invocations, durations, message) in cases {
-        let told = told(read(&invocations, &durations, ALL));
-        assert!(told.contains(message), "{message}\n{told}");
+        let reported = reported(read(&invocations, &durations, ALL));
+        assert!(reported.contains(message), "{message}\n{reported}");
     }
-    let nobody = told(read(INVOCATIONS, DURATIONS, only("nobody")));
+    let nobody = reported(read(INVOCATIONS, DURATIONS, only("nobody")));
     assert_eq!(
         nobody,
         "inv.csv: there is no function `nobody`; the first functions in the file are fa, fb"

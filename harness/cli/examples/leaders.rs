@@ -120,12 +120,14 @@ fn leader(world: &World) -> String {
 /// Views beyond the first of each epoch that the set for additions entered.
 fn views(world: &mut World) -> usize {
     let mut entered: BTreeMap<Option<String>, BTreeSet<u64>> = BTreeMap::new();
-    for told in world.take_observations() {
-        if told.step == Step::ViewEntered && told.set.is_some_and(|set| set.operation == Operation::Add) {
+    for reported in world.take_observations() {
+        if reported.step == Step::ViewEntered
+            && reported.set.is_some_and(|set| set.operation == Operation::Add)
+        {
             entered
-                .entry(told.note)
+                .entry(reported.note)
                 .or_default()
-                .insert(told.value.unwrap_or_default() as u64);
+                .insert(reported.value.unwrap_or_default() as u64);
         }
     }
     entered.values().map(|views| views.len() - 1).sum()
@@ -212,10 +214,10 @@ fn main() {
         );
         println!("|---|---|---|---|---|---|");
         for way in WAYS {
-            let played: Vec<Seed> = (0..seeds).map(|seed| play(way, loss, replicas, seed)).collect();
-            let mut gaps: Vec<f64> = played.iter().map(|seed| seed.gap).collect();
+            let result: Vec<Seed> = (0..seeds).map(|seed| play(way, loss, replicas, seed)).collect();
+            let mut gaps: Vec<f64> = result.iter().map(|seed| seed.gap).collect();
             gaps.sort_by(f64::total_cmp);
-            let mean = |of: fn(&Seed) -> f64| played.iter().map(of).sum::<f64>() / seeds as f64;
+            let mean = |of: fn(&Seed) -> f64| result.iter().map(of).sum::<f64>() / seeds as f64;
             println!(
                 "| {} | {} | {:.0} ms | {:.0} ms | {:.2} | {:.1} |",
                 way.0,

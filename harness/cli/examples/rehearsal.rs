@@ -35,14 +35,14 @@ fn main() -> Result<(), Failure> {
         .spawn()?;
     let mut line = String::new();
     BufReader::new(child.stdout.take().ok_or("no output")?).read_line(&mut line)?;
-    let result = play(count, rate, line.trim().parse()?);
+    let result = execute(count, rate, line.trim().parse()?);
     // The gateway exits when its standard input closes.
     drop(child.stdin.take());
     child.wait()?;
     result
 }
 
-fn play(count: u64, rate: u64, target: std::net::SocketAddr) -> Result<(), Failure> {
+fn execute(count: u64, rate: u64, target: std::net::SocketAddr) -> Result<(), Failure> {
     let seconds = count.div_ceil(rate).max(1);
     let text = format!(
         "version = 1\nname = \"million\"\nseed = 1\nphases = {{ warmup = \"0s\", measure = \"{seconds}s\", drain = \"5s\" }}\n\
@@ -65,8 +65,8 @@ fn play(count: u64, rate: u64, target: std::net::SocketAddr) -> Result<(), Failu
     let run = RunWriter::create(root.path(), "million", start, &experiment, &plan, environment)?;
     say("plan.json");
     let begun = Instant::now();
-    let played = tally_platform_target::rehearse(plan, target, run.trial(1)?)?;
-    println!("{played:?} in {:.1} s", begun.elapsed().as_secs_f64());
+    let finished = tally_platform_target::rehearse(plan, target, run.trial(1)?)?;
+    println!("{finished:?} in {:.1} s", begun.elapsed().as_secs_f64());
     say("trial");
     let trial = RunReader::open(root.path(), "latest")?.trials()?.remove(0);
     let (analysis, check) = tally_platform_history::registry().analyze(
@@ -100,19 +100,19 @@ fn gateway() -> Result<(), Failure> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     println!("{}", listener.local_addr()?);
     std::io::stdout().flush()?;
-    let (tell, told) = channel();
-    let told = Arc::new(Mutex::new(told));
+    let (report, reported) = channel();
+    let reported = Arc::new(Mutex::new(reported));
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
-            let (tell, told) = (tell.clone(), Arc::clone(&told));
-            std::thread::spawn(move || serve(stream, &tell, &told));
+            let (report, reported) = (report.clone(), Arc::clone(&reported));
+            std::thread::spawn(move || serve(stream, &report, &reported));
         }
     });
     std::io::stdin().read_to_end(&mut Vec::new())?;
     Ok(())
 }
 
-fn serve(mut stream: TcpStream, tell: &Sender<u128>, told: &Mutex<Receiver<u128>>) -> Option<()> {
+fn serve(mut stream: TcpStream, report: &Sender<u128>, reported: &Mutex<Receiver<u128>>) -> Option<()> {
     stream.set_nodelay(true).ok()?;
     let mut received = Vec::new();
     let mut piece = [0; 4_096];
@@ -121,7 +121,7 @@ fn serve(mut stream: TcpStream, tell: &Sender<u128>, told: &Mutex<Receiver<u128>
         if let Some(head) = head {
             let text = String::from_utf8_lossy(&received[..head]).to_ascii_lowercase();
             if text.starts_with("get") {
-                return answer(stream, told);
+                return answer(stream, reported);
             }
             let header = |name: &str| {
                 text.lines()
@@ -147,7 +147,7 @@ fn serve(mut stream: TcpStream, tell: &Sender<u128>, told: &Mutex<Receiver<u128>
                 "HTTP/1.1 202 Accepted\r\nContent-Length: {length}\r\n\r\n{body}"
             )
             .ok()?;
-            tell.send(id).ok()?;
+            report.send(id).ok()?;
         } else {
             let count = stream.read(&mut piece).ok().filter(|count| *count > 0)?;
             received.extend_from_slice(&piece[..count]);
@@ -155,15 +155,15 @@ fn serve(mut stream: TcpStream, tell: &Sender<u128>, told: &Mutex<Receiver<u128>
     }
 }
 
-fn answer(mut stream: TcpStream, told: &Mutex<Receiver<u128>>) -> Option<()> {
+fn answer(mut stream: TcpStream, reported: &Mutex<Receiver<u128>>) -> Option<()> {
     write!(
         stream,
         "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\n"
     )
     .ok()?;
-    let told = told.lock().unwrap_or_else(PoisonError::into_inner);
+    let reported = reported.lock().unwrap_or_else(PoisonError::into_inner);
     let mut seed = 1_u64;
-    while let Ok(id) = told.recv() {
+    while let Ok(id) = reported.recv() {
         let mut tasks = String::new();
         for index in 0..3 {
             let mut certificate = String::with_capacity(CERTIFICATE);

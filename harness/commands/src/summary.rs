@@ -55,7 +55,7 @@ fn reason(exit: Exit, report: &RunReport) -> String {
     let lines = &report.expectations;
     let held = lines.iter().filter(|line| line.held == Some(true)).count();
     let failed = lines.iter().find(|line| line.held == Some(false));
-    let said = match (exit, failed) {
+    let message = match (exit, failed) {
         (Exit::Fail, Some(line)) => format!("{}: {}", line.text, line.shown),
         (Exit::Pass, _) if lines.is_empty() => "measured, nothing expected".to_owned(),
         (Exit::Pass, _) => format!("{held} of {} expectations held", lines.len()),
@@ -65,7 +65,7 @@ fn reason(exit: Exit, report: &RunReport) -> String {
             sentence[..end].trim_end_matches('.').to_owned()
         }
     };
-    tally_reports::sanitize(&said)
+    tally_reports::sanitize(&message)
 }
 
 /// The lines of all experiments, if there are several and they were not printed one by one.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::diagnose::{Diagnostics, Place, did_you_mean};
 use crate::document::Node;
 use crate::keys::{HOUR, Kind, Table};
-use crate::{Condition, Metric, MetricRef, Verdict, keys, parse_condition};
+use crate::{Condition, Evaluation, Metric, MetricRef, keys, parse_condition};
 
 /// The part of a trial to which an expectation applies.
 ///
@@ -67,7 +67,7 @@ pub struct Expectation {
 impl Expectation {
     /// Whether it holds. `lookup` returns a metric over this expectation's window in seconds, bytes, shares (0 to 1) or
     /// counts, and `None` without data. An expectation without data never holds.
-    pub fn evaluate(&self, lookup: &dyn Fn(&MetricRef) -> Option<f64>) -> Verdict {
+    pub fn evaluate(&self, lookup: &dyn Fn(&MetricRef) -> Option<f64>) -> Evaluation {
         self.condition.evaluate(lookup)
     }
 

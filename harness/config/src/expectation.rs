@@ -6,7 +6,7 @@ mod names;
 mod parser;
 mod unit;
 
-pub use evaluate::Verdict;
+pub use evaluate::Evaluation;
 pub use metric::{MetricRef, Sample};
 pub use parser::parse_condition;
 pub use unit::Unit;

@@ -35,7 +35,7 @@ pub use compare::{Compare, CompareOrder};
 pub use diagnose::{Diagnostics, Draft, Place, did_you_mean, one_of, quoted};
 pub use document::{Entry, Node, Value};
 pub use expect::{Expectation, When};
-pub use expectation::{Comparison, Condition, MetricRef, Sample, Term, Unit, Verdict, parse_condition};
+pub use expectation::{Comparison, Condition, Evaluation, MetricRef, Sample, Term, Unit, parse_condition};
 pub use experiment::{Experiment, Phases, Safety, Target};
 pub use explain::explain;
 pub use extension::Extension;

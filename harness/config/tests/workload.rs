@@ -94,7 +94,7 @@ fn a_workload_suffers_what_a_cluster_can_do() {
 /// Each mistake gives one problem with its remedy, before any cluster is contacted.
 #[test]
 fn what_a_workload_cannot_have_is_refused() {
-    for (from, to, told) in [
+    for (from, to, reported) in [
         (
             "safety = { contexts = [\"kind-shop\"], min_ready = 2 }\n",
             "",
@@ -132,8 +132,8 @@ fn what_a_workload_cannot_have_is_refused() {
         assert!(
             diagnostics
                 .iter()
-                .any(|one| one.message.contains(told) && one.help.is_some()),
-            "{told}: {diagnostics:#?}"
+                .any(|one| one.message.contains(reported) && one.help.is_some()),
+            "{reported}: {diagnostics:#?}"
         );
     }
 }
@@ -150,10 +150,10 @@ fn arms_are_read_and_counted() {
         experiment.compare.as_ref().unwrap().changes[1][0].0,
         "target.manifest"
     );
-    let told = tally_config::explain(&experiment, tally_faults::format());
+    let reported = tally_config::explain(&experiment, tally_faults::format());
     assert!(
-        told.contains("8 trials of each of 2 arms, 24 min in all"),
-        "{told}"
+        reported.contains("8 trials of each of 2 arms, 24 min in all"),
+        "{reported}"
     );
-    assert!(told.contains("about 114 min"), "{told}");
+    assert!(reported.contains("about 114 min"), "{reported}");
 }

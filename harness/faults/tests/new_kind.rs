@@ -158,10 +158,10 @@ fn a_new_kind_is_parsed_stored_restored_and_run() {
             record.healed.unwrap().at - record.effective.unwrap().at
                 >= Duration::from_millis(10).as_nanos() as u64
         );
-        let asked = network.0.lock().unwrap();
+        let requested = network.0.lock().unwrap();
         assert!(
             matches!(
-                asked[..],
+                requested[..],
                 [NetworkFault {
                     failure: NetworkFailure::Slow {
                         bandwidth: Some(8_000),
@@ -170,7 +170,7 @@ fn a_new_kind_is_parsed_stored_restored_and_run() {
                     ..
                 }]
             ),
-            "{asked:?}"
+            "{requested:?}"
         );
     }
 }

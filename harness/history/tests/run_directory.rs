@@ -132,8 +132,8 @@ fn a_new_report_does_not_hide_an_edited_record() {
     reader.write_text(Document::Check, "[]").unwrap();
     let changed = reader.changed().unwrap();
     assert_eq!(changed, [Path::new("added.txt"), Path::new("summary.txt")]);
-    let told = describe_changes(&changed).unwrap();
-    assert!(told.ends_with("added.txt, summary.txt"), "{told}");
+    let reported = describe_changes(&changed).unwrap();
+    assert!(reported.ends_with("added.txt, summary.txt"), "{reported}");
     fs::remove_file(directory.join("BLAKE3SUMS")).unwrap();
     assert!(
         reader.changed().unwrap().is_empty(),

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use protox::Compiler;
 use protox::file::{File, FileResolver};
 use tally_benches::Benchmark;
-use tally_request::{Answer, Check, Code, Headers, Request, Schema, Scope, Template, Values};
+use tally_request::{Check, Code, Headers, Request, ResponseView, Schema, Scope, Template, Values};
 
 const SHOP: &str = r#"syntax = "proto3";
 package shop;
@@ -92,13 +92,16 @@ fn measure(is_measured: bool) {
             let check = check.unwrap().bind(&scope).unwrap();
             time(rounds, count, |n| {
                 let headers: &Headers<'_> = &|_| None;
-                let answer = match request.call() {
+                let response = match request.call() {
                     Some(call) => {
-                        Answer::of_call(Code::OK, headers, Some((call, &message[5..])), Duration::ZERO)
+                        ResponseView::of_call(Code::OK, headers, Some((call, &message[5..])), Duration::ZERO)
                     }
-                    None => Answer::new(200, headers, json.as_bytes(), Duration::ZERO),
+                    None => ResponseView::new(200, headers, json.as_bytes(), Duration::ZERO),
                 };
-                assert_eq!(check.judge(&answer, &values(n)), tally_request::Verdict::Passed);
+                assert_eq!(
+                    check.judge(&response, &values(n)),
+                    tally_request::CheckOutcome::Passed
+                );
             })
         };
         println!(

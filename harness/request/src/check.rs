@@ -1,4 +1,4 @@
-//! A condition on an answer: `status == 201 && json('$.key') == id`.
+//! A condition on a response: `status == 201 && json('$.key') == id`.
 
 mod evaluate;
 mod expected;
@@ -11,10 +11,10 @@ use std::time::Duration;
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 
-use crate::answer::Answer;
-use crate::flaw::Flaw;
+use crate::error::ParseError;
 use crate::number::Number;
 use crate::path::Path;
+use crate::response::ResponseView;
 use crate::schema::Call;
 use crate::scope::{Bound, Name, Scope, Values};
 use crate::status::Status;
@@ -27,16 +27,16 @@ pub struct Check {
     root: Node<Name>,
 }
 
-/// A condition with all names resolved except the answer and the per-request values.
+/// A condition with all names resolved except the response and the per-request values.
 #[derive(Clone, Debug)]
 pub struct BoundCheck {
     text: String,
     root: Node<Bound>,
 }
 
-/// Whether an answer passes.
+/// Whether a response passes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum CheckOutcome {
     /// The answer passes.
     Passed,
     /// What was asked for is not there at all: `$.user` leads to nothing, or the status says so (404, 410).
@@ -59,11 +59,11 @@ impl PartialEq for Check {
 impl Eq for Check {}
 
 impl TryFrom<String> for Check {
-    type Error = Flaw;
+    type Error = ParseError;
 
     /// Parses a condition from a record, syntax only: the record does not name the protocol, and the condition was validated
     /// earlier.
-    fn try_from(text: String) -> Result<Self, Flaw> {
+    fn try_from(text: String) -> Result<Self, ParseError> {
         let root = parse::parse(&text)?;
         Ok(Self { text, root })
     }
@@ -80,19 +80,19 @@ impl Check {
     ///
     /// # Errors
     /// The first mistake in it; a condition that is always true or always false is a mistake too.
-    pub fn parse(text: &str) -> Result<Self, Flaw> {
+    pub fn parse(text: &str) -> Result<Self, ParseError> {
         Self::read(text, false)
     }
 
-    /// Reads a condition on answers to gRPC calls, whose `status` is a name or a number from 0 to 16.
+    /// Reads a condition on responses to gRPC calls, whose `status` is a name or a number from 0 to 16.
     ///
     /// # Errors
     /// See [`Self::parse`].
-    pub fn of_grpc(text: &str) -> Result<Self, Flaw> {
+    pub fn of_grpc(text: &str) -> Result<Self, ParseError> {
         Self::read(text, true)
     }
 
-    fn read(text: &str, grpc: bool) -> Result<Self, Flaw> {
+    fn read(text: &str, grpc: bool) -> Result<Self, ParseError> {
         let root = parse::parse(text)?;
         vacuity::check(&root, text, grpc)?;
         Ok(Self {
@@ -115,7 +115,7 @@ impl Check {
     ///
     /// # Errors
     /// If it contains an unknown name.
-    pub fn bind(&self, scope: &Scope) -> Result<BoundCheck, Flaw> {
+    pub fn bind(&self, scope: &Scope) -> Result<BoundCheck, ParseError> {
         Ok(BoundCheck {
             text: self.text.clone(),
             root: self.root.bind(scope)?,
@@ -140,7 +140,7 @@ impl BoundCheck {
         self.root.any(&mut |node| matches!(node, Node::Status))
     }
 
-    /// If no answer to `call` can have what the condition refers to, the reason.
+    /// If no response to `call` can have what the condition refers to, the reason.
     pub fn never(&self, call: &Call) -> Option<String> {
         let mut why = None;
         self.root.any(&mut |node| {
@@ -152,9 +152,9 @@ impl BoundCheck {
         why
     }
 
-    /// Judges an answer to the request that has these values.
-    pub fn judge(&self, answer: &Answer<'_>, values: &Values<'_>) -> Verdict {
-        evaluate::judge(&self.root, answer, values)
+    /// Judges a response to the request that has these values.
+    pub fn judge(&self, view: &ResponseView<'_>, values: &Values<'_>) -> CheckOutcome {
+        evaluate::judge(&self.root, view, values)
     }
 
     /// Whether the condition names `status` as expected, as `status == 404` and `status < 500` do for 404. Excluding another status
@@ -173,8 +173,8 @@ impl BoundCheck {
     ///
     /// # Errors
     /// If the body is needed and cannot be decoded or is not JSON, or if a path has several matches.
-    pub fn extract(&self, answer: &Answer<'_>, values: &Values<'_>) -> Result<Option<String>, String> {
-        let value = evaluate::extract(&self.root, answer, values)?;
+    pub fn extract(&self, view: &ResponseView<'_>, values: &Values<'_>) -> Result<Option<String>, String> {
+        let value = evaluate::extract(&self.root, view, values)?;
         Ok(value.map(|value| value.text().into_owned()))
     }
 
@@ -182,8 +182,8 @@ impl BoundCheck {
     ///
     /// # Errors
     /// As for [`Self::extract`], and if the value is not a number.
-    pub fn count(&self, answer: &Answer<'_>, values: &Values<'_>) -> Result<Option<f64>, String> {
-        let Some(value) = evaluate::extract(&self.root, answer, values)? else {
+    pub fn count(&self, view: &ResponseView<'_>, values: &Values<'_>) -> Result<Option<f64>, String> {
+        let Some(value) = evaluate::extract(&self.root, view, values)? else {
             return Ok(None);
         };
         match value.number() {
@@ -289,7 +289,7 @@ impl Node<Name> {
         }
     }
 
-    fn bind(&self, scope: &Scope) -> Result<Node<Bound>, Flaw> {
+    fn bind(&self, scope: &Scope) -> Result<Node<Bound>, ParseError> {
         let boxed = |node: &Self| node.bind(scope).map(Box::new);
         Ok(match self {
             Self::And(left, right) => Node::And(boxed(left)?, boxed(right)?),

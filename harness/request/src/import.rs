@@ -17,7 +17,7 @@ mod url;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::flaw::Flaw;
+use crate::error::ParseError;
 use crate::request::{Method, Request};
 use crate::template::Template;
 use secrets::Secrets;
@@ -95,7 +95,7 @@ fn recorded(
     headers: Vec<(String, Text)>,
     body: Option<Text>,
     secrets: &mut Secrets,
-) -> Result<Recorded, Flaw> {
+) -> Result<Recorded, ParseError> {
     let template = |text: &Text| Template::parse(&text.template());
     let kind = headers
         .iter()

@@ -1,33 +1,33 @@
 //! Requests to a service, and checks of its responses.
 //!
 //! A [`Template`] is a text with values in it, `{{ row.user }}`; a [`Request`] is made of templates; a [`Check`] is a condition
-//! on a response, `status == 201 && json('$.key') == id`. Each is parsed once, with the position of every mistake ([`Flaw`]), then
+//! on a response, `status == 201 && json('$.key') == id`. Each is parsed once, with the position of every mistake ([`ParseError`]), then
 //! bound to what a trial knows ([`Scope`]), and then evaluated for each request ([`Values`]). All of it is pure.
 
-mod answer;
 mod cell;
 mod check;
-mod flaw;
+mod error;
 pub mod import;
 mod json;
 mod location;
 mod number;
 mod path;
 mod request;
+mod response;
 mod schema;
 mod scope;
 mod status;
 mod targets;
 mod template;
 
-pub use answer::{Answer, Headers};
 pub use cell::{Cell, CellType};
-pub use check::{BoundCheck, Check, Verdict};
-pub use flaw::Flaw;
+pub use check::{BoundCheck, Check, CheckOutcome};
+pub use error::ParseError;
 pub use location::split_url;
 pub use number::canonical;
 pub use path::Path;
 pub use request::{Binary, BoundRequest, MAX_BODY, Method, Request, Scheme, body_text};
+pub use response::{Headers, ResponseView};
 pub use schema::{Call, Files, Schema};
 pub use scope::{Name, Scope, Values};
 pub use status::{Code, Meaning, Status};

@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, HashMap};
 use prost_reflect::{Kind, MessageDescriptor};
 use serde_json_path::{JsonPath, PathElement};
 
-use crate::answer::{Answer, Unreadable};
-use crate::flaw::suggest;
+use crate::error::suggest;
 use crate::json::Json;
+use crate::response::{ResponseView, Unreadable};
 use crate::schema::Call;
 use crate::schema::any::UNDECODED;
 
@@ -53,8 +53,8 @@ impl Path {
     }
 
     /// All matches in the body, as the service wrote them.
-    pub(crate) fn find<'a>(&self, answer: &'a Answer<'_>) -> Result<Vec<Json<'a>>, Unreadable> {
-        let root = answer.raw_json()?;
+    pub(crate) fn find<'a>(&self, view: &'a ResponseView<'_>) -> Result<Vec<Json<'a>>, Unreadable> {
+        let root = view.raw_json()?;
         if let Some(steps) = &self.plain {
             let mut last = root;
             let found = steps.iter().try_fold(root, |at, step| {
@@ -64,7 +64,7 @@ impl Path {
                     Step::Index(index) => at.element(*index),
                 }
             });
-            if found.is_none() && answer.is_message() && last.member(UNDECODED).is_some() {
+            if found.is_none() && view.is_message() && last.member(UNDECODED).is_some() {
                 return Err(undecoded());
             }
             return Ok(Vec::from_iter(found));
@@ -73,8 +73,8 @@ impl Path {
         // only once, which keeps the cost linear in the number of matches.
         let mut arrays: HashMap<*const u8, Vec<Json<'a>>> = HashMap::new();
         let mut objects: HashMap<*const u8, BTreeMap<Cow<'a, str>, Json<'a>>> = HashMap::new();
-        let matches = self.full.query_located(answer.tree()?);
-        if matches.is_empty() && answer.is_message() && root.text().contains(UNDECODED) {
+        let matches = self.full.query_located(view.tree()?);
+        if matches.is_empty() && view.is_message() && root.text().contains(UNDECODED) {
             return Err(undecoded());
         }
         let found = matches.locations().filter_map(|location| {
@@ -164,7 +164,7 @@ mod tests {
     #[test]
     fn a_plain_path_is_walked_as_the_library_would() {
         let body = br#" {"a": [{"b": 1}, {"b": null}], "c": {"d": "y", "\u0064": "x"}} "#;
-        let answer = Answer::new(200, &|_| None, body, std::time::Duration::ZERO);
+        let view = ResponseView::new(200, &|_| None, body, std::time::Duration::ZERO);
         for text in [
             "$",
             "$.a[0].b",
@@ -176,17 +176,17 @@ mod tests {
         ] {
             let path = Path::parse(text).unwrap();
             assert!(path.plain.is_some(), "{text}");
-            let found = path.find(&answer).unwrap();
+            let found = path.find(&view).unwrap();
             let found = found
                 .first()
                 .map(|json| serde_json::from_str(json.text()).unwrap());
             assert_eq!(
                 found.as_ref(),
-                path.full.query(answer.tree().unwrap()).first(),
+                path.full.query(view.tree().unwrap()).first(),
                 "{text}"
             );
         }
-        let all = Path::parse("$.a[*].b").unwrap().find(&answer).unwrap();
+        let all = Path::parse("$.a[*].b").unwrap().find(&view).unwrap();
         assert_eq!(
             all.iter().map(|json| json.text()).collect::<Vec<_>>(),
             ["1", "null"]

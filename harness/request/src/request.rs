@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use crate::flaw::Flaw;
+use crate::error::ParseError;
 use crate::schema::Call;
 use crate::scope::{Scope, Values};
 use crate::template::{Template, Within};
@@ -60,7 +60,7 @@ pub struct Scheme {
     /// Whether it uses TLS.
     pub is_secure: bool,
     /// Parses the text of a `request` key, for example with [`Request::command`].
-    pub parse: fn(&str) -> Result<Request, Flaw>,
+    pub parse: fn(&str) -> Result<Request, ParseError>,
 }
 
 /// A request made of templates.
@@ -103,7 +103,7 @@ impl Request {
     ///
     /// # Errors
     /// The first mistake in it.
-    pub fn parse(line: &str) -> Result<Self, Flaw> {
+    pub fn parse(line: &str) -> Result<Self, ParseError> {
         let text = line.trim_start();
         let lead = line.len() - text.len();
         let (method, path) = match text.split_once(char::is_whitespace) {
@@ -115,28 +115,33 @@ impl Request {
         let path = path.trim();
         let Some(method) = Method::new(method) else {
             let end = lead + method.len();
-            return Err(Flaw::new(lead, end, "this is no method", "write `POST /orders`"));
+            return Err(ParseError::new(
+                lead,
+                end,
+                "this is no method",
+                "write `POST /orders`",
+            ));
         };
         if method.name() == GRPC {
             return Self::parse_call(method, path, start);
         }
         let is_captured = || Template::parse(path).is_ok_and(|path| path.starts_with_captured());
         if !path.starts_with('/') && !is_captured() {
-            return Err(Flaw::new(
+            return Err(ParseError::new(
                 start.min(line.len()),
                 line.len(),
                 "a request has a path that begins with `/`",
                 "write `POST /orders`; the host stands in `[target]`",
             ));
         }
-        let shift = |flaw: Flaw| Flaw {
-            start: flaw.start + start,
-            end: flaw.end + start,
-            ..flaw
+        let shift = |invalid: ParseError| ParseError {
+            start: invalid.start + start,
+            end: invalid.end + start,
+            ..invalid
         };
         let path = Template::parse(path).map_err(shift)?;
         if let Some(blank) = literal_blank(path.text()) {
-            return Err(Flaw::new(
+            return Err(ParseError::new(
                 start + blank,
                 start + blank + 1,
                 "a path has no blanks",
@@ -150,9 +155,9 @@ impl Request {
     ///
     /// # Errors
     /// The first mistake in it.
-    pub fn command(line: &str) -> Result<Self, Flaw> {
+    pub fn command(line: &str) -> Result<Self, ParseError> {
         let Some(method) = line.split_whitespace().next().and_then(Method::new) else {
-            return Err(Flaw::new(
+            return Err(ParseError::new(
                 0,
                 line.len(),
                 "this is not a command",
@@ -167,11 +172,11 @@ impl Request {
     }
 
     /// Parses a gRPC call whose method name is at `start` in the line.
-    fn parse_call(method: Method, path: &str, start: usize) -> Result<Self, Flaw> {
+    fn parse_call(method: Method, path: &str, start: usize) -> Result<Self, ParseError> {
         let name = path.trim_start_matches('/');
         let fits = |c: char| c.is_alphanumeric() || "_./".contains(c);
         if !name.contains(['/', '.']) || !name.chars().all(fits) {
-            return Err(Flaw::new(
+            return Err(ParseError::new(
                 start,
                 start + path.len(),
                 "a call names a method of a service",
@@ -224,7 +229,7 @@ impl Request {
         scope: &Scope,
         authority: &str,
         common: &[(String, Template)],
-    ) -> Result<BoundRequest, Flaw> {
+    ) -> Result<BoundRequest, ParseError> {
         let is_own = |name: &str| self.headers.iter().any(|(own, _)| own.eq_ignore_ascii_case(name));
         let given = common
             .iter()
@@ -250,7 +255,7 @@ impl Request {
         let call = self.call(scope)?;
         let is_call = call.is_some();
         if is_call && self.binary.is_some() {
-            return Err(Flaw::new(
+            return Err(ParseError::new(
                 0,
                 0,
                 "the body of a gRPC call is not text",
@@ -302,7 +307,7 @@ impl Request {
         let reference = path.after_captured(false);
         if reference.is_none() && self.path.starts_with_captured() {
             let message = "a captured URL takes no filter";
-            return Err(Flaw::new(
+            return Err(ParseError::new(
                 0,
                 self.path.text().len(),
                 message,
@@ -331,14 +336,14 @@ impl Request {
     }
 
     /// What is called, if it is a call.
-    fn call(&self, scope: &Scope) -> Result<Option<Call>, Flaw> {
+    fn call(&self, scope: &Scope) -> Result<Option<Call>, ParseError> {
         if !self.is_call() {
             return Ok(None);
         }
         let name = self.path.text();
         match &scope.schema {
             Some(schema) => schema.call(name).map(Some),
-            None => Err(Flaw::new(
+            None => Err(ParseError::new(
                 0,
                 name.len(),
                 "the methods of this service are unknown",
@@ -355,7 +360,7 @@ pub(crate) fn is_header_name(name: &str) -> bool {
 }
 
 /// Refuses a header that would make the server read another request than the one that was meant.
-fn check_header(name: &str, value: &Template) -> Result<(), Flaw> {
+fn check_header(name: &str, value: &Template) -> Result<(), ParseError> {
     let (problem, help) = if value.has_control_character() {
         (
             "has a line break or another control character",
@@ -369,7 +374,12 @@ fn check_header(name: &str, value: &Template) -> Result<(), Flaw> {
     } else {
         return Ok(());
     };
-    Err(Flaw::new(0, 0, format!("the header `{name}` {problem}"), help))
+    Err(ParseError::new(
+        0,
+        0,
+        format!("the header `{name}` {problem}"),
+        help,
+    ))
 }
 
 /// The first blank of a path that is not between braces.
@@ -530,8 +540,8 @@ mod tests {
             ("GET /a b", " "),
             ("GET /a/{{ nope }}", "nope"),
         ] {
-            let flaw = Request::parse(line).unwrap_err();
-            assert_eq!(&line[flaw.start..flaw.end], place, "{line}: {flaw}");
+            let invalid = Request::parse(line).unwrap_err();
+            assert_eq!(&line[invalid.start..invalid.end], place, "{line}: {invalid}");
         }
     }
 }

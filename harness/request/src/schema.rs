@@ -16,7 +16,7 @@ use serde::de::DeserializeSeed as _;
 use serde_json::Value;
 use serde_path_to_error::{Deserializer, Path, Segment, Track};
 
-use crate::flaw::{Flaw, suggest};
+use crate::error::{ParseError, suggest};
 use crate::json::{exact_tree, has_widened_float, may_round};
 
 /// The messages and services of a set of descriptors.
@@ -144,8 +144,8 @@ impl Schema {
     ///
     /// # Errors
     /// If there is no such method, or it is not unary.
-    pub fn call(&self, name: &str) -> Result<Call, Flaw> {
-        let wrong = |message: String, help: String| Err(Flaw::new(0, name.len(), message, help));
+    pub fn call(&self, name: &str) -> Result<Call, ParseError> {
+        let wrong = |message: String, help: String| Err(ParseError::new(0, name.len(), message, help));
         let name = name.trim_start_matches('/');
         let Some((service, method)) = name.rsplit_once(['/', '.']) else {
             return wrong(

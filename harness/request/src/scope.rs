@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::cell::{Cell, CellType};
-use crate::flaw::{Flaw, suggest};
+use crate::error::{ParseError, suggest};
 use crate::schema::Schema;
 
 /// A name as written: `id`, `row.user`, `env.TOKEN`, `port`, `port.redis`.
@@ -82,7 +82,7 @@ pub(crate) enum Bound {
 
 impl Name {
     /// Reads a name that stands at `start` of its text.
-    pub(crate) fn parse(word: &str, start: usize) -> Result<Self, Flaw> {
+    pub(crate) fn parse(word: &str, start: usize) -> Result<Self, ParseError> {
         let end = start + word.len();
         let (first, rest) = word.split_once('.').map_or((word, None), |(a, b)| (a, Some(b)));
         match (first, rest) {
@@ -93,8 +93,13 @@ impl Name {
             ("port", rest) => Ok(Self::Port(rest.map(str::to_owned))),
             ("row", Some(column)) if !column.is_empty() => Ok(Self::Row(column.to_owned())),
             ("env", Some(variable)) if !variable.is_empty() => Ok(Self::Environment(variable.to_owned())),
-            ("row", _) => Err(Flaw::new(start, end, "`row` needs a column", "write `row.user`")),
-            ("env", _) => Err(Flaw::new(
+            ("row", _) => Err(ParseError::new(
+                start,
+                end,
+                "`row` needs a column",
+                "write `row.user`",
+            )),
+            ("env", _) => Err(ParseError::new(
                 start,
                 end,
                 "`env` needs a variable",
@@ -102,9 +107,9 @@ impl Name {
             )),
             _ if ["json", "header", "answer", "response"]
                 .iter()
-                .any(|said| first.trim_start().starts_with(said)) =>
+                .any(|stated| first.trim_start().starts_with(stated)) =>
             {
-                Err(Flaw::new(
+                Err(ParseError::new(
                     start,
                     end,
                     "a placeholder cannot read a response",
@@ -131,7 +136,7 @@ impl Name {
                 } else {
                     format!("there is {}", known.join(", "))
                 };
-                Err(Flaw::new(
+                Err(ParseError::new(
                     start,
                     end,
                     format!("`{}` names nothing", word.escape_debug()),
@@ -142,13 +147,13 @@ impl Name {
     }
 
     /// Resolves the name in `scope`.
-    pub(crate) fn bind(&self, scope: &Scope, start: usize, end: usize) -> Result<Bound, Flaw> {
-        let flaw = |message: String, help: String| Err(Flaw::new(start, end, message, help));
+    pub(crate) fn bind(&self, scope: &Scope, start: usize, end: usize) -> Result<Bound, ParseError> {
+        let invalid = |message: String, help: String| Err(ParseError::new(start, end, message, help));
         match self {
             Self::Id => Ok(Bound::Id),
             Self::Number => Ok(Bound::Number),
             Self::Captured if scope.captures => Ok(Bound::Captured),
-            Self::Captured => flaw(
+            Self::Captured => invalid(
                 "nothing was captured".into(),
                 "only a check with `when = \"after\"` has it, if its load has `capture = \"json('$.id')\"`"
                     .into(),
@@ -164,13 +169,13 @@ impl Name {
                 let known: Vec<&str> = scope.columns.iter().map(String::as_str).collect();
                 let help = || suggest(column, &known, "name a file with `data = \"users.csv\"`");
                 place.map_or_else(
-                    || flaw(format!("there is no column `{}`", column.escape_debug()), help()),
+                    || invalid(format!("there is no column `{}`", column.escape_debug()), help()),
                     |place| Ok(Bound::Column(place)),
                 )
             }
             Self::Folder => match &scope.folder {
                 Some(folder) => Ok(Bound::Text(folder.clone())),
-                None => flaw(
+                None => invalid(
                     "there is no folder".into(),
                     "only programs that Tally starts get one: give `command`".into(),
                 ),
@@ -178,7 +183,7 @@ impl Name {
             Self::Environment(name) => match scope.environment.get(name) {
                 Some(value) => Ok(Bound::Text(value.clone())),
                 None if scope.any_environment => Ok(Bound::Text("0".to_owned())),
-                None => flaw(
+                None => invalid(
                     format!("the environment has no `{}`", name.escape_debug()),
                     format!("set it: `export {name}=...`"),
                 ),
@@ -191,11 +196,11 @@ impl Name {
                 };
                 match (found, program) {
                     (Some((_, port)), _) => Ok(Bound::Text(port.to_string())),
-                    (None, None) => flaw(
+                    (None, None) => invalid(
                         "there is no port".into(),
                         "only programs that Tally starts get one: give `command`".into(),
                     ),
-                    (None, Some(program)) => flaw(
+                    (None, Some(program)) => invalid(
                         format!("no program is named `{}`", program.escape_debug()),
                         suggest(program, &known, "give `command` or a `[[program]]`"),
                     ),

@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value};
 
-use crate::flaw::suggest;
+use crate::error::suggest;
 use crate::location::split_origin;
 use crate::request::{Method, Request, body_text, is_header_name};
 use crate::template::Template;

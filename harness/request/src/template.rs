@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::{Deserialize, Serialize};
 
 use crate::cell::CellType;
-use crate::flaw::{Flaw, suggest};
+use crate::error::{ParseError, suggest};
 use crate::location::{encode_illegal, encode_value};
 use crate::number::is_number;
 use crate::scope::{Bound, Name, Scope, Values};
@@ -83,7 +83,7 @@ impl Template {
     ///
     /// # Errors
     /// The first mistake in it.
-    pub fn parse(text: &str) -> Result<Self, Flaw> {
+    pub fn parse(text: &str) -> Result<Self, ParseError> {
         let mut parts = Vec::new();
         let mut at = 0;
         while let Some(found) = text[at..].find("{{") {
@@ -93,7 +93,7 @@ impl Template {
             }
             let inner = open + 2;
             let Some(length) = text[inner..].find("}}") else {
-                return Err(Flaw::new(
+                return Err(ParseError::new(
                     open,
                     text.len(),
                     "`{{` is not closed",
@@ -158,7 +158,7 @@ impl Template {
     ///
     /// # Errors
     /// If it contains an unknown name.
-    pub fn bind(&self, scope: &Scope, within: Within) -> Result<BoundTemplate, Flaw> {
+    pub fn bind(&self, scope: &Scope, within: Within) -> Result<BoundTemplate, ParseError> {
         let mut pieces: Vec<Piece> = Vec::new();
         let mut context = Context::default();
         let literal = |text: &str, pieces: &mut Vec<Piece>| match pieces.last_mut() {
@@ -206,9 +206,9 @@ impl Template {
 }
 
 impl TryFrom<String> for Template {
-    type Error = Flaw;
+    type Error = ParseError;
 
-    fn try_from(text: String) -> Result<Self, Flaw> {
+    fn try_from(text: String) -> Result<Self, ParseError> {
         Self::parse(&text)
     }
 }
@@ -258,7 +258,7 @@ fn quoted(inside: &str) -> Option<&str> {
 }
 
 /// What stands between the braces, at `start` of the text.
-fn value(inner: &str, start: usize) -> Result<Part, Flaw> {
+fn value(inner: &str, start: usize) -> Result<Part, ParseError> {
     let mut words = Vec::new();
     let mut at = start;
     for word in inner.split('|') {
@@ -268,7 +268,7 @@ fn value(inner: &str, start: usize) -> Result<Part, Flaw> {
     }
     let (place, word) = words[0];
     if word.is_empty() {
-        return Err(Flaw::new(
+        return Err(ParseError::new(
             start - 2,
             start + inner.len() + 2,
             "there is no name in the braces",
@@ -282,7 +282,7 @@ fn value(inner: &str, start: usize) -> Result<Part, Flaw> {
             Some((_, filter)) => filters.push(*filter),
             None => {
                 let known = FILTERS.map(|(name, _)| name);
-                return Err(Flaw::new(
+                return Err(ParseError::new(
                     *place,
                     place + word.len(),
                     format!("`{}` is no filter", word.escape_debug()),

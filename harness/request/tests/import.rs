@@ -35,7 +35,7 @@ fn read(text: &str) -> Result<Imported, String> {
         let known = (name == "order.json").then(|| "{\r\n\"a\": 1}\n".to_owned());
         known.ok_or_else(|| format!("`{name}` is not there"))
     };
-    curl(text, &file).map_err(|flaw| format!("{}|{flaw}", &text[flaw.start..flaw.end]))
+    curl(text, &file).map_err(|error| format!("{}|{error}", &text[error.start..error.end]))
 }
 
 /// Whatever the system is that a request was copied for, and whoever copied it, it is the same request.
@@ -149,10 +149,10 @@ fn what_cannot_be_taken_over_is_refused_at_its_place() {
         ("curl -H \u{201c}A: 1\u{201d} http://h/", "\u{201c}", "write `'`"),
         ("ftp x", "", "curl"),
     ] {
-        let told = read(command).map(|found| shown(&found)).unwrap_err();
+        let reported = read(command).map(|found| shown(&found)).unwrap_err();
         assert!(
-            told.starts_with(&format!("{place}|")) && told.contains(help),
-            "{command}: {told}"
+            reported.starts_with(&format!("{place}|")) && reported.contains(help),
+            "{command}: {reported}"
         );
     }
 }
@@ -202,7 +202,7 @@ fn a_recording_becomes_what_the_server_was_asked() {
     );
 }
 
-fn posted(post_data: &str) -> Result<Imported, tally_request::Flaw> {
+fn posted(post_data: &str) -> Result<Imported, tally_request::ParseError> {
     har(&format!(
         r#"{{"log":{{"entries":[{{"request":{{"method":"POST","url":"http://h/","postData":{post_data}}}}}]}}}}"#
     ))
@@ -271,10 +271,10 @@ fn unsupported_formats_are_named() {
 fn what_is_no_recording_is_refused() {
     assert!(is_har(RECORDED) && !is_curl(RECORDED) && !is_har("minute,count\n1,2\n"));
     let cut = &RECORDED[..RECORDED.len() / 2];
-    let flaw = har(cut).unwrap_err();
+    let error = har(cut).unwrap_err();
     assert!(
-        flaw.start > cut.len() - 200 && flaw.help.contains("too early"),
-        "{flaw}"
+        error.start > cut.len() - 200 && error.help.contains("too early"),
+        "{error}"
     );
     for text in ["{\"log\": {}}", "{\"log\": {\"entries\": []}}", "[]"] {
         assert!(har(text).is_err(), "{text}");
@@ -286,8 +286,8 @@ proptest! {
     #[test]
     fn any_text_is_read_or_refused(words in "[ a-z@:/?&=\"'^\\\\$(){}\\[\\]\n%\u{e9}<>|;-]{0,60}", prefix in "(curl |curl -d |curl \\^\")") {
         let text = format!("{prefix}{words}");
-        if let Err(flaw) = curl(&text, &|_| Err("no".into())) {
-            prop_assert!(text.get(flaw.start..flaw.end).is_some(), "{flaw:?}");
+        if let Err(error) = curl(&text, &|_| Err("no".into())) {
+            prop_assert!(text.get(error.start..error.end).is_some(), "{error:?}");
         }
         prop_assert!(har(&text).is_err());
     }

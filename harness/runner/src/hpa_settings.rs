@@ -149,10 +149,10 @@ fn agreement(recorded: &AverageObject, record: &Record) -> usize {
         .count()
 }
 
-fn scale(asked: u32, ready: u32) -> Scale {
+fn scale(requested: u32, ready: u32) -> Scale {
     Scale {
-        spec: asked as i32,
-        status: asked as i32,
+        spec: requested as i32,
+        status: requested as i32,
         ready: ready as i32,
         selector: Selector::Valid,
     }

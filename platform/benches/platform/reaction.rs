@@ -33,18 +33,18 @@ fn measure(protocol: &str, args: &Args) -> bool {
         .value("--bursts")
         .unwrap_or(if args.measures() { 12 } else { 1 });
     let runs = tempfile::tempdir().unwrap();
-    let played =
+    let result =
         tally::run_experiment(&experiment(protocol, episodes), runs.path()).expect("the experiment is valid");
-    let directory = played.directory.expect("a run has a directory");
+    let directory = result.directory.expect("a run has a directory");
     let mut times = reactions(&directory.join("trials/0001/events.jsonl"));
     times.sort_unstable();
     let Some(last) = times.last() else {
         println!(
             "no new set answered anything; the run ended with {:?}",
-            played.exit
+            result.exit
         );
         // On a busy machine, the one burst of a test run can be over before a set has started.
-        return !args.measures() && matches!(played.exit, Exit::Pass | Exit::Inconclusive);
+        return !args.measures() && matches!(result.exit, Exit::Pass | Exit::Inconclusive);
     };
     let at = |percent: usize| times[(times.len() * percent).div_ceil(100) - 1] as f64 / 1e6;
     static HEADER: Once = Once::new();
@@ -63,7 +63,7 @@ fn measure(protocol: &str, args: &Args) -> bool {
         times.iter().filter(|time| **time > TARGET).count()
     );
     // These times come from the platform's own events, so a late generator does not spoil them.
-    matches!(played.exit, Exit::Pass | Exit::Inconclusive)
+    matches!(result.exit, Exit::Pass | Exit::Inconclusive)
 }
 
 /// Bursts of 24 tasks on each layer in turn, with time in between to let the added set go again.

@@ -78,7 +78,7 @@ const PAGE: usize = 4_096;
 /// Anything that went wrong, in words.
 type Problem = String;
 
-fn said(what: &str) -> impl FnOnce(std::io::Error) -> Problem {
+fn text(what: &str) -> impl FnOnce(std::io::Error) -> Problem {
     move |error| format!("{what}: {error}")
 }
 
@@ -95,7 +95,7 @@ pub(crate) fn measure(pace: Pace, experiment: &str, folder: &Path) -> Result<Pri
         verify: pace.timed(pace.many, || {
             std::hint::black_box(public.verify(&statement, &signature));
         }),
-        durable: durable(pace, folder).map_err(said("a durable write"))?,
+        durable: durable(pace, folder).map_err(text("a durable write"))?,
         put: put(pace, folder)?,
     })
 }
@@ -116,7 +116,7 @@ fn round_trip(pace: Pace) -> Result<f64, Problem> {
         there.set_nodelay(true)?;
         Ok((here, there))
     };
-    let (mut here, mut there) = open().map_err(said("loopback"))?;
+    let (mut here, mut there) = open().map_err(text("loopback"))?;
     std::thread::scope(|scope| {
         // Ends with the connection.
         scope.spawn(move || echo(&mut there));
@@ -129,7 +129,7 @@ fn round_trip(pace: Pace) -> Result<f64, Problem> {
             broken = broken.take().or(done.err());
         });
         drop(here);
-        broken.map_or(Ok(time), |error| Err(said("loopback")(error)))
+        broken.map_or(Ok(time), |error| Err(text("loopback")(error)))
     })
 }
 
@@ -137,7 +137,7 @@ fn round_trip(pace: Pace) -> Result<f64, Problem> {
 fn http(pace: Pace, experiment: &str, folder: &Path) -> Result<f64, Problem> {
     let experiment = tally_config::parse_with(experiment, &[], tally_platform_config::format())
         .map_err(|problems| format!("{problems:?}"))?;
-    let data = tempfile::tempdir_in(folder).map_err(said("a folder for a platform"))?;
+    let data = tempfile::tempdir_in(folder).map_err(text("a folder for a platform"))?;
     let timeout = Duration::from_mins(1);
     let options = Options {
         data: data.path().to_owned(),
@@ -179,12 +179,12 @@ fn durable(pace: Pace, folder: &Path) -> std::io::Result<f64> {
 }
 
 fn put(pace: Pace, folder: &Path) -> Result<f64, Problem> {
-    let data = tempfile::tempdir_in(folder).map_err(said("a folder for a store"))?;
+    let data = tempfile::tempdir_in(folder).map_err(text("a folder for a store"))?;
     let store = Embedded::open(data.path(), Settings::default()).map_err(|error| error.to_string())?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(said("a runtime"))?;
+        .map_err(text("a runtime"))?;
     let (mut number, mut broken) = (0, None);
     let time = pace.timed(pace.few, || {
         number += 1;

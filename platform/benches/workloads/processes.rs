@@ -34,8 +34,8 @@ impl Meter {
     /// Starts sampling.
     pub(crate) fn start() -> Self {
         let over = Arc::new(AtomicBool::new(false));
-        let told = Arc::clone(&over);
-        let thread = std::thread::spawn(move || Watch::default().run(&told));
+        let reported = Arc::clone(&over);
+        let thread = std::thread::spawn(move || Watch::default().run(&reported));
         Self { over, thread }
     }
 

@@ -12,7 +12,7 @@ use crate::metric::Metric;
 use crate::primitives::{self, Pace};
 use crate::print::{self, line, note};
 use crate::summary;
-use crate::trial::{Trial, TrialFailure, play};
+use crate::trial::{Trial, TrialFailure, execute};
 use crate::workload::{EXPRESSION, Scale, Workload};
 
 /// Trials of `--quick`.
@@ -109,7 +109,7 @@ impl Session {
 
     /// Checks only the answers, not the speed.
     fn smoke(&self, workload: &Workload) -> Result<(), TrialFailure> {
-        let trial = play(&experiment(workload, Scale::Smoke)?, &self.runs)?;
+        let trial = execute(&experiment(workload, Scale::Smoke)?, &self.runs)?;
         line(&format!(
             "Testing workloads/{}: {} answers, all correct",
             workload.name, trial.answered
@@ -136,7 +136,7 @@ impl Session {
                     None => primitives.push((pace, timed)),
                 }
             }
-            let trial = play(&source, &self.runs)?;
+            let trial = execute(&source, &self.runs)?;
             self.tell(workload, number, &trial);
             // A closed loop has no schedule, so its throughput is valid even if the generator was late.
             if !trial.on_time && workload.main != Metric::Throughput {

@@ -33,9 +33,9 @@ pub(crate) struct TrialFailure {
 /// Runs an experiment and removes its record, unless something was wrong with it.
 pub(crate) fn play(source: &str, runs: &Path) -> Result<Trial, TrialFailure> {
     let meter = Meter::start();
-    let played = tally::run_experiment(source, runs);
+    let result = tally::run_experiment(source, runs);
     let seconds = meter.finish();
-    let played = played.map_err(|problems| TrialFailure {
+    let result = result.map_err(|problems| TrialFailure {
         exit: Exit::Bug,
         text: problems
             .iter()
@@ -43,8 +43,8 @@ pub(crate) fn play(source: &str, runs: &Path) -> Result<Trial, TrialFailure> {
             .collect::<Vec<_>>()
             .join("; "),
     })?;
-    let trial = judge(&played, &seconds)?;
-    if let Some(directory) = &played.directory
+    let trial = judge(&result, &seconds)?;
+    if let Some(directory) = &result.directory
         && let Err(error) = std::fs::remove_dir_all(directory)
     {
         return Err(TrialFailure {
@@ -56,8 +56,8 @@ pub(crate) fn play(source: &str, runs: &Path) -> Result<Trial, TrialFailure> {
 }
 
 /// Checks the answers first: speed does not count if one was lost.
-fn judge(played: &Finished, seconds: &Seconds) -> Result<Trial, TrialFailure> {
-    let place = played
+fn judge(result: &Finished, seconds: &Seconds) -> Result<Trial, TrialFailure> {
+    let place = result
         .directory
         .as_ref()
         .map(|path| path.display().to_string())
@@ -66,17 +66,17 @@ fn judge(played: &Finished, seconds: &Seconds) -> Result<Trial, TrialFailure> {
         exit,
         text: format!("{text} (record: {place})"),
     };
-    let report = played
+    let report = result
         .report
         .as_ref()
-        .ok_or_else(|| problem(played.exit, "nothing was measured"))?;
+        .ok_or_else(|| problem(result.exit, "nothing was measured"))?;
     let trial = report
         .trials
         .first()
-        .ok_or_else(|| problem(played.exit, "the trial did not come about"))?;
+        .ok_or_else(|| problem(result.exit, "the trial did not come about"))?;
     // A generator that was late makes a run inconclusive; that alone is judged below.
-    if !matches!(played.exit, Exit::Pass | Exit::Inconclusive) {
-        return Err(problem(played.exit, &report.sentence));
+    if !matches!(result.exit, Exit::Pass | Exit::Inconclusive) {
+        return Err(problem(result.exit, &report.sentence));
     }
     let correct = trial
         .correctness

@@ -57,9 +57,9 @@ impl Cluster {
         let arguments = ["down", "--name", name];
         let guard = CleanupGuard::arm(&script, &arguments).map_err(starting("sh"))?;
         let up = run(with_config(&script, folder.path()).args(["up", "--name", name]))?;
-        let told = String::from_utf8_lossy(&up.stdout).into_owned();
+        let reported = String::from_utf8_lossy(&up.stdout).into_owned();
         let value = |key: &'static str| {
-            let mut lines = told.lines().filter_map(|line| line.split_once('='));
+            let mut lines = reported.lines().filter_map(|line| line.split_once('='));
             let found = lines.find(|(name, _)| *name == key);
             found
                 .map(|(_, value)| value.to_owned())

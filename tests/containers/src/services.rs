@@ -90,6 +90,6 @@ fn build(script: &str, tag: &str) -> Result<(), TestcontainersError> {
     if output.status.success() {
         return Ok(());
     }
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    Err(TestcontainersError::other(format!("{script}: {said}")))
+    let text = String::from_utf8_lossy(&output.stderr).into_owned();
+    Err(TestcontainersError::other(format!("{script}: {text}")))
 }

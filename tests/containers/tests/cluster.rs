@@ -52,8 +52,8 @@ fn a_cluster_outlives_no_killed_process() {
     if !line.starts_with(&format!("ready kind-{name} 127.0.0.1:")) {
         let _ = holder.kill();
         let ended = holder.wait_with_output().unwrap();
-        let said = String::from_utf8_lossy(&ended.stderr).into_owned();
-        panic!("it was not ready, but said `{line}` and:\n{said}");
+        let text = String::from_utf8_lossy(&ended.stderr).into_owned();
+        panic!("it was not ready, but said `{line}` and:\n{text}");
     }
     assert_eq!(nodes(&name).lines().count(), 2);
 

@@ -91,7 +91,7 @@ fn counted_requests_are_spread_over_their_stretch() {
     assert_eq!(seen[1..13].iter().sum::<usize>(), 4_000);
     assert_eq!(seen[13..25].iter().sum::<usize>(), 1);
     let rest: usize = seen[25..].iter().sum();
-    assert!(is_about(rest, 4_000.0 / 3.0), "40 of 120 s are played: {rest}");
+    assert!(is_about(rest, 4_000.0 / 3.0), "40 of 120 s are run: {rest}");
     let announced = trace.expected_requests(SPAN.warmup, SPAN.measure);
     assert!(is_about(seen.iter().sum(), announced as f64), "{announced}");
 }

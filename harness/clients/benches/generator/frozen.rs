@@ -32,7 +32,7 @@ pub(crate) fn measure(full: bool) {
     let (p95, p99) = ours(server.address, seconds, &|| stand_still(&server, full));
     println!("tally  p95 {p95:.0} ms, p99 {p99:.0} ms");
     for (program, arguments, percentiles) in PEERS.iter().filter(|_| full) {
-        let said = std::thread::scope(|scope| {
+        let stated = std::thread::scope(|scope| {
             scope.spawn(|| stand_still(&server, full));
             Command::new(program)
                 .args(arguments.split(' '))
@@ -40,7 +40,7 @@ pub(crate) fn measure(full: bool) {
                 .stdin(Stdio::null())
                 .output()
         });
-        match said {
+        match stated {
             Ok(output) => {
                 let text = String::from_utf8_lossy(&output.stdout).into_owned();
                 let lines = text.lines().map(str::trim);

@@ -74,11 +74,11 @@ fn responses_of_any_server_are_handed_over() {
         ("GET", "/else", 404, "/else"),
     ];
     let requests = requests.repeat(20);
-    let asked: Vec<(&str, &str)> = requests
+    let requested: Vec<(&str, &str)> = requests
         .iter()
         .map(|(method, path, ..)| (*method, *path))
         .collect();
-    let (report, exchanges) = send_each(sink.address, &asked, |_| ());
+    let (report, exchanges) = send_each(sink.address, &requested, |_| ());
     assert_eq!(
         (report.malformed, report.unknown, report.refused),
         (0, 0, 0),
@@ -113,8 +113,8 @@ fn what_is_no_response_is_handed_over_as_none() {
         "/long" => reply("200 OK", &"x".repeat(5_000)),
         _ => reply("200 OK", "short"),
     });
-    let asked = [("GET", "/silent"), ("GET", "/long"), ("GET", "/short")];
-    let (report, exchanges) = send_each(sink.address, &asked, |options| options.response_limit = 4_096);
+    let requested = [("GET", "/silent"), ("GET", "/long"), ("GET", "/short")];
+    let (report, exchanges) = send_each(sink.address, &requested, |options| options.response_limit = 4_096);
     let fates: Vec<_> = exchanges
         .iter()
         .map(|exchange| (exchange.sent.error, exchange.response.is_some()))
@@ -176,8 +176,8 @@ fn ask_a_closing_server(count: usize, lingers: bool, change: fn(&mut Options)) -
             });
         }
     });
-    let asked = vec![("POST", "/"); count];
-    let (report, exchanges) = send_each(address, &asked, change);
+    let requested = vec![("POST", "/"); count];
+    let (report, exchanges) = send_each(address, &requested, change);
     let lost = exchanges
         .iter()
         .filter(|exchange| exchange.response.is_none())
@@ -211,8 +211,8 @@ fn what_changes_nothing_is_retried() {
         }
     });
     let missing = |method: &'static str| {
-        let asked = vec![(method, "/"); 100];
-        let (_, exchanges) = send_each(address, &asked, |options| options.connections_max = 4);
+        let requested = vec![(method, "/"); 100];
+        let (_, exchanges) = send_each(address, &requested, |options| options.connections_max = 4);
         // A reset that a busy machine delays by more than 100 ms does not count as a race.
         let prompt = exchanges
             .iter()
@@ -285,10 +285,10 @@ fn a_probe_ends_in_time() {
             thread::sleep(Duration::from_millis(5));
         }
     });
-    let asked = fetch(
+    let requested = fetch(
         &address.into(),
         b"GET / HTTP/1.1\r\n\r\n",
         Duration::from_millis(100),
     );
-    assert!(matches!(asked, Err(FetchError::Lost { .. })));
+    assert!(matches!(requested, Err(FetchError::Lost { .. })));
 }

@@ -215,12 +215,12 @@ fn must_be_fair(arms: &[Arm], experiments: &[Vec<Experiment>], output: &Output) 
 /// Refuses arms of a service whose loads differ: the comparison is between services, not between loads.
 fn must_ask_the_same(arms: &[Arm], experiments: &[Vec<Experiment>], output: &Output) -> Result<(), Exit> {
     let first = experiments.iter().filter_map(|pairs| pairs.first());
-    let asked = |one: &Experiment| {
+    let requested = |one: &Experiment| {
         one.service()
             .is_some()
             .then(|| Plan::expand(one, &tally_runner::registry().format).fingerprint)
     };
-    let plans: Vec<Option<String>> = first.map(asked).collect();
+    let plans: Vec<Option<String>> = first.map(requested).collect();
     let Some(other) = plans.iter().position(|plan| *plan != plans[0]) else {
         return Ok(());
     };

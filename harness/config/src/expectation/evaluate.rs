@@ -8,7 +8,7 @@ use super::{Clause, Comparison, Condition, MetricRef, Term, Unit};
 
 /// The result of evaluating an expectation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Verdict {
+pub struct Evaluation {
     /// `None` where a metric had no data: inconclusive, never a pass.
     pub held: Option<bool>,
     /// Every comparison with its measured value: `p99(latency) = 212 ms`, or `p99(latency) = 2.46 s, allowed 2 s`.
@@ -18,16 +18,18 @@ pub struct Verdict {
 impl Condition {
     /// See [`crate::Expectation::evaluate`]. One false comparison makes the whole condition false, even if others have no
     /// data.
-    pub fn evaluate(&self, lookup: &dyn Fn(&MetricRef) -> Option<f64>) -> Verdict {
+    pub fn evaluate(&self, lookup: &dyn Fn(&MetricRef) -> Option<f64>) -> Evaluation {
         let evaluate = |clause: &Clause| match clause {
             Clause::Compare(comparison) => comparison.evaluate(lookup),
-            Clause::Any { any } => Verdict::join(any.iter().map(|one| one.evaluate(lookup)).collect(), true),
+            Clause::Any { any } => {
+                Evaluation::join(any.iter().map(|one| one.evaluate(lookup)).collect(), true)
+            }
         };
-        Verdict::join(self.clauses.iter().map(evaluate).collect(), false)
+        Evaluation::join(self.clauses.iter().map(evaluate).collect(), false)
     }
 }
 
-impl Verdict {
+impl Evaluation {
     /// Joins verdicts in three-valued logic: one that is `deciding` decides, whatever data the others lack.
     fn join(all: Vec<Self>, deciding: bool) -> Self {
         let held = if all.iter().any(|one| one.held == Some(deciding)) {
@@ -44,7 +46,7 @@ impl Verdict {
 }
 
 impl Comparison {
-    fn evaluate(&self, lookup: &dyn Fn(&MetricRef) -> Option<f64>) -> Verdict {
+    fn evaluate(&self, lookup: &dyn Fn(&MetricRef) -> Option<f64>) -> Evaluation {
         let (left, right) = (self.left.value(lookup), self.right.value(lookup));
         let held = left
             .zip(right)
@@ -60,7 +62,7 @@ impl Comparison {
         } else {
             self.measured(sides)
         };
-        Verdict { held, shown }
+        Evaluation { held, shown }
     }
 
     /// The measured values. The limit stands in the expectation, which is shown beside them.

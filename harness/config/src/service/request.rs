@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use tally_request::{Check, Flaw, Request, Template};
+use tally_request::{Check, ParseError, Request, Template};
 use tally_workloads::Fingerprint;
 
 use crate::diagnose::Diagnostics;
@@ -270,8 +270,12 @@ impl Content {
 }
 
 /// Reports a syntax error in the string `node` at its place in the file.
-pub(super) fn located<T>(parsed: Result<T, Flaw>, node: &Node, diagnostics: &mut Diagnostics) -> Option<T> {
-    let report = |error: Flaw| {
+pub(super) fn located<T>(
+    parsed: Result<T, ParseError>,
+    node: &Node,
+    diagnostics: &mut Diagnostics,
+) -> Option<T> {
+    let report = |error: ParseError| {
         let place = node.inside(error.start, error.end);
         diagnostics
             .at(&place, "F0460", error.message)

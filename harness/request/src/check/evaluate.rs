@@ -6,22 +6,22 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use super::value::Value;
-use super::{Node, Operator, Verdict};
-use crate::answer::{Answer, Unreadable};
+use super::{CheckOutcome, Node, Operator};
 use crate::cell::CellType;
 use crate::json::{Json, Kind};
 use crate::path::Path;
+use crate::response::{ResponseView, Unreadable};
 use crate::scope::{Bound, Values};
 use crate::status::Status;
 
-pub(super) fn judge(root: &Node<Bound>, answer: &Answer<'_>, values: &Values<'_>) -> Verdict {
+pub(super) fn judge(root: &Node<Bound>, answer: &ResponseView<'_>, values: &Values<'_>) -> CheckOutcome {
     let context = Context::new(answer, values);
     let is_gone = |why: &Why| why.gone || answer.status().is_gone();
     match context.holds(root) {
-        Ok(None) => Verdict::Passed,
-        Ok(Some(why)) if is_gone(&why) => Verdict::Gone(why.text),
-        Ok(Some(why)) => Verdict::Failed(why.text),
-        Err(Unreadable::Undecided(why)) => Verdict::Undecided(why),
+        Ok(None) => CheckOutcome::Passed,
+        Ok(Some(why)) if is_gone(&why) => CheckOutcome::Gone(why.text),
+        Ok(Some(why)) => CheckOutcome::Failed(why.text),
+        Err(Unreadable::Undecided(why)) => CheckOutcome::Undecided(why),
         Err(unreadable @ Unreadable::NotJson) => {
             // A 404 page and an empty body are how services say that something does not exist.
             let absent = Context {
@@ -29,11 +29,11 @@ pub(super) fn judge(root: &Node<Bound>, answer: &Answer<'_>, values: &Values<'_>
                 ..context
             };
             match absent.holds(root) {
-                Ok(Some(why)) if is_gone(&why) && answer.size() == 0 => Verdict::Gone(why.text),
+                Ok(Some(why)) if is_gone(&why) && answer.size() == 0 => CheckOutcome::Gone(why.text),
                 Ok(Some(why)) if is_gone(&why) => {
-                    Verdict::Gone(format!("the status is {}, and {}", answer.status(), why.text))
+                    CheckOutcome::Gone(format!("the status is {}, and {}", answer.status(), why.text))
                 }
-                _ => Verdict::NotJson(describe(unreadable, answer)),
+                _ => CheckOutcome::NotJson(describe(unreadable, answer)),
             }
         }
     }
@@ -42,7 +42,7 @@ pub(super) fn judge(root: &Node<Bound>, answer: &Answer<'_>, values: &Values<'_>
 /// The single value of an expression; none if it is absent or null.
 pub(super) fn extract<'a>(
     root: &'a Node<Bound>,
-    answer: &'a Answer<'_>,
+    answer: &'a ResponseView<'_>,
     values: &'a Values<'_>,
 ) -> Result<Option<Value<'a>>, String> {
     let context = Context {
@@ -55,7 +55,7 @@ pub(super) fn extract<'a>(
     }
 }
 
-fn describe(unreadable: Unreadable, answer: &Answer<'_>) -> String {
+fn describe(unreadable: Unreadable, answer: &ResponseView<'_>) -> String {
     match unreadable {
         Unreadable::Undecided(why) => why,
         Unreadable::NotJson if answer.size() == 0 => "the body is empty, not JSON".to_owned(),
@@ -74,14 +74,14 @@ struct Why {
 type Truth = Result<Option<Why>, Unreadable>;
 
 struct Context<'a, 'b, 'c> {
-    answer: &'a Answer<'b>,
+    answer: &'a ResponseView<'b>,
     values: &'a Values<'c>,
     /// Whether paths find nothing in a body that is not JSON, instead of being unknown.
     not_json_is_missing: bool,
 }
 
 impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
-    const fn new(answer: &'a Answer<'b>, values: &'a Values<'c>) -> Self {
+    const fn new(answer: &'a ResponseView<'b>, values: &'a Values<'c>) -> Self {
         Self {
             answer,
             values,
@@ -109,7 +109,7 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
                 },
             },
             Node::Not(inner) => Ok(self.holds(inner)?.is_none().then(|| Why {
-                text: format!("{} holds, and should not", said(inner)),
+                text: format!("{} holds, and should not", message(inner)),
                 gone: false,
             })),
             Node::Compare {
@@ -122,14 +122,14 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
                 self.require_utf8(left, pattern.as_str())?;
                 let gone = matches!(value, Value::Missing);
                 Ok((gone || !pattern.is_match(&value.text())).then(|| Why {
-                    text: format!("{} is {}, which does not match", said(left), value.shown()),
+                    text: format!("{} is {}, which does not match", message(left), value.shown()),
                     gone,
                 }))
             }
             _ => {
                 let value = self.value(node)?;
                 Ok((!value.is_true()).then(|| Why {
-                    text: format!("{} is {}", said(node), value.shown()),
+                    text: format!("{} is {}", message(node), value.shown()),
                     gone: value.is_absent(),
                 }))
             }
@@ -200,7 +200,12 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
         // The count is 0 although the condition expects some.
         let is_none = matches!(seen, Node::Count(_)) && !value.is_true();
         Ok(Some(Why {
-            text: format!("{} is {}, {word} {}", said(seen), value.shown(), wanted.shown()),
+            text: format!(
+                "{} is {}, {word} {}",
+                message(seen),
+                value.shown(),
+                wanted.shown()
+            ),
             gone: is_none || value.is_absent() && !wanted.is_absent(),
         }))
     }
@@ -220,7 +225,7 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
         match self.value(node)? {
             Value::Several(all) => Err(Unreadable::Undecided(format!(
                 "{} matches {} values where one is needed; use `contains` or `count`",
-                said(node),
+                message(node),
                 all.len()
             ))),
             value => Ok(value),
@@ -284,7 +289,7 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
     }
 }
 
-/// Whether a node's value is known before the answer arrives.
+/// Whether a node's value is known before the response arrives.
 pub(super) fn is_given(node: &Node<Bound>) -> bool {
     match node {
         Node::Text(_)
@@ -299,7 +304,7 @@ pub(super) fn is_given(node: &Node<Bound>) -> bool {
 }
 
 /// The name of a value in failure messages.
-fn said(node: &Node<Bound>) -> String {
+fn message(node: &Node<Bound>) -> String {
     match node {
         Node::Status => "the status".into(),
         Node::Body => "the body".into(),
@@ -308,7 +313,7 @@ fn said(node: &Node<Bound>) -> String {
         Node::Header(name) => format!("header `{name}`"),
         Node::Json(path) => format!("`{}`", path.text()),
         Node::Count(path) => format!("the count of `{}`", path.text()),
-        Node::Base64(inner) => format!("{} in base64", said(inner)),
+        Node::Base64(inner) => format!("{} in base64", message(inner)),
         _ => "the condition".into(),
     }
 }

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::evaluate::{is_given, judge};
-use super::{Node, Operator, Verdict};
-use crate::answer::{Answer, Headers};
+use super::{CheckOutcome, Node, Operator};
+use crate::response::{Headers, ResponseView};
 use crate::scope::{Bound, Values};
 use crate::status::{Code, Status};
 
@@ -52,8 +52,8 @@ fn stance(node: &Node<Bound>, negated: bool, status: Status, values: Option<&Val
     };
     let holds = |status: Status| {
         let headers: &Headers<'_> = &|_| None;
-        let answer = Answer::undecodable(status, headers, String::new(), Duration::ZERO);
-        (judge(node, &answer, values.unwrap_or(&Values::NONE)) == Verdict::Passed) != negated
+        let view = ResponseView::undecodable(status, headers, String::new(), Duration::ZERO);
+        (judge(node, &view, values.unwrap_or(&Values::NONE)) == CheckOutcome::Passed) != negated
     };
     // `status >= 200` holds for every status, so it singles out none.
     let extremes = match status {

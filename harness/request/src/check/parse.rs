@@ -5,7 +5,7 @@ use tally_base::Span;
 use tally_condition::{Comparator, Expr, Kind, Quantity};
 
 use super::{Node, Operator};
-use crate::flaw::{Flaw, suggest};
+use crate::error::{ParseError, suggest};
 use crate::number::Number;
 use crate::path::Path;
 use crate::scope::Name;
@@ -18,16 +18,16 @@ const NAMES: [&str; 10] = [
     "status", "body", "size", "duration", "id", "n", "row", "env", "contains", "matches",
 ];
 
-type Parsed = Result<Node<Name>, Flaw>;
+type Parsed = Result<Node<Name>, ParseError>;
 
-fn flaw(span: Span, message: impl Into<String>, help: impl Into<String>) -> Flaw {
-    Flaw::new(span.start, span.end, message, help)
+fn invalid(span: Span, message: impl Into<String>, help: impl Into<String>) -> ParseError {
+    ParseError::new(span.start, span.end, message, help)
 }
 
 pub(super) fn parse(text: &str) -> Parsed {
     let root = tally_condition::parse(text, "status == 200").map_err(|error| {
         let span = error.span.unwrap_or(Span::new(0, text.len()));
-        flaw(span, error.message, error.help.unwrap_or_default())
+        invalid(span, error.message, error.help.unwrap_or_default())
     })?;
     node(&root)
 }
@@ -59,7 +59,7 @@ fn node(expr: &Expr<'_>) -> Parsed {
             number(&format!("-{text}"), expr.span)
         }
         // Responses are compared exactly, with numbers of any length; arithmetic would round them.
-        Kind::Negative(_) | Kind::Arithmetic(..) => Err(flaw(
+        Kind::Negative(_) | Kind::Arithmetic(..) => Err(invalid(
             expr.head,
             "a check cannot calculate",
             "compare with a constant, or with a column that holds the result",
@@ -99,7 +99,7 @@ fn number(text: &str, span: Span) -> Parsed {
         Some(Quantity::Time(_) | Quantity::Bytes(_)) => "durations and sizes are not negative",
         _ => "write `201`, `250ms` or `64KiB`, or a string in quotes",
     };
-    node.ok_or_else(|| flaw(span, format!("`{text}` is not a number"), help))
+    node.ok_or_else(|| invalid(span, format!("`{text}` is not a number"), help))
 }
 
 fn name(word: &str, Span { start, end }: Span) -> Parsed {
@@ -112,7 +112,7 @@ fn name(word: &str, Span { start, end }: Span) -> Parsed {
         "false" => Node::Flag(false),
         "null" => Node::Null,
         _ if FUNCTIONS.contains(&word) => {
-            return Err(Flaw::new(
+            return Err(ParseError::new(
                 start,
                 end,
                 format!("`{word}` is a function"),
@@ -121,11 +121,14 @@ fn name(word: &str, Span { start, end }: Span) -> Parsed {
         }
         _ => {
             let near = suggest(word, &[&NAMES[..], &FUNCTIONS].concat(), "");
-            let name = Name::parse(word, start).map_err(|flaw| {
+            let name = Name::parse(word, start).map_err(|invalid| {
                 if near.starts_with("did") && !word.contains('.') {
-                    Flaw { help: near, ..flaw }
+                    ParseError {
+                        help: near,
+                        ..invalid
+                    }
                 } else {
-                    flaw
+                    invalid
                 }
             })?;
             Node::Name { name, start, end }
@@ -141,7 +144,7 @@ fn call(function: &str, span: Span, argument: &Expr<'_>) -> Parsed {
         ("count", _) => Node::Count(path(argument)?),
         ("base64", _) => Node::Base64(Box::new(node(argument)?)),
         _ => {
-            return Err(flaw(
+            return Err(invalid(
                 span,
                 format!("unknown function `{function}`"),
                 suggest(function, &FUNCTIONS, ""),
@@ -150,10 +153,10 @@ fn call(function: &str, span: Span, argument: &Expr<'_>) -> Parsed {
     })
 }
 
-fn string<'a>(expr: &'a Expr<'_>, of: &str, example: &str) -> Result<&'a str, Flaw> {
+fn string<'a>(expr: &'a Expr<'_>, of: &str, example: &str) -> Result<&'a str, ParseError> {
     match &expr.kind {
         Kind::Text(text) => Ok(text),
-        _ => Err(flaw(
+        _ => Err(invalid(
             expr.span,
             format!("`{of}` needs a string"),
             format!("write {example}"),
@@ -161,9 +164,9 @@ fn string<'a>(expr: &'a Expr<'_>, of: &str, example: &str) -> Result<&'a str, Fl
     }
 }
 
-fn path(expr: &Expr<'_>) -> Result<Path, Flaw> {
+fn path(expr: &Expr<'_>) -> Result<Path, ParseError> {
     Path::parse(string(expr, "json", "json('$.key')")?).map_err(|why| {
-        flaw(
+        invalid(
             expr.span,
             "invalid JSONPath",
             format!("{why}; write `'$.items[0].key'`"),
@@ -171,7 +174,7 @@ fn path(expr: &Expr<'_>) -> Result<Path, Flaw> {
     })
 }
 
-fn pattern(expr: &Expr<'_>) -> Result<regex::Regex, Flaw> {
+fn pattern(expr: &Expr<'_>) -> Result<regex::Regex, ParseError> {
     let built = RegexBuilder::new(string(expr, "matches", "'^[0-9]+$'")?)
         .size_limit(MAX_PATTERN)
         .build();
@@ -182,6 +185,6 @@ fn pattern(expr: &Expr<'_>) -> Result<regex::Regex, Flaw> {
             .last()
             .unwrap_or_default()
             .trim_start_matches("error: ");
-        flaw(expr.span, "invalid regular expression", why)
+        invalid(expr.span, "invalid regular expression", why)
     })
 }

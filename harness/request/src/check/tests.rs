@@ -1,4 +1,4 @@
-//! Conditions, the answers they hold for, and mistakes in them.
+//! Conditions, the responses they hold for, and mistakes in them.
 
 use super::*;
 
@@ -9,12 +9,12 @@ fn scope() -> Scope {
     }
 }
 
-fn judge(check: &str, status: u16, body: &str) -> Verdict {
+fn judge(check: &str, status: u16, body: &str) -> CheckOutcome {
     let headers: &crate::Headers<'_> = &|name| {
         name.eq_ignore_ascii_case("content-type")
             .then_some("application/json")
     };
-    let answer = Answer::new(status, headers, body.as_bytes(), Duration::from_millis(120));
+    let response = ResponseView::new(status, headers, body.as_bytes(), Duration::from_millis(120));
     let row = ["7".into()];
     let values = Values {
         id: "r-1",
@@ -22,11 +22,11 @@ fn judge(check: &str, status: u16, body: &str) -> Verdict {
         row: &row,
         captured: "",
     };
-    let bound = Check::parse(check).unwrap_or_else(|flaw| panic!("{check}: {flaw}"));
-    bound.bind(&scope()).unwrap().judge(&answer, &values)
+    let bound = Check::parse(check).unwrap_or_else(|error| panic!("{check}: {error}"));
+    bound.bind(&scope()).unwrap().judge(&response, &values)
 }
 
-/// Conditions hold for the answers they describe and for no others.
+/// Conditions hold for the responses they describe and for no others.
 #[test]
 fn conditions_hold_for_what_they_describe() {
     let body = r#"{"key":"r-1","user":7,"big":12345678901234567891,"tags":["a","b"],"ok":true,"none":null}"#;
@@ -56,7 +56,7 @@ fn conditions_hold_for_what_they_describe() {
         ("json('$.nothing') != 3", false),
     ] {
         assert_eq!(
-            judge(check, 201, body) == Verdict::Passed,
+            judge(check, 201, body) == CheckOutcome::Passed,
             passes,
             "{check}: {:?}",
             judge(check, 201, body)
@@ -67,22 +67,22 @@ fn conditions_hold_for_what_they_describe() {
 /// A missing value is distinguished from a changed one, even if the service answers 200 in both cases.
 #[test]
 fn gone_is_told_from_changed() {
-    let gone = |check, status, body| matches!(judge(check, status, body), Verdict::Gone(_));
+    let gone = |check, status, body| matches!(judge(check, status, body), CheckOutcome::Gone(_));
     let kept = "status == 200 && json('$.user') == row.user";
     assert!(gone(kept, 404, "not found"));
     assert!(gone(kept, 200, "{}"));
     assert!(gone(kept, 200, r#"{"user":null}"#));
     assert_eq!(
         judge(kept, 200, r#"{"user":8}"#),
-        Verdict::Failed("`$.user` is 8, not '7'".into())
+        CheckOutcome::Failed("`$.user` is 8, not '7'".into())
     );
     assert_eq!(
         judge(kept, 200, "<html>"),
-        Verdict::NotJson("the body is not JSON: '<html>'".into())
+        CheckOutcome::NotJson("the body is not JSON: '<html>'".into())
     );
     assert_eq!(
         judge(kept, 500, ""),
-        Verdict::Failed("the status is 500, not 200".into())
+        CheckOutcome::Failed("the status is 500, not 200".into())
     );
     assert!(gone(
         "json('$.kvs[0].value') == base64(row.user)",
@@ -95,7 +95,7 @@ fn gone_is_told_from_changed() {
     assert!(!gone("count('$.items') == 0", 200, r#"{"items":[1]}"#));
     assert_eq!(
         judge("json('$.user') contains 'x'", 200, "{}"),
-        Verdict::Gone("`$.user` is nothing, and should contain 'x'".into())
+        CheckOutcome::Gone("`$.user` is nothing, and should contain 'x'".into())
     );
 }
 
@@ -131,16 +131,16 @@ fn numbers_compare_exactly() {
         ("3 != json('$.nothing')", false),
     ] {
         let verdict = judge(check, 200, &body);
-        assert_eq!(verdict == Verdict::Passed, passes, "{check}: {verdict:?}");
+        assert_eq!(verdict == CheckOutcome::Passed, passes, "{check}: {verdict:?}");
     }
     let searched = "json('$..v') == 18446744073709551617";
     assert_eq!(
         judge(searched, 200, r#"[{"v":18446744073709551617}]"#),
-        Verdict::Passed
+        CheckOutcome::Passed
     );
     assert_ne!(
         judge(searched, 200, r#"[{"v":18446744073709551616}]"#),
-        Verdict::Passed
+        CheckOutcome::Passed
     );
 }
 
@@ -154,53 +154,56 @@ fn a_body_that_is_not_json_satisfies_no_condition_on_json() {
     ] {
         for body in ["<html>", "", "{} {}"] {
             assert!(
-                matches!(judge(check, 200, body), Verdict::NotJson(_)),
+                matches!(judge(check, 200, body), CheckOutcome::NotJson(_)),
                 "{check} {body}"
             );
         }
-        assert_eq!(judge(check, 200, "\u{feff}{}"), Verdict::Passed, "{check}");
+        assert_eq!(judge(check, 200, "\u{feff}{}"), CheckOutcome::Passed, "{check}");
     }
     assert_eq!(
         judge("json('$.a') || status == 200", 200, "<html>"),
-        Verdict::Passed
+        CheckOutcome::Passed
     );
     assert!(matches!(
         judge("json('$.a') && status == 201", 200, "<html>"),
-        Verdict::Failed(_)
+        CheckOutcome::Failed(_)
     ));
     assert!(matches!(
         judge("json('$.a') == 1", 404, "<html>"),
-        Verdict::Gone(_)
+        CheckOutcome::Gone(_)
     ));
-    assert!(matches!(judge("json('$.a') == 1", 200, ""), Verdict::Gone(_)));
+    assert!(matches!(
+        judge("json('$.a') == 1", 200, ""),
+        CheckOutcome::Gone(_)
+    ));
     assert!(matches!(
         judge("!json('$.a')", 404, "<html>"),
-        Verdict::NotJson(_)
+        CheckOutcome::NotJson(_)
     ));
 }
 
 /// What Tally cannot read is neither a pass nor a failure.
 #[test]
 fn an_undecodable_body_leaves_conditions_on_it_undecided() {
-    let answer = Answer::undecodable(200, &|_| Some("x"), "unknown encoding".into(), Duration::ZERO);
-    let undecided = Verdict::Undecided("unknown encoding".into());
-    let failed = Verdict::Failed("the status is 200, not 201".into());
+    let response = ResponseView::undecodable(200, &|_| Some("x"), "unknown encoding".into(), Duration::ZERO);
+    let undecided = CheckOutcome::Undecided("unknown encoding".into());
+    let failed = CheckOutcome::Failed("the status is 200, not 201".into());
     for (check, expected) in [
         (
             "status == 200 && header('a') == 'x' && duration < 1s",
-            &Verdict::Passed,
+            &CheckOutcome::Passed,
         ),
         ("size > 0", &undecided),
         ("!(body contains 'error')", &undecided),
         ("status == 200 && json('$.a')", &undecided),
         ("status == 201 || count('$.a') == 0", &undecided),
-        ("json('$.a') || status == 200", &Verdict::Passed),
+        ("json('$.a') || status == 200", &CheckOutcome::Passed),
         ("json('$.a') && status == 201", &failed),
     ] {
-        assert_eq!(&bound(check).judge(&answer, &Values::NONE), expected, "{check}");
+        assert_eq!(&bound(check).judge(&response, &Values::NONE), expected, "{check}");
     }
-    assert!(bound("json('$.a')").extract(&answer, &Values::NONE).is_err());
-    assert!(bound("count('$.a')").count(&answer, &Values::NONE).is_err());
+    assert!(bound("json('$.a')").extract(&response, &Values::NONE).is_err());
+    assert!(bound("count('$.a')").count(&response, &Values::NONE).is_err());
 
     let deep = format!(
         r#"{{"a":1,"cut":"\ud83d","b":{}{}}}"#,
@@ -209,11 +212,11 @@ fn an_undecodable_body_leaves_conditions_on_it_undecided() {
     );
     assert_eq!(
         judge("json('$.a') == 1 && json('$.cut')", 200, &deep),
-        Verdict::Passed
+        CheckOutcome::Passed
     );
     assert!(matches!(
         judge("json('$..a') == 1", 200, &deep),
-        Verdict::Undecided(_)
+        CheckOutcome::Undecided(_)
     ));
 }
 
@@ -223,12 +226,15 @@ fn a_path_may_match_several_values() {
     let body = r#"{"errors":[{"code":1},{"code":2}]}"#;
     assert!(matches!(
         judge("!json('$.errors[*]')", 200, body),
-        Verdict::Failed(_)
+        CheckOutcome::Failed(_)
     ));
-    assert_eq!(judge("json('$..code') contains 2", 200, body), Verdict::Passed);
+    assert_eq!(
+        judge("json('$..code') contains 2", 200, body),
+        CheckOutcome::Passed
+    );
     assert!(matches!(
         judge("json('$..code') == 2", 200, body),
-        Verdict::Undecided(_)
+        CheckOutcome::Undecided(_)
     ));
 }
 
@@ -236,8 +242,8 @@ fn a_path_may_match_several_values() {
 #[test]
 fn extracted_values_keep_their_digits() {
     let extract = |status, body: &str| {
-        let answer = Answer::new(status, &|_| None, body.as_bytes(), Duration::ZERO);
-        bound("json('$.v')").extract(&answer, &Values::NONE)
+        let response = ResponseView::new(status, &|_| None, body.as_bytes(), Duration::ZERO);
+        bound("json('$.v')").extract(&response, &Values::NONE)
     };
     assert_eq!(
         extract(200, r#"{"v":-18.183216676054286}"#),
@@ -337,15 +343,15 @@ fn mistakes_have_a_place() {
             "join them with `||`",
         ),
     ] {
-        let flaw = Check::parse(text).unwrap_err();
+        let error = Check::parse(text).unwrap_err();
         assert_eq!(
-            (&text[flaw.start..flaw.end], flaw.help.as_str()),
+            (&text[error.start..error.end], error.help.as_str()),
             (place, help),
             "{text}"
         );
     }
     let chain = |count| vec!["size > 0"; count].join(" && ");
-    assert_eq!(judge(&chain(500), 200, "x"), Verdict::Passed);
+    assert_eq!(judge(&chain(500), 200, "x"), CheckOutcome::Passed);
     assert_eq!(
         Check::parse(&chain(501)).unwrap_err().help,
         "split it into several conditions"
@@ -358,19 +364,19 @@ fn mistakes_have_a_place() {
     ] {
         assert!(Check::parse(possible).is_ok(), "{possible}");
     }
-    let flaw = Check::parse("json('$.a') == row.usr")
+    let error = Check::parse("json('$.a') == row.usr")
         .unwrap()
         .bind(&scope())
         .unwrap_err();
-    assert_eq!(flaw.help, "did you mean `user`?");
+    assert_eq!(error.help, "did you mean `user`?");
 }
 
 proptest::proptest! {
     /// No text makes the reader panic, and every place lies in the text.
     #[test]
     fn any_text_is_read_or_refused(text in "[a-z0-9 ()!&|=<>'\"$.,\\\\\u{fc}-]*") {
-        if let Err(flaw) = Check::parse(&text) {
-            proptest::prop_assert!(text.get(flaw.start..flaw.end).is_some(), "{flaw:?}");
+        if let Err(error) = Check::parse(&text) {
+            proptest::prop_assert!(text.get(error.start..error.end).is_some(), "{error:?}");
         }
     }
 }

@@ -1,16 +1,16 @@
 //! Rejects conditions that are always true or always false, before a run.
 
 use super::{Node, Operator};
-use crate::flaw::{Flaw, suggest};
+use crate::error::{ParseError, suggest};
 use crate::scope::Name;
 use crate::status::Code;
 
-/// Checks a condition on answers of HTTP, or on those of `grpc`.
-pub(super) fn check(root: &Node<Name>, text: &str, grpc: bool) -> Result<(), Flaw> {
-    let whole = |message: &str, help: &str| Err(Flaw::new(0, text.len(), message, help));
+/// Checks a condition on responses of HTTP, or on those of `grpc`.
+pub(super) fn check(root: &Node<Name>, text: &str, grpc: bool) -> Result<(), ParseError> {
+    let whole = |message: &str, help: &str| Err(ParseError::new(0, text.len(), message, help));
     if !is_of_the_answer(root) {
         return whole(
-            "this asks nothing of the answer",
+            "this does not depend on the response",
             "compare `status`, `body`, `header('x')` or `json('$.x')`",
         );
     }
@@ -65,12 +65,12 @@ fn impossible(node: &Node<Name>, grpc: bool) -> Option<(String, String)> {
     }
 }
 
-/// Two statuses that one answer would have to have.
+/// Two statuses that one response would have to have.
 fn contrary(left: &Node<Name>, right: &Node<Name>) -> Option<(String, String)> {
     let [one, other] = [left, right].map(status);
     let (one, other) = (one?, other?);
     (one != other).then(|| {
-        let message = format!("no answer has the status {one} and the status {other}");
+        let message = format!("no response has the status {one} and the status {other}");
         (message, "join them with `||`".to_owned())
     })
 }
@@ -109,9 +109,10 @@ fn is_beyond(operator: Operator, wanted: f64, least: f64, most: f64) -> bool {
 fn coded(wanted: &Node<Name>) -> Option<(String, String)> {
     let help = "write `status == 'OK'`, or a number from 0 to 16";
     match wanted {
-        Node::Number(number) if !(0.0..=16.0).contains(&number.to_f64()) => {
-            Some((format!("no gRPC answer has the status {number}"), help.to_owned()))
-        }
+        Node::Number(number) if !(0.0..=16.0).contains(&number.to_f64()) => Some((
+            format!("no gRPC response has the status {number}"),
+            help.to_owned(),
+        )),
         Node::Text(name) if name.parse::<u8>().is_err() && Code::named(name).is_none() => Some((
             format!("gRPC has no status `{}`", name.escape_debug()),
             suggest(name, &Code::names(), ""),
@@ -127,11 +128,11 @@ fn compared(left: &Node<Name>, operator: Operator, right: &Node<Name>) -> Option
     let same = matches!(operator, Operator::Equal | Operator::Unequal);
     match (left, right) {
         (Node::Status, Node::Number(number)) if same && !(200.0..600.0).contains(&number.to_f64()) => Some((
-            format!("no answer has the status {number}"),
+            format!("no response has the status {number}"),
             "a final status is from 200 to 599".into(),
         )),
         (Node::Status, Node::Number(number)) if is_beyond(operator, number.to_f64(), 200.0, 599.0) => Some((
-            "no answer has such a status".into(),
+            "no response has such a status".into(),
             "a final status is from 200 to 599".into(),
         )),
         (Node::Size | Node::Count(_), Node::Number(number))
@@ -144,7 +145,7 @@ fn compared(left: &Node<Name>, operator: Operator, right: &Node<Name>) -> Option
         }
         (Node::Took, Node::Duration(time)) if is_beyond(operator, time.as_secs_f64(), 0.0, f64::INFINITY) => {
             Some((
-                "no answer comes in less than no time".into(),
+                "a duration is never negative".into(),
                 "write `duration < 300ms`".into(),
             ))
         }

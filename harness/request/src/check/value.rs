@@ -3,9 +3,9 @@
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
-use crate::answer::Unreadable;
 use crate::json::{Json, Kind, MAX_DEPTH};
 use crate::number::Number;
+use crate::response::Unreadable;
 use crate::status::Code;
 
 #[derive(Clone, Debug)]

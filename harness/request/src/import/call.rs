@@ -5,7 +5,7 @@ use super::shell::Word;
 use super::text::Text;
 use super::url::{UrlProblem, parts};
 use super::{Recorded, is_of_the_connection, put, recorded};
-use crate::flaw::Flaw;
+use crate::error::ParseError;
 use crate::location::normalize;
 use crate::request::{Method, Request};
 use crate::template::Template;
@@ -79,7 +79,7 @@ impl Call {
     }
 
     /// Reads `Name: value`; `Name;` has no value, and `Name:` takes a header away.
-    pub(super) fn add_header(&mut self, word: &Word) -> Result<(), Flaw> {
+    pub(super) fn add_header(&mut self, word: &Word) -> Result<(), ParseError> {
         let wrong = |message: &str, help: &str| Err(word.flaw(message, help));
         if word.text.start().starts_with('@') {
             return wrong(
@@ -108,7 +108,7 @@ impl Call {
         Ok(())
     }
 
-    fn verb(&self) -> Result<Method, Flaw> {
+    fn verb(&self) -> Result<Method, ParseError> {
         if let Some(word) = &self.method {
             let method = word.text.plain().and_then(Method::new);
             return method.ok_or_else(|| word.flaw("this is no method", "write `-X POST`"));
@@ -121,7 +121,11 @@ impl Call {
     }
 
     /// A request for each URL; `program` is the word that began the command.
-    pub(super) fn requests(mut self, program: &Word, secrets: &mut Secrets) -> Result<Vec<Recorded>, Flaw> {
+    pub(super) fn requests(
+        mut self,
+        program: &Word,
+        secrets: &mut Secrets,
+    ) -> Result<Vec<Recorded>, ParseError> {
         if self.urls.is_empty() {
             let help = "write where it goes: `curl http://127.0.0.1:8080/`";
             return Err(program.flaw("this command has no URL", help));
@@ -135,7 +139,7 @@ impl Call {
         urls.iter().map(one).collect()
     }
 
-    fn request(&self, word: &Word, method: &Method, secrets: &mut Secrets) -> Result<Recorded, Flaw> {
+    fn request(&self, word: &Word, method: &Method, secrets: &mut Secrets) -> Result<Recorded, ParseError> {
         let url = if self.literal {
             word.text.clone()
         } else {
@@ -174,7 +178,7 @@ impl Call {
 }
 
 /// A URL with glob escapes removed. curl expands brackets and braces by default, so browsers put a backslash before each.
-fn unglobbed(word: &Word) -> Result<Text, Flaw> {
+fn unglobbed(word: &Word) -> Result<Text, ParseError> {
     let start = word.text.start();
     let host = start.find("://").map_or(0, |at| at + 3);
     let path = start[host..].find('/').map_or(start.len(), |at| host + at);

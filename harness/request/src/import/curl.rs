@@ -9,7 +9,7 @@ use super::secrets::Secrets;
 use super::shell::{self, Word};
 use super::text::Text;
 use super::{ConnectionOptions, Imported, cmd};
-use crate::flaw::{Flaw, suggest};
+use crate::error::{ParseError, suggest};
 use crate::location::encode_value;
 
 /// Whether a word is the program's name, with or without its folder.
@@ -49,7 +49,7 @@ fn without_fences(source: &str) -> Cow<'_, str> {
 ///
 /// # Errors
 /// The first place that cannot be parsed or uses an unsupported feature.
-pub fn curl(source: &str, read: &dyn Fn(&str) -> Result<String, String>) -> Result<Imported, Flaw> {
+pub fn curl(source: &str, read: &dyn Fn(&str) -> Result<String, String>) -> Result<Imported, ParseError> {
     let source = &without_fences(source);
     let commands = if cmd::is_cmd(source) {
         cmd::commands(source)
@@ -81,7 +81,7 @@ pub fn curl(source: &str, read: &dyn Fn(&str) -> Result<String, String>) -> Resu
         calls.read_all(&words[program + 1..])?;
     }
     if imported.requests.is_empty() {
-        return Err(Flaw::new(
+        return Err(ParseError::new(
             0,
             0,
             "there is no command of curl in it",
@@ -101,7 +101,7 @@ struct Calls<'a> {
 }
 
 impl Calls<'_> {
-    fn read_all(&mut self, words: &[Word]) -> Result<(), Flaw> {
+    fn read_all(&mut self, words: &[Word]) -> Result<(), ParseError> {
         let mut call = Call::default();
         let mut words = words.iter();
         let mut only_urls = false;
@@ -130,7 +130,7 @@ impl Calls<'_> {
         word: &Word,
         words: &mut std::slice::Iter<'_, Word>,
         call: &mut Call,
-    ) -> Result<(), Flaw> {
+    ) -> Result<(), ParseError> {
         let start = word.text.start();
         for (at, letter) in start.char_indices().skip(1) {
             let flag = flags::short(letter).ok_or_else(|| unknown(word, &format!("-{letter}")))?;
@@ -153,7 +153,13 @@ impl Calls<'_> {
     }
 
     /// Applies a flag to `call`.
-    fn take(&mut self, flag: Flag, word: &Word, value: Option<Word>, call: &mut Call) -> Result<(), Flaw> {
+    fn take(
+        &mut self,
+        flag: Flag,
+        word: &Word,
+        value: Option<Word>,
+        call: &mut Call,
+    ) -> Result<(), ParseError> {
         let (name, _, needs, meaning) = flag;
         let value = match value {
             Some(value) => value,
@@ -225,7 +231,7 @@ impl Calls<'_> {
     }
 
     /// A body, or the text of the file that it names.
-    fn data(&self, meaning: Meaning, value: &Word) -> Result<Text, Flaw> {
+    fn data(&self, meaning: Meaning, value: &Word) -> Result<Text, ParseError> {
         let file = value.text.start().strip_prefix('@');
         let Some(_) = file.filter(|_| meaning != Meaning::DataRaw) else {
             return Ok(value.text.clone());
@@ -243,7 +249,7 @@ impl Calls<'_> {
     }
 
     /// `name=text`, `=text` or `text`, of which the text is percent-encoded; `name@file` reads it.
-    fn encoded(&self, value: &Word) -> Result<Text, Flaw> {
+    fn encoded(&self, value: &Word) -> Result<Text, ParseError> {
         let text = &value.text;
         if let Some((name, file)) = text.plain().and_then(|text| text.split_once('@'))
             && !name.contains('=')
@@ -267,7 +273,7 @@ impl Calls<'_> {
 
 impl ConnectionOptions {
     /// Records the connection option `--name value`.
-    fn note(&mut self, wish: ConnectionOption, name: &str, value: &Word) -> Result<(), Flaw> {
+    fn note(&mut self, wish: ConnectionOption, name: &str, value: &Word) -> Result<(), ParseError> {
         let text = || match value.text.plain() {
             Some(text) => Ok(text.to_owned()),
             None => Err(value.flaw(format!("`--{name}` is no variable here"), "write its value")),
@@ -291,7 +297,7 @@ impl ConnectionOptions {
     }
 }
 
-fn unknown(word: &Word, name: &str) -> Flaw {
+fn unknown(word: &Word, name: &str) -> ParseError {
     let known = flags::names();
     let near = suggest(name, &known, "");
     let help = if near.starts_with("did") {

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::secrets::Secrets;
 use super::url::parts;
 use super::{Imported, Recorded, is_of_the_connection, put, recorded};
-use crate::flaw::Flaw;
+use crate::error::ParseError;
 use crate::location::encode_value;
 use crate::request::Method;
 
@@ -78,7 +78,7 @@ struct Body {
 ///
 /// # Errors
 /// If the text is not HAR, with the position; or if it has no request that can be replayed.
-pub fn har(source: &str) -> Result<Imported, Flaw> {
+pub fn har(source: &str) -> Result<Imported, ParseError> {
     let file: File = serde_json::from_str(source).map_err(|error| {
         let place = offset(source, error.line(), error.column());
         let reason = error.to_string();
@@ -88,7 +88,7 @@ pub fn har(source: &str) -> Result<Imported, Flaw> {
         } else {
             "save it from the browser again: Network, `Save all as HAR`"
         };
-        Flaw::new(place, place, format!("this is no HAR file: {reason}"), help)
+        ParseError::new(place, place, format!("this is no HAR file: {reason}"), help)
     })?;
     let mut imported = Imported::default();
     let mut secrets = Secrets::default();
@@ -105,7 +105,7 @@ pub fn har(source: &str) -> Result<Imported, Flaw> {
             reasons => format!("none of its requests can be replayed: {}", reasons.join(", ")),
         };
         let help = "open the developer tools, load the page again, and save then";
-        return Err(Flaw::new(0, 0, message, help));
+        return Err(ParseError::new(0, 0, message, help));
     }
     imported.secrets = secrets.known;
     Ok(imported)

@@ -6,7 +6,7 @@ use std::str::CharIndices;
 
 use super::ansi;
 use super::text::Text;
-use crate::flaw::Flaw;
+use crate::error::ParseError;
 
 /// A word of a command, and where it stands.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,8 +18,8 @@ pub(super) struct Word {
 
 impl Word {
     /// Creates a mistake at this word's position.
-    pub(super) fn flaw(&self, message: impl Into<String>, help: impl Into<String>) -> Flaw {
-        Flaw::new(self.start, self.end, message, help)
+    pub(super) fn flaw(&self, message: impl Into<String>, help: impl Into<String>) -> ParseError {
+        ParseError::new(self.start, self.end, message, help)
     }
 }
 
@@ -35,7 +35,7 @@ struct Shell<'a> {
 }
 
 /// All commands of a text.
-pub(super) fn commands(source: &str) -> Result<Vec<Vec<Word>>, Flaw> {
+pub(super) fn commands(source: &str) -> Result<Vec<Vec<Word>>, ParseError> {
     let mut shell = Shell {
         source,
         characters: source.char_indices().peekable(),
@@ -52,7 +52,7 @@ pub(super) fn commands(source: &str) -> Result<Vec<Vec<Word>>, Flaw> {
 }
 
 impl Shell<'_> {
-    fn take(&mut self, at: usize, character: char) -> Result<(), Flaw> {
+    fn take(&mut self, at: usize, character: char) -> Result<(), ParseError> {
         match character {
             '\n' | ';' | '|' | '(' | ')' => self.end_command(at),
             '&' => self.ampersand(at)?,
@@ -70,7 +70,7 @@ impl Shell<'_> {
             '$' => self.dollar(at, false)?,
             '`' => return Err(substitution(at)),
             '\u{2018}'..='\u{201f}' if self.word.is_none() => {
-                return Err(Flaw::new(
+                return Err(ParseError::new(
                     at,
                     at + character.len_utf8(),
                     "this is a quote of typography, which no shell knows",
@@ -109,11 +109,11 @@ impl Shell<'_> {
     }
 
     /// `&` ends a command; in the middle of a word that is seldom meant.
-    fn ampersand(&mut self, at: usize) -> Result<(), Flaw> {
+    fn ampersand(&mut self, at: usize) -> Result<(), ParseError> {
         let next = self.characters.peek().map(|(_, next)| *next);
         let inside = self.word.is_some() && next.is_some_and(|next| next.is_alphanumeric());
         if inside {
-            return Err(Flaw::new(
+            return Err(ParseError::new(
                 at,
                 at + 1,
                 "a shell ends the command at this `&`",
@@ -125,9 +125,9 @@ impl Shell<'_> {
     }
 
     /// Skips a redirection such as `> file` or `2>&1`.
-    fn redirect(&mut self, at: usize, sign: char) -> Result<(), Flaw> {
+    fn redirect(&mut self, at: usize, sign: char) -> Result<(), ParseError> {
         if sign == '<' {
-            return Err(Flaw::new(
+            return Err(ParseError::new(
                 at,
                 at + 1,
                 "input from elsewhere is not read here",
@@ -164,7 +164,7 @@ impl Shell<'_> {
     }
 
     /// What stands between single quotes, of which the first is at `at`.
-    fn until_quote(&mut self, at: usize) -> Result<String, Flaw> {
+    fn until_quote(&mut self, at: usize) -> Result<String, ParseError> {
         let mut text = String::new();
         loop {
             match self.characters.next() {
@@ -175,7 +175,7 @@ impl Shell<'_> {
         }
     }
 
-    fn double_quoted(&mut self, at: usize) -> Result<(), Flaw> {
+    fn double_quoted(&mut self, at: usize) -> Result<(), ParseError> {
         self.word(at);
         loop {
             let Some((place, character)) = self.characters.next() else {
@@ -200,7 +200,7 @@ impl Shell<'_> {
     }
 
     /// `$'...'`, `$NAME`, `${NAME}`, or only a dollar.
-    fn dollar(&mut self, at: usize, quoted: bool) -> Result<(), Flaw> {
+    fn dollar(&mut self, at: usize, quoted: bool) -> Result<(), ParseError> {
         let fits = |c: char| c.is_ascii_alphanumeric() || c == '_';
         match self.characters.peek().map(|(_, next)| *next) {
             Some('\'') if !quoted => {
@@ -212,7 +212,7 @@ impl Shell<'_> {
             Some('{') => {
                 let inside = self.source[at + 2..].split('}').next().unwrap_or_default();
                 if inside.is_empty() || !inside.chars().all(fits) {
-                    return Err(Flaw::new(
+                    return Err(ParseError::new(
                         at,
                         at + 2,
                         "only whole variables are read here",
@@ -236,8 +236,8 @@ impl Shell<'_> {
     }
 }
 
-fn unclosed(at: usize) -> Flaw {
-    Flaw::new(
+fn unclosed(at: usize) -> ParseError {
+    ParseError::new(
         at,
         at + 1,
         "this quote is not closed",
@@ -245,8 +245,8 @@ fn unclosed(at: usize) -> Flaw {
     )
 }
 
-fn substitution(at: usize) -> Flaw {
-    Flaw::new(
+fn substitution(at: usize) -> ParseError {
+    ParseError::new(
         at,
         at + 1,
         "no other program is run here for its output",

@@ -2,7 +2,7 @@
 
 use super::{Binary, Method};
 use crate::check::BoundCheck;
-use crate::flaw::Flaw;
+use crate::error::ParseError;
 use crate::location::resolve;
 use crate::schema::Call;
 use crate::scope::Values;
@@ -42,7 +42,7 @@ pub(super) enum Message {
 }
 
 impl Message {
-    pub(super) fn of(call: &Call, body: Option<&BoundTemplate>) -> Result<Self, Flaw> {
+    pub(super) fn of(call: &Call, body: Option<&BoundTemplate>) -> Result<Self, ParseError> {
         let Some(json) = body.map_or(Some(""), BoundTemplate::fixed) else {
             return Ok(Self::Made);
         };
@@ -51,7 +51,7 @@ impl Message {
         let mut message = Vec::new();
         match call.write(json, &mut message) {
             Ok(()) => Ok(Self::Fixed(message)),
-            Err(why) => Err(Flaw::new(
+            Err(why) => Err(ParseError::new(
                 0,
                 json.len(),
                 format!("the body does not fit: {why}"),
@@ -99,10 +99,10 @@ impl BoundRequest {
     }
 
     /// Appends the request target.
-    fn write_target(&self, values: &Values<'_>, out: &mut String) -> Result<(), Flaw> {
+    fn write_target(&self, values: &Values<'_>, out: &mut String) -> Result<(), ParseError> {
         let unusable = |why: &str| {
             let message = format!("the captured value `{}` {why}", values.captured.escape_debug());
-            Flaw::new(
+            ParseError::new(
                 0,
                 0,
                 message,
@@ -136,14 +136,14 @@ impl BoundRequest {
     ///
     /// # Errors
     /// If a captured URL cannot be followed, or a gRPC message does not fit its type.
-    pub fn check(&self, values: &Values<'_>) -> Result<(), Flaw> {
+    pub fn check(&self, values: &Values<'_>) -> Result<(), ParseError> {
         self.write_target(values, &mut String::new())?;
         let (Some(call), Some(body), true) = (&self.call, &self.body, self.is_made()) else {
             return Ok(());
         };
         let mut json = String::new();
         body.write(values, &mut json);
-        let wrong = |why| Flaw::new(0, json.len(), format!("the body does not fit: {why}"), FITTING);
+        let wrong = |why| ParseError::new(0, json.len(), format!("the body does not fit: {why}"), FITTING);
         call.write(&json, &mut Vec::new()).map_err(wrong)
     }
 

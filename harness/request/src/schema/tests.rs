@@ -83,10 +83,10 @@ proptest! {
         for exact in [exact.to_string(), format!("{tiny:e}")] {
             let mut bytes = Vec::new();
             call.write(&format!(r#"{{"exact": {exact}, "rough": {rough}}}"#), &mut bytes).unwrap();
-            let echo = crate::Answer::of_call(crate::Code::OK, &|_| None, Some((&call, &bytes[5..])), Default::default());
+            let echo = crate::ResponseView::of_call(crate::Code::OK, &|_| None, Some((&call, &bytes[5..])), Default::default());
             let check = Check::of_grpc(&format!("json('$.exact') == '{exact}' && json('$.rough') == {rough}")).unwrap();
             let verdict = check.bind(&Scope::default()).unwrap().judge(&echo, &crate::Values::NONE);
-            prop_assert_eq!(verdict, crate::Verdict::Passed);
+            prop_assert_eq!(verdict, crate::CheckOutcome::Passed);
         }
     }
 }
@@ -141,8 +141,8 @@ fn a_method_is_found_or_the_reason_given() {
         ("shop.Orders/Watch", "only unary methods"),
         ("Create", "write `GRPC shop.Orders/Create`"),
     ] {
-        let flaw = schema.call(name).unwrap_err();
-        assert!(flaw.to_string().contains(expected), "{name}: {flaw}");
+        let error = schema.call(name).unwrap_err();
+        assert!(error.to_string().contains(expected), "{name}: {error}");
     }
     let why = Schema::decode(&descriptors(false)).unwrap_err();
     assert!(why.contains("timestamp.proto"), "{why}");
@@ -241,8 +241,8 @@ fn an_unknown_any_leaves_other_fields_readable() {
         (&undecoded, &undecoded)
     );
     let took = std::time::Duration::ZERO;
-    let answer = crate::Answer::of_call(crate::Code::OK, &|_| None, Some((&call, &message)), took);
-    let is_decided = |path| crate::path::Path::parse(path).unwrap().find(&answer).is_ok();
+    let response = crate::ResponseView::of_call(crate::Code::OK, &|_| None, Some((&call, &message)), took);
+    let is_decided = |path| crate::path::Path::parse(path).unwrap().find(&response).is_ok();
     assert_eq!(
         ["$.key", "$.missing", "$.details[0].id", "$..id"].map(is_decided),
         [true, true, false, false]

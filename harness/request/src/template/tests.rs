@@ -116,9 +116,9 @@ fn typed_cells_keep_their_type() {
         let mut body = String::new();
         template.write(&values, &mut body);
         assert_eq!(body, expected);
-        let echo = crate::Answer::new(200, &|_| None, body.as_bytes(), std::time::Duration::ZERO);
+        let echo = crate::ResponseView::new(200, &|_| None, body.as_bytes(), std::time::Duration::ZERO);
         let verdict = check.bind(&scope()).unwrap().judge(&echo, &values);
-        assert_eq!(verdict, crate::Verdict::Passed, "{body}");
+        assert_eq!(verdict, crate::CheckOutcome::Passed, "{body}");
     }
 }
 
@@ -141,9 +141,9 @@ fn mistakes_have_a_place() {
         ("{{ id", "{{ id", "end the value with `}}`"),
         ("x{{ }}", "{{ }}", "write a value such as `{{ id }}`"),
     ] {
-        let flaw = Template::parse(text).unwrap_err();
+        let error = Template::parse(text).unwrap_err();
         assert_eq!(
-            (&text[flaw.start..flaw.end], flaw.help.as_str()),
+            (&text[error.start..error.end], error.help.as_str()),
             (place, help),
             "{text}"
         );
@@ -153,12 +153,12 @@ fn mistakes_have_a_place() {
         ("{{ env.NOPE }}", "env.NOPE", "set it: `export NOPE=...`"),
         ("{{ port.rediss }}", "port.rediss", "did you mean `redis`?"),
     ] {
-        let flaw = Template::parse(text)
+        let error = Template::parse(text)
             .unwrap()
             .bind(&scope(), Within::Text)
             .unwrap_err();
         assert_eq!(
-            (&text[flaw.start..flaw.end], flaw.help.as_str()),
+            (&text[error.start..error.end], error.help.as_str()),
             (place, help),
             "{text}"
         );

@@ -39,7 +39,7 @@ fn busy(trials: usize, stream: &mut Stream) -> Vec<Slowness> {
 }
 
 /// One trial of a service whose median latency is 10 ms.
-fn played(pair: u32, slowness: Slowness, environment: &Environment) -> ComparedRun {
+fn result(pair: u32, slowness: Slowness, environment: &Environment) -> ComparedRun {
     let times = |p50: u64, p99: u64| {
         json!({
             "count": 200, "min": 1, "mean": 1.0, "p50": p50, "p75": 1, "p90": 1, "p95": 1, "p99": p99, "p999": 1, "p9999": 1, "max": p99,
@@ -88,7 +88,7 @@ fn played(pair: u32, slowness: Slowness, environment: &Environment) -> ComparedR
 }
 
 /// Whether a comparison of equal arms says anything but that no difference is shown, and whether it says `worse`.
-fn said(arms: usize, pairs: u32, seed: u64, environment: &Environment) -> [bool; 2] {
+fn text(arms: usize, pairs: u32, seed: u64, environment: &Environment) -> [bool; 2] {
     let order = slots(arms, pairs, CompareOrder::Interleaved, seed);
     let machine = busy(order.len(), &mut Stream::new(seed, "machine", "busy"));
     let mut compared: Vec<Arm> = (0..arms)
@@ -100,7 +100,7 @@ fn said(arms: usize, pairs: u32, seed: u64, environment: &Environment) -> [bool;
     for (slot, slowness) in order.iter().zip(machine) {
         compared[slot.arm]
             .runs
-            .push(played(slot.pair, slowness, environment));
+            .push(result(slot.pair, slowness, environment));
     }
     let comparison = Comparison::of(&compared, true, &[]).unwrap();
     let differences = comparison.numbers.iter().flat_map(|number| &number.differences);
@@ -116,10 +116,10 @@ fn said(arms: usize, pairs: u32, seed: u64, environment: &Environment) -> [bool;
 fn equal_arms_are_rarely_called_better_or_worse() {
     let environment = Environment::observe("test");
     for (arms, pairs, most) in [(2, 6, 0.1), (2, 10, 0.05), (3, 10, 0.05), (3, 20, 0.05)] {
-        let said: Vec<[bool; 2]> = (0..ROUNDS)
-            .map(|seed| said(arms, pairs, seed, &environment))
+        let text: Vec<[bool; 2]> = (0..ROUNDS)
+            .map(|seed| text(arms, pairs, seed, &environment))
             .collect();
-        let share = |which: usize| said.iter().filter(|said| said[which]).count() as f64 / ROUNDS as f64;
+        let share = |which: usize| text.iter().filter(|text| text[which]).count() as f64 / ROUNDS as f64;
         let [any, worse] = [share(0), share(1)];
         assert!(
             any <= most && worse <= most / 2.0,

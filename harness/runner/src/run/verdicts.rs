@@ -245,11 +245,11 @@ fn run(checkers: &Registry, design: &Design, behaviour: &Behaviour) -> (Judgemen
         writer.write(|writer| writer.fault(fault));
     }
     writer.finish().unwrap();
-    let played = TrialResult {
+    let finished = TrialResult {
         faults,
         ..TrialResult::default()
     };
-    let judgement = assess(checkers, &experiment, &plan, 1, &directory, played, None, false).unwrap();
+    let judgement = assess(checkers, &experiment, &plan, 1, &directory, finished, None, false).unwrap();
     (judgement, store.truth())
 }
 

@@ -82,7 +82,7 @@ fn docker(error: std::io::Error) -> FaultError {
     FaultError(format!("docker: {error}"))
 }
 
-fn failed(what: &str, said: &[u8]) -> FaultError {
-    let said = String::from_utf8_lossy(said);
-    FaultError(format!("{what}: {}", said.lines().next().unwrap_or_default()))
+fn failed(what: &str, text: &[u8]) -> FaultError {
+    let text = String::from_utf8_lossy(text);
+    FaultError(format!("{what}: {}", text.lines().next().unwrap_or_default()))
 }

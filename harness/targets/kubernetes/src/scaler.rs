@@ -119,8 +119,8 @@ impl Scaler {
                 return;
             };
             // The program may take its time; watches of the workload must not wait for it.
-            let asked = tokio::task::spawn_blocking(move || (adviser.ask(&query), adviser)).await;
-            let Ok((answer, same)) = asked else { return };
+            let requested = tokio::task::spawn_blocking(move || (adviser.ask(&query), adviser)).await;
+            let Ok((answer, same)) = requested else { return };
             adviser = same;
             let pods = match answer.map(|answer| answer.map(|answer| number(&answer))) {
                 Ok(None) => continue,

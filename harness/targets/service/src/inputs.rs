@@ -117,11 +117,11 @@ fn with_body(service: &Service, request: &Request) -> Result<Request, TrialError
     match body_text(&bytes) {
         None => request.binary = Some(bytes.into()),
         Some(text) => {
-            let body = Template::parse(text).map_err(|flaw| {
-                let line = text[..flaw.start].matches('\n').count() + 1;
-                let help = format!("{}; literal braces are written `{{{{ \"{{{{\" }}}}`", flaw.help);
+            let body = Template::parse(text).map_err(|error| {
+                let line = text[..error.start].matches('\n').count() + 1;
+                let help = format!("{}; literal braces are written `{{{{ \"{{{{\" }}}}`", error.help);
                 TrialError::input(
-                    format!("{}: line {line}: {}", named.display(), flaw.message),
+                    format!("{}: line {line}: {}", named.display(), error.message),
                     help,
                 )
             });

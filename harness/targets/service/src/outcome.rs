@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tally_clients::{Exchange, Failure, Response, SendError, Sent};
 use tally_history::{Cause, Completion, Found, Observed, Op, Outcome, RequestRecord, Timing, Transcript};
-use tally_request::{Answer, BoundCheck, Meaning, Status, Values, Verdict, canonical};
+use tally_request::{BoundCheck, CheckOutcome, Meaning, ResponseView, Status, Values, canonical};
 
 use crate::protocol::PreparedRequest;
 use crate::requests::{BoundLoad, BoundLoads, ReadBackCheck, RequestPosition};
@@ -213,15 +213,15 @@ fn examine(
 /// The first check that fails; otherwise the first that cannot be evaluated.
 fn apply(
     checks: &[(String, BoundCheck)],
-    decoded: &Answer<'_>,
+    decoded: &ResponseView<'_>,
     values: &Values<'_>,
 ) -> Result<(), Objection> {
     let mut undecided = None;
     for (name, check) in checks {
         match check.judge(decoded, values) {
-            Verdict::Passed => {}
-            Verdict::Undecided(why) => undecided = undecided.or(Some(format!("`{name}`: {why}"))),
-            Verdict::Gone(why) | Verdict::Failed(why) | Verdict::NotJson(why) => {
+            CheckOutcome::Passed => {}
+            CheckOutcome::Undecided(why) => undecided = undecided.or(Some(format!("`{name}`: {why}"))),
+            CheckOutcome::Gone(why) | CheckOutcome::Failed(why) | CheckOutcome::NotJson(why) => {
                 let name = name.clone();
                 return Err(Objection::Check { name, why });
             }
@@ -277,19 +277,18 @@ pub(crate) fn found(check: &ReadBackCheck, exchange: &Exchange, values: &Values<
 }
 
 /// Combines the condition of a read-back with its `count`, if it has one.
-fn weigh(verdict: Verdict, count: Option<Result<Option<f64>, String>>) -> (Found, String) {
+fn weigh(verdict: CheckOutcome, count: Option<Result<Option<f64>, String>>) -> (Found, String) {
     match (verdict, count) {
         (_, Some(Ok(Some(count)))) if count > 1.0 => (Found::Doubled, format!("there are {count}")),
-        (Verdict::Gone(why), _) => (Found::Gone, why),
+        (CheckOutcome::Gone(why), _) => (Found::Gone, why),
         (_, Some(Ok(Some(0.0)))) => (Found::Gone, "there is none".to_owned()),
-        (Verdict::Failed(why), _) => (Found::Changed, why),
-        (Verdict::NotJson(why) | Verdict::Undecided(why), _) | (Verdict::Passed, Some(Err(why))) => {
-            (Found::Unknown, why)
-        }
-        (Verdict::Passed, Some(Ok(None))) => {
+        (CheckOutcome::Failed(why), _) => (Found::Changed, why),
+        (CheckOutcome::NotJson(why) | CheckOutcome::Undecided(why), _)
+        | (CheckOutcome::Passed, Some(Err(why))) => (Found::Unknown, why),
+        (CheckOutcome::Passed, Some(Ok(None))) => {
             (Found::Unknown, "the response has no value for `count`".to_owned())
         }
-        (Verdict::Passed, _) => (Found::Kept, String::new()),
+        (CheckOutcome::Passed, _) => (Found::Kept, String::new()),
     }
 }
 
@@ -316,13 +315,16 @@ mod tests {
     #[test]
     fn a_count_must_be_one() {
         let found = |verdict, count| weigh(verdict, count).0;
-        let failed = || Verdict::Failed(String::new());
-        assert_eq!(found(Verdict::Passed, None), Found::Kept);
-        assert_eq!(found(Verdict::Passed, Some(Ok(Some(1.0)))), Found::Kept);
-        assert_eq!(found(Verdict::Passed, Some(Ok(Some(0.0)))), Found::Gone);
-        assert_eq!(found(Verdict::Passed, Some(Ok(Some(2.0)))), Found::Doubled);
-        assert_eq!(found(Verdict::Passed, Some(Ok(None))), Found::Unknown);
-        assert_eq!(found(Verdict::Passed, Some(Err(String::new()))), Found::Unknown);
+        let failed = || CheckOutcome::Failed(String::new());
+        assert_eq!(found(CheckOutcome::Passed, None), Found::Kept);
+        assert_eq!(found(CheckOutcome::Passed, Some(Ok(Some(1.0)))), Found::Kept);
+        assert_eq!(found(CheckOutcome::Passed, Some(Ok(Some(0.0)))), Found::Gone);
+        assert_eq!(found(CheckOutcome::Passed, Some(Ok(Some(2.0)))), Found::Doubled);
+        assert_eq!(found(CheckOutcome::Passed, Some(Ok(None))), Found::Unknown);
+        assert_eq!(
+            found(CheckOutcome::Passed, Some(Err(String::new()))),
+            Found::Unknown
+        );
         assert_eq!(found(failed(), Some(Ok(Some(1.0)))), Found::Changed);
     }
 }

@@ -54,7 +54,7 @@ impl Probe {
             .ready
             .clone()
             .map_or_else(|| protocol::of(service).probe(), Ok);
-        let request = request.map_err(|flaw| flawed("a request", flaw))?;
+        let request = request.map_err(|invalid| flawed("a request", invalid))?;
         let timeout = service.connection.timeout.max(MIN_TIMEOUT);
         let mut scope = Scope {
             timeout,
@@ -64,7 +64,7 @@ impl Probe {
             scope.schema = Some(schema::health()?);
         }
         let request = PreparedRequest::new(&request, service, &scope, &url.authority());
-        let request = request.map_err(|flaw| flawed("`ready` of [target]", flaw))?;
+        let request = request.map_err(|invalid| flawed("`ready` of [target]", invalid))?;
         Ok(Self {
             endpoints,
             chosen: OnceLock::new(),

@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use tally_clients::{CodecFactory, Endpoint, FetchError, Response, fetch};
 use tally_config::{Connection, Service};
-use tally_request::{Answer, BoundRequest, Flaw, Headers, Meaning, Request, Scheme, Scope, Status, Values};
+use tally_request::{
+    BoundRequest, Headers, Meaning, ParseError, Request, ResponseView, Scheme, Scope, Status, Values,
+};
 
 use crate::transcript::excerpt;
 
@@ -32,7 +34,7 @@ pub(crate) trait Protocol: Debug + Sync {
     fn codec(&self, connection: &Connection) -> CodecFactory;
 
     /// The readiness probe, if the experiment has none.
-    fn probe(&self) -> Result<Request, Flaw>;
+    fn probe(&self) -> Result<Request, ParseError>;
 
     /// Appends a request as the codec takes it; nothing if it cannot be written with these values.
     fn write(&self, request: &BoundRequest, values: &Values<'_>, out: &mut Vec<u8>);
@@ -63,12 +65,12 @@ pub(crate) trait Protocol: Debug + Sync {
         _request: &BoundRequest,
         response: &Response,
         took: Duration,
-        with: &mut dyn FnMut(&Answer<'_>),
+        with: &mut dyn FnMut(&ResponseView<'_>),
     ) -> Result<(), String> {
         let headers: &Headers<'_> = &|name| response.header(name);
         match response.body() {
-            Ok(body) => with(&Answer::new(response.status(), headers, &body, took)),
-            Err(error) => with(&Answer::undecodable(
+            Ok(body) => with(&ResponseView::new(response.status(), headers, &body, took)),
+            Err(error) => with(&ResponseView::undecodable(
                 response.status(),
                 headers,
                 error.to_string(),
@@ -133,7 +135,7 @@ impl PreparedRequest {
         service: &Service,
         scope: &Scope,
         authority: &str,
-    ) -> Result<Self, Flaw> {
+    ) -> Result<Self, ParseError> {
         Ok(Self {
             protocol: select(service, request.is_call()),
             bound: request.bind(scope, authority, &service.headers)?,
@@ -173,7 +175,7 @@ impl PreparedRequest {
         &self,
         response: &Response,
         took: Duration,
-        with: impl Fn(&Answer<'_>) -> T,
+        with: impl Fn(&ResponseView<'_>) -> T,
     ) -> Result<T, String> {
         let mut result = None;
         self.protocol

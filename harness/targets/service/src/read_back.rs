@@ -246,13 +246,13 @@ impl Reader<'_> {
         let checked = self.loads.values_after(write.which, &captured, |values| {
             pass.check.request.bound.check(values)
         });
-        if let (Err(flaw), false) = (&checked, pass.early) {
+        if let (Err(error), false) = (&checked, pass.early) {
             let line = ReadBack {
                 n: u64::from(write.which.n),
                 check: pass.index,
                 at: self.transport.now(),
                 found: Found::Unknown,
-                detail: format!("`{}`: {}", pass.check.name, flaw.message),
+                detail: format!("`{}`: {}", pass.check.name, error.message),
                 write: Some(self.loads.as_sent(write.which)),
                 ..ReadBack::default()
             };

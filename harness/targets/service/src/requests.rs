@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use tally_config::{Experiment, Plan, Register, Service, Url};
 use tally_history::{LoadContract, ReadBackContract, RegisterOp};
 use tally_request::{
-    BoundCheck, BoundRequest, BoundTemplate, Call, Flaw, Request, Scope, Values, Within, canonical,
+    BoundCheck, BoundRequest, BoundTemplate, Call, ParseError, Request, Scope, Values, Within, canonical,
 };
 
 use crate::inputs::{self, Input};
@@ -36,7 +36,7 @@ impl ReadBackCheck {
         plan: &Plan,
         scope: &Scope,
         authority: &str,
-    ) -> Result<Option<Self>, Flaw> {
+    ) -> Result<Option<Self>, ParseError> {
         let Some(after) = &check.after else {
             return Ok(None);
         };
@@ -105,7 +105,7 @@ pub struct RequestPosition {
     pub n: u32,
 }
 
-fn bind(register: &Register, scope: &Scope) -> Result<Bound, Flaw> {
+fn bind(register: &Register, scope: &Scope) -> Result<Bound, ParseError> {
     Ok(match register {
         Register::Writes { key, value } => {
             Bound::Writes(key.bind(scope, Within::Text)?, value.bind(scope, Within::Text)?)
@@ -115,7 +115,7 @@ fn bind(register: &Register, scope: &Scope) -> Result<Bound, Flaw> {
 }
 
 /// Checks that a gRPC call's message can be encoded for every row that it may get.
-fn messages(request: &BoundRequest, rows: &Rows, requests: u64) -> Result<(), Flaw> {
+fn messages(request: &BoundRequest, rows: &Rows, requests: u64) -> Result<(), ParseError> {
     if !request.is_made() {
         return Ok(());
     }
@@ -130,9 +130,9 @@ fn messages(request: &BoundRequest, rows: &Rows, requests: u64) -> Result<(), Fl
     // The number of requests of a closed load is not known in advance.
     let requests = if requests == 0 { u64::MAX } else { requests };
     for (place, row) in rows.used(requests) {
-        check(row).map_err(|flaw| Flaw {
-            message: format!("{}, with row {} of its table", flaw.message, place + 1),
-            ..flaw
+        check(row).map_err(|error| ParseError {
+            message: format!("{}, with row {} of its table", error.message, place + 1),
+            ..error
         })?;
     }
     if rows.columns.is_empty() {
@@ -229,12 +229,12 @@ impl BoundLoads {
             let place = |what: &str| format!("{what} of the load `{}`", load.name);
             let requests = templates.iter().map(|request| {
                 let bound = PreparedRequest::new(request, service, &scope, authority);
-                bound.map_err(|flaw| flawed(&place("the request"), flaw))
+                bound.map_err(|error| flawed(&place("the request"), error))
             });
             let checks = service.checks_of(&load.name, false).map(|check| {
                 let bound = check.that.bind(&scope);
                 let bound =
-                    bound.map_err(|flaw| flawed(&place(&format!("the check `{}`", check.name)), flaw));
+                    bound.map_err(|error| flawed(&place(&format!("the check `{}`", check.name)), error));
                 Ok((check.name.clone(), bound?))
             });
             let capture = spec
@@ -242,14 +242,14 @@ impl BoundLoads {
                 .as_ref()
                 .map(|capture| capture.bind(&scope))
                 .transpose();
-            let capture = capture.map_err(|flaw| flawed(&place("`capture`"), flaw))?;
+            let capture = capture.map_err(|error| flawed(&place("`capture`"), error))?;
             let later = Scope {
                 captures: capture.is_some(),
                 ..scope.clone()
             };
             let read_backs = service.checks_of(&load.name, true).filter_map(|check| {
                 let bound = ReadBackCheck::bind(check, service, plan, &later, authority).transpose()?;
-                Some(bound.map_err(|flaw| flawed(&place(&format!("the check `{}`", check.name)), flaw)))
+                Some(bound.map_err(|error| flawed(&place(&format!("the check `{}`", check.name)), error)))
             });
             let requests: Vec<PreparedRequest> = requests.collect::<Result<_, _>>()?;
             let mut read_backs: Vec<ReadBackCheck> = read_backs.collect::<Result<_, TrialError>>()?;
@@ -264,7 +264,7 @@ impl BoundLoads {
                 .chain(read_backs.iter().map(|check| &check.request))
             {
                 let fits = messages(&request.bound, &rows, planned.requests);
-                fits.map_err(|flaw| flawed(&place("a request"), flaw))?;
+                fits.map_err(|error| flawed(&place("a request"), error))?;
             }
             for check in &read_backs {
                 holds(&check.name, &check.that, check.request.bound.call().into_iter())?;
@@ -285,7 +285,7 @@ impl BoundLoads {
                     None => None,
                     Some(register) => {
                         let bound = bind(register, &scope);
-                        Some(bound.map_err(|flaw| flawed(&place("`reads` or `writes`"), flaw))?)
+                        Some(bound.map_err(|error| flawed(&place("`reads` or `writes`"), error))?)
                     }
                 },
                 read_backs,
@@ -389,6 +389,6 @@ impl BoundLoads {
 }
 
 /// A mistake in a template or check that only shows with the files and the environment at hand.
-pub(crate) fn flawed(place: &str, flaw: Flaw) -> TrialError {
-    TrialError::input(format!("{place}: {}", flaw.message), flaw.help)
+pub(crate) fn flawed(place: &str, error: ParseError) -> TrialError {
+    TrialError::input(format!("{place}: {}", error.message), error.help)
 }

@@ -91,7 +91,7 @@ pub(crate) fn scope_of(program: &str, scope: &Scope, scratch: &Path) -> Result<S
 pub(crate) fn word(template: &Template, scope: &Scope, place: &str) -> Result<String, TrialError> {
     let bound = template
         .bind(scope, Within::Text)
-        .map_err(|flaw| flawed(place, flaw))?;
+        .map_err(|invalid| flawed(place, invalid))?;
     match bound.fixed() {
         Some(text) => Ok(text.to_owned()),
         None => Err(TrialError::input(

@@ -112,14 +112,14 @@ impl HpaPolicy {
     }
 
     fn explain(&self, seen: &str, outcome: &Outcome) -> String {
-        let asked = match &outcome.proposals {
+        let requested = match &outcome.proposals {
             Some(Ok(proposals)) => format!("asks for {}", proposals.replicas),
             Some(Err(error)) => format!("is unusable ({error})"),
             None => "is not evaluated".to_owned(),
         };
         let limited = self.state.conditions.get(ConditionType::ScalingLimited);
         let reason = limited.map_or(Reason::DesiredWithinRange, |Condition { reason, .. }| reason);
-        format!("{seen} {asked}: {} ({reason})", self.wanted)
+        format!("{seen} {requested}: {} ({reason})", self.wanted)
     }
 }
 

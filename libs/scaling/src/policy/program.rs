@@ -174,9 +174,9 @@ mod tests {
 
     impl Adviser for Reply {
         fn ask(&mut self, question: &str) -> Result<Option<String>, String> {
-            let asked: serde_json::Value = serde_json::from_str(question).unwrap();
+            let requested: serde_json::Value = serde_json::from_str(question).unwrap();
             assert_eq!(
-                (asked["waiting"].as_u64(), asked["layer"].as_str()),
+                (requested["waiting"].as_u64(), requested["layer"].as_str()),
                 (Some(9), Some("mul"))
             );
             self.0

@@ -40,8 +40,8 @@ impl Policy for ThresholdReport {
         // Enqueues come in batches. Of `arrivals` enqueues that ended at `backlog`, the last ones saw more than the
         // threshold: as many as the depth is above it.
         let asks = signal.arrivals.min(backlog.saturating_sub(threshold));
-        let asked = u64::from(self.wanted).saturating_add(asks);
-        self.wanted = self.rules.clamp(asked);
+        let requested = u64::from(self.wanted).saturating_add(asks);
+        self.wanted = self.rules.clamp(requested);
         let why = if asks == 0 {
             format!(
                 "depth {backlog}, {} enqueues, none above {threshold}",
@@ -49,7 +49,7 @@ impl Policy for ThresholdReport {
             )
         } else {
             format!(
-                "{asks} enqueues saw more than {threshold}: {asked} asked, {} sets",
+                "{asks} enqueues saw more than {threshold}: {requested} asked, {} sets",
                 self.wanted
             )
         };

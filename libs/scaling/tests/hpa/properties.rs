@@ -204,7 +204,7 @@ proptest! {
             Some(behavior) => (behavior.down.window.as_secs(), false),
         };
         // What was asked for, computed by hand: the depth over 4, unless that is within 10 % of what there was.
-        let mut asked = vec![(steps[0].at, start)];
+        let mut requested = vec![(steps[0].at, start)];
         for (step, (_, depth)) in steps.iter().zip(&depths) {
             let (there, depth) = (i64::from(step.before), *depth);
             let tolerable = 36 * there <= 10 * depth && 10 * depth <= 44 * there;
@@ -212,12 +212,12 @@ proptest! {
             let needed = if tolerable && !edge { step.before } else { (depth as u64).div_ceil(4) as i32 };
             let young = |then: u64| step.at - then < window || (closed && step.at - then == window);
             if step.after < step.before && step.before != 0 {
-                let largest = asked.iter().filter(|(then, _)| young(*then)).map(|(_, asked)| *asked).max();
+                let largest = requested.iter().filter(|(then, _)| young(*then)).map(|(_, requested)| *requested).max();
                 let largest = largest.unwrap_or(0).min(spec.max);
-                prop_assert!(step.after >= largest, "{step:?} below {largest} of {asked:?}");
+                prop_assert!(step.after >= largest, "{step:?} below {largest} of {requested:?}");
             }
             if step.before != 0 && !edge {
-                asked.push((step.at, needed));
+                requested.push((step.at, needed));
             }
         }
     }

@@ -76,13 +76,13 @@ async fn up(node: &mut Node, peers: usize) {
 pub(crate) fn round_trip() -> Duration {
     let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
     let (one, two) = (NodeId::Replica(SET, 0), NodeId::Replica(SET, 1));
-    let (tell, told) = std::sync::mpsc::channel();
+    let (report, reported) = std::sync::mpsc::channel();
     let answers = std::thread::spawn({
         let (tasks, stop) = (tasks.clone(), stop.clone());
         move || {
             runtime().block_on(async {
                 let mut node = start(two, &tasks, &stop).await;
-                tell.send(node.address).unwrap();
+                report.send(node.address).unwrap();
                 up(&mut node, 1).await;
                 while let Some(event) = received(&mut node, &stop).await {
                     if let StreamEvent::Packet { from, payload } = event {
@@ -94,7 +94,8 @@ pub(crate) fn round_trip() -> Duration {
     });
     let median = runtime().block_on(async {
         let mut node = start(one, &tasks, &stop).await;
-        node.streams.route(two, Some(told.recv().unwrap().to_string()));
+        node.streams
+            .route(two, Some(reported.recv().unwrap().to_string()));
         up(&mut node, 1).await;
         let mut times = Vec::new();
         for _ in 0..ROUND_TRIPS {

@@ -20,9 +20,9 @@ impl Scale {
 }
 
 /// Runs an experiment; returns its trials.
-fn play(text: &str, runs: &Path) -> Vec<TrialReport> {
-    let played = tally::run_experiment(text, runs).unwrap_or_else(|problems| panic!("{problems:?}\n{text}"));
-    let report = played.report.expect("something was measured");
+fn run(text: &str, runs: &Path) -> Vec<TrialReport> {
+    let result = tally::run_experiment(text, runs).unwrap_or_else(|problems| panic!("{problems:?}\n{text}"));
+    let report = result.report.expect("something was measured");
     for warning in &report.warnings {
         eprintln!("warning: {}", warning.text);
     }
@@ -119,7 +119,7 @@ pub(crate) fn kills(scale: &Scale) -> Vec<Figure> {
         "30/s",
         &faults.concat(),
     );
-    let trials = play(&text, scale.runs.path());
+    let trials = run(&text, scale.runs.path());
     let (times, unknown) = recoveries(&trials);
     let p95 = at(&times, 95);
     vec![
@@ -170,7 +170,7 @@ pub(crate) fn restarts(scale: &Scale) -> Vec<Figure> {
         rate,
         &format!("{wave}{}", faults.concat()),
     );
-    let trials = play(&text, scale.runs.path());
+    let trials = run(&text, scale.runs.path());
     let (times, unknown) = recoveries(&trials);
     let samples = trials.iter().flat_map(|trial| {
         let faults = trial.faults.iter().filter(|fault| fault.role == "control-plane");
@@ -212,7 +212,7 @@ pub(crate) fn restarts(scale: &Scale) -> Vec<Figure> {
 /// An experiment of the catalog, several times.
 fn catalog(scale: &Scale, text: &str) -> Vec<TrialReport> {
     let line = format!("version = 1\ntrials = {}", scale.of(5));
-    play(&text.replacen("version = 1", &line, 1), scale.runs.path())
+    run(&text.replacen("version = 1", &line, 1), scale.runs.path())
 }
 
 /// A minority is cut off.
@@ -249,7 +249,7 @@ pub(crate) fn follower(scale: &Scale) -> Vec<Figure> {
     let p99 = |faults: &str| {
         let (seconds, rate) = if scale.full { (20, "100/s") } else { (7, "20/s") };
         let text = experiment("follower", seconds, "scaler = \"fixed-1\"", rate, faults);
-        let trials = play(&text, scale.runs.path());
+        let trials = run(&text, scale.runs.path());
         let window = trials.first().and_then(|trial| trial.summary.window("always"));
         window.map_or(f64::NAN, |window| window.latency.p99 as f64 / 1e6)
     };

@@ -203,11 +203,11 @@ fn acknowledged_writes_survive_kill_9() {
     }
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("tally.redb");
-    let mut said = Acknowledged::default();
+    let mut text = Acknowledged::default();
     for round in 0..ROUNDS {
         // Anywhere between the first commit and some thousand writes; the OS scheduler decides the exact moment.
-        said.run_child(&file, round, 1 + round * round * 37);
-        runtime.block_on(said.compare(&file));
+        text.run_child(&file, round, 1 + round * round * 37);
+        runtime.block_on(text.compare(&file));
     }
-    assert!(!said.put.is_empty() && !said.deleted.is_empty() && !said.entered.is_empty());
+    assert!(!text.put.is_empty() && !text.deleted.is_empty() && !text.entered.is_empty());
 }

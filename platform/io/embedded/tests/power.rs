@@ -24,7 +24,7 @@ async fn write_until_broken(store: &Embedded, round: u64) -> Vec<String> {
     let writers = (0..8).map(|writer| {
         let store = store.clone();
         tokio::spawn(async move {
-            let mut said = Vec::new();
+            let mut text = Vec::new();
             for index in 0.. {
                 let key = format!("{round}-{writer}-{index}");
                 let put = store.put_and_send(Entry {
@@ -36,20 +36,20 @@ async fn write_until_broken(store: &Embedded, round: u64) -> Vec<String> {
                 if put.await.is_err() {
                     break;
                 }
-                said.push(key);
+                text.push(key);
                 let received = store.receive(QueueName::Inbound, 1, Duration::ZERO).await;
                 let receipts = received.into_iter().flatten().map(|delivery| delivery.receipt);
                 // Deletes also make the file shorter.
                 let _broken = Queue::delete(&store, QueueName::Inbound, receipts.collect()).await;
             }
-            said
+            text
         })
     });
-    let mut said: Vec<String> = Vec::new();
+    let mut text: Vec<String> = Vec::new();
     for writer in writers.collect::<Vec<_>>() {
-        said.extend(writer.await.unwrap());
+        text.extend(writer.await.unwrap());
     }
-    said
+    text
 }
 
 async fn is_there(store: &Embedded, key: &str) -> bool {
@@ -60,11 +60,11 @@ async fn is_there(store: &Embedded, key: &str) -> bool {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn acknowledged_writes_survive_a_loss_of_power() {
     let folder = tempfile::tempdir().unwrap();
-    let mut said: Vec<String> = Vec::new();
+    let mut text: Vec<String> = Vec::new();
     for round in 0..40 {
         let (disk, signs) = disk();
         let store = Embedded::open_on(&disk, folder.path(), SETTINGS).unwrap();
-        for key in &said {
+        for key in &text {
             assert!(is_there(&store, key).await, "{key} is lost in round {round}");
         }
         let running = tokio::spawn(async move { write_until_broken(&store, round).await });
@@ -75,10 +75,10 @@ async fn acknowledged_writes_survive_a_loss_of_power() {
             seed: round,
         };
         disk.suffer(fault, Instant::now());
-        said.extend(running.await.unwrap());
+        text.extend(running.await.unwrap());
         assert!(matches!(signs.recv().unwrap(), DiskEvent::Outage(lost) if lost > 0));
     }
-    assert!(said.len() > 100, "{} writes show nothing", said.len());
+    assert!(text.len() > 100, "{} writes show nothing", text.len());
 }
 
 /// A disk that confirms syncs too early loses acknowledged writes, and leaves an older file that opens.
@@ -93,15 +93,15 @@ async fn a_disk_that_lies_loses_acknowledged_writes() {
         seed: 1,
     };
     disk.suffer(fault, Instant::now());
-    let said = write_until_broken(&store, 0).await;
+    let text = write_until_broken(&store, 0).await;
     assert!(matches!(signs.recv().unwrap(), DiskEvent::Outage(lost) if lost > 0));
     drop(store);
     let store = Embedded::open(folder.path(), SETTINGS).unwrap();
     let mut lost = 0;
-    for key in &said {
+    for key in &text {
         lost += usize::from(!is_there(&store, key).await);
     }
-    assert!(lost > 0, "nothing of {} is lost", said.len());
+    assert!(lost > 0, "nothing of {} is lost", text.len());
 }
 
 /// A full or failing disk breaks the store, which opens again, complete, once the fault is over; a slow one only delays.

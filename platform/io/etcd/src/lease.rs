@@ -31,14 +31,14 @@ impl Etcd {
         let mut client = LeaseClient::new(self.0.channel.clone());
         let request = LeaseGrantRequest { ttl: seconds as i64 };
         let granted = self.within("lease grant", client.lease_grant(request)).await?;
-        let (tell, lost) = watch::channel(false);
+        let (report, lost) = watch::channel(false);
         let id = granted.id;
         // etcd grants at least the time that it needs to elect a leader.
         let ttl = Duration::from_secs(granted.ttl.max(1) as u64);
         let keeper = tokio::spawn(async move {
             keep(client, id, ttl).await;
             // There may be no receiver.
-            let _ = tell.send(true);
+            let _ = report.send(true);
         });
         Ok(Lease {
             id,
@@ -89,7 +89,7 @@ async fn keep(mut client: LeaseClient<Channel>, id: i64, ttl: Duration) {
     let mut end = Instant::now() + ttl;
     while Instant::now() < end {
         tokio::time::sleep(third).await;
-        let asked = Instant::now();
+        let requested = Instant::now();
         // One call per renewal: it ends when `_open` is dropped, and a new call reconnects after a lost connection.
         let (_open, requests) = held(LeaseKeepAliveRequest { id });
         let renewal = async {
@@ -101,7 +101,7 @@ async fn keep(mut client: LeaseClient<Channel>, id: i64, ttl: Duration) {
                 .await
         };
         match tokio::time::timeout_at(end, renewal).await {
-            Ok(Ok(Some(renewed))) if renewed.ttl > 0 => end = asked + ttl,
+            Ok(Ok(Some(renewed))) if renewed.ttl > 0 => end = requested + ttl,
             Ok(Ok(Some(_))) => return, // etcd no longer knows it
             Ok(Ok(None)) => tracing::debug!("a lease was not renewed; trying again"),
             Ok(Err(error)) => tracing::debug!(%error, "a lease was not renewed; trying again"),

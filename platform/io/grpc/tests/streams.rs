@@ -149,9 +149,9 @@ async fn a_packet_without_a_route_is_dropped() {
 async fn health_and_identity_are_asked_of_the_node_itself() {
     let worker = Node::start(WORKER, anywhere()).await;
     let (probe, address) = (Probe::default(), worker.address.to_string());
-    let patience = Duration::from_secs(10);
-    assert_eq!(probe.health(&address, patience).await, Health::Well);
-    let who = probe.describe(&address, patience).await.unwrap();
+    let limit = Duration::from_secs(10);
+    assert_eq!(probe.health(&address, limit).await, Health::Well);
+    let who = probe.describe(&address, limit).await.unwrap();
     assert_eq!(
         (who.node, who.incarnation, who.public_key.as_str(), who.rss),
         (WORKER, 3, "ab", 7)
@@ -166,10 +166,10 @@ async fn health_and_identity_are_asked_of_the_node_itself() {
 async fn strangers_are_refused() {
     let mut worker = Node::start(WORKER, anywhere()).await;
     worker.streams = worker.streams.among("0123");
-    for (told, is_heard) in [(None, false), (Some("0124"), false), (Some("0123"), true)] {
+    for (reported, is_heard) in [(None, false), (Some("0124"), false), (Some("0123"), true)] {
         let mut control = Node::start(NodeId::Control, anywhere()).await;
-        if let Some(told) = told {
-            control.streams = control.streams.among(told);
+        if let Some(reported) = reported {
+            control.streams = control.streams.among(reported);
         }
         control.streams.route(WORKER, Some(worker.address.to_string()));
         let heard = match control.next().await {
@@ -177,7 +177,7 @@ async fn strangers_are_refused() {
             StreamEvent::Lost(_) => false,
             StreamEvent::Packet { .. } => panic!("nobody sent anything"),
         };
-        assert_eq!(heard, is_heard, "{told:?}");
+        assert_eq!(heard, is_heard, "{reported:?}");
         control.streams.send(WORKER, b"word".to_vec());
         if is_heard {
             assert_eq!(worker.packet().await, (NodeId::Control, b"word".to_vec()));
@@ -220,10 +220,10 @@ async fn a_node_can_be_cut_off_in_one_direction() {
     assert_eq!(control.packet().await, (WORKER, b"heard".to_vec()));
     let shortly = Duration::from_millis(100);
     assert_eq!(probe.health(&address, shortly).await, Health::Silent);
-    let told = loop {
-        let told = send_faults(&address, None, HarmRequest::default()).await.unwrap();
-        if told.counts[0].hurt == 2 {
-            break told.counts;
+    let reported = loop {
+        let reported = send_faults(&address, None, HarmRequest::default()).await.unwrap();
+        if reported.counts[0].hurt == 2 {
+            break reported.counts;
         }
     };
     let count = HarmCount {
@@ -232,7 +232,7 @@ async fn a_node_can_be_cut_off_in_one_direction() {
         hurt: 2,
         is_over: false,
     };
-    assert_eq!(told, [count]);
+    assert_eq!(reported, [count]);
     control.streams.send(WORKER, b"unheard".to_vec());
     assert!(tokio::time::timeout(shortly, worker.packet()).await.is_err());
 }

@@ -95,8 +95,8 @@ async fn client() -> Result<Client, String> {
     let client = connect(&Access::Context(context))
         .await
         .map_err(|error| error.to_string())?;
-    let asked = tokio::time::timeout(CALL, client.apiserver_version()).await;
-    match asked {
+    let requested = tokio::time::timeout(CALL, client.apiserver_version()).await;
+    match requested {
         Ok(Ok(_)) => Ok(client),
         Ok(Err(error)) => Err(error.to_string()),
         Err(_) => Err("the API server does not answer".into()),

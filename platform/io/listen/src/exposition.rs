@@ -78,7 +78,7 @@ mod tests {
 
     const PAGE: &str = "# HELP a Things.\n# TYPE a counter\na_total{b=\"c\"} 1\n# HELP d Level.\n# TYPE d gauge\nd 2\n# EOF\n";
 
-    fn asked(accept: &str) -> (&'static str, String) {
+    fn requested(accept: &str) -> (&'static str, String) {
         let mut headers = HeaderMap::new();
         headers.insert(ACCEPT, HeaderValue::from_str(accept).unwrap());
         exposition(&headers, PAGE.to_owned())
@@ -100,7 +100,7 @@ mod tests {
             ("text/html,application/xhtml+xml,*/*;q=0.8", OPEN),
             ("application/json", OPEN),
         ] {
-            assert_eq!(asked(accept).0, kind, "{accept}");
+            assert_eq!(requested(accept).0, kind, "{accept}");
         }
         assert_eq!(
             exposition(&HeaderMap::new(), PAGE.to_owned()),
@@ -112,6 +112,6 @@ mod tests {
     #[test]
     fn counters_are_described_as_they_are_sampled() {
         let expected = "# HELP a_total Things.\n# TYPE a_total counter\na_total{b=\"c\"} 1\n# HELP d Level.\n# TYPE d gauge\nd 2\n";
-        assert_eq!(asked("text/plain").1, expected);
+        assert_eq!(requested("text/plain").1, expected);
     }
 }

@@ -93,12 +93,12 @@ impl Turn {
             return None;
         }
         let resting = state.head.is_empty() && !state.fresh;
-        let patience = if resting {
+        let timeout = if resting {
             self.limits.idle_timeout
         } else {
             self.limits.head_timeout
         };
-        Some(state.since + patience)
+        Some(state.since + timeout)
     }
 }
 

@@ -73,8 +73,8 @@ pub(crate) fn failures<'a>(
 ) -> Vec<Failed> {
     let succeeded: Vec<usize> = succeeded.into_iter().filter_map(|id| id.parse().ok()).collect();
     let missing = asked.iter().filter(|index| !succeeded.contains(index));
-    let told = |index: usize| failed.iter().find(|entry| entry.id().parse() == Ok(index));
-    let describe = |&index: &usize| match told(index) {
+    let reported = |index: usize| failed.iter().find(|entry| entry.id().parse() == Ok(index));
+    let describe = |&index: &usize| match reported(index) {
         Some(entry) => Failed {
             index,
             code: short(entry.code()).to_owned(),
@@ -201,11 +201,11 @@ mod tests {
                 .sender_fault(sender);
             built.build().expect("all of it is set")
         };
-        let told = [
+        let reported = [
             entry("1", "AWS.SimpleQueueService.InternalError", false),
             entry("2", "InvalidMessageContents", true),
         ];
-        let found = failures(&[0, 1, 2, 3], ["0"], &told);
+        let found = failures(&[0, 1, 2, 3], ["0"], &reported);
         let summary: Vec<_> = found
             .iter()
             .map(|one| (one.index, one.code.as_str(), one.later))

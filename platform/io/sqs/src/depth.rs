@@ -42,10 +42,10 @@ mod tests {
     /// A depth is cached for its maximum age, separately for each queue, and a failure is not cached.
     #[tokio::test(start_paused = true)]
     async fn a_depth_is_asked_for_once_in_its_age() {
-        let (depths, asked) = (Depths::default(), Cell::new(0));
+        let (depths, requested) = (Depths::default(), Cell::new(0));
         let ask = async |queue, answer: Result<u64, ()>| {
             let question = async {
-                asked.set(asked.get() + 1);
+                requested.set(requested.get() + 1);
                 answer.map(|visible| Depth {
                     visible,
                     in_flight: 0,
@@ -62,6 +62,6 @@ mod tests {
         assert_eq!(ask(QueueName::Dead, Ok(3)).await, Ok(3));
         tokio::time::advance(AGE).await;
         assert_eq!(ask(QueueName::Inbound, Ok(4)).await, Ok(4));
-        assert_eq!(asked.get(), 4);
+        assert_eq!(requested.get(), 4);
     }
 }

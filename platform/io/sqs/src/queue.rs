@@ -20,7 +20,7 @@ const LONG_POLL: Duration = Duration::from_secs(20);
 /// after producers stop sending" (API reference, `GetQueueAttributes`). `tally serve queue` counts exactly.
 async fn fetch_depth(sqs: &Inner, queue: QueueName) -> Result<Depth, Error> {
     let name = sqs.name(queue);
-    let asked = sqs
+    let requested = sqs
         .client
         .get_queue_attributes()
         .queue_url(sqs.url(queue))
@@ -28,9 +28,9 @@ async fn fetch_depth(sqs: &Inner, queue: QueueName) -> Result<Depth, Error> {
         .attribute_names(QueueAttributeName::ApproximateNumberOfMessagesNotVisible)
         .send()
         .await;
-    let asked = asked.map_err(|error| sqs.failed("GetQueueAttributes", queue, &error))?;
+    let requested = requested.map_err(|error| sqs.failed("GetQueueAttributes", queue, &error))?;
     let empty = HashMap::new();
-    let attributes = asked.attributes().unwrap_or(&empty);
+    let attributes = requested.attributes().unwrap_or(&empty);
     let count = |attribute: QueueAttributeName| {
         let text = attributes.get(&attribute);
         text.and_then(|text| text.parse().ok())

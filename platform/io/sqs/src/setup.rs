@@ -120,14 +120,14 @@ fn attributes(config: &SqsConfig, dead: Option<&String>) -> HashMap<QueueAttribu
 }
 
 async fn arn(client: &Client, name: &str, url: &str) -> Result<String, Error> {
-    let asked = client
+    let requested = client
         .get_queue_attributes()
         .queue_url(url)
         .attribute_names(QueueAttributeName::QueueArn)
         .send()
         .await;
-    let asked = asked.map_err(|error| Error::call("GetQueueAttributes", name, &error))?;
-    asked
+    let requested = requested.map_err(|error| Error::call("GetQueueAttributes", name, &error))?;
+    requested
         .attributes()
         .and_then(|attributes| attributes.get(&QueueAttributeName::QueueArn))
         .cloned()
@@ -178,10 +178,10 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_new_queue_is_given_time() {
         for (missing_for, fails) in [(0, false), (3, false), (1000, true)] {
-            let mut asked = 0;
+            let mut requested = 0;
             let found = patiently(async || {
-                asked += 1;
-                if asked > missing_for {
+                requested += 1;
+                if requested > missing_for {
                     Ok(())
                 } else {
                     Err(failed("NonExistentQueue"))
@@ -189,12 +189,12 @@ mod tests {
             });
             assert_eq!(found.await.is_err(), fails, "{missing_for}");
         }
-        let mut asked = 0;
+        let mut requested = 0;
         let denied = patiently(async || {
-            asked += 1;
+            requested += 1;
             Err::<(), _>(failed("AccessDenied"))
         });
         assert_eq!(denied.await, Err(failed("AccessDenied")));
-        assert_eq!(asked, 1);
+        assert_eq!(requested, 1);
     }
 }

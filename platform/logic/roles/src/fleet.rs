@@ -309,7 +309,7 @@ impl Fleet {
     /// Forgets a key of another role that was deleted, unless a newer one exists.
     fn erased(&mut self, key: &str, version: u64) {
         self.repairs
-            .retain(|&node, asked| asked.version != version || repair_key(node) != key);
+            .retain(|&node, requested| requested.version != version || repair_key(node) != key);
         self.drained
             .retain(|&id, &mut seen| seen != version || drained_key(id) != key);
         self.leaders
@@ -429,10 +429,10 @@ impl Fleet {
 
     /// Passes the scheduler's requests on to their sets, and deletes those that are done or outdated.
     fn answer_requests(&mut self) {
-        for (&node, asked) in &self.repairs {
+        for (&node, requested) in &self.repairs {
             let set = node.set().and_then(|id| self.sets.get_mut(&id));
-            if set.is_none_or(|set| set.repair(node, asked.incarnation, self.plan.masked)) {
-                self.store.erase(repair_key(node), asked.version);
+            if set.is_none_or(|set| set.repair(node, requested.incarnation, self.plan.masked)) {
+                self.store.erase(repair_key(node), requested.version);
             }
         }
         for (&id, &version) in &self.drained {

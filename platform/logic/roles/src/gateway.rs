@@ -311,7 +311,7 @@ impl Gateway {
         }
         self.collector.pump(now, out);
         let gauge = self.gauge();
-        let due = self.gauge_at <= now || self.gauge.is_none_or(|told| told.ready != gauge.ready);
+        let due = self.gauge_at <= now || self.gauge.is_none_or(|printed| printed.ready != gauge.ready);
         if self.gauge != Some(gauge) && due {
             self.gauge = Some(gauge);
             self.gauge_at = now + GAUGE_PERIOD;

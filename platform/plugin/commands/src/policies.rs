@@ -67,8 +67,8 @@ pub(super) fn run(plan: &PolicyPlan, stage: SimulationOptions, runs_dir: &Path, 
     for (index, case) in plan.cases.iter().enumerate() {
         let place = format!("{} of {}: {}", index + 1, plan.cases.len(), case.name);
         match play(&plan.policies, stage, case, interrupt, &mut progress, &place) {
-            Ok((played, took)) => {
-                cases.push(played);
+            Ok((result, took)) => {
+                cases.push(result);
                 effort.add(&took);
             }
             Err(problem) => problems.push(problem),
@@ -123,12 +123,12 @@ struct Effort {
 }
 
 impl Effort {
-    fn of(played: &[PolicyResult]) -> Self {
+    fn of(result: &[PolicyResult]) -> Self {
         Self {
-            runs: played.len(),
-            events: played.iter().map(|played| played.events).sum(),
-            simulated: played.iter().map(|played| played.simulated).sum(),
-            real: played.iter().map(|played| played.real).sum(),
+            runs: result.len(),
+            events: result.iter().map(|result| result.events).sum(),
+            simulated: result.iter().map(|result| result.simulated).sum(),
+            real: result.iter().map(|result| result.real).sum(),
         }
     }
 
@@ -176,11 +176,11 @@ fn play(
                 scaler: policy,
                 ..case.seeds[seed].platform().clone()
             };
-            let played = tasks[seed].play(&platform, stage.costs);
-            played.map_err(|problem| format!("{} with {policy}: {problem}", case.name))
+            let result = tasks[seed].play(&platform, stage.costs);
+            result.map_err(|problem| format!("{} with {policy}: {problem}", case.name))
         },
-        |job, played| {
-            results[job as usize] = Some(played);
+        |job, result| {
+            results[job as usize] = Some(result);
             let done = results.iter().flatten().count();
             progress.tick(&format!("{place}: {done} of {all} runs"));
             if interrupt.is_set() {
@@ -193,18 +193,18 @@ fn play(
     let interrupted = || Err("interrupted".to_owned());
     let results = results
         .into_iter()
-        .map(|played| played.unwrap_or_else(interrupted));
-    let played: Vec<PolicyResult> = results
+        .map(|result| result.unwrap_or_else(interrupted));
+    let result: Vec<PolicyResult> = results
         .collect::<Result<_, _>>()
         .map_err(|problem| (Exit::Setup, problem))?;
     // Results under another load than the planned one cannot be compared.
-    if let Some(reason) = played.iter().find_map(|played| played.void.as_ref()) {
+    if let Some(reason) = result.iter().find_map(|result| result.void.as_ref()) {
         return Err((
             Exit::Inconclusive,
             format!("{}: cannot tell: {reason}", case.name),
         ));
     }
-    let arms = policies.iter().zip(played.chunks(seeds.max(1)));
+    let arms = policies.iter().zip(result.chunks(seeds.max(1)));
     let compared = PolicyCase {
         name: case.name.clone(),
         title: case
@@ -216,17 +216,17 @@ fn play(
             .map(|(policy, runs)| arm(*policy, &case.seeds, runs))
             .collect(),
     };
-    Ok((compared, Effort::of(&played)))
+    Ok((compared, Effort::of(&result)))
 }
 
 fn arm(policy: Scaler, seeds: &[Experiment], runs: &[PolicyResult]) -> PolicyArm {
-    let run = |(experiment, played): (&Experiment, &PolicyResult)| PolicyRun {
+    let run = |(experiment, result): (&Experiment, &PolicyResult)| PolicyRun {
         seed: experiment.seed,
-        scores: played.scores,
-        unanswered: played.unanswered,
-        wrong: played.wrong,
-        refused: played.refused,
-        failed: played.failed,
+        scores: result.scores,
+        unanswered: result.unanswered,
+        wrong: result.wrong,
+        refused: result.refused,
+        failed: result.failed,
     };
     let seconds = |curve: &tally_platform_history::elasticity::StepCurve| {
         let steps = curve.steps();

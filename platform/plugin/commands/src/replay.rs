@@ -13,7 +13,7 @@ use tally_simulated::swarm::{self, Draw};
 
 use crate::args::Replay;
 use crate::sim::{KNOWN, protocols};
-use crate::simulate::{Facts, Setup, play};
+use crate::simulate::{Facts, Setup, execute};
 use tally_commands::Global;
 use tally_output::{Exit, Output};
 use tally_runner::run::{Watch, plan_of};
@@ -163,7 +163,7 @@ fn again(
         },
         trace: Some(&|line| output.line(line)),
     };
-    let (_, facts) = play(setup, trial, &mut output.progress()).map_err(|error| entries(&error))?;
+    let (_, facts) = execute(setup, trial, &mut output.progress()).map_err(|error| entries(&error))?;
     Ok(facts)
 }
 

@@ -92,8 +92,8 @@ fn experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
             return Exit::BadInput;
         }
     };
-    let asked = match PolicyChoice::read(args) {
-        Ok(asked) => asked,
+    let requested = match PolicyChoice::read(args) {
+        Ok(requested) => requested,
         Err(problems) => {
             for (problem, help) in problems {
                 output.error(&problem, Some(&help));
@@ -112,7 +112,7 @@ fn experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
     let mut read = Vec::new();
     let mut exit = Exit::Pass;
     for file in &args.files {
-        for point in asked.points() {
+        for point in requested.points() {
             let changes: Vec<_> = set.iter().chain(point).cloned().collect();
             match seeds(file, &changes, args, output) {
                 Ok(loaded) => read.push((point, loaded)),
@@ -132,7 +132,7 @@ fn experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
         .iter()
         .map(|(point, loaded)| (*point, of_seeds(loaded)))
         .collect();
-    match asked.plan(&each, args, output) {
+    match requested.plan(&each, args, output) {
         Err(exit) => return exit,
         Ok(Some(plan)) => {
             let threads = args.jobs.unwrap_or_else(cores);

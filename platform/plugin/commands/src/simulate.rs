@@ -19,7 +19,7 @@ pub(crate) use system::Simulated;
 pub(crate) use threads::on_threads;
 #[cfg(feature = "mutants")]
 pub(crate) use threads::plant;
-pub(crate) use trial::{Setup, play};
+pub(crate) use trial::{Setup, execute};
 
 #[cfg(test)]
 mod tests {

@@ -10,8 +10,8 @@ fn parse_condition(text: &str) -> Result<Condition, Vec<Diagnostic>> {
 }
 
 fn lookup(known: &'static [(Metric, f64)]) -> impl Fn(&MetricRef) -> Option<f64> {
-    move |asked| {
-        let (Sample::One(metric) | Sample::Ratio(metric, _)) = asked.sample;
+    move |requested| {
+        let (Sample::One(metric) | Sample::Ratio(metric, _)) = requested.sample;
         known
             .iter()
             .find(|(name, _)| *name == metric)

@@ -82,14 +82,14 @@ fn a_schedule_draws_one_fault_for_each_time() {
     };
     assert_eq!(order(1), order(1));
     assert!((2..9).any(|seed| order(seed) != order(1)));
-    for (wrong, told) in [
+    for (wrong, reported) in [
         (text.replacen("\"3s\"", "\"4s\"", 1), "do not share their times"),
         (text.replace("\"3s\"", "\"30s\""), "time for 1"),
         (text.replacen("\"s\"", "\"t\"", 1), "only this fault"),
     ] {
         let diagnostics = parse(&wrong, format()).unwrap_err();
         assert!(
-            diagnostics.iter().any(|one| one.message.contains(told)),
+            diagnostics.iter().any(|one| one.message.contains(reported)),
             "{diagnostics:?}"
         );
     }
@@ -230,7 +230,7 @@ fn messages(target: &str, fault: &str) -> Vec<String> {
         .collect()
 }
 
-/// Disk, clock, processor and memory faults are accepted where they can have an effect, and refused by name elsewhere.
+/// Disk, clock, CPU and memory faults are accepted where they can have an effect, and refused by name elsewhere.
 #[test]
 fn faults_of_the_machine_hit_what_is_on_it() {
     const CONTROL: &str = "role = \"control-plane\"";
@@ -292,10 +292,10 @@ fn faults_of_the_machine_hit_what_is_on_it() {
         ),
         (AWAY, "kind = \"busy\"".to_owned(), "`busy`"),
     ] {
-        let told = messages(target, &fault);
+        let reported = messages(target, &fault);
         assert!(
-            told.len() == 1 && told[0].contains(named),
-            "{target} {fault}: {told:?}"
+            reported.len() == 1 && reported[0].contains(named),
+            "{target} {fault}: {reported:?}"
         );
     }
 }

@@ -64,14 +64,14 @@ fn values_anywhere_can_be_set() {
 fn whole_expressions_have_no_replicas() {
     let whole = ("platform.dispatch", "whole");
     let problem = with(&[whole]).unwrap_err();
-    let told = "F0210 `dispatch = \"whole\"` has no replicas, and `protocol` is \"pbft\"";
-    assert!(problem.starts_with(told), "{problem}");
+    let reported = "F0210 `dispatch = \"whole\"` has no replicas, and `protocol` is \"pbft\"";
+    assert!(problem.starts_with(reported), "{problem}");
     let experiment = with(&[whole, ("platform.protocol", "none")]).unwrap();
     assert_eq!(experiment.platform().dispatch, tally_model::Dispatch::Whole);
     assert!(tally_config::explain(&experiment, format()).contains("each expression whole, by one worker"));
 }
 
-/// A file that names its replicas can be played without them.
+/// A file that names its replicas can be run without them.
 #[test]
 fn a_file_is_played_without_its_replicas() {
     let entry = tally_workloads::catalog_entry("chaos-worker").unwrap();

@@ -296,9 +296,9 @@ async fn until_over(
     served: oneshot::Receiver<()>,
 ) -> Result<(), Error> {
     let error = tokio::select! {
-        told = until_the_end(shutdown) => {
+        reported = until_the_end(shutdown) => {
             shutdown.cancel();
-            return told;
+            return reported;
         }
         error = store.broken() => error,
     };

@@ -1,6 +1,6 @@
 //! The supervisor: starts, signals and reaps processes, restarts the control plane, injects faults that heal themselves.
 //!
-//! It is not part of the platform under test. It plays the role that kubelet and operator have on a cluster.
+//! It is not part of the platform under test. It runs the role that kubelet and operator have on a cluster.
 
 mod calls;
 mod control_plane;

@@ -120,7 +120,7 @@ pub async fn until_terminated() -> Result<(), Error> {
 /// If a part ended.
 pub async fn until_the_end(shutdown: &CancellationToken) -> Result<(), Error> {
     tokio::select! {
-        told = until_terminated() => told,
+        reported = until_terminated() => reported,
         () = shutdown.cancelled() => Err(Error::Start("a task of this process exited; see its log".into())),
     }
 }

@@ -11,9 +11,9 @@ const PANICKED: i32 = 70;
 
 /// Makes every panic end the process, after its message was printed to standard error.
 pub fn end_with_a_panic() {
-    let tell = std::panic::take_hook();
+    let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        tell(panic);
+        report(panic);
         std::process::exit(PANICKED);
     }));
 }

@@ -280,7 +280,7 @@ impl Node {
             () = drive(machine, Vec::new(), receiver, self.clock, obey, shutdown.clone()) => {
                 Err(Error::Start("the role ended by itself".into()))
             }
-            told = until_the_end(&shutdown) => told,
+            reported = until_the_end(&shutdown) => reported,
         };
         self.shutdown.cancel();
         ended

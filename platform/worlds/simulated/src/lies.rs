@@ -119,11 +119,11 @@ impl World {
             return vec![truth];
         };
         let (lie, before) = (lying.liar.lie(), lying.liar.count());
-        let told = lying.liar.tell(self.now, word, truth, of_twin, &around);
+        let reported = lying.liar.tell(self.now, word, truth, of_twin, &around);
         if lying.liar.count().changed > before.changed {
             self.hit(counts_as(lie));
         }
-        told
+        reported
     }
 
     /// A member of another set, selected by the random `word`, if there is one.

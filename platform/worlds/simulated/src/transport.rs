@@ -47,9 +47,9 @@ impl World {
             self.send(pod, from, to, packet, leaves);
             return;
         }
-        for told in self.distort(pod, to, packet, of_twin) {
-            let leaves = leaves + Duration::from_millis(u64::from(told.late));
-            self.send(pod, told.from, told.to, told.packet, leaves);
+        for reported in self.distort(pod, to, packet, of_twin) {
+            let leaves = leaves + Duration::from_millis(u64::from(reported.late));
+            self.send(pod, reported.from, reported.to, reported.packet, leaves);
         }
     }
 

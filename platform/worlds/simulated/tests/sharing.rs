@@ -93,7 +93,7 @@ fn start(cpus: Option<u32>) -> Duration {
 #[test]
 fn pods_that_start_together_share_the_cpus() {
     let [none, many, two, one] = [None, Some(64), Some(2), Some(1)].map(start);
-    assert!(none < many, "{none:?} {many:?}: a start costs processor time");
+    assert!(none < many, "{none:?} {many:?}: a start costs CPU time");
     assert!(many < two && two < one, "{many:?} {two:?} {one:?}");
     let work = Host::new(1).pod_start * 4 * SETS;
     assert!(

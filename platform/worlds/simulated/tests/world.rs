@@ -221,8 +221,8 @@ fn members_that_answer_wrongly_are_outvoted_or_found_out() {
             3 | 12 => {
                 for pod in pods {
                     // The call fails for a pod that was replaced meanwhile.
-                    let told = world.answer_wrongly(pod, tick == 3);
-                    assert!(told.is_ok() || tick == 12, "{told:?}");
+                    let reported = world.answer_wrongly(pod, tick == 3);
+                    assert!(reported.is_ok() || tick == 12, "{reported:?}");
                 }
             }
             _ => {}
@@ -325,14 +325,17 @@ fn readings_of_the_report_are_chosen_and_pbft_is_quicker_than_all() {
     let elected = longest_gap(led(LeaderChange::Election, false), 0, true);
     let replaced = longest_gap(led(LeaderChange::AdminReplace, false), 0, true);
     let locked = longest_gap(led(LeaderChange::Election, true), 0, true);
-    let told = format!(
+    let reported = format!(
         "masked {masked:?}, literal {stopped:?}, view change {change:?}, election {elected:?}, \
          admin-replace {replaced:?}, election with a lock {locked:?}"
     );
     let still = Duration::from_millis(900);
-    assert!(masked < Duration::from_millis(50) && stopped > still, "{told}");
-    assert!(change * 2 < elected && change * 2 < replaced, "{told}");
-    assert!(elected < locked, "{told}");
+    assert!(
+        masked < Duration::from_millis(50) && stopped > still,
+        "{reported}"
+    );
+    assert!(change * 2 < elected && change * 2 < replaced, "{reported}");
+    assert!(elected < locked, "{reported}");
 }
 
 /// Two of four replicas that sign the same wrong result are more than f: their answers are certified, and the comparison with
@@ -365,7 +368,7 @@ fn users_without_requests_are_reported() {
     for (requests, dry) in [(5, true), (100_000, false)] {
         let mut world = World::new(Options::new(config(Protocol::None), 3)).unwrap();
         world.settle(Duration::from_secs(20)).unwrap();
-        let asked = (0..requests).map(|n| TimelineRequest {
+        let requested = (0..requests).map(|n| TimelineRequest {
             n,
             due: Duration::ZERO,
             expression: "1+2".to_owned(),
@@ -374,7 +377,7 @@ fn users_without_requests_are_reported() {
         let users = Users {
             users: 2,
             think: Duration::from_millis(10),
-            requests: Box::new(asked),
+            requests: Box::new(requested),
         };
         world.play(Timeline {
             users: vec![users],

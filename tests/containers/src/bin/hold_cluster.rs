@@ -46,13 +46,13 @@ fn hold(name: &str, image: &str) -> Result<(), Error> {
         &spec,
     ])?;
     cluster.wait(namespace, &format!("pod/{pod}"), "Ready")?;
-    let said = writeln!(
+    let text = writeln!(
         std::io::stdout(),
         "ready {} {}",
         cluster.context(),
         cluster.gateway()
     );
     // Wait until the test kills this process, or exits.
-    let _ = said.and_then(|()| std::io::stdin().read_line(&mut String::new()));
+    let _ = text.and_then(|()| std::io::stdin().read_line(&mut String::new()));
     Ok(())
 }

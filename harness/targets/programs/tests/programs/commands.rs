@@ -31,7 +31,7 @@ fn commands(folder: &Path, begin: &str, undo: &str, proof: &str) -> Commands {
     }
 }
 
-fn played(commands: &Commands, folder: &Path, duration: Duration, is_called_off: bool) -> FaultRecord {
+fn result(commands: &Commands, folder: &Path, duration: Duration, is_called_off: bool) -> FaultRecord {
     let (store, cx) = (one("store"), Silent(|| 7, || is_called_off));
     let injection = Injection::new("crash", &store, duration, &cx);
     injection.run(&mut CommandFault::new(commands, injection, folder))
@@ -43,7 +43,7 @@ pub(crate) fn a_command_is_proven_and_undone() {
     let here = folder.path();
     let full = commands(here, "echo x > full", "rm -f full", "test -e full");
     for called_off in [false, true] {
-        let record = played(
+        let record = result(
             &full,
             here,
             if called_off {
@@ -67,7 +67,7 @@ pub(crate) fn a_command_may_go_on_as_long_as_its_fault() {
     let here = folder.path();
     let script = "sleep 1000 & echo $$ $! > ready; wait";
     let busy = commands(here, script, "", "kill -0 $(cat ready)");
-    let record = played(&busy, here, SHORT, false);
+    let record = result(&busy, here, SHORT, false);
     assert_eq!(record.problem, None);
     let family = numbers(here).unwrap();
     assert!(family.len() == 2 && !family.into_iter().any(is_alive));
@@ -75,7 +75,7 @@ pub(crate) fn a_command_may_go_on_as_long_as_its_fault() {
 
 /// Each of these faults is still run and undone, but is reported as unproven.
 pub(crate) fn what_is_not_proven_is_reported() {
-    for (begin, undo, proof, told) in [
+    for (begin, undo, proof, reported) in [
         ("echo x > full", "rm full", "", "it has no `proof`"),
         (
             "echo x > full",
@@ -100,11 +100,11 @@ pub(crate) fn what_is_not_proven_is_reported() {
     ] {
         let folder = tempdir().unwrap();
         let here = folder.path();
-        let record = played(&commands(here, begin, undo, proof), here, SHORT, false);
+        let record = result(&commands(here, begin, undo, proof), here, SHORT, false);
         let problem = record.problem.unwrap();
-        assert!(problem.contains(told), "{problem}");
+        assert!(problem.contains(reported), "{problem}");
         assert!(record.effective.is_none() || record.healed.is_none());
-        assert_eq!(here.join("full").exists(), !undo.starts_with("rm"), "{told}");
+        assert_eq!(here.join("full").exists(), !undo.starts_with("rm"), "{reported}");
     }
     let lost = commands(Path::new("."), "", "", "");
     assert!(lost.check().is_err());
@@ -134,11 +134,11 @@ pub(crate) fn a_killed_starter_leaves_no_fault() {
     starter.kill().unwrap();
     starter.wait().unwrap();
     // Opened when `undo` opens the other end.
-    let mut told = String::new();
+    let mut reported = String::new();
     std::fs::File::open(pipe)
         .unwrap()
-        .read_to_string(&mut told)
+        .read_to_string(&mut reported)
         .unwrap();
-    assert_eq!(told, "undone\n");
+    assert_eq!(reported, "undone\n");
     assert!(!folder.path().join("full").exists());
 }

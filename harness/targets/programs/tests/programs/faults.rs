@@ -88,9 +88,9 @@ pub(crate) fn a_paused_server_is_silent_until_it_is_resumed() {
     assert!(fault.confirm_effect().unwrap().evidence.contains("stopped"));
     assert_eq!(programs.states()[0].phase, Phase::Paused);
     std::thread::scope(|scope| {
-        let asked = scope.spawn(|| fetch(port, "page"));
+        let requested = scope.spawn(|| fetch(port, "page"));
         fault.clean_up().unwrap();
-        assert_eq!(asked.join().unwrap().unwrap(), "kept");
+        assert_eq!(requested.join().unwrap().unwrap(), "kept");
     });
     assert_eq!(programs.states()[0].phase, Phase::Running);
     assert_eq!(programs.states()[0].process, process);

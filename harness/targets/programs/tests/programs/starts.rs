@@ -71,10 +71,13 @@ pub(crate) fn what_cannot_be_started_is_refused() {
             "not a directory",
         ),
     ] {
-        let told = refusal(name, command, place);
-        assert!(told.contains(expected), "{command:?}: {told}");
+        let reported = refusal(name, command, place);
+        assert!(reported.contains(expected), "{command:?}: {reported}");
         // Mistakes that only the kernel detects show up after the first program was started.
-        assert!(numbers(here).map_or(true, |first| !is_alive(first[0])), "{told}");
+        assert!(
+            numbers(here).map_or(true, |first| !is_alive(first[0])),
+            "{reported}"
+        );
     }
 }
 

@@ -6,7 +6,9 @@ use std::time::Duration;
 use percent_encoding::percent_decode_str;
 use tally_clients::{CodecFactory, Response, decompress};
 use tally_config::Connection;
-use tally_request::{Answer, BoundRequest, Code, Flaw, Headers, Meaning, Request, Status, Values};
+use tally_request::{
+    BoundRequest, Code, Headers, Meaning, ParseError, Request, ResponseView, Status, Values,
+};
 
 use super::{Protocol, http};
 
@@ -24,7 +26,7 @@ impl Protocol for Grpc {
         CodecFactory::http2()
     }
 
-    fn probe(&self) -> Result<Request, Flaw> {
+    fn probe(&self) -> Result<Request, ParseError> {
         Request::parse(HEALTH)
     }
 
@@ -59,7 +61,7 @@ impl Protocol for Grpc {
         request: &BoundRequest,
         response: &Response,
         took: Duration,
-        with: &mut dyn FnMut(&Answer<'_>),
+        with: &mut dyn FnMut(&ResponseView<'_>),
     ) -> Result<(), String> {
         let (code, text) = (code(response), text(response));
         let body = response.body();
@@ -76,8 +78,8 @@ impl Protocol for Grpc {
             }
         };
         with(&match &message {
-            Ok(message) => Answer::of_call(code, headers, request.call().zip(message.as_deref()), took),
-            Err(why) => Answer::undecodable(code, headers, why.clone(), took),
+            Ok(message) => ResponseView::of_call(code, headers, request.call().zip(message.as_deref()), took),
+            Err(why) => ResponseView::undecodable(code, headers, why.clone(), took),
         });
         Ok(())
     }

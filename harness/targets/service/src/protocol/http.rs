@@ -2,7 +2,7 @@
 
 use tally_clients::CodecFactory;
 use tally_config::Connection;
-use tally_request::{BoundRequest, Flaw, Request, Values};
+use tally_request::{BoundRequest, ParseError, Request, Values};
 
 use super::Protocol;
 use crate::transcript::excerpt;
@@ -35,7 +35,7 @@ impl Protocol for Http {
         }
     }
 
-    fn probe(&self) -> Result<Request, Flaw> {
+    fn probe(&self) -> Result<Request, ParseError> {
         Request::parse("GET /")
     }
 

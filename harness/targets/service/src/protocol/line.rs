@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use tally_clients::{Codec, CodecFactory, Decoded, TOO_LARGE};
 use tally_config::Connection;
-use tally_request::{BoundRequest, Flaw, Request, Scheme, Values};
+use tally_request::{BoundRequest, ParseError, Request, Scheme, Values};
 
 use super::Protocol;
 
@@ -29,7 +29,7 @@ impl Protocol for Line {
         })
     }
 
-    fn probe(&self) -> Result<Request, Flaw> {
+    fn probe(&self) -> Result<Request, ParseError> {
         Request::command("PING")
     }
 

@@ -117,11 +117,11 @@ impl Reflection<'_> {
     }
 
     fn query(&self, query: &Value) -> Result<Value, Refusal> {
-        let flaw = |flaw: tally_request::Flaw| Refusal::Other(flaw.to_string());
-        let mut request = Request::parse(&self.line).map_err(flaw)?;
+        let invalid = |invalid: tally_request::ParseError| Refusal::Other(invalid.to_string());
+        let mut request = Request::parse(&self.line).map_err(invalid)?;
         request.body = Some(Template::literal(&query.to_string()));
-        let request =
-            PreparedRequest::new(&request, self.service, &self.scope, &self.url.authority()).map_err(flaw)?;
+        let request = PreparedRequest::new(&request, self.service, &self.scope, &self.url.authority())
+            .map_err(invalid)?;
         let response = request
             .fetch(self.endpoint, "methods", self.scope.timeout)
             .map_err(|error| error.to_string())?;

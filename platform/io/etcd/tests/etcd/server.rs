@@ -97,11 +97,11 @@ impl Server {
     async fn answers(&self) {
         let end = Instant::now() + START;
         loop {
-            let asked = async {
+            let requested = async {
                 let mut client = self.client().await?;
                 client.range(any()).await.ok()
             };
-            if let Ok(Some(_)) = tokio::time::timeout(Duration::from_secs(1), asked).await {
+            if let Ok(Some(_)) = tokio::time::timeout(Duration::from_secs(1), requested).await {
                 return;
             }
             assert!(Instant::now() < end, "etcd does not answer after {START:?}");

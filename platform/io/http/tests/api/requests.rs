@@ -173,10 +173,10 @@ async fn no_parameter_is_ignored() {
     for (path, methods) in paths.filter(|(path, _)| path.starts_with("/v1/")) {
         let path = path.replace("{id}", "0123456789abcdef0123456789abcdef");
         for method in methods.as_object().unwrap().keys() {
-            let asked = format!("{path}?nonsense=1");
+            let requested = format!("{path}?nonsense=1");
             let reply = match method.as_str() {
-                "get" => world.get(&asked).await,
-                _ => world.post(&asked, "", EXPRESSION).await,
+                "get" => world.get(&requested).await,
+                _ => world.post(&requested, "", EXPRESSION).await,
             };
             assert_eq!(reply.status(), 400, "{method} {path}");
             let message = reply.json()["error"]["message"].to_string();

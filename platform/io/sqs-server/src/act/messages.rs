@@ -181,11 +181,11 @@ pub(crate) async fn receive(call: Call<'_>, input: Receive) -> Result<Received, 
         .visibility_timeout
         .map(|whole| within("VisibilityTimeout", whole.0, 0..=43_200));
     let lease = lease.transpose()?.map(Duration::from_secs);
-    let mut asked = input
+    let mut requested = input
         .attribute_names
         .iter()
         .chain(&input.message_system_attribute_names);
-    if let Some(name) = asked.find(|name| !SYSTEM.contains(&name.as_str())) {
+    if let Some(name) = requested.find(|name| !SYSTEM.contains(&name.as_str())) {
         return Err(unknown(name));
     }
     let (store, wait) = (&call.service.store, Duration::from_secs(wait));
@@ -271,14 +271,14 @@ fn message(
         ("SenderId", Some(ACCOUNT.to_owned())),
         ("SentTimestamp", Some(envelope.sent.to_string())),
     ];
-    let asked = |name: &str| {
+    let requested = |name: &str| {
         let mut names = input
             .attribute_names
             .iter()
             .chain(&input.message_system_attribute_names);
-        names.any(|asked| asked == "All" || asked == name)
+        names.any(|requested| requested == "All" || requested == name)
     };
-    let system = known.into_iter().filter(|(name, _)| asked(name));
+    let system = known.into_iter().filter(|(name, _)| requested(name));
     let system = system.filter_map(|(name, value)| Some((name.to_owned(), value?)));
     let wanted = |name: &str| {
         input

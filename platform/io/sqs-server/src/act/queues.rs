@@ -123,8 +123,8 @@ pub(crate) struct Listed {
 }
 
 pub(crate) fn list(call: Call<'_>, input: List) -> Result<Listed, Fault> {
-    let asked = input.max_results.map_or(PAGE, |whole| whole.0);
-    let limit = within("MaxResults", asked, 1..=PAGE)? as usize;
+    let requested = input.max_results.map_or(PAGE, |whole| whole.0);
+    let limit = within("MaxResults", requested, 1..=PAGE)? as usize;
     let prefix = input.queue_name_prefix.unwrap_or_default();
     // The token is the last name of the page before.
     let after = input.next_token.as_deref();
@@ -186,32 +186,32 @@ pub(crate) struct Described {
 
 pub(crate) fn attributes(call: Call<'_>, input: Describe) -> Result<Described, Fault> {
     let (name, entry) = call.queue(input.queue_url.as_deref())?;
-    let asked = input.attribute_names.unwrap_or_default();
-    let names: Vec<&str> = if asked.iter().any(|asked| asked == "All") {
+    let requested = input.attribute_names.unwrap_or_default();
+    let names: Vec<&str> = if requested.iter().any(|requested| requested == "All") {
         DERIVED.iter().copied().chain(entry.attributes.names()).collect()
     } else {
-        asked.iter().map(String::as_str).collect()
+        requested.iter().map(String::as_str).collect()
     };
     let mut attributes = Texts::new();
-    for asked in names {
-        if let Some(value) = attribute(call, &name, &entry, asked)? {
-            attributes.insert(asked.to_owned(), value);
+    for requested in names {
+        if let Some(value) = attribute(call, &name, &entry, requested)? {
+            attributes.insert(requested.to_owned(), value);
         }
     }
     Ok(Described { attributes })
 }
 
 /// The value of an attribute; `None` for one that is known and not set.
-fn attribute(call: Call<'_>, name: &str, entry: &Entry, asked: &str) -> Result<Option<String>, Fault> {
+fn attribute(call: Call<'_>, name: &str, entry: &Entry, requested: &str) -> Result<Option<String>, Fault> {
     let census = || call.service.store.census(entry.id());
-    Ok(Some(match asked {
+    Ok(Some(match requested {
         "ApproximateNumberOfMessages" => census()?.visible.to_string(),
         "ApproximateNumberOfMessagesDelayed" => census()?.delayed.to_string(),
         "ApproximateNumberOfMessagesNotVisible" => census()?.in_flight.to_string(),
         "CreatedTimestamp" => entry.created.to_string(),
         "LastModifiedTimestamp" => entry.modified.to_string(),
         "QueueArn" => call.arn_of(name),
-        "RedrivePolicy" => return Ok(entry.attributes.text(asked, 0)),
+        "RedrivePolicy" => return Ok(entry.attributes.text(requested, 0)),
         other => entry
             .attributes
             .text(other, call.service.config.message_bytes)

@@ -75,7 +75,7 @@ mod tests {
             number: 1,
         };
         let at = |millis| Instant::ZERO + Duration::from_millis(millis);
-        let played = |received| {
+        let result = |received| {
             let mut broken = BrokenConnections::default();
             assert!(broken.broke(at(100), 2, Duration::from_millis(16)));
             assert!(
@@ -90,7 +90,7 @@ mod tests {
                 broken.expired(at(116), 2),
             )
         };
-        assert_eq!(played(101), (true, false, true));
-        assert_eq!(played(108), (false, false, false));
+        assert_eq!(result(101), (true, false, true));
+        assert_eq!(result(108), (false, false, false));
     }
 }

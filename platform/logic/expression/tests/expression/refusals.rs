@@ -179,13 +179,13 @@ fn every_refusal_names_place_and_remedy() {
             (code, place),
             "{text:?}"
         );
-        let said = format!(
+        let stated = format!(
             "{} | {} | {}",
             first.message,
             first.label.as_ref().unwrap(),
             first.help.as_ref().unwrap()
         );
-        assert!(said.contains(words), "{text:?} gave {said}");
+        assert!(stated.contains(words), "{text:?} gave {stated}");
     }
 }
 

@@ -242,11 +242,11 @@ fn a_broken_stream_is_looked_into_at_once() {
     for _ in 0..100 {
         bench.deliver(Event::PeerLost { node });
     }
-    let asked: Vec<_> = bench.probes[before..]
+    let requested: Vec<_> = bench.probes[before..]
         .iter()
-        .filter(|(_, asked)| *asked == node)
+        .filter(|(_, requested)| *requested == node)
         .collect();
-    assert_eq!(asked.len(), 1);
+    assert_eq!(requested.len(), 1);
     bench.deliver(Event::PeerLost {
         node: NodeId::Control,
     });

@@ -98,8 +98,8 @@ impl Bench {
 
     fn questions(&self) -> usize {
         let add = QueueName::Layer(Operation::Add);
-        let asked = |command: &&Command| **command == Command::Port(PortCommand::Depth { queue: add });
-        self.out.iter().filter(asked).count()
+        let requested = |command: &&Command| **command == Command::Port(PortCommand::Depth { queue: add });
+        self.out.iter().filter(requested).count()
     }
 
     fn steps(&self) -> Vec<(Step, Instant)> {

@@ -158,12 +158,12 @@ mod tests {
             signature: Vec::new().into(),
         });
         for body in [prepare, order] {
-            let said = packet(Body::Pbft(Box::new(body)));
+            let text = packet(Body::Pbft(Box::new(body)));
             let size = |packet: &Packet| format!("{packet:?}").len();
             for way in 0..4 {
-                let mut told = said.clone();
-                giant(&mut told, way << 10);
-                assert!(size(&told) > 2 * size(&said), "{told:?}");
+                let mut reported = text.clone();
+                giant(&mut reported, way << 10);
+                assert!(size(&reported) > 2 * size(&text), "{reported:?}");
             }
         }
     }
@@ -171,7 +171,7 @@ mod tests {
     /// A packet with nothing to repeat stays unchanged, and is not counted as a lie.
     #[test]
     fn nothing_stays_nothing() {
-        let said = packet(Body::Reply(tally_consensus::Reply {
+        let text = packet(Body::Reply(tally_consensus::Reply {
             slot: 0,
             timestamp: 1,
             sequence: 1,
@@ -179,8 +179,8 @@ mod tests {
             votes: Vec::new(),
             signature: Vec::new().into(),
         }));
-        let mut told = said.clone();
-        giant(&mut told, 0);
-        assert_eq!(told, said);
+        let mut reported = text.clone();
+        giant(&mut reported, 0);
+        assert_eq!(reported, text);
     }
 }

@@ -186,13 +186,13 @@ impl ByzantineReplica {
                 }
             };
             let truth = SentPacket::truly(self.identity.node, to, packet);
-            let told = if case.is_over {
+            let reported = if case.is_over {
                 vec![case.liar.send_unchanged(truth)]
             } else {
                 case.liar
                     .tell(now, case.random.next_u64(), truth, of_twin, &around)
             };
-            for SentPacket { to, packet, late, .. } in told {
+            for SentPacket { to, packet, late, .. } in reported {
                 if late == 0 {
                     out.push(Command::Replica(ReplicaCommand::Send { to, packet }));
                 } else if self.late.len() < LATE_MAX {

@@ -47,9 +47,9 @@ impl Scheduler {
         }
         let since = *self.silence.since.entry(set).or_insert(now);
         // A set that is computing a long task is slow, not silent.
-        let patience =
+        let timeout =
             self.config.timing.task_timeout * timeouts + longest_service(&self.config, set.operation);
-        if now.since(since) < patience {
+        if now.since(since) < timeout {
             return;
         }
         self.silence.responded(set);

@@ -330,12 +330,12 @@ fn a_trigger_is_answered_with_the_requests_in_hand() {
     bench.take();
     bench.event(Event::Trigger { call: 5 });
     let commands = bench.take();
-    let asked = |queue| {
+    let wanted = |queue| {
         commands
             .iter()
             .any(|c| matches!(c, Command::Port(PortCommand::Receive { queue: of, .. }) if *of == queue))
     };
-    assert!(asked(QueueName::Inbound) && asked(QueueName::Layer(Operation::Add)));
+    assert!(wanted(QueueName::Inbound) && wanted(QueueName::Layer(Operation::Add)));
     assert!(
         commands
             .iter()

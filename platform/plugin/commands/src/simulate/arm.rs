@@ -150,9 +150,9 @@ impl<'a> ArmSamples<'a> {
             self.request(&request);
         }
         // Other observations are not used, and there are many.
-        let told = world.take_observations().into_iter();
+        let reported = world.take_observations().into_iter();
         self.observations.extend(
-            told.filter(|observation| {
+            reported.filter(|observation| {
                 LIVES.contains(&observation.step) || observation.step == Step::Decision
             }),
         );

@@ -127,7 +127,7 @@ fn rare(swarm: &Swarm, coverage: &Coverage) -> Vec<&'static str> {
 fn conclude(swarm: &Swarm, total: &Total, real: Duration, output: &Output) -> (Exit, Value) {
     let cpu = total.cpu.as_secs_f64().max(1e-9);
     for report in &total.failed {
-        tell(swarm, report, output);
+        emit(swarm, report, output);
     }
     let missing = rare(swarm, &total.coverage);
     if swarm.coverage {
@@ -175,7 +175,7 @@ fn conclude(swarm: &Swarm, total: &Total, real: Duration, output: &Output) -> (E
 }
 
 /// Prints a failing seed: the violated property, the command to repeat it, and the faults, shrunk if that was asked for.
-fn tell(swarm: &Swarm, report: &Report, output: &Output) {
+fn emit(swarm: &Swarm, report: &Report, output: &Output) {
     let Some(violation) = &report.violation else {
         return;
     };
@@ -225,14 +225,14 @@ pub(crate) fn all_twins(rounds: u32, jobs: usize, output: &Output) -> (Exit, Val
     let all = twins::scenarios(rounds);
     progress.step(&format!("twins: {all} scenario(s) of {rounds} round(s)"));
     let started = Instant::now();
-    let (mut played, mut messages, mut changes) = (0, 0, 0);
+    let (mut finished, mut messages, mut changes) = (0, 0, 0);
     let mut failed: Vec<(u64, String)> = Vec::new();
     on_threads(
         jobs,
         all,
         |number| twins::play(number, rounds, tally_platform_history::reference::evaluate),
         |number, result| {
-            played += 1;
+            finished += 1;
             match result {
                 Ok(result) => {
                     messages += result.messages;
@@ -242,7 +242,7 @@ pub(crate) fn all_twins(rounds: u32, jobs: usize, output: &Output) -> (Exit, Val
                 Err(error) => failed.push((number, error.to_string())),
             }
             progress.tick(&format!(
-                "{played} of {all} scenarios, {} violation(s)",
+                "{finished} of {all} scenarios, {} violation(s)",
                 failed.len()
             ));
             ControlFlow::Continue(())
@@ -256,7 +256,7 @@ pub(crate) fn all_twins(rounds: u32, jobs: usize, output: &Output) -> (Exit, Val
         ));
     }
     output.line(&format!(
-        "twins: {played} scenario(s), {} violation(s); {messages} messages, {changes} new view(s) sent, {:.1} s",
+        "twins: {finished} scenario(s), {} violation(s); {messages} messages, {changes} new view(s) sent, {:.1} s",
         failed.len(),
         started.elapsed().as_secs_f64()
     ));
@@ -266,7 +266,7 @@ pub(crate) fn all_twins(rounds: u32, jobs: usize, output: &Output) -> (Exit, Val
         Exit::Unsafe
     };
     let document = json!({
-        "exit_code": exit.code(), "scenarios": played, "failed": failed, "messages": messages, "new_views": changes,
+        "exit_code": exit.code(), "scenarios": finished, "failed": failed, "messages": messages, "new_views": changes,
     });
     (exit, document)
 }

@@ -7,7 +7,7 @@ use tally_trial::{Ended, System, Trial, TrialError, TrialResult};
 
 use tally_runner::run::{Interrupt, Watch};
 
-use super::trial::{Setup, play};
+use super::trial::{Setup, execute};
 
 /// Tally's own platform in virtual time.
 pub(crate) struct Simulated<'a> {
@@ -42,7 +42,7 @@ impl Simulated<'_> {
         let mut setup = Some(setup);
         trial.runner.with_progress(&mut |progress| {
             if let (Some(setup), Some(writer)) = (setup.take(), writer.take()) {
-                played = play(setup, writer, progress);
+                played = execute(setup, writer, progress);
             }
         });
         let (faults, facts) = played?;

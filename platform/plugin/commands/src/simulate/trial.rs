@@ -73,7 +73,7 @@ impl std::fmt::Debug for Setup<'_> {
 ///
 /// # Errors
 /// If they cannot be written, or the platform did not start.
-pub(crate) fn play(
+pub(crate) fn execute(
     setup: Setup<'_>,
     writer: TrialWriter,
     progress: &mut Progress,
@@ -268,9 +268,9 @@ impl SimulatedRunner<'_> {
                 self.observations.push(observation);
             }
         }
-        if let Some(tell) = self.setup.trace {
+        if let Some(report) = self.setup.trace {
             for line in self.world.take_lines() {
-                tell(&line);
+                report(&line);
             }
         }
         self.writer.tick()

@@ -188,8 +188,8 @@ fn keys_of_two_kinds_of_target_are_refused() {
         ("container = 'a'\nworkload = 'a/deployment/b'", "workload"),
         ("command = ['x']\ncontainer_port = '80'", "container_port"),
     ] {
-        let said = format!("{:?}", parse(&managed(target), format()).unwrap_err());
-        assert!(said.contains(&format!("`{key}` has no effect")), "{said}");
+        let message = format!("{:?}", parse(&managed(target), format()).unwrap_err());
+        assert!(message.contains(&format!("`{key}` has no effect")), "{message}");
     }
 }
 

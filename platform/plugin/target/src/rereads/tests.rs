@@ -14,8 +14,8 @@ use super::*;
 /// Responds to every request with `reply`, or closes the connection, and counts them.
 fn gateway(reply: Option<&'static str>) -> (SocketAddr, Arc<AtomicU32>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (address, asked) = (listener.local_addr().unwrap(), Arc::new(AtomicU32::new(0)));
-    let counter = Arc::clone(&asked);
+    let (address, requested) = (listener.local_addr().unwrap(), Arc::new(AtomicU32::new(0)));
+    let counter = Arc::clone(&requested);
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
             let mut reader = BufReader::new(stream.try_clone().unwrap());
@@ -30,7 +30,7 @@ fn gateway(reply: Option<&'static str>) -> (SocketAddr, Arc<AtomicU32>) {
             }
         }
     });
-    (address, asked)
+    (address, requested)
 }
 
 const PENDING: &str = "HTTP/1.1 202 Accepted\r\nContent-Type: application/json\r\nContent-Length: 20\r\n\r\n{\"status\":\"pending\"}";
@@ -47,14 +47,14 @@ fn accepted(count: u64) -> Desk {
 #[test]
 fn a_silent_platform_is_left_alone() {
     let desk = accepted(1_000);
-    let (address, asked) = gateway(None);
+    let (address, requested) = gateway(None);
     let mut rereader = Rereader::new(address, &desk.recorder, &Silent(|| 0, || false));
     assert_eq!(rereader.outstanding().len(), MAX_FAILURES as usize);
-    let after_one = asked.load(Ordering::SeqCst);
+    let after_one = requested.load(Ordering::SeqCst);
     assert!((1..=2 * MAX_FAILURES).contains(&after_one), "{after_one}");
     rereader.some_outstanding();
     assert!(
-        asked.load(Ordering::SeqCst) > after_one,
+        requested.load(Ordering::SeqCst) > after_one,
         "the next time it is tried again"
     );
 }
@@ -63,24 +63,24 @@ fn a_silent_platform_is_left_alone() {
 #[test]
 fn cancellation_ends_a_round() {
     let desk = accepted(100);
-    let (address, asked) = gateway(Some(PENDING));
+    let (address, requested) = gateway(Some(PENDING));
     let left = AtomicI32::new(10);
     let cx = Silent(|| 0, || left.fetch_sub(1, Ordering::Relaxed) <= 0);
     let mut rereader = Rereader::new(address, &desk.recorder, &cx);
     assert_eq!(rereader.outstanding().len(), 10);
-    assert_eq!(asked.load(Ordering::SeqCst), 10);
+    assert_eq!(requested.load(Ordering::SeqCst), 10);
 }
 
 /// Each round asks for a limited number, and the rounds together for all.
 #[test]
 fn rounds_ask_for_all_in_turn() {
     let desk = accepted(2 * ROUND as u64 + 1);
-    let (address, asked) = gateway(Some(PENDING));
+    let (address, requested) = gateway(Some(PENDING));
     let mut rereader = Rereader::new(address, &desk.recorder, &Silent(|| 0, || false));
     let mut counts = Vec::new();
     for _ in 0..3 {
         rereader.some_outstanding();
-        counts.push(asked.swap(0, Ordering::SeqCst));
+        counts.push(requested.swap(0, Ordering::SeqCst));
     }
     assert_eq!(counts, [ROUND as u32, ROUND as u32, 1]);
 }
@@ -93,7 +93,7 @@ fn a_full_platform_is_not_asked_about_every_request() {
     for n in 0..1_000 {
         desk.sent(n, 0, None, Some(tally_clients::SendError::Unknown));
     }
-    let (target, asked) = gateway(Some(FULL));
+    let (target, requested) = gateway(Some(FULL));
     let address = Address {
         target,
         tag: "desk".into(),
@@ -102,6 +102,6 @@ fn a_full_platform_is_not_asked_about_every_request() {
     };
     let mut rereader = Rereader::new(target, &desk.recorder, &Silent(|| 0, || false));
     rereader.unresolved(&address);
-    assert_eq!(asked.load(Ordering::SeqCst), MAX_FAILURES);
+    assert_eq!(requested.load(Ordering::SeqCst), MAX_FAILURES);
     assert_eq!(desk.recorder.unresolved().len(), 1_000, "all are still unknown");
 }

@@ -83,7 +83,7 @@ impl<W: World> Adapter<W> {
             return (200, resources().to_string());
         }
         let (metric, operations) = match request(path, query) {
-            Ok(asked) => asked,
+            Ok(requested) => requested,
             Err((code, problem)) => return (code, status(code, &problem).to_string()),
         };
         let mut items = Vec::new();
@@ -105,8 +105,8 @@ impl<W: World> Adapter<W> {
         if metric == RATE {
             return Ok(self.rates.milli(self.context.clock.now(), operation));
         }
-        let asked = self.context.ports.queue.depth(QueueName::Layer(operation)).await;
-        let depth = asked.map_err(|error| error.to_string())?;
+        let requested = self.context.ports.queue.depth(QueueName::Layer(operation)).await;
+        let depth = requested.map_err(|error| error.to_string())?;
         let depth = depth.visible + depth.in_flight;
         self.served(operation, depth);
         Ok(depth.to_string())

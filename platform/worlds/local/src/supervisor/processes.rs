@@ -351,8 +351,8 @@ mod tests {
             incarnation: 0,
             config: config.to_string(),
         };
-        let asked = pin!(processes.create_pod(&spec)).poll(&mut Context::from_waker(Waker::noop()));
-        assert!(asked.is_pending(), "{asked:?}");
+        let requested = pin!(processes.create_pod(&spec)).poll(&mut Context::from_waker(Waker::noop()));
+        assert!(requested.is_pending(), "{requested:?}");
         // The child is this test program, which may end before it has read its line. Then the pod is removed.
         let changed = tokio::time::timeout(Duration::from_secs(20), changes.recv()).await;
         assert!(changed.is_ok() || processes.all().is_empty());

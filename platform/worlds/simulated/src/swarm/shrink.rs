@@ -8,8 +8,8 @@ use crate::invariant::Oracle;
 /// Runs at most; each takes a fraction of a second.
 const RUNS: usize = 400;
 
-/// A smaller schedule that violates the same invariant; calls `told` with the number of faults left as it shrinks.
-pub fn shrink(draw: &Draw, oracle: Oracle, mut told: impl FnMut(usize)) -> Draw {
+/// A smaller schedule that violates the same invariant; calls `reported` with the number of faults left as it shrinks.
+pub fn shrink(draw: &Draw, oracle: Oracle, mut reported: impl FnMut(usize)) -> Draw {
     let fails = |draw: &Draw| {
         run(draw, oracle, false)
             .violation
@@ -30,7 +30,7 @@ pub fn shrink(draw: &Draw, oracle: Oracle, mut told: impl FnMut(usize)) -> Draw 
             runs += 1;
             if fails(&candidate) == Some(invariant) {
                 small = candidate;
-                told(small.faults.len());
+                reported(small.faults.len());
             } else {
                 from += chunk;
             }

@@ -92,9 +92,9 @@ fn a_batch_beyond_its_bounds_is_refused() {
         }
         let (result, _) = take(&mut listener(), 0, sealed(&mut replicas, 0, body));
         assert_eq!(result, Err(refusal), "{requests:?}");
-        if let ([asked], None) = (&requests[..], reconfig) {
-            let body = sealed(&mut replicas, 0, Body::Request(asked.clone()));
-            assert_eq!(take(&mut listener(), 0, body).0, Err(refusal), "{asked:?}");
+        if let ([requested], None) = (&requests[..], reconfig) {
+            let body = sealed(&mut replicas, 0, Body::Request(requested.clone()));
+            assert_eq!(take(&mut listener(), 0, body).0, Err(refusal), "{requested:?}");
         }
     }
     for requests in [

@@ -28,10 +28,10 @@ fn orders(sent: &[Outgoing]) -> Vec<Batch> {
 /// A primary orders nothing after the last place of its epoch, neither when that is ordered nor when it is executed.
 #[test]
 fn nothing_is_ordered_after_the_end_of_an_epoch() {
-    let asked = |timestamp| sealed(&mut replicas(), 0, Body::Request(request(0, timestamp, 1)));
+    let requested = |timestamp| sealed(&mut replicas(), 0, Body::Request(request(0, timestamp, 1)));
     let known = replicas()[0].membership().unwrap();
     let mut primary = replicas().remove(0);
-    assert_eq!(orders(&take(&mut primary, 0, asked(1)).1).len(), 1);
+    assert_eq!(orders(&take(&mut primary, 0, requested(1)).1).len(), 1);
 
     let mut ordered = replicas().remove(0);
     let next = membership(&with_replaced(Epoch(2), &[3]));
@@ -42,7 +42,7 @@ fn nothing_is_ordered_after_the_end_of_an_epoch() {
         panic!("the change is ordered once: {sent:?}")
     };
     assert!(change.reconfig.is_some());
-    let (result, sent) = take(&mut ordered, 0, asked(1));
+    let (result, sent) = take(&mut ordered, 0, requested(1));
     assert_eq!((result, orders(&sent)), (Ok(()), Vec::new()));
     assert!(
         !ordered.pending.is_empty(),
@@ -51,7 +51,7 @@ fn nothing_is_ordered_after_the_end_of_an_epoch() {
 
     let mut executed = replicas().remove(0);
     executed.execution.epoch = Epoch(2);
-    let (result, sent) = take(&mut executed, 0, asked(1));
+    let (result, sent) = take(&mut executed, 0, requested(1));
     assert_eq!((result, orders(&sent)), (Ok(()), Vec::new()));
     assert!(
         !executed.pending.is_empty(),

@@ -185,8 +185,8 @@ fn a_reply_of_one_epoch_counts_in_no_other() {
         message.epoch = epoch;
         message
     };
-    let refusals = |asked, called| {
-        let mut client = asking(asked);
+    let refusals = |requested, called| {
+        let mut client = asking(requested);
         let mut reported = Vec::new();
         client.handle(
             Instant::ZERO,

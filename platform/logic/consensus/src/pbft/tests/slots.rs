@@ -64,7 +64,7 @@ fn long_operands_have_few_slots() {
         [alone.clone(), vec![MAX_BATCH]].concat()
     );
     assert_eq!(sent_of(EAGER + MAX_BATCH, most + 1), alone);
-    let asked = |slot: usize, digits: usize| Request {
+    let requested = |slot: usize, digits: usize| Request {
         items: (1..=MAX_BATCH as u128)
             .map(|number| wide(number, digits))
             .collect(),
@@ -77,7 +77,7 @@ fn long_operands_have_few_slots() {
         (EAGER, most + 1, Err(Refusal::OutOfBounds)),
         (usize::from(SLOTS) - 1, most + 1, Err(Refusal::OutOfBounds)),
     ] {
-        let body = order(&mut replicas, vec![asked(slot, digits)]);
+        let body = order(&mut replicas, vec![requested(slot, digits)]);
         assert_eq!(
             take(&mut listener(), 0, sealed(&mut replicas, 0, body)).0,
             expected,

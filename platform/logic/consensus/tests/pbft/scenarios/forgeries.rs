@@ -165,12 +165,12 @@ fn a_worker_that_was_replaced_is_answered_no_more() {
     let record = with_replaced(&world.config, &world.record, WORKER);
     world.new_worker(&record);
     world.run(2_000);
-    let asked = requests(&received);
-    assert!(!asked.is_empty());
+    let requested = requests(&received);
+    assert!(!requested.is_empty());
     let now = world.now;
     for copy in &mut world.copies {
         assert_eq!(copy.replica.epoch(), Some(record.epoch));
-        for request in &asked {
+        for request in &requested {
             let again = Message {
                 set: record.id,
                 epoch: record.epoch,

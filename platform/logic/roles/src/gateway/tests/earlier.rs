@@ -56,10 +56,10 @@ fn a_full_gateway_turns_away_only_what_was_never_accepted() {
         let writes = world.commands.iter().filter(|it| is_put(it)).count();
         world.submit(call + 3, "4+4", Some("new"));
         assert_busy(&world, call + 3);
-        let asked = world.commands.len();
+        let requested = world.commands.len();
         world.submit(call + 4, "4+4", None);
         assert_busy(&world, call + 4);
-        assert_eq!(world.commands.len(), asked, "without a key nobody is asked");
+        assert_eq!(world.commands.len(), requested, "without a key nobody is asked");
         assert_eq!(world.commands.iter().filter(|it| is_put(it)).count(), writes);
         world.restart(limits(2));
     }
@@ -196,15 +196,15 @@ fn meet(world: &mut World, call: u64, key: &str, id: RequestId, answered: Answer
         }
     }
     world.heal();
-    let told = world.response(call);
+    let reported = world.response(call);
     let fits = match answered {
         Answered::Before | Answered::WhileRecorded | Answered::WhileAsked => {
-            matches!(told, Response::Answered { .. })
+            matches!(reported, Response::Answered { .. })
         }
-        Answered::WhileSent | Answered::After => told == &Response::Accepted { id },
-        Answered::AfterFailedSend => matches!(told, Response::Unavailable { .. }),
+        Answered::WhileSent | Answered::After => reported == &Response::Accepted { id },
+        Answered::AfterFailedSend => matches!(reported, Response::Unavailable { .. }),
     };
-    assert!(fits, "{answered:?}: {told:?}");
+    assert!(fits, "{answered:?}: {reported:?}");
 }
 
 /// The answer is collected after the store reported none: the client gets it, and no message is sent that would stay unanswered.

@@ -109,12 +109,12 @@ fn a_worker_that_lied_is_not_asked_again() {
         bench.done(worker, task.clone(), "4");
         assert_eq!(bench.assigned(), []);
     }
-    let mut asked = 0;
+    let mut wanted = 0;
     for _ in 0..12 {
         bench.pass(Duration::from_secs(1));
-        asked += bench.assigned().len();
+        wanted += bench.assigned().len();
     }
-    assert_eq!(asked, 1, "tried again after ten seconds");
+    assert_eq!(wanted, 1, "tried again after ten seconds");
 }
 
 /// With replicas, an answer without a certificate that verifies counts for nothing.

@@ -8,7 +8,7 @@ use super::*;
 const OUTBOUND: QueueName = QueueName::Outbound;
 
 /// The limit of the new receive from `inbound`, if there is one. The receive is left for the caller to answer.
-fn asked(bench: &mut Bench) -> Option<usize> {
+fn requested(bench: &mut Bench) -> Option<usize> {
     let commands = bench.take();
     let mut limits = commands.iter().filter_map(|command| match command {
         Command::Port(PortCommand::Receive { queue, limit, .. }) if *queue == QueueName::Inbound => {
@@ -60,21 +60,21 @@ fn the_tasks_in_hand_are_bounded() {
     let tasks = TASKS_OF_ONE - 1;
     let mut bench = Bench::new(|_| {});
     let mut held = 0;
-    let mut limit = asked(&mut bench);
+    let mut limit = requested(&mut bench);
     assert_eq!(limit, Some(BATCH));
     while let Some(most) = limit {
         assert!((held + most) * tasks <= TASKS_MAX, "{held} and {most} more");
         held += 1;
         bench.request(held as u128, &largest);
-        limit = asked(&mut bench);
+        limit = requested(&mut bench);
     }
     assert_eq!(held, TASKS_MAX / TASKS_OF_ONE);
     bench.pass(Duration::from_secs(20));
-    assert_eq!(asked(&mut bench), None, "no room");
+    assert_eq!(requested(&mut bench), None, "no room");
     end(&mut bench, 1);
-    assert_eq!(asked(&mut bench), Some(1));
+    assert_eq!(requested(&mut bench), Some(1));
     bench.request(1_000, &largest);
-    assert_eq!(asked(&mut bench), None, "no room again");
+    assert_eq!(requested(&mut bench), None, "no room again");
 }
 
 /// Small requests are bounded by their number, and are asked for in full batches until then.
@@ -83,11 +83,11 @@ fn small_requests_are_bounded_by_their_number() {
     let mut bench = Bench::new(|_| {});
     for id in 0..REQUESTS_MAX {
         let room = REQUESTS_MAX - id;
-        let limit = asked(&mut bench).unwrap();
+        let limit = requested(&mut bench).unwrap();
         assert!(limit >= room.min(BATCH - 3) && limit <= room, "{limit} at {id}");
         bench.request(id as u128, "1+2");
     }
-    assert_eq!(asked(&mut bench), None);
+    assert_eq!(requested(&mut bench), None);
 }
 
 /// Tasks of an earlier process are discarded, so the scheduler receives more of them than workers have room for.

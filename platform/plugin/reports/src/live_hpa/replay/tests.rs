@@ -115,7 +115,7 @@ fn looks_are_put_together() {
     let all = against_model(&record());
     assert_eq!(all.len(), 1);
     assert_eq!(all[0].problem, "");
-    let told = |look: &LiveReconcile| {
+    let reported = |look: &LiveReconcile| {
         (
             look.at / 1_000_000_000,
             look.read,
@@ -124,7 +124,7 @@ fn looks_are_put_together() {
             look.model,
         )
     };
-    let looks: Vec<_> = all[0].reconciles.iter().map(told).collect();
+    let looks: Vec<_> = all[0].reconciles.iter().map(reported).collect();
     assert_eq!(
         looks,
         [

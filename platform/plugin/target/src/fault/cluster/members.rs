@@ -104,12 +104,12 @@ impl Members for ClusterMembers<'_> {
             self.tunnels.insert(pod.uid.clone(), tunnel);
         }
         let address = self.tunnels.get(&pod.uid).map(|tunnel| tunnel.address.as_str());
-        let told = inject_into_member(address.unwrap_or_default(), harms);
-        if told.is_err() {
+        let reported = inject_into_member(address.unwrap_or_default(), harms);
+        if reported.is_err() {
             // A tunnel dies with its pod, so a retry needs a new one.
             self.tunnels.remove(&pod.uid);
         }
-        told.map_err(|why| FaultError(format!("{}: {why}", pod.name)))
+        reported.map_err(|why| FaultError(format!("{}: {why}", pod.name)))
     }
 }
 

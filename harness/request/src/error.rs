@@ -4,7 +4,7 @@ use std::fmt;
 
 /// What is wrong, where, and what to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Flaw {
+pub struct ParseError {
     /// Where it begins, in bytes of the text.
     pub start: usize,
     /// Where it ends.
@@ -15,7 +15,7 @@ pub struct Flaw {
     pub help: String,
 }
 
-impl Flaw {
+impl ParseError {
     pub(crate) fn new(start: usize, end: usize, message: impl Into<String>, help: impl Into<String>) -> Self {
         Self {
             start,
@@ -26,13 +26,13 @@ impl Flaw {
     }
 }
 
-impl fmt::Display for Flaw {
+impl fmt::Display for ParseError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.message, self.help)
     }
 }
 
-impl std::error::Error for Flaw {}
+impl std::error::Error for ParseError {}
 
 /// `did you mean X?`, or a list of what there is.
 pub(crate) fn suggest(word: &str, known: &[&str], none: &str) -> String {

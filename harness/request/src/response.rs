@@ -15,7 +15,7 @@ use crate::status::{Code, Status};
 pub type Headers<'a> = dyn Fn(&str) -> Option<&'a str> + 'a;
 
 /// The response to one request.
-pub struct Answer<'a> {
+pub struct ResponseView<'a> {
     status: Status,
     headers: &'a Headers<'a>,
     /// The decoded body, or why it cannot be decoded.
@@ -36,7 +36,7 @@ pub(crate) enum Unreadable {
     Undecided(String),
 }
 
-impl fmt::Debug for Answer<'_> {
+impl fmt::Debug for ResponseView<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Answer")
             .field("status", &self.status)
@@ -44,7 +44,7 @@ impl fmt::Debug for Answer<'_> {
     }
 }
 
-impl<'a> Answer<'a> {
+impl<'a> ResponseView<'a> {
     /// Creates an HTTP response. `body` is already dechunked and decompressed; `took` counts from when the request was due.
     pub fn new(status: u16, headers: &'a Headers<'a>, body: &'a [u8], took: Duration) -> Self {
         Self::with(Status::Http(status), headers, Ok(body), took)
