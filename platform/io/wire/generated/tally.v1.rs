@@ -22,7 +22,7 @@ pub struct Harm {
 pub mod harm {
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum What {
-        /// JSON of tally_substrate::Harm
+        /// JSON of tally_substrate::NodeNetworkFault
         #[prost(string, tag = "4")]
         Network(::prost::alloc::string::String),
         /// JSON of tally_roles::lies::Lie

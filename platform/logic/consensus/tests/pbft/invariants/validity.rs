@@ -11,7 +11,7 @@ use super::{Facts, Invariant};
 pub struct Validity(BTreeSet<(ClientId, u64)>);
 
 impl Invariant for Validity {
-    fn requested(&mut self, message: &Message) {
+    fn asked(&mut self, message: &Message) {
         if let tally_consensus::Body::Pbft(body) = &message.body
             && let Body::Request(request) = &**body
         {
