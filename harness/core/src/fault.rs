@@ -1,6 +1,6 @@
 //! The six steps of every fault, as in CockroachDB's failure-injection library.
 
-use tally_history::Effect;
+use tally_history::{Effect, FaultScope};
 
 /// Why a step failed; written to the fault log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -33,6 +33,11 @@ pub trait Fault {
     /// # Errors
     /// If there is no victim.
     fn set_up(&mut self) -> Result<String, FaultError>;
+
+    /// The nodes and links that it hit; called once it is injected.
+    fn scope(&self) -> FaultScope {
+        FaultScope::default()
+    }
 
     /// Injects the fault.
     ///

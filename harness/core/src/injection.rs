@@ -137,6 +137,7 @@ impl<'a> Injection<'a> {
             wait();
             record.requested = Some(self.cx.now());
             fault.inject()?;
+            record.scope = fault.scope();
             record.effective = Some(fault.confirm_effect()?);
             fault.recover()?;
             record.healed = Some(fault.confirm_recovery()?);

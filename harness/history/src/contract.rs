@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 pub struct Contract {
     /// In the order of the experiment.
     pub loads: Vec<LoadContract>,
+    /// The names of the nodes that take load; empty without a cluster.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nodes: Vec<String>,
     /// What the keys of a register held before the trial.
     pub initial: InitialState,
     /// By how many nanoseconds an agent's clock may have differed from the harness's at the start; none without agents.
@@ -20,6 +23,9 @@ pub struct Contract {
 pub struct LoadContract {
     /// Its name.
     pub name: String,
+    /// The names of its steps, or of the operations of its model; empty if it has none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub steps: Vec<String>,
     /// Whether its responses have to pass checks.
     pub has_checks: bool,
     /// Whether its requests read keys of a register.

@@ -8,6 +8,7 @@
 //!     trials/0001/                                                          phase 1, as it happens
 //!       history.jsonl.zst        every operation and read-back; see `read_history`
 //!       faults.jsonl series.jsonl   the fault log and samples; workload.jsonl for a Kubernetes workload; files of plug-ins
+//!       roles.jsonl              of a cluster: which nodes had which role
 //!       contract.json            of a service: what its checkers have to examine, and may assume
 //!       latency.hdr lag.hdr      HdrHistogram interval logs, made from the history
 //!       plan.json                what this trial was to send, from trial 2 on: each is drawn from its own seed
@@ -21,6 +22,7 @@
 
 mod analysis;
 mod append;
+mod cluster;
 mod comparison;
 mod contract;
 mod data;
@@ -51,6 +53,7 @@ mod window;
 mod workload;
 
 pub use analysis::{Analysis, Distribution};
+pub use cluster::{CLIENTS, FaultScope, Link, RoleObservation, Victim};
 pub use comparison::{
     ArmRecord, ArmTrial, ComparisonReader, ComparisonRecord, ComparisonStart, ComparisonWriter,
     comparison_directory, write_documents,

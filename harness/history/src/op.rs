@@ -6,6 +6,7 @@ mod stored;
 pub(crate) use plain::PlainReader;
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 /// What the client knows about the effect of an operation (Jepsen's ok, fail and info).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -68,12 +69,18 @@ pub struct Op {
     pub id: u64,
     /// The index of its `[[load]]`.
     pub load: u16,
+    /// The index of its step in [`LoadContract::steps`](crate::LoadContract::steps); none if its load has no steps.
+    pub step: Option<u16>,
+    /// The index of the node that it was sent to, in [`Contract::nodes`](crate::Contract::nodes); none without a cluster.
+    pub node: Option<u16>,
     /// Method and path as in the experiment, with placeholders.
     pub function: String,
     /// When it was due, in nanoseconds since the start of the trial.
     pub intended: u64,
     /// What it does to a key, if its load has `reads` or `writes`.
     pub register: Option<RegisterOp>,
+    /// The operation in the terms of its load's model. Only that model's checker interprets it.
+    pub input: Option<Box<Value>>,
 }
 
 impl Op {
@@ -83,9 +90,12 @@ impl Op {
         Self {
             id,
             load,
+            step: None,
+            node: None,
             function,
             intended,
             register,
+            input: None,
         }
     }
 }
@@ -155,6 +165,10 @@ pub struct Completion {
     pub code: Option<String>,
     /// How often the request was sent.
     pub attempts: u32,
+    /// The size of the request on the wire, without TLS; 0 if it is not known.
+    pub bytes_sent: u32,
+    /// The size of the response, likewise.
+    pub bytes_received: u32,
     /// How many of these attempts repeated one that had raced with the close of an idle connection.
     pub resent: u32,
     /// An earlier attempt may have taken effect too, so the operation may happen more than once.
@@ -170,6 +184,8 @@ pub struct Completion {
     pub too_slow: bool,
     /// The result of a read of a key; none if the response does not show one.
     pub observed: Option<Observed>,
+    /// The result in the terms of the load's model; see [`Op::input`].
+    pub output: Option<Box<Value>>,
     /// Kept for failures, and for reads and writes of keys.
     pub transcript: Option<Transcript>,
 }
@@ -185,6 +201,8 @@ impl Completion {
             status,
             code: None,
             attempts: 1,
+            bytes_sent: 0,
+            bytes_received: 0,
             resent: 0,
             may_repeat: false,
             unconfirmed: false,
@@ -192,6 +210,7 @@ impl Completion {
             failed_check: None,
             too_slow: false,
             observed: None,
+            output: None,
             transcript: None,
         }
     }

@@ -4,6 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::cluster::FaultScope;
 use crate::extra::Extra;
 
 /// Version of all files in a run directory. Within a version, fields are only added.
@@ -29,6 +30,9 @@ pub struct FaultRecord {
     pub role: String,
     /// The place it hit: `add-0/replica-2`.
     pub target: String,
+    /// The nodes and links that it hit.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub scope: FaultScope,
     /// When it was planned.
     pub planned: u64,
     /// How long it was to last.
@@ -57,6 +61,7 @@ impl FaultRecord {
             kind: kind.to_owned(),
             role: role.into(),
             target: String::new(),
+            scope: FaultScope::default(),
             planned: at,
             duration,
             requested: None,

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::cluster::RoleObservation;
 use crate::contract::Contract;
 use crate::durable::{read_json, sync_directory, write_json};
 use crate::error::Result;
@@ -21,6 +22,7 @@ use crate::workload::{FILE as WORKLOAD, WorkloadLine};
 const HISTORY: &str = "history.jsonl.zst";
 const SERIES: &str = "series.jsonl";
 const FAULTS: &str = "faults.jsonl";
+const ROLES: &str = "roles.jsonl";
 const CONTRACT: &str = "contract.json";
 const PLAN: &str = "plan.json";
 
@@ -94,6 +96,11 @@ impl TrialWriter {
     /// Adds fields that every sample is stored with, unless it has its own.
     pub fn add_sample_defaults(&mut self, defaults: &Extra) {
         self.sample_defaults.fill(defaults);
+    }
+
+    /// Records who has a role; call it for the first observation, and whenever that changes.
+    pub fn roles(&mut self, observation: &RoleObservation) -> Result<()> {
+        self.lines(ROLES)?.line(observation)
     }
 
     /// Records a fault that has ended.
@@ -193,6 +200,11 @@ impl TrialReader {
     /// The fault log, which every trial has.
     pub fn faults(&self) -> Result<(Vec<FaultRecord>, Tail)> {
         read_lines(&self.directory.join(FAULTS))
+    }
+
+    /// The observations of roles; empty without a cluster.
+    pub fn roles(&self) -> Result<(Vec<RoleObservation>, Tail)> {
+        self.lines(ROLES)
     }
 
     /// The events of a Kubernetes workload; empty if the trial tested something else.

@@ -28,6 +28,8 @@ impl RequestRecord {
             status: _,
             code: None,
             attempts: _,
+            bytes_sent: _,
+            bytes_received: _,
             resent: 0,
             may_repeat: false,
             unconfirmed: false,
@@ -35,6 +37,7 @@ impl RequestRecord {
             failed_check: None,
             too_slow: false,
             observed: None,
+            output: None,
             transcript: None,
         } = self.done
         else {
@@ -43,9 +46,12 @@ impl RequestRecord {
         let Op {
             id: _,
             load: _,
+            step: _,
+            node: _,
             function,
             intended: _,
             register: None,
+            input: None,
         } = &self.op
         else {
             return false;
@@ -62,6 +68,12 @@ impl RequestRecord {
         let Self { op, done } = self;
         field(line, br#"{"asked":{"n":"#, op.id);
         field(line, br#","load":"#, op.load.into());
+        if let Some(step) = op.step {
+            field(line, br#","step":"#, step.into());
+        }
+        if let Some(node) = op.node {
+            field(line, br#","node":"#, node.into());
+        }
         line.extend_from_slice(br#","request":""#);
         line.extend_from_slice(op.function.as_bytes());
         field(line, br#"","intended":"#, op.intended);
@@ -74,6 +86,12 @@ impl RequestRecord {
         field(line, br#","done":"#, done.timing.done.unwrap_or_default());
         field(line, br#","fate":"ok","status":"#, done.status.into());
         field(line, br#","attempts":"#, done.attempts.into());
+        if done.bytes_sent > 0 {
+            field(line, br#","tx":"#, done.bytes_sent.into());
+        }
+        if done.bytes_received > 0 {
+            field(line, br#","rx":"#, done.bytes_received.into());
+        }
         if done.needs_read_back {
             line.extend_from_slice(br#","owed":true"#);
         }
@@ -100,6 +118,8 @@ impl PlainReader {
         let (RequestRecord { op, done }, rest) = (&mut self.0, &mut line);
         op.id = field(rest, br#"{"asked":{"n":"#)?;
         op.load = field(rest, br#","load":"#)?.try_into().ok()?;
+        op.step = optional(rest, br#","step":"#);
+        op.node = optional(rest, br#","node":"#);
         *rest = rest.strip_prefix(br#","request":""#)?;
         // Most lines repeat the function of the one before, which needs no second validation.
         let same = rest.strip_prefix(op.function.as_bytes());
@@ -116,10 +136,20 @@ impl PlainReader {
         done.timing.done = Some(field(rest, br#","done":"#)?);
         done.status = field(rest, br#","fate":"ok","status":"#)?.try_into().ok()?;
         done.attempts = field(rest, br#","attempts":"#)?.try_into().ok()?;
+        done.bytes_sent = optional(rest, br#","tx":"#).unwrap_or(0);
+        done.bytes_received = optional(rest, br#","rx":"#).unwrap_or(0);
         done.needs_read_back = *rest == br#","owed":true}}"#;
         // The general path marks a success with an error status as unconfirmed.
         ((done.needs_read_back || *rest == b"}}") && done.status < 400).then_some(&self.0)
     }
+}
+
+/// Like [`field`], but consumes nothing if it fails, so that a malformed field makes the next one fail.
+fn optional<T: TryFrom<u64>, const N: usize>(rest: &mut &[u8], before: &[u8; N]) -> Option<T> {
+    let mut after = *rest;
+    let number = field(&mut after, before)?.try_into().ok()?;
+    *rest = after;
+    Some(number)
 }
 
 /// Consumes `before` and the number that follows it.
@@ -201,6 +231,15 @@ mod tests {
                     (op.register, done.observed) =
                         (Some(RegisterOp::Read { key: text() }), Some(Observed::Absent));
                 }
+                13 => op.input = Some(Box::new(1.into())),
+                14 => done.output = Some(Box::new(1.into())),
+                15 => op.step = Some(load),
+                16 => op.node = Some(status),
+                17 => done.bytes_received = attempts,
+                18..22 => {
+                    (op.step, op.node) = (Some(0), Some(load));
+                    (done.bytes_sent, done.bytes_received) = (attempts, status.into());
+                }
                 _ => {}
             }
             RequestRecord { op, done }
@@ -235,6 +274,8 @@ mod tests {
     #[test]
     fn an_ordinary_success_takes_the_fast_path() {
         let line = br#"{"asked":{"n":7,"load":0,"request":"GET /","intended":5,"sent":6,"first_byte":7,"done":8,"fate":"ok","status":200,"attempts":1}}"#;
+        assert!(PlainReader::default().read(line).unwrap().is_plain());
+        let line = br#"{"asked":{"n":7,"load":0,"step":2,"node":0,"request":"GET /","intended":5,"sent":6,"first_byte":7,"done":8,"fate":"ok","status":200,"attempts":1,"tx":40,"rx":90}}"#;
         assert!(PlainReader::default().read(line).unwrap().is_plain());
     }
 }

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::ops::Not;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::Value;
 
 use super::{Cause, Completion, Observed, Op, Outcome, RegisterOp, RequestRecord, Timing, Transcript};
 
@@ -11,6 +12,10 @@ use super::{Cause, Completion, Observed, Op, Outcome, RegisterOp, RequestRecord,
 struct Stored<'a> {
     n: u64,
     load: u16,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    step: Option<u16>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    node: Option<u16>,
     request: Cow<'a, str>,
     intended: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -29,6 +34,10 @@ struct Stored<'a> {
     code: Option<Cow<'a, str>>,
     attempts: u32,
     #[serde(default, skip_serializing_if = "crate::is_default")]
+    tx: u32,
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    rx: u32,
+    #[serde(default, skip_serializing_if = "crate::is_default")]
     resent: u32,
     #[serde(default, skip_serializing_if = "Not::not")]
     may_repeat: bool,
@@ -42,10 +51,27 @@ struct Stored<'a> {
     too_slow: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     access: Option<Access<'a>>,
+    #[serde(
+        default,
+        deserialize_with = "present",
+        skip_serializing_if = "Option::is_none"
+    )]
+    input: Option<Cow<'a, Value>>,
+    #[serde(
+        default,
+        deserialize_with = "present",
+        skip_serializing_if = "Option::is_none"
+    )]
+    output: Option<Cow<'a, Value>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     reason: Option<Cow<'a, str>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     transcript: Option<Cow<'a, Transcript>>,
+}
+
+/// Keeps a `null` that is stored apart from a field that is absent: a read may well return `null`.
+fn present<'de, 'a, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Cow<'a, Value>>, D::Error> {
+    Value::deserialize(deserializer).map(|value| Some(Cow::Owned(value)))
 }
 
 /// A write, or a read that observed the key. A read without a value found the key absent.
@@ -70,6 +96,10 @@ impl Serialize for RequestRecord {
         let stored = Stored {
             n: op.id,
             load: op.load,
+            step: op.step,
+            node: op.node,
+            input: op.input.as_deref().map(Cow::Borrowed),
+            output: done.output.as_deref().map(Cow::Borrowed),
             request: Cow::from(&op.function),
             intended: op.intended,
             sent: done.timing.sent,
@@ -81,6 +111,8 @@ impl Serialize for RequestRecord {
             status: done.status,
             code: done.code.as_ref().map(Cow::from),
             attempts: done.attempts,
+            tx: done.bytes_sent,
+            rx: done.bytes_received,
             resent: done.resent,
             may_repeat: done.may_repeat,
             unconfirmed: done.unconfirmed,
@@ -123,6 +155,9 @@ impl<'de> Deserialize<'de> for RequestRecord {
             op: Op {
                 id: stored.n,
                 load: stored.load,
+                step: stored.step,
+                node: stored.node,
+                input: stored.input.map(|input| Box::new(input.into_owned())),
                 function: stored.request.into_owned(),
                 intended: stored.intended,
                 register,
@@ -140,6 +175,9 @@ impl<'de> Deserialize<'de> for RequestRecord {
                 status: stored.status,
                 code: stored.code.map(Cow::into_owned),
                 attempts: stored.attempts,
+                bytes_sent: stored.tx,
+                bytes_received: stored.rx,
+                output: stored.output.map(|output| Box::new(output.into_owned())),
                 resent: stored.resent,
                 may_repeat: stored.may_repeat,
                 unconfirmed,
@@ -167,6 +205,7 @@ mod tests {
             r#"{"n":7,"load":1,"request":"PUT /k","intended":5,"sent":6,"first_byte":7,"done":8,"fate":"ok","status":201,"attempts":1,"owed":true,"access":{"key":"k","value":"v","write":true}}"#,
             r#"{"n":8,"load":0,"request":"GET /k","intended":5,"sent":6,"done":8,"fate":"fail","status":404,"attempts":2,"access":{"key":"k"},"reason":"the status is 404"}"#,
             r#"{"n":9,"load":0,"request":"GET /","intended":5,"fate":"info","status":200,"attempts":1,"unmet":"created"}"#,
+            r#"{"n":9,"load":0,"step":1,"node":0,"request":"GET k","intended":5,"fate":"ok","status":200,"attempts":1,"tx":9,"rx":5,"input":["r",1],"output":null}"#,
         ] {
             assert_eq!(serde_json::to_string(&read(line)).unwrap(), line);
         }

@@ -209,7 +209,7 @@ fn run(checkers: &Registry, design: &Design, behaviour: &Behaviour) -> (Judgemen
         } else {
             InitialState::Empty
         },
-        clock_uncertainty: None,
+        ..Contract::default()
     };
     writer.contract(&contract).unwrap();
     let writer = tally_trial::SharedWriter::from(writer);

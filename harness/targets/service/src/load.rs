@@ -103,6 +103,7 @@ impl Load for ServiceLoad<'_> {
     fn prepare(&self, clock_uncertainty: Option<u64>) -> Result<(), TrialError> {
         let contract = Contract {
             loads: contracts(self.trial.experiment, &self.client.service),
+            nodes: Vec::new(),
             initial: initial_state(&self.client.service),
             clock_uncertainty,
         };

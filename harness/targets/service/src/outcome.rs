@@ -50,11 +50,8 @@ pub fn complete(loads: &BoundLoads, which: RequestPosition, exchange: &Exchange)
         });
     }
     let op = Op {
-        id: sent.n,
-        load: which.load,
-        function: loads.line(which).to_owned(),
-        intended: sent.intended_ns,
         register,
+        ..Op::new(sent.n, which.load, loads.line(which), sent.intended_ns)
     };
     (RequestRecord { op, done }, captured)
 }

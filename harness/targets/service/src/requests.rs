@@ -163,6 +163,7 @@ pub fn contracts(experiment: &Experiment, service: &Service) -> Vec<LoadContract
     let loads = experiment.loads.iter().zip(&service.loads);
     let contracts = loads.map(|(load, spec)| LoadContract {
         name: load.name.clone(),
+        steps: Vec::new(),
         has_checks: service.checks_of(&load.name, false).next().is_some(),
         reads_keys: matches!(spec.register, Some(Register::Reads { .. })),
         read_backs: service

@@ -10,6 +10,7 @@ fn fault(role: &str, target: &str) -> FaultRecord {
         kind: "kill".into(),
         role: role.into(),
         target: target.into(),
+        scope: tally_history::FaultScope::default(),
         planned: 90,
         duration: 1_000,
         requested: Some(95),

@@ -1,0 +1,52 @@
+//! What a trial records about a cluster: which nodes had which role, and which nodes and links a fault hit.
+
+use serde::{Deserialize, Serialize};
+
+/// The name of Tally's own clients as an end of a [`Link`].
+pub const CLIENTS: &str = "clients";
+
+/// One line of `roles.jsonl`: who had a role. It holds until the next observation of the same program and role.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RoleObservation {
+    /// When it was seen, in nanoseconds since the start of the trial.
+    pub at: u64,
+    /// The program whose nodes were probed.
+    pub program: String,
+    /// The name of the role, such as `leader`.
+    pub role: String,
+    /// The nodes that claimed the role.
+    pub holders: Vec<String>,
+    /// The nodes that did not respond to the probe.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unreachable: Vec<String>,
+}
+
+/// The nodes and links that a fault hit; empty if its target does not name them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FaultScope {
+    /// The nodes that it was aimed at.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub victims: Vec<Victim>,
+    /// The links that it cut or degraded, one entry for each direction.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub links: Vec<Link>,
+}
+
+/// A node that a fault hit.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Victim {
+    /// Its name.
+    pub node: String,
+    /// Its roles when the fault fired.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub roles: Vec<String>,
+}
+
+/// One direction of the traffic between two nodes, or between a node and [`CLIENTS`].
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Link {
+    /// The sender.
+    pub from: String,
+    /// The receiver.
+    pub to: String,
+}
