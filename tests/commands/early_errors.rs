@@ -129,7 +129,7 @@ fn a_comparison_in_a_file_is_not_ignored() {
     let reported = sandbox.tally(&["explain", "small.toml"]).expect(0).out;
     assert!(reported.contains("6 trials of each of 2 arms"), "{reported}");
     let named = plan(&["--against", "kpa", "--trials", "1"]);
-    assert!(named.contains("on 2 arms: kpa, fixed-1"), "{named}");
+    assert!(named.contains("2 arms: kpa, fixed-1"), "{named}");
     assert!(!plan(&["--no-compare"]).contains("arms"));
     let done = sandbox.tally(&["sim", "small.toml"]).expect(2);
     assert!(

@@ -31,7 +31,7 @@ pub(crate) struct TrialFailure {
 }
 
 /// Runs an experiment and removes its record, unless something was wrong with it.
-pub(crate) fn play(source: &str, runs: &Path) -> Result<Trial, TrialFailure> {
+pub(crate) fn execute(source: &str, runs: &Path) -> Result<Trial, TrialFailure> {
     let meter = Meter::start();
     let result = tally::run_experiment(source, runs);
     let seconds = meter.finish();
