@@ -46,6 +46,7 @@ pub(crate) const FENCES: &[(&str, &[&str])] = &[
     ("minijinja", &["tally-reports"]),
     ("csv", &["tally-tables"]),
     ("encoding_rs", &["tally-tables"]),
+    ("postgres-protocol", &["tally-clients"]),
     ("h2", &["tally-clients"]),
     (
         "clap",

@@ -1,10 +1,17 @@
 //! The seam between the engine and a wire protocol. A codec does no IO: it turns requests into bytes, and bytes into responses.
 
+pub(crate) mod commands;
+mod driver;
 pub(crate) mod http1;
 mod http2;
+mod postgres;
+mod resp;
 
 use std::fmt::{self, Debug};
-use std::sync::Arc;
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
+
+use commands::Login;
 
 /// Why a response over [`Link::response_limit`] is rejected. The engine tells it from a malformed one by this text.
 pub const TOO_LARGE: &str = "the response is larger than `max_response` allows";
@@ -52,6 +59,8 @@ pub trait Codec: Debug + Send {
 /// What a codec is told about its connection.
 #[derive(Clone, Copy, Debug)]
 pub struct Link {
+    /// The server that the requests are for.
+    pub server: SocketAddr,
     /// Whether it runs over TLS.
     pub is_secure: bool,
     /// The most bytes of one response.
@@ -62,6 +71,11 @@ pub struct Link {
 #[derive(Clone)]
 pub struct CodecFactory {
     pub(crate) alpn: Option<&'static str>,
+    /// What to send before the TLS handshake, and the byte with which the server agrees to it.
+    pub(crate) start_tls: Option<(&'static [u8], u8)>,
+    /// Where connections go instead of to the server.
+    pub(crate) via: Option<SocketAddr>,
+    fatal: Arc<OnceLock<String>>,
     create: Arc<dyn Fn(Link) -> Box<dyn Codec> + Send + Sync>,
 }
 
@@ -72,7 +86,13 @@ impl CodecFactory {
         create: impl Fn(Link) -> C + Send + Sync + 'static,
     ) -> Self {
         let create = Arc::new(move |link| Box::new(create(link)) as Box<dyn Codec>);
-        Self { alpn, create }
+        Self {
+            alpn,
+            start_tls: None,
+            via: None,
+            fatal: Arc::default(),
+            create,
+        }
     }
 
     /// HTTP/1.1, without pipelining.
@@ -83,6 +103,42 @@ impl CodecFactory {
     /// HTTP/2: by ALPN over TLS, otherwise by prior knowledge. Requests are given in HTTP/1.1 format, with bodies of known length.
     pub fn http2() -> Self {
         Self::new(Some("h2"), http2::Http2::new)
+    }
+
+    /// RESP2. Requests are written with [`push_argument`](commands::push_argument).
+    pub fn resp(login: Login) -> Self {
+        let login = Arc::new(login);
+        Self::new(None, move |link| {
+            resp::Resp::new(link.response_limit, Arc::clone(&login))
+        })
+    }
+
+    /// PostgreSQL. Each command of a request is a statement followed by its parameters.
+    pub fn postgres(login: Login) -> Self {
+        let account = Arc::new(postgres::Account::new(login));
+        Self {
+            start_tls: Some(postgres::START_TLS),
+            ..Self::new(None, move |link| {
+                postgres::Postgres::new(link.response_limit, Arc::clone(&account))
+            })
+        }
+    }
+
+    /// A driver. Its `host` is given if the driver is a client of the endpoint, and not the endpoint itself.
+    pub fn driver(host: Option<SocketAddr>) -> Self {
+        let fatal = Arc::default();
+        Self {
+            via: host,
+            fatal: Arc::clone(&fatal),
+            ..Self::new(None, move |link| {
+                driver::Driver::new(link, host.is_some(), Arc::clone(&fatal))
+            })
+        }
+    }
+
+    /// Why no request can succeed any more: how a driver has broken its protocol.
+    pub fn fatal_error(&self) -> Option<&str> {
+        self.fatal.get().map(String::as_str)
     }
 
     /// The codec of a new connection; its greeting is appended to `out`.

@@ -23,14 +23,24 @@ pub struct Endpoint {
 impl Endpoint {
     /// The TLS settings, offering the codec's protocol.
     pub(crate) fn tls(&self) -> Option<Tls> {
-        Some(self.security.as_ref()?.offering(self.codec.alpn))
+        Some(
+            self.security
+                .as_ref()?
+                .offering(self.codec.alpn, self.codec.start_tls),
+        )
     }
 
     /// The codec of a new connection; its greeting is appended to `out`.
-    pub(crate) fn open_codec(&self, response_limit: usize, out: &mut Vec<u8>) -> Box<dyn Codec> {
+    pub(crate) fn open_codec(
+        &self,
+        server: SocketAddr,
+        response_limit: usize,
+        out: &mut Vec<u8>,
+    ) -> Box<dyn Codec> {
         let is_secure = self.security.is_some();
         self.codec.open(
             Link {
+                server,
                 is_secure,
                 response_limit,
             },

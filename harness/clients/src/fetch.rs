@@ -39,13 +39,18 @@ pub enum FetchError {
 pub fn fetch(endpoint: &Endpoint, request: &[u8], timeout: Duration) -> Result<Response, FetchError> {
     let address = endpoint.address;
     let refused = |reason| FetchError::Refused { address, reason };
-    let stream = connect(address, timeout).map_err(|error| refused(error.to_string()))?;
+    let stream = connect(endpoint.codec.via.unwrap_or(address), timeout)
+        .map_err(|error| refused(error.to_string()))?;
     let end = Instant::now() + timeout;
     let mut stream = DeadlineStream { stream, end };
     let mut session = Session::new(endpoint);
     let response = match endpoint.tls() {
         None => session.exchange(&mut stream, request),
         Some(security) => {
+            security
+                .request_start(&mut stream)
+                .and_then(|()| security.confirm_start(&mut stream))
+                .map_err(|error| refused(error.to_string()))?;
             let mut connection = security.connection().map_err(|error| refused(explain(&error)))?;
             while connection.is_handshaking() {
                 connection
@@ -137,7 +142,7 @@ impl Session {
     fn new(endpoint: &Endpoint) -> Self {
         let mut out = Vec::new();
         Self {
-            codec: endpoint.open_codec(BODY_LIMIT, &mut out),
+            codec: endpoint.open_codec(endpoint.address, BODY_LIMIT, &mut out),
             out,
             buffer: vec![0; 64 * 1024],
             keep_alive: false,

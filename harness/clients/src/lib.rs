@@ -35,6 +35,7 @@ mod standby;
 mod tls;
 mod validity;
 
+pub use codec::commands::{Login, end_command, error_code, push_argument};
 pub use codec::{Codec, CodecFactory, Decoded, Event, Link, Message, TOO_LARGE};
 pub use control::Control;
 pub use endpoint::Endpoint;

@@ -68,6 +68,8 @@ pub(crate) struct Pool {
     /// By slot.
     listed: Vec<Option<List>>,
     addresses: Vec<Address>,
+    /// Where connections go instead of to their address.
+    via: Option<SocketAddr>,
     /// The index of the address that got the last request.
     turn: usize,
     vacant: Vec<u32>,
@@ -102,6 +104,7 @@ impl Pool {
             slots: (0..most).map(|_| Connection::default()).collect(),
             listed: vec![None; most],
             addresses: addresses.collect(),
+            via: options.endpoint.codec.via,
             turn: 0,
             vacant: (0..most as u32).rev().collect(),
             life: options.life.map(|life| life.as_nanos() as u64),
@@ -253,7 +256,7 @@ impl Pool {
     }
 
     fn connect(&mut self, address: usize, request: Option<u32>, now: u64) -> io::Result<()> {
-        let stream = connect(self.addresses[address].socket)?;
+        let stream = connect(self.via.unwrap_or(self.addresses[address].socket))?;
         let Some(&slot) = self.vacant.last() else {
             return Err(io::Error::other("the connection pool is full"));
         };
@@ -292,12 +295,13 @@ impl Pool {
         Ok(())
     }
 
-    /// A connection is established.
-    pub(crate) fn connected(&mut self, slot: u32, now: u64) {
+    /// A connection is established; returns the address of its server.
+    pub(crate) fn connected(&mut self, slot: u32, now: u64) -> SocketAddr {
         self.connecting -= 1;
         let connection = &mut self.slots[slot as usize];
         connection.phase = Phase::Open;
         connection.round_trip = now.saturating_sub(connection.opened);
+        self.addresses[connection.address].socket
     }
 
     /// The slot an event is for, unless its connection is gone.

@@ -632,13 +632,13 @@ impl Sender<'_> {
     /// Starts the codec of a new connection, and sends the request that it was opened for.
     fn on_established(&mut self, slot: u32) {
         let now = self.clock.now();
-        self.pool.connected(slot, now);
+        let server = self.pool.connected(slot, now);
         let (connection, options) = (&mut self.pool.slots[slot as usize], self.options);
-        connection.codec = Some(
-            options
-                .endpoint
-                .open_codec(options.response_limit, &mut connection.out),
-        );
+        connection.codec = Some(options.endpoint.open_codec(
+            server,
+            options.response_limit,
+            &mut connection.out,
+        ));
         if connection.in_flight.is_empty() && !self.started && options.warm_up.is_some() {
             connection
                 .in_flight
@@ -762,6 +762,10 @@ impl Sender<'_> {
         if let (Some(codec), false) = (&mut connection.codec, input.is_empty()) {
             connection.last_read = now;
             result = codec.decode(input, &mut self.decoded, &mut connection.out);
+            if connection.in_flight.is_empty() && codec.capacity() == 0 {
+                // A server that rejects logins must not be flooded with spare connections.
+                self.last_refused = now;
+            }
         }
         self.on_decoded(slot, now);
         if let Err(reason) = result {

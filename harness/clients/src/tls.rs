@@ -41,6 +41,8 @@ pub struct TlsFiles {
 pub struct Tls {
     name: ServerName<'static>,
     config: Arc<ClientConfig>,
+    /// What to send before the handshake, and the byte with which the server agrees to it.
+    start: Option<(&'static [u8], u8)>,
 }
 
 /// Why TLS could not be configured.
@@ -143,17 +145,39 @@ impl Tls {
         };
         Ok(Self {
             name: server,
+            start: None,
             config: Arc::new(config),
         })
     }
 
     /// A copy of these settings that offers `protocol` by ALPN.
-    pub(crate) fn offering(&self, protocol: Option<&str>) -> Self {
+    pub(crate) fn offering(&self, protocol: Option<&str>, start: Option<(&'static [u8], u8)>) -> Self {
         let mut config = (*self.config).clone();
         config.alpn_protocols = protocol.map(Vec::from).into_iter().collect();
         Self {
             name: self.name.clone(),
+            start,
             config: Arc::new(config),
+        }
+    }
+
+    /// Asks the server to switch to TLS, if the protocol begins in plain text.
+    pub(crate) fn request_start(&self, stream: &mut impl io::Write) -> io::Result<()> {
+        self.start
+            .map_or(Ok(()), |(request, _)| stream.write_all(request))
+    }
+
+    /// Reads the reply to [`Self::request_start`].
+    pub(crate) fn confirm_start(&self, stream: &mut impl io::Read) -> io::Result<()> {
+        let Some((_, agreed)) = self.start else {
+            return Ok(());
+        };
+        let mut reply = [0];
+        stream.read_exact(&mut reply)?;
+        if reply == [agreed] {
+            Ok(())
+        } else {
+            Err(io::Error::other("the server does not support TLS"))
         }
     }
 

@@ -18,6 +18,8 @@ pub enum Role {
     Agent,
     /// Starts a program of an experiment, and stops it with all its children when Tally exits.
     Keeper,
+    /// Passes operations to the `driver` of an experiment.
+    Driver,
 }
 
 /// Runs the role until it is told to stop.
@@ -25,6 +27,7 @@ pub fn run(args: &Serve) -> Exit {
     tally_log::init("warn", tally_log::Format::Plain);
     let result = match args.role {
         Role::Agent => tally_agents::serve(tally_service::work),
+        Role::Driver => tally_service::serve_driver().map_err(|error| error.to_string()),
         Role::Keeper => tally_programs::serve().map_err(|error| error.to_string()),
     };
     result.map_or_else(

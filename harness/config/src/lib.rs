@@ -52,6 +52,7 @@ pub use plan::{ClosedLoad, MAX_CLOSED_SERVICE, MAX_REQUESTS, Plan, PlannedLoad};
 pub use read::{MAX_FILE_BYTES, parse, parse_variant, parse_with};
 pub use schedule::{Payload, PlannedRequest, Schedule};
 pub use schema::schema;
+pub use service::client::{Client, DRIVER_PORT_VARIABLE};
 pub use service::{
     COPIES, CommandLine, Connection, Data, LOAD, Managed, NEEDS_TARGET, Program, Proto, ReadBack, Register,
     RequestSpec, RowOrder, Runtime, Service, ServiceCheck, Url, Workload, WorkloadKind, WorkloadName,

@@ -1,6 +1,7 @@
 //! A user's service: where it is or how it is started, its requests, and the checks of its responses.
 
 mod check;
+pub(crate) mod client;
 mod request;
 mod route;
 mod runtime;
@@ -63,6 +64,9 @@ pub struct Service {
     pub headers: Vec<(String, Template)>,
     /// How connections are made.
     pub connection: Connection,
+    /// The protocol and its login.
+    #[serde(default, skip_serializing_if = "client::Client::is_default")]
+    pub client: client::Client,
     /// For a gRPC service, where its methods are described, if the file says so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proto: Option<Proto>,
@@ -170,6 +174,11 @@ pub struct Proto {
 }
 
 impl Service {
+    /// The syntax of its requests; none for HTTP and gRPC.
+    pub const fn syntax(&self) -> Option<tally_request::Syntax> {
+        self.client.syntax
+    }
+
     /// Whether its requests are gRPC calls.
     pub fn is_grpc(&self) -> bool {
         self.loads

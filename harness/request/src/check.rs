@@ -11,6 +11,7 @@ use std::time::Duration;
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 
+use crate::command::Syntax;
 use crate::error::ParseError;
 use crate::number::Number;
 use crate::path::Path;
@@ -18,6 +19,7 @@ use crate::response::ResponseView;
 use crate::schema::Call;
 use crate::scope::{Bound, Name, Scope, Values};
 use crate::status::Status;
+use vacuity::Statuses;
 
 /// A parsed condition.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -81,7 +83,7 @@ impl Check {
     /// # Errors
     /// The first mistake in it; a condition that is always true or always false is a mistake too.
     pub fn parse(text: &str) -> Result<Self, ParseError> {
-        Self::read(text, false)
+        Self::read(text, Statuses::Http)
     }
 
     /// Reads a condition on responses to gRPC calls, whose `status` is a name or a number from 0 to 16.
@@ -89,12 +91,20 @@ impl Check {
     /// # Errors
     /// See [`Self::parse`].
     pub fn of_grpc(text: &str) -> Result<Self, ParseError> {
-        Self::read(text, true)
+        Self::read(text, Statuses::Grpc)
     }
 
-    fn read(text: &str, grpc: bool) -> Result<Self, ParseError> {
+    /// Reads a condition on responses to commands, whose `status` is a name.
+    ///
+    /// # Errors
+    /// See [`Self::parse`].
+    pub fn of_commands(text: &str, syntax: Syntax) -> Result<Self, ParseError> {
+        Self::read(text, Statuses::Named(syntax))
+    }
+
+    fn read(text: &str, statuses: Statuses) -> Result<Self, ParseError> {
         let root = parse::parse(text)?;
-        vacuity::check(&root, text, grpc)?;
+        vacuity::check(&root, text, statuses)?;
         Ok(Self {
             text: text.to_owned(),
             root,

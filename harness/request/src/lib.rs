@@ -6,6 +6,7 @@
 
 mod cell;
 mod check;
+mod command;
 mod error;
 pub mod import;
 mod json;
@@ -22,6 +23,7 @@ mod template;
 
 pub use cell::{Cell, CellType};
 pub use check::{BoundCheck, Check, CheckOutcome};
+pub use command::Syntax;
 pub use error::ParseError;
 pub use location::split_url;
 pub use number::canonical;
@@ -30,6 +32,6 @@ pub use request::{Binary, BoundRequest, MAX_BODY, Method, Request, Scheme, body_
 pub use response::{Headers, ResponseView};
 pub use schema::{Call, Files, Schema};
 pub use scope::{Name, Scope, Values};
-pub use status::{Code, Meaning, Status};
+pub use status::{Code, Meaning, Status, StatusName};
 pub use targets::{Target, targets};
 pub use template::{BoundTemplate, Template, Within};

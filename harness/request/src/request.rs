@@ -7,10 +7,11 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
+use crate::command::Syntax;
 use crate::error::ParseError;
 use crate::schema::Call;
 use crate::scope::{Scope, Values};
-use crate::template::{Template, Within};
+use crate::template::{BoundTemplate, Template, Within};
 
 pub use body::{Binary, MAX_BODY, body_text};
 pub use bound::BoundRequest;
@@ -18,6 +19,8 @@ use bound::Message;
 
 /// In place of a method: a call of a gRPC method, as in `GRPC shop.Orders/Create`.
 const GRPC: &str = "GRPC";
+/// The words of commands that [`Request::line`] shows.
+const LINE_WORDS: usize = 16;
 
 /// A method: letters, as RFC 9110 has them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,8 +62,8 @@ pub struct Scheme {
     pub port: u16,
     /// Whether it uses TLS.
     pub is_secure: bool,
-    /// Parses the text of a `request` key, for example with [`Request::command`].
-    pub parse: fn(&str) -> Result<Request, ParseError>,
+    /// The syntax of its requests.
+    pub syntax: Syntax,
 }
 
 /// A request made of templates.
@@ -68,6 +71,9 @@ pub struct Scheme {
 pub struct Request {
     /// `GET`, `POST`; `GRPC` for a call.
     pub method: Method,
+    /// Set if the request is not HTTP but commands, which are in `body`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub syntax: Option<Syntax>,
     /// Path and query, starting with `/` or `{{ captured }}`; for a gRPC call, service and method.
     pub path: Template,
     /// Names and values, in their order.
@@ -91,6 +97,7 @@ impl Request {
     pub(crate) const fn new(method: Method, path: Template) -> Self {
         Self {
             method,
+            syntax: None,
             path,
             headers: Vec::new(),
             body: None,
@@ -151,24 +158,31 @@ impl Request {
         Ok(Self::new(method, path))
     }
 
-    /// Reads a command such as `SET {{ id }} 1`: its first word is the method, and the whole line is the body.
+    /// Reads commands such as `SET {{ id }} 1; WAIT 1 100`. The whole text becomes the body.
     ///
     /// # Errors
     /// The first mistake in it.
-    pub fn command(line: &str) -> Result<Self, ParseError> {
-        let Some(method) = line.split_whitespace().next().and_then(Method::new) else {
-            return Err(ParseError::new(
-                0,
-                line.len(),
-                "this is not a command",
-                "begin with the command's name",
-            ));
-        };
-        let body = Some(Template::parse(line)?);
+    pub fn command(text: &str, syntax: Syntax) -> Result<Self, ParseError> {
+        let body = Some(Template::parse(text)?);
+        syntax.split(text)?;
         Ok(Self {
+            syntax: Some(syntax),
             body,
-            ..Self::new(method, Template::literal(""))
+            ..Self::new(Method(String::new()), Template::literal(""))
         })
+    }
+
+    fn bind_commands(&self, scope: &Scope) -> Result<Vec<Vec<BoundTemplate>>, ParseError> {
+        let (Some(syntax), Some(body)) = (self.syntax, &self.body) else {
+            return Ok(Vec::new());
+        };
+        let bind = |command: &Vec<Template>| {
+            command
+                .iter()
+                .map(|word| word.bind(scope, Within::Text))
+                .collect()
+        };
+        syntax.split(body.text())?.iter().map(bind).collect()
     }
 
     /// Parses a gRPC call whose method name is at `start` in the line.
@@ -193,6 +207,15 @@ impl Request {
 
     /// `POST /orders/{{ id }}`.
     pub fn line(&self) -> String {
+        if let (Some(_), Some(body)) = (self.syntax, &self.body) {
+            // Cut between words: a part of a secret would not be masked.
+            let mut words: Vec<&str> = body.text().split_whitespace().collect();
+            if words.len() > LINE_WORDS {
+                words.truncate(LINE_WORDS);
+                words.push("...");
+            }
+            return words.join(" ");
+        }
         let path = self.path.text();
         let path = if self.is_call() { &path[1..] } else { path };
         [self.method.name(), path].join(if path.is_empty() { "" } else { " " })
@@ -321,6 +344,7 @@ impl Request {
                 self.method.clone()
             },
             path,
+            commands: self.bind_commands(scope)?,
             reference,
             authorities,
             bases: Vec::new(),

@@ -64,6 +64,11 @@ impl<'a> ResponseView<'a> {
         }
     }
 
+    /// Creates the response to commands; `body` is JSON.
+    pub fn of_commands(status: Status, headers: &'a Headers<'a>, body: &'a [u8], took: Duration) -> Self {
+        Self::with(status, headers, Ok(body), took)
+    }
+
     /// Creates a response whose body cannot be decoded. Conditions on its status, headers and duration work as usual; those that
     /// need the body are [`Undecided`](crate::Verdict::Undecided) with `why`. `status` is a [`Status`], a [`Code`] or a `u16`.
     pub fn undecodable(

@@ -1,4 +1,4 @@
-//! The status of a response, in HTTP and in gRPC, and what it says of the request.
+//! The status of a response in each protocol, and what it says of the request.
 
 use std::fmt;
 
@@ -34,6 +34,15 @@ pub enum Status {
     Http(u16),
     /// Of a gRPC call.
     Grpc(Code),
+    /// Of commands: `OK` or the name of an error, and the HTTP status with the same meaning.
+    Named(StatusName, u16),
+}
+
+/// A name such as `READONLY` or `40001`, of at most 32 bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StatusName {
+    bytes: [u8; 32],
+    length: u8,
 }
 
 /// What a status says of the request by itself.
@@ -108,10 +117,24 @@ impl Code {
 }
 
 impl Status {
+    /// The status of commands; a long `name` is cut off.
+    pub fn named(name: &str, http: u16) -> Self {
+        let mut bytes = [0; 32];
+        let length = name.len().min(bytes.len());
+        bytes[..length].copy_from_slice(&name.as_bytes()[..length]);
+        Self::Named(
+            StatusName {
+                bytes,
+                length: length as u8,
+            },
+            http,
+        )
+    }
+
     /// The HTTP status; of a call, the one that its code is mapped to.
     pub fn http(self) -> u16 {
         match self {
-            Self::Http(status) => status,
+            Self::Http(status) | Self::Named(_, status) => status,
             Self::Grpc(code) => CODES[usize::from(code.0)].1,
         }
     }
@@ -122,6 +145,7 @@ impl Status {
             Self::Http(400..=499) => Meaning::Refused,
             Self::Http(500..) => Meaning::Unknown,
             Self::Http(_) => Meaning::Done,
+            Self::Named(_, status) => Self::Http(status).meaning(),
             Self::Grpc(code) => match code.name() {
                 "OK" => Meaning::Done,
                 // Each of these can come after the work was done.
@@ -137,6 +161,7 @@ impl Status {
     pub fn is_gone(self) -> bool {
         match self {
             Self::Http(status) => matches!(status, 404 | 410),
+            Self::Named(..) => false,
             Self::Grpc(code) => matches!(code, Code::NOT_FOUND | Code::DATA_LOSS),
         }
     }
@@ -145,6 +170,7 @@ impl Status {
     pub fn leaves_open(self) -> bool {
         match self {
             Self::Http(status) => matches!(status, 401 | 403 | 407 | 408 | 421 | 425 | 429 | 500..),
+            Self::Named(..) => self.meaning() == Meaning::Unknown,
             Self::Grpc(Code::DATA_LOSS) => false,
             Self::Grpc(code) => {
                 self.meaning() == Meaning::Unknown
@@ -177,6 +203,7 @@ impl fmt::Display for Status {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Http(status) => write!(f, "{status}"),
+            Self::Named(name, _) => f.write_str(&String::from_utf8_lossy(&name.bytes[..name.length.into()])),
             Self::Grpc(code) => f.write_str(code.name()),
         }
     }

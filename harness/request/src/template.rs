@@ -352,6 +352,19 @@ impl BoundTemplate {
         path.any(|piece| matches!(piece, Piece::Slot(slot) if slot.value == Bound::Captured && slot.filters.is_empty()))
     }
 
+    /// The text for a request as one argument of a command; none if it is a null cell.
+    pub fn argument<'a>(&'a self, values: &Values<'_>, buffer: &'a mut String) -> Option<&'a str> {
+        match &self.pieces[..] {
+            [Piece::Literal(text)] => Some(text),
+            [Piece::Slot(slot)] if slot.value.kind(values) == CellType::Null => None,
+            _ => {
+                buffer.clear();
+                self.write(values, buffer);
+                Some(buffer)
+            }
+        }
+    }
+
     /// The text, if it is the same for all requests.
     pub fn fixed(&self) -> Option<&str> {
         match &self.pieces[..] {

@@ -46,7 +46,8 @@ pub(crate) struct HandshakeWorker {
     _requested: Arc<OwnedFd>,
     /// Wakes the sending thread.
     done_event: Arc<OwnedFd>,
-    open: BTreeMap<u64, (TcpStream, Box<ClientConnection>, Instant)>,
+    /// With whether the server has agreed to start TLS, and the deadline.
+    open: BTreeMap<u64, (TcpStream, Box<ClientConnection>, bool, Instant)>,
 }
 
 /// Both ends, for at most `most` connections at once.
@@ -174,11 +175,16 @@ impl HandshakeWorker {
                 Err(TryRecvError::Disconnected) => return false,
             };
             let connection = self.security.connection().map_err(|error| explain(&error));
-            let watched = watch(&self.epoll, &stream, token).map_err(|error| error.to_string());
+            let watched = self
+                .security
+                .request_start(&mut &stream)
+                .and_then(|()| watch(&self.epoll, &stream, token))
+                .map_err(|error| error.to_string());
             match connection.and_then(|connection| watched.map(|()| connection)) {
                 Ok(connection) => {
                     let end = Instant::now() + self.timeout;
-                    self.open.insert(token, (stream, Box::new(connection), end));
+                    self.open
+                        .insert(token, (stream, Box::new(connection), false, end));
                     self.advance(token);
                 }
                 Err(reason) => self.report(token, Err(reason)),
@@ -188,7 +194,7 @@ impl HandshakeWorker {
 
     /// Advances the handshake of `token` as far as possible without blocking.
     fn advance(&mut self, token: u64) {
-        let Some((mut stream, mut connection, end)) = self.open.remove(&token) else {
+        let Some((mut stream, mut connection, mut is_started, end)) = self.open.remove(&token) else {
             return;
         };
         let outcome = loop {
@@ -200,10 +206,15 @@ impl HandshakeWorker {
                 let freed = epoll::delete(&self.epoll, &stream).map_err(|error| error.to_string());
                 break freed.map(|()| (stream, connection));
             }
-            match connection.complete_io(&mut stream) {
-                Ok(_) => {}
+            let step = if is_started {
+                connection.complete_io(&mut stream).map(drop)
+            } else {
+                self.security.confirm_start(&mut stream)
+            };
+            match step {
+                Ok(()) => is_started = true,
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                    self.open.insert(token, (stream, connection, end));
+                    self.open.insert(token, (stream, connection, is_started, end));
                     return;
                 }
                 Err(error) => break Err(cause(&error)),

@@ -84,9 +84,13 @@ pub(crate) fn read_checks(
     diagnostics: &mut Diagnostics,
 ) -> Vec<ServiceCheck> {
     let mut checks: Vec<ServiceCheck> = Vec::new();
-    let parse = if is_grpc { Check::of_grpc } else { Check::parse };
     for table in tables {
         let keys = &table.keys;
+        let parse = |text| match table.scheme {
+            Some(scheme) => Check::of_commands(text, scheme.syntax),
+            None if is_grpc => Check::of_grpc(text),
+            None => Check::parse(text),
+        };
         let that = keys
             .that
             .as_ref()

@@ -177,6 +177,13 @@ impl RequestKeys {
     /// Combines the keys of `load`.
     pub(crate) fn to_spec(&self, load: &Reader, diagnostics: &mut Diagnostics) -> Option<RequestSpec> {
         load.only_with(&["rows"], "data", diagnostics);
+        if load.scheme.is_some() {
+            load.refuse(
+                &["targets"],
+                "it only applies to HTTP: use `request` with `data`",
+                diagnostics,
+            );
+        }
         let mut requests = Vec::from_iter(self.content.0.complete(self.request.as_ref(), load, diagnostics));
         for table in &self.requests {
             requests.extend(
@@ -254,6 +261,13 @@ impl Content {
     ) -> Option<Request> {
         table.only_with(&["headers", "body", "body_file"], "request", diagnostics);
         let request = request?.clone();
+        if request.syntax.is_some() {
+            table.refuse(
+                &["headers", "body", "body_file"],
+                "it only applies to HTTP: write the whole command in `request`",
+                diagnostics,
+            );
+        }
         table.not_both(
             ["body", "body_file"],
             "a request has `body` or `body_file`, not both",
@@ -285,16 +299,22 @@ pub(super) fn located<T>(
     parsed.map_err(report).ok()
 }
 
-macro_rules! parsed_strings {
-    ($($type:ty),+) => {$(
-        impl FromValue for $type {
-            fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
-                located(Self::parse(field.text(diagnostics)?), field.node, diagnostics)
-            }
-        }
-    )+};
+impl FromValue for Template {
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        located(Self::parse(field.text(diagnostics)?), field.node, diagnostics)
+    }
 }
-parsed_strings!(Template, Check);
+
+impl FromValue for Check {
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let text = field.text(diagnostics)?;
+        let check = match field.parent.scheme {
+            Some(scheme) => Self::of_commands(text, scheme.syntax),
+            None => Self::parse(text),
+        };
+        located(check, field.node, diagnostics)
+    }
+}
 
 impl FromValue for Request {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
@@ -302,7 +322,7 @@ impl FromValue for Request {
         let request = field
             .parent
             .scheme
-            .map_or_else(|| Self::parse(text), |scheme| (scheme.parse)(text));
+            .map_or_else(|| Self::parse(text), |scheme| Self::command(text, scheme.syntax));
         located(request, field.node, diagnostics)
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tally_request::{Name, Request, Template};
 
+use super::client::{ClientKeys, DRIVER_PORT_VARIABLE};
 use super::runtime::{self, RuntimeKeys};
 use super::workload::{self, WorkloadKeys};
 use super::{CommandLine, Connection, Program, Proto, Service, Url};
@@ -24,15 +25,18 @@ choices! {
 
 keys! {
     pub(crate) struct TargetKeys in "[target]" {
-        /// The base URL of the service: `http://127.0.0.1:8080`.
+        /// The base URL of the service: `http://127.0.0.1:8080`, `redis://127.0.0.1:6379`, `postgres://127.0.0.1:5432/shop`.
         url: Option<Url>;
+        /// The protocol and its login.
+        client: Flat<ClientKeys>;
         /// A workload on Kubernetes.
         workload: Flat<WorkloadKeys>;
         /// The program and arguments that Tally starts and stops: `["./orders", "--port", "{{ port }}"]`.
         command: Option<CommandLine>;
         /// The environment of `command`.
         process: Flat<ProcessKeys>;
-        /// The readiness probe, repeated until its status is below 400: `GET /healthz`. Default: any response to `GET /`.
+        /// The readiness probe, repeated until its status is below 400: `GET /healthz`. Default: any response to `GET /`;
+        /// in other protocols a successful `ping` or `SELECT 1`.
         ready: Option<Request>;
         /// How long to wait for the service to become ready; the last probe still gets its full `timeout`. Default: 30s for a
         /// service that Tally starts and for a `workload`, otherwise 2s.
@@ -87,7 +91,11 @@ pub(crate) fn read_target(
     diagnostics: &mut Diagnostics,
 ) -> (Service, bool) {
     let keys = &target.keys;
-    let programs = read_programs(target, programs, diagnostics);
+    let driver = keys.client.0.embedded_driver(file, target);
+    let mut programs = read_programs(target, keys.command.as_ref().or(driver), programs, diagnostics);
+    if let (Some(_), Some(program), Ok(port)) = (driver, programs.last_mut(), Template::parse("{{ port }}")) {
+        program.environment.push((DRIVER_PORT_VARIABLE.to_owned(), port));
+    }
     target.only_with(&["connect_to"], "url", diagnostics);
     let workload = workload::read(&keys.workload.0, target, diagnostics);
     let managed = runtime::read(file, target, diagnostics);
@@ -128,6 +136,10 @@ pub(crate) fn read_target(
         ready: keys.ready.clone(),
         ready_timeout: keys.ready_timeout.unwrap_or(wait),
         headers: keys.headers.clone(),
+        client: keys
+            .client
+            .0
+            .to_client(file, target, keys.url.as_ref(), diagnostics),
         connection: Connection {
             http2: is_grpc || keys.http == Some(Http::Two),
             identity: keys.cert.clone().zip(keys.key.clone()),
@@ -148,6 +160,7 @@ pub(crate) fn read_target(
 /// Reads the programs in the order in which they start: the service's own `command` is the last.
 fn read_programs(
     target: &Table<TargetKeys>,
+    command: Option<&CommandLine>,
     tables: &[Table<ProgramKeys>],
     diagnostics: &mut Diagnostics,
 ) -> Vec<Program> {
@@ -157,7 +170,7 @@ fn read_programs(
     let own = (
         &target.reader,
         Some("service"),
-        &target.keys.command,
+        &command.cloned(),
         &target.keys.process.0,
     );
     let (tables, programs): (Vec<&Reader>, Vec<Program>) = others

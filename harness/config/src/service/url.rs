@@ -3,7 +3,7 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use tally_request::Scheme;
+use tally_request::{Scheme, Syntax};
 
 use crate::diagnose::Diagnostics;
 use crate::document::{Entry, Value};
@@ -66,7 +66,12 @@ impl Url {
             _ if other.is_some() => false,
             Some("http" | "grpc") => false,
             Some("https" | "grpcs") => true,
-            _ => return wrong("the scheme must be http, https, grpc or grpcs", example),
+            _ => {
+                return wrong(
+                    "the scheme must be http, https, grpc or grpcs",
+                    "an experiment file may also use `redis://`, `postgres://` or a `driver`",
+                );
+            }
         };
         let Some(authority) = uri.authority() else {
             return wrong("this URL has no host", example);
@@ -74,7 +79,11 @@ impl Url {
         if authority.as_str().contains('@') {
             return wrong(
                 "a URL must not contain credentials",
-                "use a header: `authorization = \"Basic {{ env.LOGIN }}\"`",
+                if other.is_some() {
+                    "use `username` and `password = \"{{ env.PASSWORD }}\"`"
+                } else {
+                    "use a header: `authorization = \"Basic {{ env.LOGIN }}\"`"
+                },
             );
         }
         let host = authority.host().trim_start_matches('[').trim_end_matches(']');
@@ -87,6 +96,7 @@ impl Url {
             .rsplit_once(']')
             .map_or(authority.as_str(), |(_, rest)| rest);
         let port = match authority.port_u16() {
+            None if usual == 0 => return wrong("this URL has no port", "write `nats://127.0.0.1:4222`"),
             None if !has_port.contains(':') => usual,
             None | Some(0) => return wrong("a port is from 1 to 65535", example),
             Some(port) => port,
@@ -102,24 +112,36 @@ impl Url {
     }
 }
 
-/// The one of `schemes` that the `url` of `[target]` has. It is looked up first, because it decides how other keys are read.
+/// The one of `schemes` that `[target]` chooses. It is looked up first, because it decides how other keys are read.
 pub(crate) fn scheme_of(file: &[Entry], schemes: &[Scheme]) -> Option<Scheme> {
     let Value::Table(target) = &file.iter().find(|entry| entry.key == "target")?.node.value else {
         return None;
     };
-    let Value::Text { text, .. } = &target.iter().find(|entry| entry.key == "url")?.node.value else {
-        return None;
+    let node = |key: &str| {
+        target
+            .iter()
+            .find(|entry| entry.key == key)
+            .map(|entry| &entry.node)
     };
-    let (name, _) = text.split_once("://")?;
+    let of_url = node("url").and_then(|url| Some(url.text()?.split_once("://")?.0));
+    let name = match node("driver") {
+        Some(_) => "driver",
+        None => of_url
+            .or_else(|| node("protocol")?.text())
+            .filter(|name| *name != "driver")?,
+    };
     schemes.iter().find(|scheme| scheme.name == name).copied()
 }
 
 impl FromValue for Url {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
-        let url = Self::parse_with(
-            field.text(diagnostics)?,
-            field.parent.scheme.map(|scheme| (scheme.name, scheme.port)),
-        );
+        let text = field.text(diagnostics)?;
+        let other = field.parent.scheme.and_then(|scheme| match scheme.syntax {
+            // A driver may speak any protocol.
+            Syntax::Driver => Some((text.split_once("://")?.0, 0)),
+            _ => Some((scheme.name, scheme.port)),
+        });
+        let url = Self::parse_with(text, other);
         url.map_err(|(message, help)| {
             diagnostics
                 .at(&field.node.place, "F0204", message)

@@ -232,6 +232,11 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
         }
     }
 
+    fn is_scalar_reply(&self) -> bool {
+        matches!(self.answer.status(), Status::Named(..))
+            && !matches!(self.answer.bytes(), Ok([b'[' | b'{', ..]))
+    }
+
     fn find(&self, path: &Path) -> Result<Vec<Json<'a>>, Unreadable> {
         match path.find(self.answer) {
             Err(Unreadable::NotJson) if self.not_json_is_missing => Ok(Vec::new()),
@@ -244,7 +249,10 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
             Node::Status => match self.answer.status() {
                 Status::Http(status) => Value::integer(status.into()),
                 Status::Grpc(code) => Value::Code(code),
+                named @ Status::Named(..) => Value::Text(named.to_string().into()),
             },
+            // The reply to a command is compared as a value, without the quotes of JSON.
+            Node::Body if self.is_scalar_reply() => Value::of(self.answer.raw_json()?),
             Node::Body => Value::Text(String::from_utf8_lossy(self.answer.content()?)),
             Node::Size => Value::integer(self.answer.bytes()?.len()),
             Node::Took => Value::Time(self.answer.took().as_secs_f64()),
@@ -262,7 +270,7 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
                 [one] if one.kind() == Kind::Null => 0,
                 all => all.len(),
             }),
-            Node::Base64(inner) if matches!(**inner, Node::Body) => {
+            Node::Base64(inner) if matches!(**inner, Node::Body) && !self.is_scalar_reply() => {
                 Value::Text(STANDARD.encode(self.answer.content()?).into())
             }
             Node::Base64(inner) => match self.single(inner)? {

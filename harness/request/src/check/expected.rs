@@ -58,6 +58,7 @@ fn stance(node: &Node<Bound>, negated: bool, status: Status, values: Option<&Val
     // `status >= 200` holds for every status, so it singles out none.
     let extremes = match status {
         Status::Http(_) => [200, 399, 400, 599].map(Status::Http),
+        Status::Named(..) => ["00000", "ERR", "OK", "XX000"].map(|name| Status::named(name, 200)),
         Status::Grpc(_) => [0, 1, 15, 16].map(|code| Status::Grpc(Code::numbered(code))),
     };
     if !holds(status) {

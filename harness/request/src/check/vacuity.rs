@@ -1,12 +1,20 @@
 //! Rejects conditions that are always true or always false, before a run.
 
 use super::{Node, Operator};
+use crate::command::Syntax;
 use crate::error::{ParseError, suggest};
 use crate::scope::Name;
 use crate::status::Code;
 
-/// Checks a condition on responses of HTTP, or on those of `grpc`.
-pub(super) fn check(root: &Node<Name>, text: &str, grpc: bool) -> Result<(), ParseError> {
+/// The statuses that responses can have.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Statuses {
+    Http,
+    Grpc,
+    Named(Syntax),
+}
+
+pub(super) fn check(root: &Node<Name>, text: &str, statuses: Statuses) -> Result<(), ParseError> {
     let whole = |message: &str, help: &str| Err(ParseError::new(0, text.len(), message, help));
     if !is_of_the_answer(root) {
         return whole(
@@ -14,7 +22,13 @@ pub(super) fn check(root: &Node<Name>, text: &str, grpc: bool) -> Result<(), Par
             "compare `status`, `body`, `header('x')` or `json('$.x')`",
         );
     }
-    if let Some((message, help)) = impossible(root, grpc) {
+    if matches!(statuses, Statuses::Named(_)) && root.any(&mut |node| matches!(node, Node::Header(_))) {
+        return whole(
+            "this protocol has no headers",
+            "use `status`, `body` or `json('$.x')`",
+        );
+    }
+    if let Some((message, help)) = impossible(root, statuses) {
         return whole(&message, &help);
     }
     Ok(())
@@ -43,20 +57,27 @@ fn is_of_the_answer(node: &Node<Name>) -> bool {
 }
 
 /// A comparison that can never hold or never fail, and what to write.
-fn impossible(node: &Node<Name>, grpc: bool) -> Option<(String, String)> {
+fn impossible(node: &Node<Name>, statuses: Statuses) -> Option<(String, String)> {
     match node {
-        Node::And(left, right) => impossible(left, grpc)
-            .or_else(|| impossible(right, grpc))
+        Node::And(left, right) => impossible(left, statuses)
+            .or_else(|| impossible(right, statuses))
             .or_else(|| contrary(left, right)),
-        Node::Or(left, right) => impossible(left, grpc).or_else(|| impossible(right, grpc)),
-        Node::Not(inner) => impossible(inner, grpc),
+        Node::Or(left, right) => impossible(left, statuses).or_else(|| impossible(right, statuses)),
+        Node::Not(inner) => impossible(inner, statuses),
         Node::Compare {
             left,
             operator,
             right,
         } => {
             let one = |left: &Node<Name>, operator, right: &Node<Name>| match left {
-                Node::Status if grpc => coded(right),
+                Node::Status if statuses == Statuses::Grpc => coded(right),
+                Node::Status if statuses != Statuses::Http => named(right),
+                Node::Body if statuses == Statuses::Named(Syntax::Sql) && operator != Operator::Contains => {
+                    Some((
+                        "the body is the whole result of the statement".into(),
+                        "use `json('$.value')` for the first column of the first row".into(),
+                    ))
+                }
                 _ => compared(left, operator, right),
             };
             one(left, *operator, right).or_else(|| one(right, operator.flipped(), left))
@@ -102,6 +123,18 @@ fn is_beyond(operator: Operator, wanted: f64, least: f64, most: f64) -> bool {
         Operator::More => wanted >= most,
         Operator::AtLeast => wanted > most,
         Operator::Unequal | Operator::Contains => false,
+    }
+}
+
+/// Rejects a value that the status of commands cannot be compared with.
+fn named(wanted: &Node<Name>) -> Option<(String, String)> {
+    match wanted {
+        Node::Text(name) if !name.contains(char::is_lowercase) => None,
+        Node::Name { .. } => None,
+        _ => Some((
+            "in this protocol a status is a name in upper case".into(),
+            "write `status == 'OK'`, or name an error: `'READONLY'`, `'40001'`".into(),
+        )),
     }
 }
 

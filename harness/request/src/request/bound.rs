@@ -13,6 +13,7 @@ use crate::template::BoundTemplate;
 pub struct BoundRequest {
     pub(super) method: Method,
     pub(super) path: BoundTemplate,
+    pub(super) commands: Vec<Vec<BoundTemplate>>,
     /// If the captured value is followed as a URL, what is appended to it; then `path` is not used.
     pub(super) reference: Option<BoundTemplate>,
     /// The names of the server: that of its URL, and a `Host` header of the user's.
@@ -68,6 +69,11 @@ impl BoundRequest {
     /// What it calls, if it is a gRPC call.
     pub const fn call(&self) -> Option<&Call> {
         self.call.as_ref()
+    }
+
+    /// The arguments of each command; none for HTTP and gRPC.
+    pub fn commands(&self) -> &[Vec<BoundTemplate>] {
+        &self.commands
     }
 
     /// The body as the experiment writes it, before any encoding.

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use tally_clients::{Endpoint, Tls, TlsFiles};
 use tally_config::{Program, Service, Url};
-
+use tally_request::Scope;
 use tally_trial::TrialError;
 
 use crate::protocol;
+use crate::requests::flawed;
 
 /// The service's addresses, the likeliest first. Only addresses that may receive load are returned.
 pub(crate) fn addresses(service: &Service, url: &Url) -> Result<Vec<SocketAddr>, TrialError> {
@@ -87,9 +88,14 @@ fn elsewhere(host: &str) -> TrialError {
 }
 
 /// How to talk to the service at one of its addresses.
-pub(crate) fn endpoint(service: &Service, url: &Url, address: SocketAddr) -> Result<Endpoint, TrialError> {
+pub(crate) fn endpoint(
+    service: &Service,
+    url: &Url,
+    address: SocketAddr,
+    scope: &Scope,
+) -> Result<Endpoint, TrialError> {
     let connection = &service.connection;
-    let is_secure = protocol::by_scheme(service).map_or(url.secure, |(_, scheme)| scheme.is_secure);
+    let is_secure = url.secure || service.client.is_secure;
     let security = if is_secure {
         let files = TlsFiles {
             authorities: connection
@@ -115,7 +121,9 @@ pub(crate) fn endpoint(service: &Service, url: &Url, address: SocketAddr) -> Res
         address,
         others: Vec::new(),
         security,
-        codec: protocol::of(service).codec(connection),
+        codec: protocol::of(service)
+            .codec(service, scope)
+            .map_err(|error| flawed("the login of [target]", error))?,
     })
 }
 

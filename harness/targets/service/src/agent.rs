@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use tally_agents::{Assignment, Data, Harness};
 use tally_clients::Endpoint;
 use tally_config::{Connection, Plan, Service, Url};
-use tally_request::{Schema, Scope};
+use tally_request::{Schema, Scope, Syntax};
 use tally_trial::TrialError;
 
 use crate::address;
@@ -51,6 +51,12 @@ fn mentions(text: &str, name: &str) -> bool {
 /// Collects the details of an assignment.
 pub(crate) fn details(client: &ServiceClient<'_>) -> Result<serde_json::Value, TrialError> {
     let (service, plan) = (&client.service, client.trial.plan);
+    if service.syntax() == Some(Syntax::Driver) {
+        return Err(TrialError::input(
+            "agents cannot share a `driver`",
+            "run without agents",
+        ));
+    }
     let unwritten = |error: serde_json::Error| {
         TrialError::Setup(format!("the assignment of the agents cannot be encoded: {error}"))
     };
@@ -86,7 +92,11 @@ fn endpoint(service: &Service, details: &Details, address: std::net::SocketAddr)
         *path = file.path().to_owned();
         files.push(file);
     }
-    address::endpoint(&service, &details.url, address).map_err(|error| error.to_string())
+    let scope = Scope {
+        environment: details.environment.clone(),
+        ..Scope::default()
+    };
+    address::endpoint(&service, &details.url, address, &scope).map_err(|error| error.to_string())
 }
 
 /// Runs an agent's assignment.

@@ -11,7 +11,7 @@ use tally_trial::{Trial, TrialError};
 
 use crate::probe::Probe;
 use crate::requests::BoundLoads;
-use crate::{address, inputs, schema, scope, secrets};
+use crate::{address, driver, inputs, schema, scope, secrets};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -27,6 +27,8 @@ pub struct ServiceClient<'a> {
     pub(crate) loads: BoundLoads,
     /// The directory for the output of programs and commands.
     pub(crate) logs: PathBuf,
+    /// Runs until it is dropped.
+    driver: Option<tally_programs::Programs>,
 }
 
 impl<'a> ServiceClient<'a> {
@@ -52,6 +54,7 @@ impl<'a> ServiceClient<'a> {
             service: service.clone(),
             loads: BoundLoads::default(),
             logs: trial.directory().join("logs"),
+            driver: None,
             trial,
             url,
             scope,
@@ -60,7 +63,19 @@ impl<'a> ServiceClient<'a> {
         if !client.needs_reflection() {
             client.bind()?;
         }
+        client.driver = driver::start_client(service, &client.scope, &client.logs)?;
         Ok(client)
+    }
+
+    /// Fails if the driver has broken its protocol.
+    pub(crate) fn check_driver(&self) -> Result<(), TrialError> {
+        let Some(why) = self.probe.endpoint().codec.fatal_error() else {
+            return Ok(());
+        };
+        Err(TrialError::input(
+            format!("`driver` of [target]: {}", crate::transcript::excerpt(why)),
+            r#"a driver prints one line per operation, such as `{"id": 1, "outcome": "ok"}`, and anything else to standard error"#,
+        ))
     }
 
     fn needs_reflection(&self) -> bool {
@@ -94,7 +109,8 @@ impl<'a> ServiceClient<'a> {
         if let Err((tries, why)) = self.poll(self.service.ready_timeout) {
             let (url, word) = (&self.url, if tries == 1 { "try" } else { "tries" });
             return Err(TrialError::Setup(format!(
-                "{url} is not ready after {tries} {word}: {why}; is the service running there?"
+                "{url} is not ready after {tries} {word}: {why}; is the service running there?{}",
+                driver::last_output(&self.logs)
             )));
         }
         self.on_ready()

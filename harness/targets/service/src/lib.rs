@@ -8,6 +8,7 @@ mod agent;
 mod client;
 mod disks;
 mod docker;
+mod driver;
 mod external;
 mod fault;
 mod inputs;
@@ -28,14 +29,13 @@ mod schema;
 mod scope;
 mod secrets;
 mod sender;
-#[cfg(test)]
-mod tests;
 mod transcript;
 mod validate;
 
 pub use agent::work;
 pub use client::ServiceClient;
 pub use docker::DockerTarget;
+pub use driver::serve_driver;
 pub use external::UrlTarget;
 pub use inputs::fingerprint_files;
 pub use outcome::complete;

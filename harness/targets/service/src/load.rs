@@ -122,7 +122,8 @@ impl Load for ServiceLoad<'_> {
             start: self.trial.start().start,
             on_complete: &|done| self.record(done),
         };
-        let lanes = sender.send(self.trial, &self.started);
+        let is_over = || self.trial.is_cancelled() || self.client.check_driver().is_err();
+        let lanes = sender.send(&Silent(|| self.trial.now(), is_over), &self.started);
         self.started.store(0, Ordering::Relaxed);
         lanes
     }
@@ -178,11 +179,13 @@ impl Load for ServiceLoad<'_> {
     }
 
     fn read_back(&self, faults: &[FaultRecord]) -> Result<(), TrialError> {
+        self.client.check_driver()?;
         let trial = self.trial;
         let progress = |done, all| trial.show_counts(&format!("read back {done} of {all},"), &self.counts());
         self.with_reader(faults, &trial.with_grace(GRACE), |reader| {
             reader.read_all(trial.plan.phases.drain, &progress)
-        })
+        })?;
+        self.client.check_driver()
     }
 }
 

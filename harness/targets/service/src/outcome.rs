@@ -66,7 +66,7 @@ fn failure(sent: &Sent) -> (Cause, &'static str) {
         ),
         Some(Failure::Refused) => (Cause::Refused, "the connection was refused"),
         Some(Failure::Tls) => (Cause::Tls, "the TLS handshake failed"),
-        Some(Failure::Malformed) => (Cause::Undecided, "the response cannot be decoded as HTTP"),
+        Some(Failure::Malformed) => (Cause::Undecided, "the response cannot be decoded"),
         Some(Failure::TooLarge) => (Cause::Undecided, "the response is larger than `max_response`"),
         Some(Failure::NoConnection) => (Cause::NoConnection, "no connection became free in time"),
         Some(Failure::Stopped) => (Cause::Stopped, "the load was stopped"),

@@ -45,7 +45,7 @@ impl Probe {
     ) -> Result<Self, TrialError> {
         let endpoints = addresses
             .iter()
-            .map(|address| address::endpoint(service, url, *address));
+            .map(|address| address::endpoint(service, url, *address, scope));
         let endpoints: Vec<Endpoint> = endpoints.collect::<Result<_, _>>()?;
         let Some(first) = endpoints.first().cloned() else {
             return Err(TrialError::Setup(format!("{url} has no address")));

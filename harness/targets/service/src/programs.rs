@@ -71,6 +71,7 @@ fn start(
                 .map(|(_, port)| *port),
         });
     }
+    programs.iter_mut().try_for_each(crate::driver::host)?;
     Programs::start(&programs, &client.logs).map_err(|error| TrialError::Setup(error.to_string()))
 }
 

@@ -1,26 +1,28 @@
 //! The protocols that a service may speak. A new one is a file in `protocol/` and a line in [`PROTOCOLS`].
 
+mod commands;
 pub(crate) mod grpc;
 mod http;
-#[cfg(test)]
-mod line;
 
 use std::fmt::Debug;
 use std::time::Duration;
 
 use tally_clients::{CodecFactory, Endpoint, FetchError, Response, fetch};
-use tally_config::{Connection, Service};
+use tally_config::Service;
 use tally_request::{
-    BoundRequest, Headers, Meaning, ParseError, Request, ResponseView, Scheme, Scope, Status, Values,
+    BoundRequest, Headers, Meaning, ParseError, Request, ResponseView, Scheme, Scope, Status, Syntax, Values,
 };
 
 use crate::transcript::excerpt;
+use commands::Commands;
+pub(crate) use commands::DRIVER_PORT;
 
 const PROTOCOLS: &[&dyn Protocol] = &[
     &http::Http,
     &grpc::Grpc,
-    #[cfg(test)]
-    &line::Line,
+    &Commands(Syntax::Resp),
+    &Commands(Syntax::Sql),
+    &Commands(Syntax::Driver),
 ];
 
 /// How requests are written, and what responses mean. The defaults suit a codec that reports the nearest HTTP status.
@@ -31,7 +33,7 @@ pub(crate) trait Protocol: Debug + Sync {
     }
 
     /// Its wire format.
-    fn codec(&self, connection: &Connection) -> CodecFactory;
+    fn codec(&self, service: &Service, scope: &Scope) -> Result<CodecFactory, ParseError>;
 
     /// The readiness probe, if the experiment has none.
     fn probe(&self) -> Result<Request, ParseError>;
@@ -80,6 +82,11 @@ pub(crate) trait Protocol: Debug + Sync {
         Ok(())
     }
 
+    /// Whether a response says that the login is wrong, so that waiting does not help.
+    fn rejects_login(&self, _response: &Response) -> bool {
+        false
+    }
+
     /// Whether the response to a probe shows that the service is ready; if not, why. To the default probe any response does.
     fn is_ready(&self, _probe: &BoundRequest, response: &Response, is_default: bool) -> Result<(), String> {
         match self.status(response) {
@@ -98,24 +105,21 @@ pub fn schemes() -> Vec<Scheme> {
         .collect()
 }
 
-/// The protocol that the service's URL selects, with its scheme; none for the HTTP family.
-pub(crate) fn by_scheme(service: &Service) -> Option<(&'static dyn Protocol, Scheme)> {
-    let name = service.url.as_ref()?.scheme.as_deref()?;
-    let mut all = PROTOCOLS
-        .iter()
-        .flat_map(|protocol| protocol.schemes().iter().map(|scheme| (*protocol, *scheme)));
-    all.find(|(_, scheme)| scheme.name == name)
-}
-
 /// The protocol of the service's connections.
 pub(crate) fn of(service: &Service) -> &'static dyn Protocol {
-    select(service, service.is_grpc())
+    select(service.syntax(), service.is_grpc())
 }
 
 /// gRPC is selected by the request, not by the URL: the same connection can carry other HTTP/2 requests.
-fn select(service: &Service, is_call: bool) -> &'static dyn Protocol {
-    match by_scheme(service) {
-        Some((protocol, _)) => protocol,
+fn select(syntax: Option<Syntax>, is_call: bool) -> &'static dyn Protocol {
+    let has_syntax = |protocol: &&dyn Protocol| {
+        protocol
+            .schemes()
+            .iter()
+            .any(|scheme| Some(scheme.syntax) == syntax)
+    };
+    match PROTOCOLS.iter().copied().find(has_syntax) {
+        Some(protocol) => protocol,
         None if is_call => &grpc::Grpc,
         None => &http::Http,
     }
@@ -137,7 +141,7 @@ impl PreparedRequest {
         authority: &str,
     ) -> Result<Self, ParseError> {
         Ok(Self {
-            protocol: select(service, request.is_call()),
+            protocol: select(request.syntax, request.is_call()),
             bound: request.bind(scope, authority, &service.headers)?,
         })
     }

@@ -40,6 +40,11 @@ pub(crate) fn with_ports(
             }
         }
     }
+    if !service.client.driver.is_empty() {
+        scope
+            .ports
+            .push((crate::protocol::DRIVER_PORT.to_owned(), port()?));
+    }
     // In requests, `{{ port }}` is the service's own port.
     if let Some(last) = service.programs.last() {
         own_first(&mut scope, &last.name);

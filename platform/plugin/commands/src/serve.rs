@@ -17,6 +17,11 @@ pub(crate) fn run(args: &Serve) -> Exit {
             Some(_) => tally_service::work(assignment, harness),
             None => tally_platform_target::agents::work(assignment, harness),
         }),
+        Role::Driver => {
+            return serve::run(&serve::Serve {
+                role: serve::Role::Driver,
+            });
+        }
         Role::Keeper => {
             return serve::run(&serve::Serve {
                 role: serve::Role::Keeper,
@@ -63,9 +68,13 @@ fn serve_pod(role: Role) -> Result<(), tally_local::ChildError> {
         Role::Autoscaler => tally_cluster::Role::Autoscaler,
         Role::Metrics => tally_cluster::Role::Metrics,
         Role::Replica => tally_cluster::Role::Replica,
-        Role::Worker | Role::Supervisor | Role::ControlPlane | Role::Queue | Role::Agent | Role::Keeper => {
-            tally_cluster::Role::Worker
-        }
+        Role::Worker
+        | Role::Supervisor
+        | Role::ControlPlane
+        | Role::Queue
+        | Role::Agent
+        | Role::Keeper
+        | Role::Driver => tally_cluster::Role::Worker,
     };
     tally_cluster::serve(role)
 }

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use percent_encoding::percent_decode_str;
 use tally_clients::{CodecFactory, Response, decompress};
-use tally_config::Connection;
+use tally_config::Service;
 use tally_request::{
-    BoundRequest, Code, Headers, Meaning, ParseError, Request, ResponseView, Status, Values,
+    BoundRequest, Code, Headers, Meaning, ParseError, Request, ResponseView, Scope, Status, Values,
 };
 
 use super::{Protocol, http};
@@ -22,8 +22,8 @@ pub(crate) const HEALTH: &str = "GRPC grpc.health.v1.Health/Check";
 pub(super) struct Grpc;
 
 impl Protocol for Grpc {
-    fn codec(&self, _: &Connection) -> CodecFactory {
-        CodecFactory::http2()
+    fn codec(&self, _: &Service, _: &Scope) -> Result<CodecFactory, ParseError> {
+        Ok(CodecFactory::http2())
     }
 
     fn probe(&self) -> Result<Request, ParseError> {

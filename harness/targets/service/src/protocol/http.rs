@@ -1,8 +1,8 @@
 //! HTTP/1.1 and HTTP/2.
 
 use tally_clients::CodecFactory;
-use tally_config::Connection;
-use tally_request::{BoundRequest, ParseError, Request, Values};
+use tally_config::Service;
+use tally_request::{BoundRequest, ParseError, Request, Scope, Values};
 
 use super::Protocol;
 use crate::transcript::excerpt;
@@ -27,12 +27,12 @@ const CREDENTIALS: [&str; 3] = ["authorization", "proxy-authorization", "cookie"
 pub(super) struct Http;
 
 impl Protocol for Http {
-    fn codec(&self, connection: &Connection) -> CodecFactory {
-        if connection.http2 {
+    fn codec(&self, service: &Service, _: &Scope) -> Result<CodecFactory, ParseError> {
+        Ok(if service.connection.http2 {
             CodecFactory::http2()
         } else {
             CodecFactory::http1()
-        }
+        })
     }
 
     fn probe(&self) -> Result<Request, ParseError> {

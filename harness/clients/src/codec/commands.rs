@@ -1,0 +1,162 @@
+//! What the codecs for RESP, PostgreSQL and drivers share: the format of their requests, and of their responses.
+//!
+//! A request is a list of commands, so two requests in a row are one request. The body of a response is JSON: the result of the
+//! command, an array with the result of each command, or the message of an error.
+
+use super::{Decoded, Message};
+use crate::response::Response;
+
+/// Each argument is preceded by its length. These two lengths stand for a null argument and for the end of a command.
+const NULL: u32 = u32::MAX;
+const END: u32 = u32::MAX - 1;
+/// The header that carries the name of an error.
+const CODE: &str = "code";
+
+/// Appends an argument of a command; none is SQL's NULL.
+pub fn push_argument(argument: Option<&str>, out: &mut Vec<u8>) {
+    out.extend_from_slice(&argument.map_or(NULL, |text| text.len() as u32).to_le_bytes());
+    out.extend_from_slice(argument.unwrap_or_default().as_bytes());
+}
+
+/// Ends the command whose arguments have been appended.
+pub fn end_command(out: &mut Vec<u8>) {
+    out.extend_from_slice(&END.to_le_bytes());
+}
+
+/// The arguments of the first command in the bytes.
+#[derive(Clone, Debug)]
+pub(super) struct Arguments<'a>(&'a [u8]);
+
+impl<'a> Iterator for Arguments<'a> {
+    type Item = Option<&'a [u8]>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let (length, rest) = self.0.split_first_chunk()?;
+        let (argument, rest) = match u32::from_le_bytes(*length) {
+            END => return None,
+            NULL => (None, rest),
+            length => rest
+                .split_at_checked(length as usize)
+                .map(|(argument, rest)| (Some(argument), rest))?,
+        };
+        self.0 = rest;
+        Some(argument)
+    }
+}
+
+/// The commands of a request; the field has those that are left.
+#[derive(Clone, Debug)]
+pub(super) struct Commands<'a>(pub(super) &'a [u8]);
+
+impl<'a> Iterator for Commands<'a> {
+    type Item = Arguments<'a>;
+
+    fn next(&mut self) -> Option<Arguments<'a>> {
+        let (command, mut end) = (Arguments(self.0), Arguments(self.0));
+        while end.next().is_some() {}
+        self.0 = end.0.strip_prefix(&END.to_le_bytes())?;
+        Some(command)
+    }
+}
+
+/// Appends `text` as a JSON string; invalid UTF-8 is replaced.
+pub(super) fn push_string(text: &[u8], out: &mut Vec<u8>) {
+    // Writing a string to memory cannot fail.
+    let _ = serde_json::to_writer(out, &String::from_utf8_lossy(text));
+}
+
+/// What each connection logs in with.
+#[derive(Clone, Default)]
+pub struct Login {
+    /// The user name.
+    pub username: Option<String>,
+    /// Its password.
+    pub password: Option<String>,
+    /// The name or number of the database.
+    pub database: Option<String>,
+}
+
+impl std::fmt::Debug for Login {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Login").finish_non_exhaustive()
+    }
+}
+
+/// An error in place of a result.
+#[derive(Debug)]
+pub(super) struct ErrorReply {
+    /// `READONLY`, `40001`.
+    pub(super) code: String,
+    pub(super) message: String,
+    /// Whether the request certainly had no effect.
+    pub(super) is_definite: bool,
+}
+
+impl ErrorReply {
+    pub(super) fn new(code: &str, message: impl Into<String>, is_definite: bool) -> Self {
+        Self {
+            code: code.to_owned(),
+            message: message.into(),
+            is_definite,
+        }
+    }
+
+    /// Reports it as the response to request `id`, with the status 400 if it is definite and 500 otherwise.
+    pub(super) fn report(&self, id: u32, decoded: &mut Decoded) {
+        let mut bytes = format!("\n{CODE}: {}\n", self.code.escape_default()).into_bytes();
+        let body = bytes.len();
+        push_string(self.message.as_bytes(), &mut bytes);
+        let status = if self.is_definite { 400 } else { 500 };
+        decoded.message(
+            id,
+            &bytes,
+            Message {
+                status,
+                body,
+                end: bytes.len(),
+                keep_alive: true,
+                ..Message::default()
+            },
+        );
+    }
+}
+
+/// The name of the error in a response to commands; none for a success.
+pub fn error_code(response: &Response) -> Option<&str> {
+    (response.status() != 200).then(|| response.header(CODE))?
+}
+
+#[cfg(test)]
+pub(super) mod testing {
+    use super::*;
+    use crate::codec::{Codec, Event};
+
+    /// A request from commands that are separated by `;`, with arguments that are separated by spaces.
+    pub(crate) fn request(text: &str) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        for command in text.split(';') {
+            for word in command.split_whitespace() {
+                push_argument(Some(word), &mut bytes);
+            }
+            end_command(&mut bytes);
+        }
+        bytes
+    }
+
+    /// Decodes `input` byte by byte. Returns the status with the body or the error's name, or why there is no response.
+    pub(crate) fn respond(codec: &mut dyn Codec, input: &[u8], out: &mut Vec<u8>) -> String {
+        let mut decoded = Decoded::default();
+        if let Err(why) = input
+            .chunks(1)
+            .try_for_each(|byte| codec.decode(byte, &mut decoded, out))
+        {
+            return why.to_owned();
+        }
+        let Some((_, Event::Response(message))) = decoded.events.last() else {
+            return "no response".to_owned();
+        };
+        let response = Response::new(&decoded.bytes, message);
+        let body = String::from_utf8(response.body().unwrap().to_vec()).unwrap();
+        format!("{} {}", response.status(), error_code(&response).unwrap_or(&body))
+    }
+}

@@ -1,0 +1,182 @@
+//! The keys of `[target]` that choose a protocol outside the HTTP family, and its login.
+
+use serde::{Deserialize, Serialize};
+use tally_request::{Name, Syntax, Template};
+
+use super::{CommandLine, Url};
+use crate::diagnose::Diagnostics;
+use crate::keys::Reader;
+use crate::{choices, keys};
+
+/// The environment variable that gives the host of a driver its port.
+pub const DRIVER_PORT_VARIABLE: &str = "TALLY_DRIVER_PORT";
+
+/// How Tally talks to a service. The default is HTTP or gRPC.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Client {
+    /// The protocol; none for HTTP and gRPC.
+    pub syntax: Option<Syntax>,
+    /// Whether that protocol runs over TLS.
+    pub is_secure: bool,
+    /// `username`, `password` and `database`, as far as they are given.
+    pub login: Vec<(String, Template)>,
+    /// The command of a driver that is a client of the service. One that is the service is among the programs instead.
+    pub driver: Vec<Template>,
+}
+
+impl Client {
+    pub(super) fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+choices! {
+    pub(crate) enum Protocol {
+        /// HTTP, or gRPC if the requests are calls.
+        Http = "http",
+        /// [RESP](../guides/redis.md), for Redis and Valkey.
+        Redis = "redis" | "valkey",
+        /// [PostgreSQL](../guides/postgresql.md).
+        Postgres = "postgres" | "postgresql",
+    }
+}
+
+keys! {
+    pub(crate) struct ClientKeys in "[target]" {
+        /// The protocol of the requests. Default: that of `url`, otherwise `http`.
+        protocol: Option<Protocol>;
+        /// redis, postgres: the user to log in as. Default: `default` for Redis, `postgres` for PostgreSQL.
+        username: Option<Template>;
+        /// redis, postgres: the password: `{{ env.PGPASSWORD }}`.
+        password: Option<Template>;
+        /// redis, postgres: the number or name of the database. Default: the path of `url`, otherwise the server's default.
+        database: Option<Template>;
+        /// A [driver](../guides/drivers.md) for any other protocol: `["python3", "driver.py"]`. If the file names no other
+        /// service, the driver is the service.
+        driver: Option<CommandLine>;
+    }
+}
+
+impl ClientKeys {
+    /// The driver's command, if it is the service, as with an embedded database.
+    pub(super) fn embedded_driver(&self, file: &Reader, target: &Reader) -> Option<&CommandLine> {
+        let has_server = file.has("program")
+            || ["url", "command", "container", "workload"]
+                .iter()
+                .any(|key| target.has(key));
+        self.driver.as_ref().filter(|_| !has_server)
+    }
+
+    pub(super) fn to_client(
+        &self,
+        file: &Reader,
+        target: &Reader,
+        url: Option<&Url>,
+        diagnostics: &mut Diagnostics,
+    ) -> Client {
+        let syntax = file.scheme.map(|scheme| scheme.syntax);
+        let mut client = Client {
+            syntax,
+            is_secure: file.scheme.is_some_and(|scheme| scheme.is_secure),
+            ..Client::default()
+        };
+        self.check_protocol(syntax, target, url, diagnostics);
+        if matches!(syntax, None | Some(Syntax::Driver)) {
+            target.refuse(
+                &["username", "password", "database"],
+                "it only applies to the protocols `redis` and `postgres`",
+                diagnostics,
+            );
+            if let (Some(driver), None) = (&self.driver, self.embedded_driver(file, target)) {
+                client.driver = driver.0.clone();
+            }
+            return client;
+        }
+        let path = url.map_or("", |url| url.path.trim_start_matches('/'));
+        let (path, query) = path.split_once('?').unwrap_or((path, ""));
+        match (syntax, query) {
+            (_, "") | (Some(Syntax::Sql), "sslmode=disable") => {}
+            (Some(Syntax::Sql), "sslmode=require" | "sslmode=verify-full") => client.is_secure = true,
+            _ => {
+                target
+                    .invalid(
+                        "url",
+                        "F0204",
+                        "the URL has an unsupported parameter",
+                        diagnostics,
+                    )
+                    .label("here")
+                    .help("only PostgreSQL has one: `sslmode=disable`, `require` or `verify-full`");
+            }
+        }
+        if !client.is_secure {
+            target.no_effect(
+                &["ca", "cert", "insecure"],
+                "without TLS",
+                "use a `url` with `rediss://` or `?sslmode=require`",
+                diagnostics,
+            );
+        }
+        let database = self
+            .database
+            .clone()
+            .or((!path.is_empty()).then(|| Template::literal(path)));
+        for (key, value) in [
+            ("username", &self.username),
+            ("password", &self.password),
+            ("database", &database),
+        ] {
+            let Some(value) = value else { continue };
+            if value.names().any(|name| !matches!(name, Name::Environment(_))) {
+                target
+                    .invalid(
+                        key,
+                        "F0460",
+                        format!("`{key}` is the same for all requests"),
+                        diagnostics,
+                    )
+                    .label("here")
+                    .help("its only placeholder is `{{ env.VARIABLE }}`");
+            }
+            client.login.push((key.to_owned(), value.clone()));
+        }
+        client
+    }
+
+    /// Reports keys that contradict the protocol.
+    fn check_protocol(
+        &self,
+        syntax: Option<Syntax>,
+        target: &Reader,
+        url: Option<&Url>,
+        diagnostics: &mut Diagnostics,
+    ) {
+        let named = self.protocol.map(|protocol| match protocol {
+            Protocol::Http => None,
+            Protocol::Redis => Some(Syntax::Resp),
+            Protocol::Postgres => Some(Syntax::Sql),
+        });
+        let is_http_url = url.is_some_and(|url| url.scheme.is_none());
+        if syntax == Some(Syntax::Driver) {
+            target.no_effect(
+                &["protocol", "ca", "cert", "insecure"],
+                "with `driver`",
+                "the driver makes the connections: remove it",
+                diagnostics,
+            );
+        } else if named.is_some_and(|named| named != syntax || named.is_some() && is_http_url) {
+            target
+                .invalid("protocol", "F0210", "`url` has another protocol", diagnostics)
+                .label("here")
+                .help("write it in the URL only: `redis://127.0.0.1:6379`, `postgres://127.0.0.1:5432/shop`");
+        }
+        if syntax.is_some() {
+            target.refuse(
+                &["headers", "http", "redirects"],
+                "it only applies to HTTP: remove it",
+                diagnostics,
+            );
+        }
+    }
+}

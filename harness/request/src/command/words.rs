@@ -1,0 +1,79 @@
+//! Splits commands at whitespace. An argument that begins with a quote ends with that quote.
+
+use super::{unclosed, unit};
+use crate::error::ParseError;
+
+pub(super) fn split(text: &str) -> Result<Vec<Vec<String>>, ParseError> {
+    let (mut commands, mut words, mut word) = (Vec::new(), Vec::new(), None::<String>);
+    let mut at = 0;
+    while let Some(next) = unit(&text[at..]) {
+        at += next.len();
+        match next {
+            "\"" | "'" if word.is_none() => word = Some(quoted(text, &mut at, next)?),
+            " " | "\t" | "\r" | "\n" => words.extend(word.take()),
+            ";" => {
+                words.extend(word.take());
+                commands.push(std::mem::take(&mut words));
+            }
+            _ => word.get_or_insert_default().push_str(next),
+        }
+    }
+    words.extend(word);
+    commands.push(words);
+    commands.retain(|words| !words.is_empty());
+    Ok(commands)
+}
+
+/// Reads from `at`, which is after the opening `quote`, to after the closing one.
+fn quoted(text: &str, at: &mut usize, quote: &str) -> Result<String, ParseError> {
+    let (start, mut word) = (*at - 1, String::new());
+    while let Some(next) = unit(&text[*at..]) {
+        *at += next.len();
+        if next == quote {
+            return Ok(word);
+        }
+        if next != "\\" || (quote == "'" && !text[*at..].starts_with('\'')) {
+            word.push_str(next);
+            continue;
+        }
+        word.push(match text[*at..].chars().next() {
+            Some('n') => '\n',
+            Some('r') => '\r',
+            Some('t') => '\t',
+            Some(plain @ ('\\' | '"' | '\'')) => plain,
+            _ => {
+                return Err(ParseError::new(
+                    *at - 1,
+                    *at,
+                    "unknown escape",
+                    r#"use `\n`, `\r`, `\t`, `\"` or `\\`"#,
+                ));
+            }
+        });
+        *at += 1;
+    }
+    Err(unclosed(start, text, quote))
+}
+
+/// Finds a command after which the connection could not be used for other requests.
+pub(super) fn unsupported_in_resp(commands: &[Vec<String>]) -> Option<(String, &'static str)> {
+    commands.iter().find_map(|command| {
+        let words = if command[0].eq_ignore_ascii_case("CLIENT") {
+            command.len().min(2)
+        } else {
+            1
+        };
+        let name = command[..words].join(" ").to_ascii_uppercase();
+        let help = match name.as_str() {
+            "SUBSCRIBE" | "PSUBSCRIBE" | "SSUBSCRIBE" | "UNSUBSCRIBE" | "PUNSUBSCRIBE" | "SUNSUBSCRIBE"
+            | "MONITOR" | "SYNC" | "PSYNC" | "CLIENT REPLY" => {
+                "each command must get exactly one reply; use a `driver` for this"
+            }
+            "AUTH" | "HELLO" | "SELECT" | "RESET" => {
+                "requests share connections: set `username`, `password` and `database` in [target]"
+            }
+            _ => return None,
+        };
+        Some((format!("`{name}` is not supported"), help))
+    })
+}

@@ -1,0 +1,86 @@
+//! Starts a driver: a program of the user's that reads operations and writes completions, one JSON line each.
+//!
+//! It runs under a [host](serve_driver) with a TCP port, so the engine times its operations like any others, and the host is
+//! supervised like any program.
+
+mod host;
+
+use std::path::Path;
+
+use tally_config::{DRIVER_PORT_VARIABLE, Service};
+use tally_programs::{Program, Programs, last_lines};
+use tally_request::Scope;
+use tally_trial::TrialError;
+
+use crate::protocol::DRIVER_PORT;
+use crate::scope::word;
+pub use host::serve_driver;
+
+/// The environment variable with the driver's command, as JSON.
+const COMMAND: &str = "TALLY_DRIVER_COMMAND";
+/// The name of the log of a driver that is a client.
+const NAME: &str = "client.driver";
+
+/// If `program` is a driver, makes it the host of that driver.
+pub(crate) fn host(program: &mut Program) -> Result<(), TrialError> {
+    if program
+        .environment
+        .iter()
+        .any(|(name, _)| name == DRIVER_PORT_VARIABLE)
+    {
+        let tally = std::env::current_exe().map_err(|error| {
+            TrialError::Environment(format!("Tally's own executable cannot be found: {error}"))
+        })?;
+        let host = vec![
+            tally.display().to_string(),
+            "serve".to_owned(),
+            "driver".to_owned(),
+        ];
+        let command = serde_json::Value::from(std::mem::replace(&mut program.command, host));
+        program
+            .environment
+            .push((COMMAND.to_owned(), command.to_string()));
+    }
+    Ok(())
+}
+
+/// Starts the driver if it is a client of the service. Faults do not hit it.
+pub(crate) fn start_client(
+    service: &Service,
+    scope: &Scope,
+    logs: &Path,
+) -> Result<Option<Programs>, TrialError> {
+    let Some((_, port)) = scope.ports.iter().find(|(name, _)| name == DRIVER_PORT) else {
+        return Ok(None);
+    };
+    let command = service
+        .client
+        .driver
+        .iter()
+        .map(|template| word(template, scope, "`driver` of [target]"));
+    let mut program = Program {
+        name: NAME.to_owned(),
+        command: command.collect::<Result<_, _>>()?,
+        environment: vec![(DRIVER_PORT_VARIABLE.to_owned(), port.to_string())],
+        folder: Some(service.folder.clone()).filter(|folder| !folder.as_os_str().is_empty()),
+        data: None,
+        breakable_disk: false,
+        port: Some(*port),
+    };
+    host(&mut program)?;
+    Programs::start(&[program], logs)
+        .map(Some)
+        .map_err(|error| TrialError::Setup(error.to_string()))
+}
+
+/// The last lines of a driver that is a client, to append to an error; empty if there are none.
+pub(crate) fn last_output(logs: &Path) -> String {
+    let log = logs.join(format!("{NAME}.log"));
+    last_lines(&log).map_or_else(String::new, |lines| {
+        format!(
+            "\n  the driver's last lines, from {}:\n    {}",
+            log.display(),
+            lines.join("\n    ")
+        )
+    })
+}

@@ -1,0 +1,285 @@
+//! `tally serve driver`: passes operations from the engine's connections to a driver's standard input, and its completions back.
+//!
+//! If the driver exits, its open operations are unknown, and the next operation starts it again. If it breaks the protocol, it is
+//! stopped for good, because none of its completions can be trusted.
+
+use std::collections::BTreeMap;
+use std::io::{self, BufRead as _, BufReader, BufWriter, Read as _, Write as _};
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::os::unix::process::CommandExt as _;
+use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, kill_process_group};
+use serde::Deserialize;
+use serde_json::value::RawValue;
+
+use super::COMMAND;
+
+/// The longest line of a driver.
+const MAX_LINE: u64 = 64 << 20;
+/// Further operations fail without reaching the driver.
+const MAX_OPEN: usize = 100_000;
+/// The least time between two starts, so that a driver that cannot run does not take the CPU.
+const RESTART_INTERVAL: Duration = Duration::from_millis(250);
+
+/// A line from the driver.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "an object with `id` and `outcome`")]
+struct Completion<'a> {
+    id: u64,
+    outcome: Outcome,
+    #[serde(borrow)]
+    value: Option<&'a RawValue>,
+    error: Option<String>,
+    code: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Outcome {
+    Ok,
+    Fail,
+    Unknown,
+}
+
+impl Completion<'_> {
+    /// In the format of the engine's codec.
+    fn response(&self) -> Result<String, String> {
+        let outcome = match self.outcome {
+            Outcome::Ok if self.error.is_some() => {
+                return Err("an operation that is `ok` has no `error`".to_owned());
+            }
+            Outcome::Ok => return Ok(format!("ok OK {}", self.value.map_or("null", RawValue::get))),
+            Outcome::Fail => "fail",
+            Outcome::Unknown => "unknown",
+        };
+        let code = self.code.as_deref().unwrap_or(outcome).to_ascii_uppercase();
+        if code.is_empty() || code == "OK" || !code.bytes().all(|byte| byte.is_ascii_graphic()) {
+            return Err("`code` must be one word, other than OK".to_owned());
+        }
+        Ok(error(outcome, &code, self.error.as_deref().unwrap_or_default()))
+    }
+}
+
+fn error(outcome: &str, code: &str, message: &str) -> String {
+    format!("{outcome} {code} {}", serde_json::Value::from(message))
+}
+
+/// Where the response to an operation goes.
+struct Caller {
+    /// None once the engine has closed it.
+    connection: Arc<Mutex<Option<TcpStream>>>,
+    serial: String,
+}
+
+impl Caller {
+    fn respond(&self, response: &str) {
+        if let Some(stream) = &mut *lock(&self.connection) {
+            // If this fails, the engine has given the operation up.
+            let _ = stream.write_all(format!("{} {response}\n", self.serial).as_bytes());
+        }
+    }
+}
+
+/// The open operations of one process, by id; none once it has exited.
+type Open = Mutex<Option<BTreeMap<u64, Caller>>>;
+
+/// One start of the driver.
+struct Process {
+    input: BufWriter<ChildStdin>,
+    open: Arc<Open>,
+    started: Instant,
+    last_id: u64,
+}
+
+struct Host {
+    command: Vec<String>,
+    process: Mutex<Option<Process>>,
+    /// The response to every operation once the driver has broken the protocol.
+    broken: OnceLock<String>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Writes to the driver's log.
+fn log(text: &str) {
+    let _ = io::stderr().write_all(format!("{text}\n").as_bytes());
+}
+
+/// Hosts the driver that the environment names, until this process is stopped.
+///
+/// # Errors
+/// If the port cannot be opened.
+pub fn serve_driver() -> io::Result<()> {
+    let variable = |name| std::env::var(name).map_err(io::Error::other);
+    let port: u16 = variable(tally_config::DRIVER_PORT_VARIABLE)?
+        .parse()
+        .map_err(io::Error::other)?;
+    let host = Arc::new(Host {
+        command: serde_json::from_str(&variable(COMMAND)?)?,
+        process: Mutex::default(),
+        broken: OnceLock::new(),
+    });
+    for stream in TcpListener::bind((Ipv4Addr::LOCALHOST, port))?.incoming() {
+        let (host, stream) = (Arc::clone(&host), stream?);
+        std::thread::spawn(move || host.serve(&stream));
+    }
+    Ok(())
+}
+
+impl Host {
+    fn serve(self: &Arc<Self>, stream: &TcpStream) -> io::Result<()> {
+        stream.set_nodelay(true)?;
+        let connection = Arc::new(Mutex::new(Some(stream.try_clone()?)));
+        let (mut requests, mut line) = (BufReader::new(stream), String::new());
+        while requests.read_line(&mut line).is_ok()
+            && line.ends_with("}\n")
+            && let Some((serial, members)) = line.split_once(' ')
+        {
+            let caller = Caller {
+                connection: Arc::clone(&connection),
+                serial: serial.to_owned(),
+            };
+            let mut process = lock(&self.process);
+            self.submit(&mut process, caller, members);
+            if let (Some(process), false) = (&mut *process, requests.buffer().contains(&b'\n')) {
+                // If the driver has exited, the reader of its output completes the open operations.
+                let _ = process.input.flush();
+            }
+            line.clear();
+        }
+        *lock(&connection) = None;
+        Ok(())
+    }
+
+    fn submit(self: &Arc<Self>, process: &mut Option<Process>, caller: Caller, members: &str) {
+        let is_due = |process: &Process| {
+            lock(&process.open).is_none() && process.started.elapsed() >= RESTART_INTERVAL
+        };
+        if process.as_ref().is_none_or(is_due) && self.broken.get().is_none() {
+            *process = self
+                .start()
+                .map_err(|error| self.give_up(&format!("`{}` cannot be started: {error}", self.command[0])))
+                .ok();
+        }
+        let (Some(process), None) = (process, self.broken.get()) else {
+            return caller.respond(self.broken.get().map_or("", String::as_str));
+        };
+        process.last_id += 1;
+        match &mut *lock(&process.open) {
+            Some(open) if open.len() < MAX_OPEN => open.insert(process.last_id, caller),
+            Some(_) => {
+                return caller.respond(&error(
+                    "fail",
+                    "DRIVER_BUSY",
+                    "the driver has too many open operations",
+                ));
+            }
+            None => return caller.respond(&error("fail", "DRIVER_EXITED", "the driver has exited")),
+        };
+        let _ = write!(process.input, "{{\"id\":{},{members}", process.last_id);
+    }
+
+    fn start(self: &Arc<Self>) -> io::Result<Process> {
+        let mut command = Command::new(&self.command[0]);
+        command
+            .args(&self.command[1..])
+            .env_remove(COMMAND)
+            .process_group(0);
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+        let (input, output) = child
+            .stdin
+            .take()
+            .zip(child.stdout.take())
+            .ok_or(io::ErrorKind::BrokenPipe)?;
+        let (host, open) = (Arc::clone(self), Arc::new(Mutex::new(Some(BTreeMap::new()))));
+        let process = Process {
+            input: BufWriter::new(input),
+            open: Arc::clone(&open),
+            started: Instant::now(),
+            last_id: 0,
+        };
+        std::thread::spawn(move || host.watch(child, output, &open));
+        Ok(process)
+    }
+
+    /// Passes on the completions of a process, and when it ends, completes what it has left open.
+    fn watch(&self, mut child: Child, output: ChildStdout, open: &Open) {
+        let mut output = BufReader::new(output);
+        let result = relay(&mut output, open);
+        let _gone = kill_process_group(Pid::from_child(&child), Signal::KILL);
+        let status = child
+            .wait()
+            .map_or_else(|error| error.to_string(), tally_supervisor::describe_exit);
+        let response = match result {
+            Ok(()) => {
+                let message = format!("the driver has exited ({status})");
+                log(&message);
+                error("unknown", "DRIVER_EXITED", &message)
+            }
+            Err(why) => self.give_up(&why).to_owned(),
+        };
+        let callers = lock(open).take().unwrap_or_default();
+        for caller in callers.values() {
+            caller.respond(&response);
+        }
+    }
+
+    fn give_up(&self, why: &str) -> &str {
+        log(why);
+        self.broken.get_or_init(|| error("invalid", "-", why))
+    }
+}
+
+/// Returns when the output ends. A last line without a line break was cut off by the driver's exit.
+fn relay(output: &mut BufReader<ChildStdout>, open: &Open) -> Result<(), String> {
+    let (mut line, mut number) = (Vec::new(), 0_u64);
+    while output
+        .by_ref()
+        .take(MAX_LINE)
+        .read_until(b'\n', &mut line)
+        .is_ok()
+        && line.ends_with(b"\n")
+    {
+        number += 1;
+        let text = line.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&line).trim_ascii();
+        if !text.is_empty() {
+            // The line is passed on in full, so that secrets in it are recognised and masked.
+            complete(text, open).map_err(|why| {
+                format!(
+                    "line {number} of its output: {why}: {}",
+                    String::from_utf8_lossy(text)
+                )
+            })?;
+        }
+        line.clear();
+    }
+    if line.len() as u64 == MAX_LINE {
+        return Err(format!(
+            "line {} of its output is longer than {} MiB",
+            number + 1,
+            MAX_LINE >> 20
+        ));
+    }
+    Ok(())
+}
+
+fn complete(line: &[u8], open: &Open) -> Result<(), String> {
+    if line.contains(&0) {
+        return Err("not UTF-8".to_owned());
+    }
+    let completion: Completion<'_> = serde_json::from_slice(line).map_err(|error| {
+        let kind = if error.is_data() { "" } else { "not JSON, " };
+        format!("{kind}{error}").replace(" at line 1 column", " at column")
+    })?;
+    let response = completion.response()?;
+    let caller = lock(open).as_mut().and_then(|open| open.remove(&completion.id));
+    caller
+        .ok_or_else(|| format!("no open operation has the id {}", completion.id))?
+        .respond(&response);
+    Ok(())
+}
