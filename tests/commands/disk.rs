@@ -15,7 +15,7 @@ fn can_run(programs: &[&str]) -> bool {
 /// Redis hands every write to the kernel before it answers, so only a loss of power shows whether it syncs.
 #[test]
 fn redis_survives_a_loss_of_power_only_if_it_syncs() {
-    if !can_run(&["redis-server", "webdis"]) {
+    if !can_run(&["redis-server"]) {
         return;
     }
     let _turn = service_turn();

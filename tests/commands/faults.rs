@@ -31,8 +31,8 @@ fn etcd_latency_matches_the_injected_delay() {
 
 /// A fault between two programs affects the clients of the first.
 #[test]
-fn a_store_is_partitioned_from_its_frontend() {
-    if !are_there(&["redis-server", "webdis"]) {
+fn a_store_is_partitioned_from_its_replica() {
+    if !are_there(&["redis-server"]) {
         return;
     }
     let _turn = turn();

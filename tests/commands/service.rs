@@ -113,7 +113,7 @@ fn captured_ids_are_read_back() {
 /// Redis loses its data without a file, and keeps it with one that is synced at once. The same experiment shows both.
 #[test]
 fn redis_keeps_writes_only_with_an_append_only_file() {
-    if !are_there(&["redis-server", "webdis"]) {
+    if !are_there(&["redis-server"]) {
         return;
     }
     let _turn = service_turn();
@@ -123,12 +123,9 @@ fn redis_keeps_writes_only_with_an_append_only_file() {
     redis_kept_all(run(&sandbox, "redis/kill", &[("APPENDONLY", Path::new("yes"))]));
 }
 
-/// While Redis loads its file it refuses commands, and webdis passes that on with status 200. A request that meets this moment fails its
-/// check, and so the run; nothing may be lost all the same.
 pub(crate) fn redis_kept_all(done: Done) {
-    let met_loading = done.out.contains("`$.SET[0]` is false") || done.out.contains("later it was");
     assert!(done.out.contains("acknowledged, 0 lost, 0 wrong"), "{}", done.out);
-    done.expect_of_run(i32::from(met_loading));
+    done.expect_of_run(0);
 }
 
 /// The server and an experiment of the manual, with changes.

@@ -15,7 +15,8 @@ fn runs(script: &str, file: &str) -> bool {
 fn every_example_is_listed_and_run() {
     let index = read("examples/README.md");
     let mut experiments = files("examples/");
-    experiments.retain(|path| has_extension(path, "toml"));
+    // `examples/known-bugs/run` finds its experiments by itself.
+    experiments.retain(|path| has_extension(path, "toml") && !path.contains("/known-bugs/"));
     assert!(experiments.len() > 10, "{experiments:?}");
     for path in &experiments {
         let name = path.strip_prefix("examples/").unwrap();

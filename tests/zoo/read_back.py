@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures what it costs Tally to write to Redis and read every write back, and prints a Markdown table.
 
-Needs redis-server, webdis and an optimised build of Tally.
+Needs redis-server and an optimised build of Tally.
 Exits with 1 if a write was not read back, or Tally needed more than 256 MiB.
 """
 

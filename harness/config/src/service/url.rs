@@ -68,8 +68,8 @@ impl Url {
             Some("https" | "grpcs") => true,
             _ => {
                 return wrong(
-                    "the scheme must be http, https, grpc or grpcs",
-                    "an experiment file may also use `redis://`, `postgres://` or a `driver`",
+                    "the scheme is not supported",
+                    "use http, https, grpc or grpcs; in an experiment file also redis, rediss, postgres or a `driver`",
                 );
             }
         };
