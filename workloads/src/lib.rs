@@ -10,6 +10,7 @@ mod fingerprint;
 mod pattern;
 mod rate;
 mod rate_curve;
+mod stage;
 mod stream;
 
 pub use arrivals::Arrivals;
@@ -19,4 +20,5 @@ pub use fingerprint::{FINGERPRINTED, Fingerprint, fingerprint};
 pub use pattern::Pattern;
 pub use rate::Rate;
 pub use rate_curve::Span;
+pub use stage::{Stage, next_active};
 pub use stream::Stream;

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Rate;
+use crate::{Rate, Stage};
 
-/// How requests of one load arrive. All but `closed` are open loop: fixed before the run, whatever the target does.
+/// How requests of one load arrive. All but `closed` and `users` are open loop: fixed before the run, whatever the target does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "pattern", rename_all = "lowercase")]
 pub enum Pattern {
@@ -88,9 +88,28 @@ pub enum Pattern {
         /// Between a response and the next request of the same user.
         think: Duration,
     },
+    /// Evenly spaced, at a rate that follows stages.
+    Stages {
+        /// At least one.
+        stages: Vec<Stage<Rate>>,
+    },
+    /// Virtual users whose number follows stages.
+    Users {
+        /// At least one.
+        stages: Vec<Stage<u32>>,
+    },
 }
 
 impl Pattern {
+    /// The largest number of users; none for an open loop.
+    pub fn users(&self) -> Option<u32> {
+        match self {
+            Self::Closed { users, .. } => Some(*users),
+            Self::Users { stages } => stages.iter().map(|stage| stage.target).max(),
+            _ => None,
+        }
+    }
+
     /// Describes the pattern; `time` formats durations.
     pub fn describe(&self, time: fn(Duration) -> String) -> String {
         match self {
@@ -122,6 +141,13 @@ impl Pattern {
             Self::Trace { counts, bucket } => {
                 format!("a trace of {} buckets of {}", counts.len(), time(*bucket))
             }
+            Self::Stages { stages } => format!("up to {} in {} stage(s)", self.peak(), stages.len()),
+            Self::Users { stages } => format!(
+                "up to {} users in {} stage(s)",
+                self.users().unwrap_or(0),
+                stages.len()
+            ),
+            Self::Closed { users, think } if think.is_zero() => format!("{users} users"),
             Self::Closed { users, think } => format!("{users} users that think for {}", time(*think)),
         }
     }
@@ -129,7 +155,7 @@ impl Pattern {
     /// True if it never sends anything.
     pub fn is_silent(&self) -> bool {
         match self {
-            Self::Closed { users, .. } => *users == 0,
+            Self::Closed { .. } | Self::Users { .. } => self.users() == Some(0),
             Self::Burst { base, length, .. } if length.is_zero() => *base == Rate::default(),
             other => other.peak() == Rate::default(),
         }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tally_base::nanos;
 
+use crate::stage::lines;
 use crate::{Pattern, Rate, Stream};
 
 /// The two phases in which requests are sent.
@@ -83,7 +84,16 @@ pub(crate) fn pieces(pattern: &Pattern, span: Span, stream: &mut Stream) -> Vec<
             storm,
         } => mmpp(end, [(base, calm), (peak, storm)], stream),
         Pattern::Trace { ref counts, bucket } => trace(warmup, end, counts, nanos(bucket)),
-        Pattern::Closed { .. } => Vec::new(),
+        Pattern::Stages { ref stages } => {
+            let slope = |(start, stop, from, to)| Piece::Slope {
+                start,
+                end: end.min(stop),
+                from,
+                to,
+            };
+            lines(stages).map(slope).collect()
+        }
+        Pattern::Closed { .. } | Pattern::Users { .. } => Vec::new(),
     }
 }
 
@@ -204,7 +214,8 @@ impl Pattern {
                 let micro = most * 1_000_000_000_000_000 / bucket.as_nanos().max(1);
                 Rate::from_micro(u64::try_from(micro).unwrap_or(u64::MAX))
             }
-            Self::Closed { .. } => Rate::default(),
+            Self::Stages { ref stages } => stages.iter().map(|stage| stage.target).max().unwrap_or_default(),
+            Self::Closed { .. } | Self::Users { .. } => Rate::default(),
         }
     }
 
@@ -263,7 +274,14 @@ impl Pattern {
                     .saturating_add(within(cut, measure.as_nanos() % bucket))
                     .saturating_add(within(first, warmup.as_nanos()))
             }
-            Self::Closed { .. } => 0,
+            Self::Stages { ref stages } => {
+                let areas = lines(stages).map(|(start, end, from, to)| {
+                    let length = Duration::from_nanos(end.min(nanos(total)).saturating_sub(start));
+                    Rate::from_micro(u64::midpoint(from.micro(), to.micro())).requests_in(length)
+                });
+                areas.fold(0, u64::saturating_add)
+            }
+            Self::Closed { .. } | Self::Users { .. } => 0,
         }
     }
 }

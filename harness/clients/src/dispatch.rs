@@ -103,7 +103,7 @@ fn drive(shared: &Mutex<Sender<'_>>, watch: Option<&Watch>, inbox: &mut Inbox, c
         }
     };
     while !sender.is_over() {
-        if sender.control.stopped() || (sender.control.is_finishing() && sender.in_flight == 0) {
+        if sender.control.stopped() || (sender.is_finishing() && sender.in_flight == 0) {
             sender.abandon();
             break;
         }

@@ -4,7 +4,7 @@
 //! it from its own OS threads, whatever comes back, and reports for every request when it was due, sent and completed ([`Sent`]),
 //! and how well the schedule was kept ([`Report`]). Latency counts from the intended time, so a stalled server cannot hide its
 //! stall; lag is published beside it, so a stalled generator cannot blame the server. A wire protocol is a [`Codec`]. [`fetch`] and
-//! [`Client`] are for untimed requests.
+//! [`Client`] are for untimed requests. Requests that depend on responses come from a [`Script`].
 
 mod clock;
 mod codec;
@@ -27,11 +27,13 @@ mod response;
 mod retry;
 mod run;
 mod schedule;
+mod script;
 mod sender;
 mod sent;
 mod source;
 mod spin;
 mod standby;
+mod supply;
 mod tls;
 mod validity;
 
@@ -46,7 +48,8 @@ pub use pool::reserve_files;
 pub use realtime::realtime_allowed;
 pub use report::Report;
 pub use response::{BODY_LIMIT, BodyError, Response, decompress};
-pub use run::{LoadError, run, run_checked};
+pub use run::{LoadError, run, run_checked, run_script};
+pub use script::Script;
 pub use sent::{Exchange, Failure, SendError, Sent};
 pub use source::{RequestList, ScheduledRequest, Source};
 pub use tls::{Tls, TlsError, TlsFiles};

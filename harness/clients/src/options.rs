@@ -138,7 +138,7 @@ pub struct Options {
     /// A response may be this long, head and body as they are sent; a longer one is malformed.
     pub response_limit: usize,
     /// Whether the report lists every request. In a long run that costs more memory than everything else. Without it and `live`, the
-    /// requests that a closed loop has not begun when it [finishes](crate::Control::finish) are only counted.
+    /// requests that a closed loop has not begun when it is finished or stopped are only counted.
     pub keep: bool,
 }
 

@@ -37,6 +37,19 @@ pub(crate) struct Slot {
     end: u32,
 }
 
+impl Slot {
+    pub(crate) const fn new(sent: Sent) -> Self {
+        Self {
+            sent,
+            exposed: false,
+            continues: false,
+            queued: 0,
+            forwarded: false,
+            end: 0,
+        }
+    }
+}
+
 /// Consecutive requests of one thread's schedule.
 #[derive(Debug, Default)]
 struct Block {
@@ -58,12 +71,8 @@ impl Block {
     fn push(&mut self, sent: Sent, write: impl FnOnce(&mut Vec<u8>)) {
         write(&mut self.bytes);
         self.slots.push(Slot {
-            sent,
-            exposed: false,
-            continues: false,
-            queued: 0,
-            forwarded: false,
             end: self.bytes.len() as u32,
+            ..Slot::new(sent)
         });
         self.open += 1;
     }
@@ -95,8 +104,8 @@ pub(crate) struct ClaimedRequests {
 impl ClaimedRequests {
     /// A supply of `len` requests.
     fn new(ready: Receiver<Block>, used: SyncSender<Block>, len: u32, block_len: usize) -> Self {
-        // Room for every block there will be, so that taking one never allocates.
-        let blocks = (len as usize).div_ceil(block_len);
+        // Room for the blocks of half a million unresolved requests, so that taking one does not allocate.
+        let blocks = (len as usize).div_ceil(block_len).min(1_024);
         Self {
             ready,
             used,

@@ -60,6 +60,9 @@ pub struct Report {
     pub unanswered: u64,
     /// Achieved over intended rate of first sends, minus one; zero for fewer than two requests.
     pub rate_error: f64,
+    /// Whether a [`crate::Script`] ended the run, so that no requests are left over.
+    #[serde(default)]
+    pub scripted: bool,
     /// Whether every sending thread ran as `SCHED_FIFO`.
     pub realtime: bool,
     /// User and system time of the sending threads, those that stand by included.
@@ -94,6 +97,7 @@ impl Default for Report {
             unanswered: 0,
             malformed_reason: None,
             rate_error: 0.0,
+            scripted: false,
             realtime: false,
             cpu_seconds: 0.0,
             crowded: Duration::ZERO,

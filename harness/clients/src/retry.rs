@@ -13,7 +13,7 @@ pub(crate) struct Retries {
 }
 
 impl Retries {
-    /// Room for `capacity` requests, so that adding one never allocates.
+    /// Room for `capacity` requests, before adding one allocates.
     pub(crate) fn new(capacity: usize, seed: u64) -> Self {
         Self {
             queue: BinaryHeap::with_capacity(capacity),

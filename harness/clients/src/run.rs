@@ -9,12 +9,14 @@ use crate::control::Control;
 use crate::delivery::{Check, delivery};
 use crate::dispatch::dispatch;
 use crate::options::{Loop, Options};
-use crate::prefetch::prefetch;
+use crate::prefetch::{Collected, prefetch};
 use crate::report::Report;
+use crate::script::Script;
 use crate::sender::{Sender, SenderChannels};
 use crate::sent::Exchange;
 use crate::source::Source;
-use crate::tls::handshake::handshakes;
+use crate::supply::Supply;
+use crate::tls::handshake::{Handshakes, handshakes};
 
 /// Why a run could not start. Nothing was sent.
 #[derive(Debug, Error)]
@@ -73,13 +75,62 @@ pub fn run_checked(
     send(options, source, control, Some(&check))
 }
 
+/// Runs `script` on one sending thread until it ends or is stopped. In a closed [`Options::mode`], waiting for the rate limit is
+/// think time; in an open one it is lag.
+///
+/// # Errors
+/// See [`LoadError`].
+pub fn run_script(
+    options: &Options,
+    script: &mut dyn Script,
+    control: &Control,
+) -> Result<Report, LoadError> {
+    validate(options, 0)?;
+    thread::scope(|scope| {
+        let channels = SenderChannels {
+            delivery: None,
+            handshakes: start_handshakes(scope, options, 0)?,
+        };
+        let send = move || {
+            dispatch(
+                Sender::new(options, control, Supply::scripted(script), channels)?,
+                0,
+            )
+        };
+        let sending = thread::Builder::new()
+            .name("tally-send-0".to_owned())
+            .spawn_scoped(scope, send)?;
+        let counters = sending.join().map_err(|_| LoadError::Panicked)??;
+        Ok(Report {
+            scripted: true,
+            ..Report::merge(vec![(counters, Collected::default())])
+        })
+    })
+}
+
+/// Starts the thread for TLS handshakes, if the endpoint needs one. It ends when the sending thread does.
+fn start_handshakes<'scope>(
+    scope: &'scope thread::Scope<'scope, '_>,
+    options: &'scope Options,
+    index: usize,
+) -> io::Result<Option<Handshakes>> {
+    let Some(security) = options.endpoint.tls() else {
+        return Ok(None);
+    };
+    let (handshakes, worker) = handshakes(security, options.retry.attempt_timeout, options.connections_max)?;
+    thread::Builder::new()
+        .name(format!("tally-tls-{index}"))
+        .spawn_scoped(scope, move || worker.run())?;
+    Ok(Some(handshakes))
+}
+
 fn send(
     options: &Options,
     source: &dyn Source,
     control: &Control,
     check: Option<&Check<'_>>,
 ) -> Result<Report, LoadError> {
-    validate(options, source)?;
+    validate(options, source.len())?;
     let threads = match options.mode {
         Loop::Open => options.threads.clamp(1, source.len().max(1)),
         Loop::Closed { .. } => 1,
@@ -99,23 +150,11 @@ fn send(
                     .inspect_err(|_| control.stop())
             });
             let checking = checking.transpose()?;
-            let handshakes = match options.endpoint.tls() {
-                None => None,
-                Some(security) => {
-                    let timeout = options.retry.attempt_timeout;
-                    let (handshakes, worker) = handshakes(security, timeout, options.connections_max)
-                        .inspect_err(|_| control.stop())?;
-                    // Ends when the sending thread does.
-                    spawn(format!("tally-tls-{index}"))
-                        .spawn_scoped(scope, move || worker.run())
-                        .inspect_err(|_| control.stop())?;
-                    Some(handshakes)
-                }
-            };
+            let handshakes = start_handshakes(scope, options, index).inspect_err(|_| control.stop())?;
             let channels = SenderChannels { delivery, handshakes };
             // Built on its own thread, which thereby also touches all memory it will use.
             let send = move || {
-                Sender::new(options, control, supply, channels)
+                Sender::new(options, control, Supply::planned(supply, options.mode), channels)
                     .and_then(|sender| dispatch(sender, index))
                     .inspect_err(|_| control.stop())
             };
@@ -135,7 +174,7 @@ fn send(
     })
 }
 
-fn validate(options: &Options, source: &dyn Source) -> Result<(), LoadError> {
+fn validate(options: &Options, requests: usize) -> Result<(), LoadError> {
     let wrong = |option, problem, remedy| {
         Err(LoadError::Option {
             option,
@@ -155,7 +194,7 @@ fn validate(options: &Options, source: &dyn Source) -> Result<(), LoadError> {
     if options.retry.attempts == 0 {
         return wrong("retry.attempts", "no attempt is allowed", "give 1 for no retries");
     }
-    if u32::try_from(source.len()).is_err() {
+    if u32::try_from(requests).is_err() {
         return wrong("requests", "more than 2^32 requests", "split the run");
     }
     Ok(())

@@ -1,6 +1,6 @@
 //! The state machine of a sending thread, which [`crate::dispatch`] drives: when to send, when to read, and how each attempt ends.
 //!
-//! It never looks at a response to decide when to send. Reading stops while a send is near, so a response cannot delay a request.
+//! Its [`Supply`] says what is due. Reading stops while a send is near, so a response cannot delay a request.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -21,13 +21,12 @@ use crate::inbox::Inbox;
 use crate::limits::Priority;
 use crate::options::{Loop, Options};
 use crate::pool::{Choice, Pool};
-use crate::prefetch::ClaimedRequests;
 use crate::report::Counters;
 use crate::response::Response;
 use crate::retry::Retries;
-use crate::schedule::Schedule;
 use crate::sent::{Failure, SendError};
 use crate::spin::Window;
+use crate::supply::Supply;
 use crate::tls::handshake::{HANDSHAKE_DONE, Handshakes};
 use crate::{realtime, redirect, tls};
 
@@ -53,6 +52,8 @@ const KEEP_ALIVE: u64 = 900_000_000;
 const RESET_DELAY: u64 = 250_000_000;
 /// The most free retries of one request: a server that closes this many connections in a row is not just closing idle ones.
 const MAX_RESENDS: u16 = 16;
+/// This many requests can wait for a retry before the sending thread has to allocate.
+const RETRIES: usize = 1 << 16;
 
 /// How a sending thread waits until it is needed again. Waiting does not need the lock on the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,11 +84,9 @@ pub(crate) struct Sender<'a> {
     pub(crate) options: &'a Options,
     pub(crate) control: &'a Control,
     pub(crate) clock: Clock,
-    supply: ClaimedRequests,
-    unresolved: u32,
+    supply: Supply<'a>,
     /// Requests that are started and not resolved.
     pub(crate) in_flight: u32,
-    schedule: Schedule,
     retries: Retries,
     /// The requests that are sent in place of redirected ones, and how many redirects led to each.
     redirects: BTreeMap<u32, (Vec<u8>, u8)>,
@@ -125,7 +124,7 @@ impl<'a> Sender<'a> {
     pub(crate) fn new(
         options: &'a Options,
         control: &'a Control,
-        mut supply: ClaimedRequests,
+        supply: Supply<'a>,
         channels: SenderChannels,
     ) -> io::Result<Self> {
         let pool = Pool::new(options, options.limits.quota(control), channels.handshakes)?;
@@ -134,16 +133,8 @@ impl<'a> Sender<'a> {
             options,
             control,
             clock: Clock::starting_at(options.start),
-            unresolved: supply.len(),
             in_flight: 0,
-            schedule: {
-                // Waits until the first requests are prepared, so that they are ready before the start.
-                if supply.len() > 0 {
-                    supply.ensure(0);
-                }
-                Schedule::new(&mut supply, options.mode)
-            },
-            retries: Retries::new(supply.len() as usize, options.seed),
+            retries: Retries::new(RETRIES, options.seed),
             redirects: BTreeMap::new(),
             supply,
             pool,
@@ -187,7 +178,12 @@ impl<'a> Sender<'a> {
 
     /// Whether every request is resolved and none is to come.
     pub(crate) fn is_over(&self) -> bool {
-        self.schedule.finished() && self.unresolved == 0
+        self.supply.is_over()
+    }
+
+    /// Whether no new request may be started. A script decides for itself when it ends.
+    pub(crate) fn is_finishing(&self) -> bool {
+        self.control.is_finishing() && !self.supply.is_scripted()
     }
 
     /// When the next request is to be sent, if one is known and a connection is to be had for it.
@@ -257,7 +253,7 @@ impl<'a> Sender<'a> {
         let sends = [
             due.map(|due| due - spin),
             self.next_follow_up().filter(|_| self.can_send()),
-            self.schedule.earliest_expiry(),
+            self.supply.earliest_expiry(),
         ];
         let send = sends.into_iter().flatten().min().unwrap_or(u64::MAX);
         if now < chore && chore + COARSE < send {
@@ -292,7 +288,7 @@ impl<'a> Sender<'a> {
         let has_time = due.is_none_or(|due| due > now + SPARE_GAP);
         let calm = self.last_refused == 0 || now > self.last_refused + SPARE_HOLDOFF;
         let wanted = SPARE.min(self.options.connections_min);
-        if !(has_time && calm && self.pool.may_grow()) || self.schedule.finished() {
+        if !(has_time && calm && self.pool.may_grow()) || self.supply.finished() {
             return;
         }
         let enough = self.pool.room() >= wanted || self.pool.connecting >= wanted;
@@ -327,7 +323,9 @@ impl<'a> Sender<'a> {
         self.control.take(&mut results);
         let now = self.clock.now();
         for id in results.drain(..) {
-            self.schedule.on_result(&mut self.supply, id, now);
+            if let Supply::Planned(planned) = &mut self.supply {
+                planned.schedule.on_result(&mut planned.requests, id, now);
+            }
         }
         self.results = results;
     }
@@ -341,10 +339,11 @@ impl<'a> Sender<'a> {
             self.sweep(now);
             self.share_cpu(now);
         }
-        if let Some(expiry) = self.schedule.earliest_expiry()
+        if let Some(expiry) = self.supply.earliest_expiry()
             && expiry <= now
+            && let Supply::Planned(planned) = &mut self.supply
         {
-            self.counters.report.unanswered += self.schedule.expire(&mut self.supply, now);
+            self.counters.report.unanswered += planned.schedule.expire(&mut planned.requests, now);
         }
         let nap = self
             .window
@@ -375,8 +374,10 @@ impl<'a> Sender<'a> {
     /// Hands over what is left, and returns the counts. This may block, so call it only after sending has ended.
     pub(crate) fn close(mut self) -> Counters {
         self.counters.report.elapsed = Duration::from_nanos(self.clock.now());
-        self.counters.report.stalled = self.supply.stalled;
-        self.supply.close();
+        if let Supply::Planned(planned) = self.supply {
+            self.counters.report.stalled = planned.requests.stalled;
+            planned.requests.close();
+        }
         if let Some(delivery) = self.delivery {
             delivery.close();
         }
@@ -388,10 +389,10 @@ impl<'a> Sender<'a> {
 impl Sender<'_> {
     /// The time and number of the next request of the schedule. In a closed loop, waiting for the rate limit is think time.
     fn next_request(&mut self) -> Option<(u64, u32)> {
-        if self.control.is_finishing() {
+        if self.is_finishing() {
             return None;
         }
-        let (due, id) = self.schedule.peek(&mut self.supply)?;
+        let (due, id) = self.supply.peek()?;
         Some((due.max(self.users_held_until), id))
     }
 
@@ -439,7 +440,7 @@ impl Sender<'_> {
             };
             self.supply.slot_mut(id).sent.intended_ns = due;
             if now > self.deadline(id) {
-                self.schedule.pop();
+                self.supply.pop(id);
                 self.give_up(id, Failure::NoConnection, now);
                 continue;
             }
@@ -450,6 +451,11 @@ impl Sender<'_> {
                     self.counters.mark_throttled(id);
                     break;
                 }
+            } else if self.supply.is_scripted() && self.ready_at(Priority::FollowUp) > now {
+                // Only the arrivals of a script are known to be within the limit. The wait is lag.
+                (self.next_batch, self.blocked_since) = (self.ready_at(Priority::FollowUp), None);
+                self.counters.mark_throttled(id);
+                break;
             }
             if !self.can_deliver() {
                 self.blocked_since = None;
@@ -461,7 +467,7 @@ impl Sender<'_> {
                 self.counters.mark_starved(id);
                 break;
             };
-            self.schedule.pop();
+            self.supply.pop(id);
             sent += 1;
             self.counters.report.cold += u64::from(matches!(choice, Choice::New(_)));
             // Under a limit that the user chose, a request counts as sent from when it began to wait for a connection.
@@ -653,7 +659,7 @@ impl Sender<'_> {
     /// The bytes of a request that is not resolved.
     fn bytes<'b>(
         options: &'b Options,
-        supply: &'b ClaimedRequests,
+        supply: &'b Supply<'_>,
         redirects: &'b BTreeMap<u32, (Vec<u8>, u8)>,
         id: u32,
     ) -> &'b [u8] {
@@ -667,14 +673,24 @@ impl Sender<'_> {
     /// Encodes the newest request of a connection, and sends it unless more of the same burst may follow there.
     fn encode(&mut self, slot: u32, now: u64) {
         let connection = &mut self.pool.slots[slot as usize];
-        if let Some(id) = connection.in_flight.back().map(|request| request.id)
-            && let Err(reason) =
-                connection.encode(Self::bytes(self.options, &self.supply, &self.redirects, id))
-        {
-            connection.in_flight.pop_back();
-            let failure = self.reject(reason);
-            if id != UNSCHEDULED {
-                self.attempt_failed(id, failure);
+        if let Some(id) = connection.in_flight.back().map(|request| request.id) {
+            let encoded = match Self::bytes(self.options, &self.supply, &self.redirects, id) {
+                [] => Err("the request cannot be built from its values"),
+                bytes => connection.encode(bytes).map(|()| bytes.len() as u32),
+            };
+            match encoded {
+                Ok(_) if id == UNSCHEDULED => {}
+                Ok(length) => {
+                    let sent = &mut self.supply.slot_mut(id).sent.bytes_sent;
+                    *sent = sent.saturating_add(length);
+                }
+                Err(reason) => {
+                    connection.in_flight.pop_back();
+                    let failure = self.reject(reason);
+                    if id != UNSCHEDULED {
+                        self.attempt_failed(id, failure);
+                    }
+                }
             }
         }
         if self.unflushed != Some(slot) {
@@ -956,6 +972,8 @@ impl Sender<'_> {
 impl Sender<'_> {
     /// A complete response came; it resolves the request unless it is a redirect to follow, or asks for a retry that the policy allows.
     fn on_response(&mut self, id: u32, message: Message, bytes: &[u8], first_byte: u64, now: u64) {
+        let received = &mut self.supply.slot_mut(id).sent.bytes_received;
+        *received = received.saturating_add((message.end - message.start) as u32);
         if self.follow_redirect(id, &message, bytes).is_some() {
             return self.retries.push(now, id);
         }
@@ -1000,12 +1018,16 @@ impl Sender<'_> {
             .headers()
             .find(|(name, _)| name.eq_ignore_ascii_case("location"))?;
         let request = Self::bytes(self.options, &self.supply, &self.redirects, id);
-        let next = redirect::follow(
+        let mut next = redirect::follow(
             request,
             message.status,
             location,
             self.options.endpoint.security.is_some(),
         )?;
+        let request = self.supply.is_scripted().then(|| request.to_vec());
+        if let (Supply::Scripted(scripted), Some(request)) = (&mut self.supply, request) {
+            scripted.script.on_redirect(id, &request, &response, &mut next);
+        }
         self.redirects.insert(id, (next, times + 1));
         // A redirect shows that the server has processed the original request.
         let slot = self.supply.slot_mut(id);
@@ -1077,29 +1099,29 @@ impl Sender<'_> {
         }
         let options = self.options;
         if options.mode != Loop::Open
-            && self.control.is_finishing()
             && !options.keep
             && options.live.is_none()
+            && let Supply::Planned(planned) = &mut self.supply
         {
-            let skipped = self.schedule.skip_rest();
-            self.unresolved -= skipped;
+            let skipped = planned.schedule.skip_rest();
+            planned.unresolved -= skipped;
             self.counters.report.dropped += u64::from(skipped);
         }
         while let Some(id) = self.retries.pop() {
             self.give_up_waiting(id, Failure::Stopped, now);
         }
-        while let Some(id) = self.schedule.abandon() {
-            self.supply.ensure(id);
+        while let Supply::Planned(planned) = &mut self.supply
+            && let Some(id) = planned.schedule.abandon()
+        {
+            planned.requests.ensure(id);
             self.give_up(id, Failure::Stopped, now);
         }
     }
 
     fn resolve(&mut self, id: u32, response: Option<(Message, &[u8])>, now: u64) {
-        self.unresolved -= 1;
         let until = self.deadline(id);
         let is_queued = self.options.queues && self.blocked_since.is_some();
         let slot = self.supply.slot_mut(id);
-        let ticket = slot.sent.id;
         self.in_flight -= u32::from(slot.sent.attempts > 0);
         self.counters.resolved(&slot.sent, is_queued);
         if let Some(live) = &self.options.live {
@@ -1108,9 +1130,8 @@ impl Sender<'_> {
         if let Some(delivery) = &mut self.delivery {
             delivery.resolved(&slot.sent, response, now);
         }
-        self.redirects.remove(&id);
-        self.supply.resolved(id);
-        self.schedule.resolved(&mut self.supply, ticket, until, now);
+        let last = self.redirects.remove(&id).map(|(bytes, _)| bytes);
+        self.supply.resolved(id, last.as_deref(), response, until, now);
     }
 
     fn deadline(&self, id: u32) -> u64 {

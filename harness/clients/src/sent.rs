@@ -81,6 +81,12 @@ pub struct Sent {
     /// count against the retry policy.
     #[serde(default)]
     pub resent: u16,
+    /// The size of the request, summed over attempts and redirects. HTTP/2 headers count as in HTTP/1.1, and TLS is left out.
+    #[serde(default)]
+    pub bytes_sent: u32,
+    /// The same for its complete responses.
+    #[serde(default)]
+    pub bytes_received: u32,
 }
 
 impl Sent {
@@ -116,6 +122,8 @@ impl Sent {
             failure: None,
             indeterminate: false,
             resent: 0,
+            bytes_sent: 0,
+            bytes_received: 0,
         }
     }
 }

@@ -32,16 +32,19 @@ impl Plan {
         };
         for (index, load) in (0..).zip(&experiment.loads) {
             let before = plan.schedule.len();
-            match load.pattern {
-                Pattern::Closed { users, think } => plan.closed.push(ClosedLoad {
+            match load.pattern.users() {
+                Some(users) => plan.closed.push(ClosedLoad {
                     load: index,
                     name: load.name.clone(),
                     seed: experiment.seed,
                     users,
-                    think: nanos(think),
+                    think: match load.pattern {
+                        Pattern::Closed { think, .. } => nanos(think),
+                        _ => 0,
+                    },
                     extension: load.extension.clone(),
                 }),
-                _ => add_requests(experiment, index, load, format, &mut plan.schedule),
+                None => add_requests(experiment, index, load, format, &mut plan.schedule),
             }
             plan.loads.push(PlannedLoad {
                 name: load.name.clone(),
@@ -68,6 +71,9 @@ impl Plan {
         }
         for load in &self.closed {
             fingerprint.add_fact("closed", &format!("{} {} {}", load.name, load.users, load.think));
+            if let Pattern::Users { stages } = &self.loads[load.load as usize].pattern {
+                fingerprint.add_fact("stages", &serde_json::json!(stages).to_string());
+            }
             for user in 0..load.users.min(first as u32) {
                 let payloads = match format.plugin {
                     Some(plugin) => plugin.user_payloads(load, user),

@@ -88,7 +88,9 @@ fn write(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut String
     writeln!(out, "\nRequests of one trial")?;
     for (planned, sends) in plan.loads.iter().zip(&target.loads) {
         let count = match planned.pattern {
-            Pattern::Closed { .. } => format!("closed loop, at most {}", target.max_closed),
+            Pattern::Closed { .. } | Pattern::Users { .. } => {
+                format!("closed loop, at most {}", target.max_closed)
+            }
             _ => format!("{} requests", planned.requests),
         };
         writeln!(

@@ -47,7 +47,7 @@ pub use keys::{
     Addition, CustomKind, DAY, Field, Flat, FromValue, HOUR, Key, Kind, Reader, Section, Table, Word,
     defaults, join, optional, required,
 };
-pub use load::Load;
+pub use load::{Load, MAX_USERS, Think};
 pub use plan::{ClosedLoad, MAX_CLOSED_SERVICE, MAX_REQUESTS, Plan, PlannedLoad};
 pub use read::{MAX_FILE_BYTES, parse, parse_variant, parse_with};
 pub use schedule::{Payload, PlannedRequest, Schedule};

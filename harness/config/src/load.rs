@@ -1,5 +1,8 @@
 //! `[[load]]`: when requests are sent. Each pattern has its own keys and refuses those of the others.
 
+mod stages;
+mod think;
+
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -9,6 +12,11 @@ use crate::diagnose::{Diagnostics, quoted};
 use crate::keys::{DAY, Flat, Kind, Table};
 use crate::service::RequestKeys;
 use crate::{Extension, choices, keys};
+use stages::StageKeys;
+pub use think::Think;
+
+/// The most virtual users of a load.
+pub const MAX_USERS: u32 = 100_000;
 
 /// A stream of requests. For a service, [`crate::Service::loads`] says what they are.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,14 +36,19 @@ keys! {
     pub(crate) struct LoadKeys in "[[load]]" {
         /// The name of the load. Its random numbers depend on it.
         name: Option<String> = Kind::Name, required;
-        /// The arrival pattern of the requests.
-        pattern: Option<PatternKind>, required;
+        /// The arrival pattern of the requests, or of a scenario's iterations. Default: `constant` with `rate`, `closed` with `users`.
+        pattern: Option<PatternKind>;
         /// The parameters of the pattern.
         parameters: Flat<PatternKeys>;
+        /// Instead of `pattern`: linear ramps of users or of the rate, from the start of the warm-up. The last value holds until the end.
+        stages: Vec<Table<StageKeys>>;
+        /// The pause between a response and the same user's next request: `1s`, or `1s..3s` for a random one. Default: none.
+        think: Option<Think>;
         /// The requests to a service.
         requests: Flat<RequestKeys>;
     }
     @instead {
+        "vus" => "use `users`",
         "rps" => "use `rate`: `rate = \"50/s\"`",
         "url" | "path" | "method" => ONE_LINE,
         "json" => "use `body`: `body = '{\"key\": \"{{ id }}\"}'`",
@@ -68,15 +81,13 @@ keys! {
         /// burst: the duration of the burst.
         length as "for": Option<Duration> = Kind::duration(1, DAY);
         /// closed: the number of virtual users.
-        users: Option<u32> = Kind::integer(1, 10_000);
-        /// closed: the think time between a response and the same user's next request.
-        think: Option<Duration> = Kind::duration(0, DAY), default "0s";
+        users: Option<u32> = Kind::integer(1, MAX_USERS as i64);
     }
 }
 
 /// Declares the patterns: each is a variant of [`Pattern`], whose fields are those of the same name in [`PatternKeys`].
 macro_rules! patterns {
-    ($($(#[doc = $help:literal])+ $variant:ident = $name:literal { $($field:ident $(as $key:literal)?),+ })+) => {
+    ($($(#[doc = $help:literal])+ $variant:ident = $name:literal { $($field:ident $(as $key:literal)?),+ $(; $other:ident)? })+) => {
         choices! {
             pub(crate) enum PatternKind { $($(#[doc = $help])+ $variant = $name,)+ }
         }
@@ -89,7 +100,7 @@ macro_rules! patterns {
             }
 
             fn build(self, keys: &PatternKeys) -> Option<Pattern> {
-                Some(match self { $(Self::$variant => Pattern::$variant { $($field: Option::clone(&keys.$field)?),+ },)+ })
+                Some(match self { $(Self::$variant => Pattern::$variant { $($field: Option::clone(&keys.$field)?,)+ $($other: Default::default())? },)+ })
             }
         }
     };
@@ -115,13 +126,70 @@ patterns! {
     /// Replays a recorded trace: `counts` requests in consecutive buckets.
     Trace = "trace" { counts, bucket }
     /// Closed loop: each of `users` sends a request, waits for the response, thinks and repeats. A slow service gets less load.
-    Closed = "closed" { users, think }
+    Closed = "closed" { users; think }
 }
 
-/// Reads the pattern of a load.
-pub(crate) fn pattern(table: &Table<LoadKeys>, diagnostics: &mut Diagnostics) -> Option<Pattern> {
+/// Reads the pattern of a load, and its think time unless the pattern holds that.
+pub(crate) fn pattern(
+    table: &Table<LoadKeys>,
+    is_service: bool,
+    diagnostics: &mut Diagnostics,
+) -> Option<(Pattern, Option<Think>)> {
     let before = diagnostics.count();
-    let kind = table.keys.pattern?;
+    let (mut pattern, key) = if table.has("stages") {
+        let help = "`stages` set the users or the rate: remove it";
+        table.refuse(&["pattern"], help, diagnostics);
+        table.refuse_all(PatternKeys::SECTION, help, diagnostics);
+        (stages::read(table, diagnostics)?, "stages")
+    } else {
+        named_pattern(table, diagnostics)?
+    };
+    let mut think = table.keys.think;
+    if let Pattern::Closed { think: fixed, .. } = &mut pattern
+        && let Some(given) = think.take_if(|think| think.min == think.max)
+    {
+        *fixed = given.min;
+    }
+    if pattern.users().is_none() && !table.has("steps") {
+        table.no_effect(
+            &["think"],
+            "on single requests at a rate",
+            "remove it; it needs `users` or `steps`",
+            diagnostics,
+        );
+    } else if !is_service && (think.is_some() || key == "stages") {
+        let key = if key == "stages" { key } else { "think" };
+        table.refuse(
+            &[key],
+            "stages of users and random think times need a service: add `[target]`",
+            diagnostics,
+        );
+    }
+    if diagnostics.count() == before && pattern.is_silent() {
+        table
+            .invalid(key, "F0205", "this load never sends anything", diagnostics)
+            .label("no requests")
+            .help("write a rate above 0");
+    }
+    (diagnostics.count() == before).then_some((pattern, think))
+}
+
+/// Reads `pattern` and its parameters. Also returns the key that sets its rate.
+fn named_pattern(table: &Table<LoadKeys>, diagnostics: &mut Diagnostics) -> Option<(Pattern, &'static str)> {
+    let kind = if table.has("pattern") {
+        table.keys.pattern?
+    } else if table.has("rate") {
+        PatternKind::Constant
+    } else if table.has("users") {
+        PatternKind::Closed
+    } else {
+        table.lacks(
+            "[[load]] does not say how much to send",
+            "add `rate = \"50/s\"`, `users = 10`, `stages` or a `pattern`",
+            diagnostics,
+        );
+        return None;
+    };
     let (own, context) = (kind.keys(), format!("for `pattern = \"{}\"`", kind.name()));
     for key in PatternKeys::SECTION.keys {
         let name = key.name;
@@ -139,13 +207,5 @@ pub(crate) fn pattern(table: &Table<LoadKeys>, diagnostics: &mut Diagnostics) ->
             table.lacks(format!("`{name}` is missing {context}"), help, diagnostics);
         }
     }
-    let pattern = kind.build(&table.keys.parameters.0)?;
-    if diagnostics.count() == before && pattern.is_silent() {
-        let key = own[own.len().min(2) - 1];
-        table
-            .invalid(key, "F0205", "this load never sends anything", diagnostics)
-            .label("no requests")
-            .help("write a rate above 0");
-    }
-    (diagnostics.count() == before).then_some(pattern)
+    Some((kind.build(&table.keys.parameters.0)?, own[own.len().min(2) - 1]))
 }

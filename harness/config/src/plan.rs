@@ -11,8 +11,8 @@ use crate::{Extension, Phases, Schedule};
 
 /// The most requests of one trial.
 pub const MAX_REQUESTS: u64 = 5_000_000;
-/// The most requests of one closed-loop load on a service, for all its users together. A trial that uses them up is inconclusive.
-pub const MAX_CLOSED_SERVICE: u32 = 1_000_000;
+/// The most requests of the closed loads and scenarios of a service, which share them equally: 55 hours at 20,000 a second.
+pub const MAX_CLOSED_SERVICE: u32 = 4_000_000_000;
 
 /// The plan of a trial. All times are nanoseconds since its start.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -7,6 +7,7 @@ mod route;
 mod runtime;
 mod target;
 mod url;
+pub(crate) mod variables;
 mod workload;
 
 use std::collections::BTreeSet;

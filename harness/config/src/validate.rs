@@ -46,6 +46,7 @@ pub(crate) fn check(
         diagnostics,
     );
     bursts(experiment, places, diagnostics);
+    stages(experiment, places, diagnostics);
     if let Some(target) = format.fault_target(experiment.service()) {
         faults::check(experiment, target, &places.faults, diagnostics);
     }
@@ -95,6 +96,31 @@ fn bursts(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostic
     }
 }
 
+fn stages(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
+    let phases = experiment.phases;
+    for (load, place) in experiment.loads.iter().zip(&places.loads) {
+        let length: Duration = match &load.pattern {
+            Pattern::Stages { stages } => stages.iter().map(|stage| stage.length).sum(),
+            Pattern::Users { stages } => stages.iter().map(|stage| stage.length).sum(),
+            _ => continue,
+        };
+        let needed = length.saturating_sub(phases.warmup);
+        if needed > phases.measure {
+            let message = format!(
+                "the stages take {}, and end after the measure phase",
+                format_duration(length)
+            );
+            place
+                .invalid("stages", "F0604", message, diagnostics)
+                .label("cut off")
+                .help(format!(
+                    "write `measure = \"{}\"` in `phases`",
+                    format_duration(needed)
+                ));
+        }
+    }
+}
+
 fn amount(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
     let phases = experiment.phases;
     let of = |pattern: &Pattern| pattern.expected_requests(phases.warmup, phases.measure);
@@ -133,11 +159,7 @@ fn statistics(experiment: &Experiment, places: &Places, diagnostics: &mut Diagno
                 "a 95 % interval needs at least {FEWEST_TRIALS}: write `trials = 10`"
             ));
     }
-    if experiment
-        .loads
-        .iter()
-        .any(|load| matches!(load.pattern, Pattern::Closed { .. }))
-    {
+    if experiment.loads.iter().any(|load| load.pattern.users().is_some()) {
         return;
     }
     let requests: u64 = experiment

@@ -60,8 +60,7 @@ fn measure(is_measured: bool) {
     let values = |n| Values {
         id: ID,
         n,
-        row: &[],
-        captured: "",
+        ..Values::NONE
     };
     let json = format!(r#"{{"key":"{ID}","amount":"600","user":"somebody"}}"#);
 

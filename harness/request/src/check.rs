@@ -11,15 +11,18 @@ use std::time::Duration;
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 
+use crate::cell::Cell;
 use crate::command::Syntax;
 use crate::error::ParseError;
 use crate::number::Number;
 use crate::path::Path;
 use crate::response::ResponseView;
 use crate::schema::Call;
-use crate::scope::{Bound, Name, Scope, Values};
+use crate::scope::{Bound, Name, Scope, Values, candidates, unknown};
 use crate::status::Status;
 use vacuity::Statuses;
+
+pub(crate) use parse::is_keyword;
 
 /// A parsed condition.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -104,7 +107,13 @@ impl Check {
 
     fn read(text: &str, statuses: Statuses) -> Result<Self, ParseError> {
         let root = parse::parse(text)?;
-        vacuity::check(&root, text, statuses)?;
+        // `statu == 200` does not depend on the response, but its mistake is the name.
+        let misspelled = || {
+            root.unknown_variables(&[])
+                .into_iter()
+                .find(|error| error.help.starts_with("did"))
+        };
+        vacuity::check(&root, text, statuses).map_err(|error| misspelled().unwrap_or(error))?;
         Ok(Self {
             text: text.to_owned(),
             root,
@@ -116,7 +125,17 @@ impl Check {
         &self.text
     }
 
-    /// Whether it demands that something equals `id` or `n`, so that one response can satisfy it for one request only.
+    /// The names in it.
+    pub fn names(&self) -> Vec<Name> {
+        self.root.names().into_iter().map(|(name, _)| name).collect()
+    }
+
+    /// An error for each variable in it that is not among `known`.
+    pub fn unknown_variables(&self, known: &[String]) -> Vec<ParseError> {
+        self.root.unknown_variables(known)
+    }
+
+    /// Whether it demands that something equals `id`, `n` or a variable, so that one response can satisfy it for one request only.
     pub fn singles_out_a_request(&self) -> bool {
         self.root.singles_out_a_request()
     }
@@ -188,6 +207,14 @@ impl BoundCheck {
         Ok(value.map(|value| value.text().into_owned()))
     }
 
+    /// Like [`Self::extract`], but keeps the value's JSON type, and `TEXT matches PATTERN` yields the pattern's first group.
+    ///
+    /// # Errors
+    /// As for [`Self::extract`].
+    pub fn capture(&self, view: &ResponseView<'_>, values: &Values<'_>) -> Result<Option<Cell>, String> {
+        evaluate::capture(&self.root, view, values)
+    }
+
     /// Evaluates an expression without a comparison as a number: `json('$.total')`, `count('$.items')`.
     ///
     /// # Errors
@@ -249,6 +276,8 @@ enum Node<N> {
     Size,
     Took,
     Header(String),
+    /// The first group of a match in the body.
+    Regex(Regex),
     Json(Path),
     Count(Path),
     Base64(Box<Self>),
@@ -279,12 +308,33 @@ impl<N> Node<N> {
 }
 
 impl Node<Name> {
+    /// Its names, each with its position.
+    fn names(&self) -> Vec<(Name, usize)> {
+        let mut names = Vec::new();
+        self.any(&mut |node| {
+            if let Self::Name { name, start, .. } = node {
+                names.push((name.clone(), *start));
+            }
+            false
+        });
+        names
+    }
+
+    fn unknown_variables(&self, known: &[String]) -> Vec<ParseError> {
+        let others = candidates(known, &[&parse::NAMES[..], &parse::FUNCTIONS].concat());
+        let errors = self.names().into_iter().filter_map(|(name, start)| match name {
+            Name::Variable(name) if !known.contains(&name) => Some(unknown(&name, start, &others)),
+            _ => None,
+        });
+        errors.collect()
+    }
+
     fn singles_out_a_request(&self) -> bool {
         let mut is_own = |node: &Self| {
             matches!(
                 node,
                 Self::Name {
-                    name: Name::Id | Name::Number,
+                    name: Name::Id | Name::Number | Name::Variable(_),
                     ..
                 }
             )
@@ -323,6 +373,7 @@ impl Node<Name> {
             Self::Size => Node::Size,
             Self::Took => Node::Took,
             Self::Header(name) => Node::Header(name.clone()),
+            Self::Regex(pattern) => Node::Regex(pattern.clone()),
             Self::Json(path) => Node::Json(path.clone()),
             Self::Count(path) => Node::Count(path.clone()),
             Self::Base64(inner) => Node::Base64(boxed(inner)?),

@@ -2,12 +2,15 @@
 //!
 //! A [`Template`] is a text with values in it, `{{ row.user }}`; a [`Request`] is made of templates; a [`Check`] is a condition
 //! on a response, `status == 201 && json('$.key') == id`. Each is parsed once, with the position of every mistake ([`ParseError`]), then
-//! bound to what a trial knows ([`Scope`]), and then evaluated for each request ([`Values`]). All of it is pure.
+//! bound to what a trial knows ([`Scope`]), and then evaluated for each request ([`Values`]). Only `{{ now }}` and
+//! the expiry of cookies read a clock; the rest is pure.
 
 mod cell;
 mod check;
 mod command;
+mod cookies;
 mod error;
+mod generated;
 pub mod import;
 mod json;
 mod location;
@@ -24,11 +27,13 @@ mod template;
 pub use cell::{Cell, CellType};
 pub use check::{BoundCheck, Check, CheckOutcome};
 pub use command::Syntax;
+pub use cookies::CookieJar;
 pub use error::ParseError;
+pub use generated::{Draws, Generator, Random};
 pub use location::split_url;
 pub use number::canonical;
 pub use path::Path;
-pub use request::{Binary, BoundRequest, MAX_BODY, Method, Request, Scheme, body_text};
+pub use request::{Binary, BoundRequest, MAX_BODY, Method, Part, Request, Scheme, body_text};
 pub use response::{Headers, ResponseView};
 pub use schema::{Call, Files, Schema};
 pub use scope::{Name, Scope, Values};

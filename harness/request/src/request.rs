@@ -2,6 +2,7 @@
 
 mod body;
 mod bound;
+mod multipart;
 
 use std::path::PathBuf;
 
@@ -16,6 +17,8 @@ use crate::template::{BoundTemplate, Template, Within};
 pub use body::{Binary, MAX_BODY, body_text};
 pub use bound::BoundRequest;
 use bound::Message;
+use multipart::Multipart;
+pub use multipart::Part;
 
 /// In place of a method: a call of a gRPC method, as in `GRPC shop.Orders/Create`.
 const GRPC: &str = "GRPC";
@@ -84,6 +87,9 @@ pub struct Request {
     /// A file with the body. Whoever reads it sets `body` or `binary`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub body_file: Option<PathBuf>,
+    /// The parts of a multipart body, in place of `body`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub parts: Vec<Part>,
     /// A body that is not text, in place of `body`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub binary: Option<Binary>,
@@ -101,6 +107,7 @@ impl Request {
             path,
             headers: Vec::new(),
             body: None,
+            parts: Vec::new(),
             body_file: None,
             binary: None,
         }
@@ -176,6 +183,11 @@ impl Request {
         let (Some(syntax), Some(body)) = (self.syntax, &self.body) else {
             return Ok(Vec::new());
         };
+        // The body is bound next, for evidence, and must get the same generated values.
+        let scope = &Scope {
+            draws: scope.draws.fork(),
+            ..scope.clone()
+        };
         let bind = |command: &Vec<Template>| {
             command
                 .iter()
@@ -198,6 +210,16 @@ impl Request {
             ));
         }
         Ok(Self::new(method, Template::literal(&format!("/{name}"))))
+    }
+
+    /// All its templates.
+    pub fn templates(&self) -> impl Iterator<Item = &Template> {
+        let headers = self.headers.iter().map(|(_, value)| value);
+        let parts = self
+            .parts
+            .iter()
+            .flat_map(|part| part.value.iter().chain(&part.filename));
+        headers.chain(&self.body).chain([&self.path]).chain(parts)
     }
 
     /// Whether it is a gRPC call.
@@ -277,7 +299,7 @@ impl Request {
         let has_length = has("Content-Length");
         let call = self.call(scope)?;
         let is_call = call.is_some();
-        if is_call && self.binary.is_some() {
+        if is_call && (self.binary.is_some() || !self.parts.is_empty()) {
             return Err(ParseError::new(
                 0,
                 0,
@@ -319,6 +341,7 @@ impl Request {
                 .any(|known| known.eq_ignore_ascii_case(name));
             !is_optional || value.fixed() != Some("")
         });
+        let commands = self.bind_commands(scope)?;
         let body = self.body.as_ref();
         let body = body.map(|body| body.bind(scope, within)).transpose()?;
         let path = match &call {
@@ -344,12 +367,13 @@ impl Request {
                 self.method.clone()
             },
             path,
-            commands: self.bind_commands(scope)?,
+            commands,
             reference,
             authorities,
             bases: Vec::new(),
             captures_url: false,
             binary: self.binary.clone(),
+            multipart: Multipart::bind(&self.parts, scope)?,
             head,
             headers,
             body,
@@ -431,8 +455,7 @@ mod tests {
             &Values {
                 id: "r-1",
                 n: 1,
-                row: &[],
-                captured: "",
+                ..Values::NONE
             },
             &mut out,
         );
@@ -562,7 +585,7 @@ mod tests {
             ("POST", ""),
             ("PO$T /x", "PO$T"),
             ("GET /a b", " "),
-            ("GET /a/{{ nope }}", "nope"),
+            ("GET /a/{{ no.pe }}", "no.pe"),
         ] {
             let invalid = Request::parse(line).unwrap_err();
             assert_eq!(&line[invalid.start..invalid.end], place, "{line}: {invalid}");

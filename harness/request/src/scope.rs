@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::cell::{Cell, CellType};
+use crate::cookies::CookieJar;
 use crate::error::{ParseError, suggest};
+use crate::generated::{Draws, Generator, Random};
 use crate::schema::Schema;
 
 /// A name as written: `id`, `row.user`, `env.TOKEN`, `port`, `port.redis`.
@@ -24,6 +26,12 @@ pub enum Name {
     Port(Option<String>),
     /// A folder of the trial's own, which stays while programs are killed and started again.
     Folder,
+    /// A value that a scenario or a model sets.
+    Variable(String),
+    /// A cookie of the user; empty if it has none of that name.
+    Cookie(String),
+    /// A value that is generated wherever it appears.
+    Generated(Generator),
 }
 
 /// What a trial knows before its first request.
@@ -45,6 +53,12 @@ pub struct Scope {
     pub schema: Option<Schema>,
     /// The deadline of a gRPC call, which is sent to the server. Zero sends none.
     pub timeout: Duration,
+    /// The names of the variables.
+    pub variables: Vec<String>,
+    /// Whether requests have a cookie jar.
+    pub has_cookies: bool,
+    /// Seeds the generated values.
+    pub draws: Draws,
 }
 
 /// The values of one request.
@@ -58,15 +72,24 @@ pub struct Values<'a> {
     pub row: &'a [Cell],
     /// See [`Name::Captured`]; empty without a response.
     pub captured: &'a str,
+    /// In the order of [`Scope::variables`].
+    pub variables: &'a [Cell],
+    /// The cookies of its user.
+    pub cookies: Option<&'a CookieJar>,
+    /// Selects its generated values: the same number gives the same values.
+    pub draw: u64,
 }
 
 impl Values<'_> {
     /// For templates and conditions without per-request values.
-    pub(crate) const NONE: Self = Self {
+    pub const NONE: Self = Self {
         id: "",
         n: 0,
         row: &[],
         captured: "",
+        variables: &[],
+        cookies: None,
+        draw: 0,
     };
 }
 
@@ -78,12 +101,61 @@ pub(crate) enum Bound {
     Captured,
     Column(usize),
     Text(String),
+    Variable(usize),
+    Cookie(String),
+    /// With its seed.
+    Generated(Generator, u64),
+}
+
+/// The error for a `word` at `start` that is neither built in nor among `others`.
+pub(crate) fn unknown(word: &str, start: usize, others: &[&str]) -> ParseError {
+    let known = [
+        "id", "n", "row", "env", "port", "folder", "captured", "uuid", "now", "random", "choice", "text",
+    ];
+    let first = word.split(['.', '(']).next().unwrap_or(word);
+    let help = match tally_base::did_you_mean(first, others.iter().copied().chain(known)) {
+        Some(name) if name != first => format!("did you mean `{name}`?"),
+        _ => "there is id, n, row.COLUMN, env.VARIABLE, port, folder, uuid, now, random(1, 9), choice('a', 'b'), text(8), and \
+              what a step defines with `capture.NAME` or `set.NAME`"
+            .to_owned(),
+    };
+    ParseError::new(
+        start,
+        start + word.len(),
+        format!("`{}` names nothing", word.escape_debug()),
+        help,
+    )
+}
+
+/// The names of `variables`, followed by `more`.
+pub(crate) fn candidates<'a>(variables: &'a [String], more: &[&'a str]) -> Vec<&'a str> {
+    variables
+        .iter()
+        .map(String::as_str)
+        .chain(more.iter().copied())
+        .collect()
+}
+
+fn is_identifier(word: &str) -> bool {
+    word.starts_with(|c: char| c.is_ascii_alphabetic())
+        && word.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_')
 }
 
 impl Name {
     /// Reads a name that stands at `start` of its text.
     pub(crate) fn parse(word: &str, start: usize) -> Result<Self, ParseError> {
         let end = start + word.len();
+        if let Some(generator) = Generator::parse(word) {
+            let invalid = |help| {
+                ParseError::new(
+                    start,
+                    end,
+                    format!("`{word}` is not a valid generated value"),
+                    help,
+                )
+            };
+            return generator.map(Self::Generated).map_err(invalid);
+        }
         let (first, rest) = word.split_once('.').map_or((word, None), |(a, b)| (a, Some(b)));
         match (first, rest) {
             ("id", None) => Ok(Self::Id),
@@ -105,6 +177,8 @@ impl Name {
                 "`env` needs a variable",
                 "write `env.TOKEN`",
             )),
+            ("cookie", Some(name)) if !name.is_empty() => Ok(Self::Cookie(name.to_owned())),
+            _ if is_identifier(word) => Ok(Self::Variable(word.to_owned())),
             _ if ["json", "header", "answer", "response"]
                 .iter()
                 .any(|stated| first.trim_start().starts_with(stated)) =>
@@ -113,37 +187,16 @@ impl Name {
                     start,
                     end,
                     "a placeholder cannot read a response",
-                    "give the load `capture = \"json('$.id')\"`, and write `{{ captured }}` in a check with `when = \"after\"`",
+                    "give the load `capture = \"json('$.id')\"`, and write `{{ captured }}` in a check with `when = \"after\"`; steps have `capture.NAME`",
                 ))
             }
-            _ => {
-                let known = [
-                    "id",
-                    "n",
-                    "row.COLUMN",
-                    "env.VARIABLE",
-                    "port",
-                    "folder",
-                    "captured",
-                ];
-                let help = suggest(
-                    first,
-                    &["id", "n", "row", "env", "port", "folder", "captured"],
-                    "",
-                );
-                let help = if help.starts_with("did") {
-                    help
-                } else {
-                    format!("there is {}", known.join(", "))
-                };
-                Err(ParseError::new(
-                    start,
-                    end,
-                    format!("`{}` names nothing", word.escape_debug()),
-                    help,
-                ))
-            }
+            _ => Err(unknown(word, start, &[])),
         }
+    }
+
+    /// Whether `word` can name a variable, in templates and in checks.
+    pub fn is_variable(word: &str) -> bool {
+        matches!(Self::parse(word, 0), Ok(Self::Variable(_))) && !crate::check::is_keyword(word)
     }
 
     /// Resolves the name in `scope`.
@@ -152,6 +205,18 @@ impl Name {
         match self {
             Self::Id => Ok(Bound::Id),
             Self::Number => Ok(Bound::Number),
+            Self::Variable(name) => {
+                let index = scope.variables.iter().position(|known| known == name);
+                index
+                    .map(Bound::Variable)
+                    .ok_or_else(|| unknown(name, start, &candidates(&scope.variables, &[])))
+            }
+            Self::Cookie(name) if scope.has_cookies => Ok(Bound::Cookie(name.clone())),
+            Self::Cookie(_) => invalid(
+                "there are no cookies here".into(),
+                "only a load with `steps` or `login` has a cookie jar".into(),
+            ),
+            Self::Generated(generator) => Ok(Bound::Generated(generator.clone(), scope.draws.next_seed())),
             Self::Captured if scope.captures => Ok(Bound::Captured),
             Self::Captured => invalid(
                 "nothing was captured".into(),
@@ -215,6 +280,8 @@ impl Bound {
     pub(crate) fn kind(&self, values: &Values<'_>) -> CellType {
         match self {
             Self::Column(place) => values.row.get(*place).map_or(CellType::Untyped, Cell::kind),
+            Self::Variable(index) => values.variables.get(*index).map_or(CellType::Untyped, Cell::kind),
+            Self::Generated(Generator::Text(..), _) => CellType::String,
             _ => CellType::Untyped,
         }
     }
@@ -228,6 +295,9 @@ impl Bound {
             }
             Self::Captured => out.push_str(values.captured),
             Self::Column(place) => out.push_str(values.row.get(*place).map_or("", Cell::text)),
+            Self::Variable(index) => out.push_str(values.variables.get(*index).map_or("", Cell::text)),
+            Self::Cookie(name) => out.extend(values.cookies.and_then(|jar| jar.get(name))),
+            Self::Generated(generator, seed) => generator.write(Random::new(*seed, values.draw), out),
             Self::Text(text) => out.push_str(text),
         }
     }

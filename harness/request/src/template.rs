@@ -8,11 +8,11 @@ use base64::engine::general_purpose::STANDARD;
 
 use serde::{Deserialize, Serialize};
 
-use crate::cell::CellType;
+use crate::cell::{Cell, CellType};
 use crate::error::{ParseError, suggest};
 use crate::location::{encode_illegal, encode_value};
 use crate::number::is_number;
-use crate::scope::{Bound, Name, Scope, Values};
+use crate::scope::{Bound, Name, Scope, Values, candidates, unknown};
 
 /// The context of a template, which decides how values are escaped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -137,12 +137,43 @@ impl Template {
         })
     }
 
-    /// Whether it begins with `{{ captured }}`.
+    /// An error for each variable in it that is not among `known`.
+    pub fn unknown_variables(&self, known: &[String]) -> Vec<ParseError> {
+        let errors = self.parts.iter().filter_map(|part| match part {
+            Part::Value {
+                name: Name::Variable(name),
+                start,
+                ..
+            } if !known.contains(name) => Some(unknown(name, *start, &candidates(known, &[]))),
+            _ => None,
+        });
+        errors.collect()
+    }
+
+    /// The body of a form with these fields. Their literal text is percent-encoded here, and their values when they are written.
+    ///
+    /// # Errors
+    /// Those of [`Self::parse`].
+    pub fn form(fields: &[(String, Self)]) -> Result<Self, ParseError> {
+        let field = |(name, value): &(String, Self)| {
+            let parts = value.parts.iter().map(|part| match part {
+                Part::Literal(text) => encode_value(text).into_owned(),
+                Part::Value { start, .. } => format!(
+                    "{{{{ {}}}}}",
+                    value.text[*start..].split("}}").next().unwrap_or_default()
+                ),
+            });
+            format!("{}={}", encode_value(name), parts.collect::<String>())
+        };
+        Self::parse(&fields.iter().map(field).collect::<Vec<_>>().join("&"))
+    }
+
+    /// Whether it begins with `{{ captured }}` or a variable.
     pub(crate) fn starts_with_captured(&self) -> bool {
         matches!(
             self.parts.first(),
             Some(Part::Value {
-                name: Name::Captured,
+                name: Name::Captured | Name::Variable(_),
                 ..
             })
         )
@@ -331,17 +362,37 @@ impl BoundTemplate {
         }
     }
 
-    /// If a URL template begins with `{{ captured }}`, the rest of it. A slash before the value is ignored if the value is
+    /// The text as the value of a variable. A lone placeholder keeps its type.
+    pub fn cell(&self, values: &Values<'_>) -> Cell {
+        let mut text = String::new();
+        self.write(values, &mut text);
+        match &self.pieces[..] {
+            [Piece::Slot(slot)] if slot.filters.is_empty() => Cell::new(text, slot.value.kind(values)),
+            _ => Cell::new(text, CellType::Untyped),
+        }
+    }
+
+    /// If a URL template begins with a captured value, that and the rest. A slash before the value is ignored if the value is
     /// known to be a URL.
-    pub(crate) fn after_captured(&self, is_url: bool) -> Option<Self> {
+    pub(crate) fn after_captured(&self, is_url: bool) -> Option<(Bound, Self)> {
         let (slot, rest) = match &self.pieces[..] {
             [Piece::Slot(slot), rest @ ..] => (slot, rest),
-            [Piece::Literal(slash), Piece::Slot(slot), rest @ ..] if slash == "/" && is_url => (slot, rest),
+            [Piece::Literal(slash), Piece::Slot(slot), rest @ ..]
+                if slash == "/" && is_url && slot.value == Bound::Captured =>
+            {
+                (slot, rest)
+            }
             _ => return None,
         };
         let is_plain = slot.filters.iter().all(|filter| *filter == Filter::Raw);
-        (slot.value == Bound::Captured && is_plain).then(|| Self {
-            pieces: rest.to_vec(),
+        let is_captured = matches!(slot.value, Bound::Captured | Bound::Variable(_));
+        (is_captured && is_plain).then(|| {
+            (
+                slot.value.clone(),
+                Self {
+                    pieces: rest.to_vec(),
+                },
+            )
         })
     }
 

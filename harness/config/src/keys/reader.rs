@@ -19,6 +19,8 @@ pub struct Reader {
     additions: Arc<[Addition]>,
     /// The scheme of the target's URL, if it is outside the HTTP family. It decides how requests are written.
     pub(crate) scheme: Option<Scheme>,
+    /// The variables that the file declares; templates and checks may name no others.
+    pub(crate) variables: Arc<[String]>,
     /// Where the table is, for diagnostics about missing keys.
     pub place: Place,
 }
@@ -100,6 +102,7 @@ impl Field<'_> {
                 let table = Reader::new(section, entries, place, additions, diagnostics);
                 Some(Reader {
                     scheme: self.parent.scheme,
+                    variables: self.parent.variables.clone(),
                     ..table
                 })
             }
@@ -125,6 +128,7 @@ impl Reader {
             entries: entries.into(),
             additions,
             scheme: None,
+            variables: Arc::default(),
             place,
         };
         for entry in entries {

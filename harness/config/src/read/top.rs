@@ -10,7 +10,7 @@ use crate::load::{self, LoadKeys};
 use crate::overrides::Scope;
 use crate::service::{self, CheckKeys, NEEDS_TARGET, ProgramKeys, RequestKeys, TargetKeys, WorkloadSafety};
 use crate::validate::{self, Places};
-use crate::{Experiment, Extension, Format, Load, Phases, Safety, Service, Target, keys};
+use crate::{Experiment, Extension, Format, Load, Phases, RequestSpec, Safety, Service, Target, keys};
 
 keys! {
     pub(crate) struct FileKeys in "the file" {
@@ -75,6 +75,7 @@ pub(super) fn read(
         diagnostics,
     );
     file.scheme = service::scheme_of(&document.entries, &format.schemes);
+    file.variables = service::variables::declared(&file).into();
     let keys = FileKeys::read(&file, diagnostics)?;
     let is_service = file.has("target");
     let extension = match format.plugin {
@@ -200,7 +201,7 @@ fn read_loads(
     }
     let (is_service, mut loads) = (file.has("target"), Vec::new());
     for table in tables {
-        let pattern = load::pattern(table, diagnostics);
+        let pattern = load::pattern(table, is_service, diagnostics);
         let extension = match format.plugin {
             Some(plugin) => plugin.read_load(table, is_service, diagnostics),
             None => Some(Extension::default()),
@@ -211,12 +212,13 @@ fn read_loads(
             table.refuse_all(RequestKeys::SECTION, NEEDS_TARGET, diagnostics);
             None
         };
-        let (Some(name), Some(pattern), Some(extension)) = (table.keys.name.clone(), pattern, extension)
+        let (Some(name), Some((pattern, think)), Some(extension)) =
+            (table.keys.name.clone(), pattern, extension)
         else {
             continue;
         };
         match (&mut service, spec) {
-            (Some(service), Some(spec)) => service.loads.push(spec),
+            (Some(service), Some(spec)) => service.loads.push(RequestSpec { think, ..spec }),
             (Some(_), None) => continue,
             (None, _) => {}
         }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use tally_request::{Check, Request, Template};
 
 use super::request::{Content, located};
+use super::variables::if_declared;
 use crate::diagnose::Diagnostics;
 use crate::document::Node;
 use crate::keys::{HOUR, Kind, Table};
@@ -91,10 +92,13 @@ pub(crate) fn read_checks(
             None if is_grpc => Check::of_grpc(text),
             None => Check::parse(text),
         };
-        let that = keys
-            .that
-            .as_ref()
-            .and_then(|(text, node)| located(parse(text), node, diagnostics));
+        let that = keys.that.as_ref().and_then(|(text, node)| {
+            located(
+                if_declared(parse(text), table, Check::unknown_variables),
+                node,
+                diagnostics,
+            )
+        });
         let content = Content {
             headers: keys.headers.clone(),
             body: keys.body.clone(),

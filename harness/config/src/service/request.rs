@@ -6,10 +6,11 @@ use serde::{Deserialize, Serialize};
 use tally_request::{Check, ParseError, Request, Template};
 use tally_workloads::Fingerprint;
 
+use super::variables::if_declared;
 use crate::diagnose::Diagnostics;
 use crate::document::{Node, Value};
 use crate::keys::{Field, Flat, FromValue, Kind, Reader, Table};
-use crate::{choices, keys};
+use crate::{Think, choices, keys};
 
 /// The requests of a load.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,6 +29,9 @@ pub struct RequestSpec {
     /// A table, a row for each request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<Data>,
+    /// The think time, unless the load's pattern holds it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub think: Option<Think>,
     /// A hash of what its files contain; see [`RequestSpec::set_contents`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub contents: Option<String>,
@@ -246,6 +250,7 @@ impl RequestKeys {
                 file,
                 order: self.rows,
             }),
+            think: None,
             contents: None,
         })
     }
@@ -301,7 +306,12 @@ pub(super) fn located<T>(
 
 impl FromValue for Template {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
-        located(Self::parse(field.text(diagnostics)?), field.node, diagnostics)
+        let template = Self::parse(field.text(diagnostics)?);
+        located(
+            if_declared(template, field.parent, Self::unknown_variables),
+            field.node,
+            diagnostics,
+        )
     }
 }
 
@@ -312,7 +322,11 @@ impl FromValue for Check {
             Some(scheme) => Self::of_commands(text, scheme.syntax),
             None => Self::parse(text),
         };
-        located(check, field.node, diagnostics)
+        located(
+            if_declared(check, field.parent, Self::unknown_variables),
+            field.node,
+            diagnostics,
+        )
     }
 }
 
@@ -323,7 +337,16 @@ impl FromValue for Request {
             .parent
             .scheme
             .map_or_else(|| Self::parse(text), |scheme| Self::command(text, scheme.syntax));
-        located(request, field.node, diagnostics)
+        let unknown = |_: &Self, known: &[String]| {
+            Template::parse(text)
+                .map(|line| line.unknown_variables(known))
+                .unwrap_or_default()
+        };
+        located(
+            if_declared(request, field.parent, unknown),
+            field.node,
+            diagnostics,
+        )
     }
 }
 

@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 
 use super::value::Value;
 use super::{CheckOutcome, Node, Operator};
-use crate::cell::CellType;
+use crate::cell::{Cell, CellType};
 use crate::json::{Json, Kind};
 use crate::path::Path;
 use crate::response::{ResponseView, Unreadable};
@@ -53,6 +53,33 @@ pub(super) fn extract<'a>(
         Ok(value) => Ok((!value.is_absent()).then_some(value)),
         Err(unreadable) => Err(describe(unreadable, answer)),
     }
+}
+
+pub(super) fn capture(
+    root: &Node<Bound>,
+    view: &ResponseView<'_>,
+    values: &Values<'_>,
+) -> Result<Option<Cell>, String> {
+    if let Node::Matches { left, pattern } = root {
+        return Ok(
+            extract(left, view, values)?.and_then(|value| group(pattern, &value.text()).map(Cell::from))
+        );
+    }
+    Ok(extract(root, view, values)?.map(|value| {
+        let kind = match (root, &value) {
+            (Node::Json(_), Value::Text(_)) => CellType::String,
+            (Node::Json(_), _) => CellType::Json,
+            _ => CellType::Untyped,
+        };
+        Cell::new(value.text().into_owned(), kind)
+    }))
+}
+
+/// The first group of the first match; the whole match if no group takes part.
+fn group<'t>(pattern: &regex::Regex, text: &'t str) -> Option<&'t str> {
+    let groups = pattern.captures(text)?;
+    let found = groups.iter().skip(1).flatten().next().or_else(|| groups.get(0));
+    found.map(|found| found.as_str())
 }
 
 fn describe(unreadable: Unreadable, answer: &ResponseView<'_>) -> String {
@@ -260,6 +287,17 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
                 Some(value) => Value::Text(value.into()),
                 None => Value::Missing,
             },
+            Node::Regex(pattern) => {
+                let body = String::from_utf8_lossy(self.answer.content()?);
+                group(pattern, &body).map_or(Value::Missing, |text| Value::Text(text.to_owned().into()))
+            }
+            Node::Name {
+                name: Bound::Cookie(name),
+                ..
+            } => {
+                let cookie = self.values.cookies.and_then(|jar| jar.get(name));
+                cookie.map_or(Value::Missing, |text| Value::Text(text.into()))
+            }
             Node::Json(path) => match self.find(path)? {
                 all if all.len() > 1 => Value::Several(all),
                 one => one.first().map_or(Value::Missing, |json| Value::of(*json)),
@@ -300,6 +338,10 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
 /// Whether a node's value is known before the response arrives.
 pub(super) fn is_given(node: &Node<Bound>) -> bool {
     match node {
+        Node::Name {
+            name: Bound::Cookie(_),
+            ..
+        } => false,
         Node::Text(_)
         | Node::Number(_)
         | Node::Duration(_)
@@ -322,6 +364,11 @@ fn message(node: &Node<Bound>) -> String {
         Node::Json(path) => format!("`{}`", path.text()),
         Node::Count(path) => format!("the count of `{}`", path.text()),
         Node::Base64(inner) => format!("{} in base64", message(inner)),
+        Node::Regex(pattern) => format!("the match of `{pattern}`"),
+        Node::Name {
+            name: Bound::Cookie(name),
+            ..
+        } => format!("cookie `{name}`"),
         _ => "the condition".into(),
     }
 }

@@ -13,8 +13,8 @@ use crate::scope::Name;
 /// Size limit of a compiled regular expression, in bytes.
 const MAX_PATTERN: usize = 1 << 20;
 
-const FUNCTIONS: [&str; 5] = ["header", "json", "jsonpath", "count", "base64"];
-const NAMES: [&str; 10] = [
+pub(super) const FUNCTIONS: [&str; 7] = ["header", "json", "jsonpath", "count", "base64", "cookie", "regex"];
+pub(super) const NAMES: [&str; 10] = [
     "status", "body", "size", "duration", "id", "n", "row", "env", "contains", "matches",
 ];
 
@@ -49,7 +49,7 @@ fn node(expr: &Expr<'_>) -> Parsed {
         Kind::Contains(left, right) => compare(left, Operator::Contains, right),
         Kind::Matches(left, right) => Ok(Node::Matches {
             left: boxed(left)?,
-            pattern: pattern(right)?,
+            pattern: pattern(right, "matches")?,
         }),
         Kind::Call(name, argument) => call(name, expr.head, argument),
         Kind::Name(word) => name(word, expr.span),
@@ -119,21 +119,28 @@ fn name(word: &str, Span { start, end }: Span) -> Parsed {
                 format!("write `{word}('...')`"),
             ));
         }
-        _ => {
-            let near = suggest(word, &[&NAMES[..], &FUNCTIONS].concat(), "");
-            let name = Name::parse(word, start).map_err(|invalid| {
-                if near.starts_with("did") && !word.contains('.') {
-                    ParseError {
-                        help: near,
-                        ..invalid
-                    }
-                } else {
-                    invalid
-                }
-            })?;
-            Node::Name { name, start, end }
-        }
+        _ => match Name::parse(word, start)? {
+            Name::Generated(_) => {
+                let help = format!(
+                    "give it a name, and use that in the request and here: `set.sent = \"{{{{ {word} }}}}\"`"
+                );
+                return Err(ParseError::new(
+                    start,
+                    end,
+                    format!("`{word}` is a new value wherever it appears"),
+                    help,
+                ));
+            }
+            name => Node::Name { name, start, end },
+        },
     })
+}
+
+/// Whether `word` has a meaning of its own in a condition.
+pub(crate) fn is_keyword(word: &str) -> bool {
+    NAMES.contains(&word)
+        || FUNCTIONS.contains(&word)
+        || ["true", "false", "null", "and", "or", "not"].contains(&word)
 }
 
 fn call(function: &str, span: Span, argument: &Expr<'_>) -> Parsed {
@@ -142,6 +149,12 @@ fn call(function: &str, span: Span, argument: &Expr<'_>) -> Parsed {
         ("json" | "jsonpath", _) => Node::Json(path(argument)?),
         ("count", Kind::Call("json" | "jsonpath", inner)) => Node::Count(path(inner)?),
         ("count", _) => Node::Count(path(argument)?),
+        ("regex", _) => Node::Regex(pattern(argument, "regex")?),
+        ("cookie", _) => Node::Name {
+            name: Name::Cookie(string(argument, "cookie", "cookie('session')")?.to_owned()),
+            start: span.start,
+            end: span.end,
+        },
         ("base64", _) => Node::Base64(Box::new(node(argument)?)),
         _ => {
             return Err(invalid(
@@ -174,8 +187,8 @@ fn path(expr: &Expr<'_>) -> Result<Path, ParseError> {
     })
 }
 
-fn pattern(expr: &Expr<'_>) -> Result<regex::Regex, ParseError> {
-    let built = RegexBuilder::new(string(expr, "matches", "'^[0-9]+$'")?)
+fn pattern(expr: &Expr<'_>, of: &str) -> Result<regex::Regex, ParseError> {
+    let built = RegexBuilder::new(string(expr, of, "'^[0-9]+$'")?)
         .size_limit(MAX_PATTERN)
         .build();
     built.map_err(|error| {

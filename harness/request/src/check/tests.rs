@@ -20,7 +20,7 @@ fn judge(check: &str, status: u16, body: &str) -> CheckOutcome {
         id: "r-1",
         n: 1,
         row: &row,
-        captured: "",
+        ..Values::NONE
     };
     let bound = Check::parse(check).unwrap_or_else(|error| panic!("{check}: {error}"));
     bound.bind(&scope()).unwrap().judge(&response, &values)

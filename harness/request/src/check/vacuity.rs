@@ -46,6 +46,11 @@ fn is_of_the_answer(node: &Node<Name>) -> bool {
         | Node::Took
         | Node::Header(_)
         | Node::Json(_)
+        | Node::Regex(_)
+        | Node::Name {
+            name: Name::Cookie(_),
+            ..
+        }
         | Node::Count(_) => true,
         Node::Text(_)
         | Node::Number(_)

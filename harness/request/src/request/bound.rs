@@ -1,11 +1,12 @@
 //! A request that is ready to be written again and again.
 
+use super::multipart::Multipart;
 use super::{Binary, Method};
 use crate::check::BoundCheck;
 use crate::error::ParseError;
 use crate::location::resolve;
 use crate::schema::Call;
-use crate::scope::Values;
+use crate::scope::{Bound, Values};
 use crate::template::BoundTemplate;
 
 /// A request with everything resolved except the per-request values.
@@ -14,8 +15,8 @@ pub struct BoundRequest {
     pub(super) method: Method,
     pub(super) path: BoundTemplate,
     pub(super) commands: Vec<Vec<BoundTemplate>>,
-    /// If the captured value is followed as a URL, what is appended to it; then `path` is not used.
-    pub(super) reference: Option<BoundTemplate>,
+    /// A captured value that is followed as a URL, and what is appended to it; then `path` is not used.
+    pub(super) reference: Option<(Bound, BoundTemplate)>,
     /// The names of the server: that of its URL, and a `Host` header of the user's.
     pub(super) authorities: Vec<String>,
     /// The paths of the load's requests, which a relative captured URL is resolved against.
@@ -27,6 +28,7 @@ pub struct BoundRequest {
     pub(super) headers: Vec<(String, BoundTemplate)>,
     pub(super) body: Option<BoundTemplate>,
     pub(super) binary: Option<Binary>,
+    pub(super) multipart: Option<Multipart>,
     pub(super) call: Option<Call>,
     /// For a gRPC call: the protobuf message that the body describes.
     pub(super) message: Option<Message>,
@@ -106,8 +108,13 @@ impl BoundRequest {
 
     /// Appends the request target.
     fn write_target(&self, values: &Values<'_>, out: &mut String) -> Result<(), ParseError> {
+        let mut url = String::new();
+        let captured = self.reference.as_ref().map_or(values.captured, |(value, _)| {
+            value.write(values, &mut url);
+            &url
+        });
         let unusable = |why: &str| {
-            let message = format!("the captured value `{}` {why}", values.captured.escape_debug());
+            let message = format!("the captured value `{}` {why}", captured.escape_debug());
             ParseError::new(
                 0,
                 0,
@@ -115,7 +122,7 @@ impl BoundRequest {
                 "`GET {{ captured }}` follows a URL on the same server",
             )
         };
-        let Some(rest) = &self.reference else {
+        let Some((_, rest)) = &self.reference else {
             if self.captures_url && values.captured.contains('/') && self.path.has_captured_segment() {
                 return Err(unusable(
                     "is a URL, and the read-back uses it as one segment of a path",
@@ -129,11 +136,11 @@ impl BoundRequest {
             template.write(values, &mut text);
             text
         };
-        if values.captured.trim().is_empty() {
+        if captured.trim().is_empty() {
             return Err(unusable("is empty"));
         }
         let bases = self.bases.iter().map(|base| text("", base));
-        let target = resolve(&text(values.captured, rest), &self.authorities, bases);
+        let target = resolve(&text(captured, rest), &self.authorities, bases);
         out.push_str(&target.map_err(|why| unusable(&why))?);
         Ok(())
     }
@@ -169,11 +176,19 @@ impl BoundRequest {
             value.write(values, &mut text);
             text.push_str("\r\n");
         }
+        if let Some(jar) = values.cookies {
+            jar.write(jar, &mut text);
+        }
         if let Some(call) = &self.call {
             return self.write_call(call, values, text, out);
         }
         let mut rendered = String::new();
+        let parts = self
+            .multipart
+            .as_ref()
+            .map(|multipart| multipart.render(values, &mut text));
         let content = match (&self.binary, &self.body) {
+            _ if parts.is_some() => parts.as_deref(),
             (Some(binary), _) => Some(&*binary.0),
             (None, Some(body)) if body.fixed().is_some() => body.fixed().map(str::as_bytes),
             (None, Some(body)) => {

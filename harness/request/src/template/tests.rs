@@ -21,7 +21,7 @@ fn write(text: &str, within: Within, row: &[&str]) -> String {
         id: "r-7",
         n: 7,
         row: &row,
-        captured: "",
+        ..Values::NONE
     };
     bound.write(&values, &mut out);
     out
@@ -135,7 +135,6 @@ fn a_literal_survives_serialization() {
 #[test]
 fn mistakes_have_a_place() {
     for (text, place, help) in [
-        ("a {{ idd }}", "idd", "did you mean `id`?"),
         ("{{ id | base46 }}", "base46", "did you mean `base64`?"),
         ("{{ row }}", "row", "write `row.user`"),
         ("{{ id", "{{ id", "end the value with `}}`"),
@@ -149,6 +148,7 @@ fn mistakes_have_a_place() {
         );
     }
     for (text, place, help) in [
+        ("a {{ idd }}", "idd", "did you mean `id`?"),
         ("{{ row.usr }}", "row.usr", "did you mean `user`?"),
         ("{{ env.NOPE }}", "env.NOPE", "set it: `export NOPE=...`"),
         ("{{ port.rediss }}", "port.rediss", "did you mean `redis`?"),

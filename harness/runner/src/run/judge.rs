@@ -200,7 +200,7 @@ pub(super) fn warn_of_lanes(sent: &[LaneReport], warnings: &mut Vec<(String, Str
 pub(super) fn ran_dry(reports: &[LaneReport]) -> bool {
     reports
         .iter()
-        .any(|sent| !sent.open && sent.report.dropped == 0 && sent.report.sent > 0)
+        .any(|sent| !sent.open && !sent.report.scripted && sent.report.dropped == 0 && sent.report.sent > 0)
 }
 
 /// Whether a fault took effect, was detected or recovered from, and has ended.

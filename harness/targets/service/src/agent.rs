@@ -133,7 +133,7 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
         &id_prefix(&assignment.tag, assignment.trial),
     );
     let loads = loads.map_err(|error| error.to_string())?;
-    let numbers = Numbers::of(&plan);
+    let numbers = Numbers::of(&plan, &loads);
     tally_clients::reserve_files(service.connection.max_connections as usize);
     let Some(zero) = harness.start(&plan)? else {
         return Ok(());

@@ -1,55 +1,76 @@
-//! Hands the requests of a trial to the load generator: those of open loads together, those of each closed load separately.
+//! Divides the loads of a trial among runs of the generator, and numbers their requests. Open loads that are prepared ahead share one
+//! run; every other load has its own.
 
 use tally_clients::{Loop, ScheduledRequest, Source};
-use tally_config::{Plan, Share};
+use tally_config::{MAX_CLOSED_SERVICE, Plan, Share};
 
 use crate::requests::{BoundLoads, RequestPosition};
 
-/// The most requests of a closed load; beyond them the trial is inconclusive.
-const MOST_CLOSED: u32 = tally_config::MAX_CLOSED_SERVICE;
-
-/// Which request has which number.
+/// Which request has which number. Those of the schedule come first; the loads with a run of their own take turns at the rest.
 #[derive(Debug)]
 pub(crate) struct Numbers<'a> {
-    plan: &'a Plan,
-    /// For each open-loop request, its index within its load.
+    pub(crate) plan: &'a Plan,
+    /// For each request of the schedule, its index within its load; empty if there is one load.
     ordinals: Vec<u32>,
+    /// The loads with a run of their own.
+    own: Vec<u16>,
+    /// The numbers of the shared run's requests, unless that is the whole schedule.
+    shared: Option<Vec<u32>>,
 }
 
 impl<'a> Numbers<'a> {
-    pub(crate) fn of(plan: &'a Plan) -> Self {
+    pub(crate) fn of(plan: &'a Plan, loads: &BoundLoads) -> Self {
         let mut next = vec![0; plan.loads.len()];
-        let several = plan.loads.len() > 1;
-        let ordinals = if several {
-            let place = |shot: tally_config::PlannedRequest<'_>| {
-                let next: &mut u32 = &mut next[shot.load as usize];
-                *next += 1;
-                *next - 1
-            };
-            plan.schedule.iter().map(place).collect()
+        let ordinal = |request: tally_config::PlannedRequest<'_>| {
+            let next: &mut u32 = &mut next[request.load as usize];
+            *next += 1;
+            *next - 1
+        };
+        let ordinals = if plan.loads.len() > 1 {
+            plan.schedule.iter().map(ordinal).collect()
         } else {
             Vec::new()
         };
-        Self { plan, ordinals }
+        let has_own = |load: &u16| {
+            loads.load(*load).has_users || plan.loads[usize::from(*load)].pattern.users().is_some()
+        };
+        let own: Vec<u16> = (0..plan.loads.len() as u16).filter(has_own).collect();
+        let shared = (own.len() > plan.closed.len()).then(|| {
+            let shared = plan
+                .schedule
+                .iter()
+                .filter(|request| !has_own(&(request.load as u16)));
+            shared.map(|request| request.n as u32).collect()
+        });
+        Self {
+            plan,
+            ordinals,
+            own,
+            shared,
+        }
     }
 
-    /// What number `n` is; closed loads come after the open ones, [`MOST_CLOSED`] numbers each.
+    /// What number `n` is.
     pub(crate) fn which(&self, n: u64) -> RequestPosition {
-        let open = self.plan.schedule.len() as u64;
-        if let Some(shot) = self.plan.schedule.get(n) {
-            return RequestPosition {
-                load: shot.load as u16,
-                ordinal: self.ordinals.get(n as usize).copied().unwrap_or(n as u32),
-                n: n as u32,
-            };
-        }
-        let place = n - open;
-        let closed = &self.plan.closed[(place / u64::from(MOST_CLOSED)) as usize];
+        let (load, ordinal) = match self.plan.schedule.get(n) {
+            Some(request) => (
+                request.load as u16,
+                self.ordinals.get(n as usize).copied().unwrap_or(n as u32),
+            ),
+            None => {
+                let (place, runs) = (n as u32 - self.plan.schedule.len() as u32, self.own.len() as u32);
+                (self.own[(place % runs) as usize], place / runs)
+            }
+        };
         RequestPosition {
-            load: closed.load as u16,
-            ordinal: (place % u64::from(MOST_CLOSED)) as u32,
+            load,
+            ordinal,
             n: n as u32,
         }
+    }
+
+    fn shared_len(&self) -> usize {
+        self.shared.as_ref().map_or(self.plan.schedule.len(), Vec::len)
     }
 }
 
@@ -58,56 +79,80 @@ impl<'a> Numbers<'a> {
 pub(crate) struct Requests<'a> {
     pub(crate) loads: &'a BoundLoads,
     pub(crate) numbers: &'a Numbers<'a>,
-    /// Which closed load; none for the open ones.
-    closed: Option<usize>,
-    share: Share,
+    /// The index among the loads with a run of their own; none for the shared run.
+    own: Option<usize>,
+    pub(crate) share: Share,
+    /// The fixed think time of a closed load, in nanoseconds.
+    pub(crate) think: u64,
 }
 
 impl<'a> Requests<'a> {
-    /// A source for the open loads together, and one for each closed load, as far as `share` has a part in them.
+    /// The runs that `share` has a part in.
     pub(crate) fn all(loads: &'a BoundLoads, numbers: &'a Numbers<'a>, share: Share) -> Vec<Self> {
-        let one = |closed| Self {
-            loads,
-            numbers,
-            closed,
-            share,
+        let one = |own: Option<usize>| {
+            let load = own.map(|own| u32::from(numbers.own[own]));
+            let closed = numbers
+                .plan
+                .closed
+                .iter()
+                .find(|closed| Some(closed.load) == load);
+            Self {
+                loads,
+                numbers,
+                own,
+                share,
+                think: closed.map_or(0, |closed| closed.think),
+            }
         };
-        let open = (share.len(numbers.plan.schedule.len() as u64) > 0).then(|| one(None));
-        let closed = (0..numbers.plan.closed.len())
-            .filter(|place| share.len(numbers.plan.closed[*place].users.into()) > 0)
-            .map(|place| one(Some(place)));
-        open.into_iter().chain(closed).collect()
+        let all = [None]
+            .into_iter()
+            .chain((0..numbers.own.len()).map(Some))
+            .map(one);
+        all.filter(|run| !run.is_empty() && !matches!(run.mode(), Loop::Closed { users: 0, .. }))
+            .collect()
+    }
+
+    /// Its load, unless it is the shared run.
+    pub(crate) fn load(&self) -> Option<u16> {
+        self.own.map(|own| self.numbers.own[own])
     }
 
     pub(crate) fn mode(&self) -> Loop {
-        match self.closed {
-            None => Loop::Open,
-            Some(place) => Loop::Closed {
-                users: self.share.len(self.numbers.plan.closed[place].users.into()) as u32,
-                wait_for_result: false,
-            },
-        }
+        let users = self
+            .load()
+            .and_then(|load| self.numbers.plan.loads[usize::from(load)].pattern.users());
+        users.map_or(Loop::Open, |users| Loop::Closed {
+            users: self.share.len(users.into()) as u32,
+            wait_for_result: false,
+        })
     }
 }
 
 impl Source for Requests<'_> {
     fn len(&self) -> usize {
-        self.share.len(match self.closed {
-            None => self.numbers.plan.schedule.len() as u64,
-            Some(_) => MOST_CLOSED.into(),
+        self.share.len(match self.own {
+            None => self.numbers.shared_len() as u64,
+            Some(_) => u64::from(MAX_CLOSED_SERVICE) / self.numbers.own.len() as u64,
         }) as usize
     }
 
     fn scheduled(&self, index: usize) -> ScheduledRequest {
-        let (plan, index) = (self.numbers.plan, self.share.nth(index as u64));
-        match self.closed {
-            None => ScheduledRequest {
-                n: index,
-                due_ns: plan.schedule.get(index).map_or(0, |shot| shot.due),
-            },
-            Some(place) => ScheduledRequest {
-                n: plan.schedule.len() as u64 + place as u64 * u64::from(MOST_CLOSED) + index,
-                due_ns: plan.closed[place].think,
+        let (numbers, index) = (self.numbers, self.share.nth(index as u64));
+        let schedule = &numbers.plan.schedule;
+        match self.own {
+            None => {
+                let n = numbers
+                    .shared
+                    .as_ref()
+                    .map_or(index, |shared| shared[index as usize].into());
+                ScheduledRequest {
+                    n,
+                    due_ns: schedule.get(n).map_or(0, |request| request.due),
+                }
+            }
+            Some(own) => ScheduledRequest {
+                n: (schedule.len() + own) as u64 + index * numbers.own.len() as u64,
+                due_ns: self.think,
             },
         }
     }

@@ -30,6 +30,7 @@ mod scope;
 mod secrets;
 mod sender;
 mod transcript;
+mod users;
 mod validate;
 
 pub use agent::work;

@@ -36,7 +36,7 @@ impl ServiceClient<'_> {
         Ok(Box::new(ServiceLoad {
             client: self,
             trial: self.trial,
-            numbers: Numbers::of(self.trial.plan),
+            numbers: Numbers::of(self.trial.plan, &self.loads),
             limits: self.probe.options().limits,
             recorder: Recorder::new(self.trial.writer()?.clone()),
             started: AtomicU64::new(0),

@@ -37,6 +37,7 @@ pub fn complete(loads: &BoundLoads, which: RequestPosition, exchange: &Exchange)
     };
     done.attempts = u32::from(sent.attempts);
     done.resent = u32::from(sent.resent);
+    (done.bytes_sent, done.bytes_received) = (sent.bytes_sent, sent.bytes_received);
     done.may_repeat = sent.indeterminate;
     // A refusal speaks only for its own attempt.
     if done.outcome == Outcome::Fail && (sent.indeterminate || sent.error == Some(SendError::Unknown)) {

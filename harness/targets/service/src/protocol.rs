@@ -162,15 +162,7 @@ impl PreparedRequest {
         timeout: Duration,
     ) -> Result<Response, FetchError> {
         let mut bytes = Vec::new();
-        self.write(
-            &Values {
-                id,
-                n: 0,
-                row: &[],
-                captured: "",
-            },
-            &mut bytes,
-        );
+        self.write(&Values { id, ..Values::NONE }, &mut bytes);
         fetch(endpoint, &bytes, timeout)
     }
 

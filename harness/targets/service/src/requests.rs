@@ -9,8 +9,10 @@ use serde::{Deserialize, Serialize};
 use tally_config::{Experiment, Plan, Register, Service, Url};
 use tally_history::{LoadContract, ReadBackContract, RegisterOp};
 use tally_request::{
-    BoundCheck, BoundRequest, BoundTemplate, Call, ParseError, Request, Scope, Values, Within, canonical,
+    BoundCheck, BoundRequest, BoundTemplate, Call, Draws, Name, ParseError, Request, Scope, Template, Values,
+    Within, canonical,
 };
+use tally_workloads::{Pattern, Stream};
 
 use crate::inputs::{self, Input};
 use crate::protocol::PreparedRequest;
@@ -63,6 +65,8 @@ pub(crate) struct BoundLoad {
     /// The value to capture from a response for reading back.
     pub(crate) capture: Option<BoundCheck>,
     register: Option<Bound>,
+    /// Whether [`crate::users`] sends it, because its requests or their times cannot be prepared ahead.
+    pub(crate) has_users: bool,
 }
 
 impl BoundLoad {
@@ -114,6 +118,17 @@ fn bind(register: &Register, scope: &Scope) -> Result<Bound, ParseError> {
     })
 }
 
+/// Whether one of `requests` contains the time.
+fn reads_clock(requests: &[Request], service: &Service) -> bool {
+    let templates = requests
+        .iter()
+        .flat_map(Request::templates)
+        .chain(service.headers.iter().map(|(_, value)| value));
+    templates
+        .flat_map(Template::names)
+        .any(|name| matches!(name, Name::Generated(generator) if generator.is_time()))
+}
+
 /// Checks that a gRPC call's message can be encoded for every row that it may get.
 fn messages(request: &BoundRequest, rows: &Rows, requests: u64) -> Result<(), ParseError> {
     if !request.is_made() {
@@ -122,9 +137,9 @@ fn messages(request: &BoundRequest, rows: &Rows, requests: u64) -> Result<(), Pa
     let check = |row| {
         request.check(&Values {
             id: "0-0",
-            n: 0,
             row,
             captured: "0",
+            ..Values::NONE
         })
     };
     // The number of requests of a closed load is not known in advance.
@@ -225,6 +240,7 @@ impl BoundLoads {
             } = input;
             let scope = Scope {
                 columns: rows.columns.clone(),
+                draws: Draws::new(Stream::new(plan.seed, &load.name, "values").word()),
                 ..scope.clone()
             };
             let place = |what: &str| format!("{what} of the load `{}`", load.name);
@@ -279,6 +295,9 @@ impl BoundLoads {
                 )?;
             }
             loads.push(BoundLoad {
+                has_users: spec.think.is_some()
+                    || matches!(load.pattern, Pattern::Users { .. })
+                    || reads_clock(&templates, service),
                 requests,
                 lines: templates.iter().map(Request::line).collect(),
                 checks,
@@ -343,8 +362,10 @@ impl BoundLoads {
         with(&Values {
             id: &id,
             n: u64::from(which.n),
+            draw: u64::from(which.ordinal),
             row: self.load(which.load).rows.row(u64::from(which.ordinal)),
             captured,
+            ..Values::NONE
         })
     }
 

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use tally_config::{Data, RowOrder};
-use tally_request::{Cell, CellType};
+use tally_request::{Cell, CellType, Random};
 use tally_tables::{JsonType, Row, Table};
 
 use tally_trial::TrialError;
@@ -95,7 +95,7 @@ impl Rows {
         }
         let place = match self.order {
             RowOrder::Circular | RowOrder::Queue => ordinal,
-            RowOrder::Random => mixed(self.seed ^ mixed(ordinal)),
+            RowOrder::Random => Random::new(self.seed, ordinal).word(),
         };
         &self.rows[(place % self.rows.len() as u64) as usize]
     }
@@ -112,12 +112,4 @@ fn cells(row: Row) -> Vec<Cell> {
         Cell::new(text, kind)
     };
     row.fields.into_iter().enumerate().map(cell).collect()
-}
-
-/// SplitMix64 (Steele, Lea, Flood, OOPSLA 2014).
-fn mixed(value: u64) -> u64 {
-    let z = value.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    let z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    z ^ (z >> 31)
 }

@@ -13,6 +13,7 @@ use tally_trial::{Lane, LaneReport, TrialError, run_lanes};
 use crate::lane::{Numbers, Requests};
 use crate::outcome::complete;
 use crate::requests::{BoundLoads, RequestPosition};
+use crate::users::{self, Behavior, Single};
 
 /// Maximum age of a connection if several pods share the address: a Service picks a pod per connection, so kept connections never
 /// reach new pods.
@@ -121,8 +122,26 @@ impl Sender<'_> {
             },
             ..self.options.clone()
         };
+        if let Some(load) = requests.load().filter(|load| self.loads.load(*load).has_users) {
+            let think = self.service.loads[usize::from(load)].think;
+            return users::run(
+                requests,
+                load,
+                think,
+                &mut *self.behavior(load),
+                &options,
+                control,
+                self.on_complete,
+            );
+        }
         let check = |exchange| self.on_response(requests, &exchange);
         tally_clients::run_checked(&options, requests, control, &check)
+    }
+
+    /// What the users of `load` send.
+    fn behavior(&self, load: u16) -> Box<dyn Behavior + '_> {
+        let _ = load;
+        Box::new(Single(self.loads))
     }
 
     fn on_response(&self, requests: &Requests<'_>, exchange: &Exchange) {

@@ -1,0 +1,22 @@
+//! Requests that depend on earlier responses.
+
+use crate::response::Response;
+use crate::sent::Exchange;
+
+/// Virtual users, each with at most one request in flight. They are numbered densely from 0.
+///
+/// A script runs on the sending thread, so that no hand-over between threads delays a user's next request. It must not block; the
+/// time that it takes shows as lag.
+pub trait Script: Send {
+    /// The due time and the user of the next request. The run ends when there is none and nothing is in flight.
+    fn peek(&self) -> Option<(u64, u32)>;
+
+    /// Appends the request that `peek` showed, and returns its number. If nothing is appended, the request fails as malformed.
+    fn take(&mut self, bytes: &mut Vec<u8>) -> u64;
+
+    /// The `response` to `request` is a redirect, which is followed with `next`.
+    fn on_redirect(&mut self, user: u32, request: &[u8], response: &Response, next: &mut Vec<u8>);
+
+    /// The request of `user` is resolved; `request` is the last one that was sent for it.
+    fn on_resolved(&mut self, user: u32, request: &[u8], exchange: Exchange);
+}

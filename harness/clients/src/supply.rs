@@ -1,0 +1,161 @@
+//! Where a sending thread gets its requests: prepared ahead from a source, or from a script when they are due.
+
+use crate::codec::Message;
+use crate::options::Loop;
+use crate::prefetch::{ClaimedRequests, Slot};
+use crate::response::Response;
+use crate::schedule::Schedule;
+use crate::script::Script;
+use crate::sent::{Exchange, Sent};
+
+/// The requests of a sending thread, by id. Under a script, a request's id is its user.
+pub(crate) enum Supply<'a> {
+    Planned(Box<Planned>),
+    Scripted(Scripted<'a>),
+}
+
+pub(crate) struct Planned {
+    pub(crate) requests: ClaimedRequests,
+    pub(crate) schedule: Schedule,
+    pub(crate) unresolved: u32,
+}
+
+pub(crate) struct Scripted<'a> {
+    pub(crate) script: &'a mut dyn Script,
+    /// By user: its request, whose bytes are there while it is in flight.
+    slots: Vec<(Slot, Vec<u8>)>,
+    spare: Vec<Vec<u8>>,
+    unresolved: u32,
+}
+
+impl<'a> Supply<'a> {
+    /// Waits until the first requests are prepared, so that they are ready before the start.
+    pub(crate) fn planned(mut requests: ClaimedRequests, mode: Loop) -> Self {
+        if requests.len() > 0 {
+            requests.ensure(0);
+        }
+        Self::Planned(Box::new(Planned {
+            schedule: Schedule::new(&mut requests, mode),
+            unresolved: requests.len(),
+            requests,
+        }))
+    }
+
+    pub(crate) fn scripted(script: &'a mut dyn Script) -> Self {
+        Self::Scripted(Scripted {
+            script,
+            slots: Vec::new(),
+            spare: Vec::new(),
+            unresolved: 0,
+        })
+    }
+
+    pub(crate) const fn is_scripted(&self) -> bool {
+        matches!(self, Self::Scripted(_))
+    }
+
+    /// The due time and id of the next request, if one is known.
+    #[inline]
+    pub(crate) fn peek(&mut self) -> Option<(u64, u32)> {
+        match self {
+            Self::Planned(planned) => planned.schedule.peek(&mut planned.requests),
+            Self::Scripted(Scripted { script, slots, .. }) => {
+                let (due, user) = script.peek()?;
+                if slots.len() <= user as usize {
+                    slots.resize(user as usize + 1, (Slot::new(Sent::scheduled(0, 0)), Vec::new()));
+                }
+                Some((due, user))
+            }
+        }
+    }
+
+    /// Takes the request `id`, which `peek` showed.
+    pub(crate) fn pop(&mut self, id: u32) {
+        match self {
+            Self::Planned(planned) => planned.schedule.pop(),
+            Self::Scripted(scripted) => {
+                let (slot, bytes) = &mut scripted.slots[id as usize];
+                *bytes = scripted.spare.pop().unwrap_or_default();
+                slot.sent.n = scripted.script.take(bytes);
+                scripted.unresolved += 1;
+            }
+        }
+    }
+
+    #[inline]
+    pub(crate) fn slot(&self, id: u32) -> &Slot {
+        match self {
+            Self::Planned(planned) => planned.requests.slot(id),
+            Self::Scripted(scripted) => &scripted.slots[id as usize].0,
+        }
+    }
+
+    #[inline]
+    pub(crate) fn slot_mut(&mut self, id: u32) -> &mut Slot {
+        match self {
+            Self::Planned(planned) => planned.requests.slot_mut(id),
+            Self::Scripted(scripted) => &mut scripted.slots[id as usize].0,
+        }
+    }
+
+    pub(crate) fn bytes(&self, id: u32) -> &[u8] {
+        match self {
+            Self::Planned(planned) => planned.requests.bytes(id),
+            Self::Scripted(scripted) => &scripted.slots[id as usize].1,
+        }
+    }
+
+    /// `id` is resolved, after a redirect with the request `last`. Its user waits for a ticket's result `until` then.
+    pub(crate) fn resolved(
+        &mut self,
+        id: u32,
+        last: Option<&[u8]>,
+        response: Option<(Message, &[u8])>,
+        until: u64,
+        now: u64,
+    ) {
+        match self {
+            Self::Planned(planned) => {
+                let ticket = planned.requests.slot(id).sent.id;
+                planned.unresolved -= 1;
+                planned.requests.resolved(id);
+                planned
+                    .schedule
+                    .resolved(&mut planned.requests, ticket, until, now);
+            }
+            Self::Scripted(scripted) => {
+                let vacant = (Slot::new(Sent::scheduled(0, 0)), Vec::new());
+                let (Slot { sent, .. }, mut bytes) =
+                    std::mem::replace(&mut scripted.slots[id as usize], vacant);
+                let response = response.map(|(message, bytes)| Response::new(bytes, &message));
+                scripted
+                    .script
+                    .on_resolved(id, last.unwrap_or(&bytes), Exchange { sent, response });
+                scripted.unresolved -= 1;
+                bytes.clear();
+                scripted.spare.push(bytes);
+            }
+        }
+    }
+
+    /// Whether no further request will be due.
+    pub(crate) fn finished(&self) -> bool {
+        match self {
+            Self::Planned(planned) => planned.schedule.finished(),
+            Self::Scripted(scripted) => scripted.unresolved == 0 && scripted.script.peek().is_none(),
+        }
+    }
+
+    /// Whether every request is resolved and none is to come.
+    pub(crate) fn is_over(&self) -> bool {
+        self.finished() && !matches!(self, Self::Planned(planned) if planned.unresolved > 0)
+    }
+
+    /// The earliest time at which a user stops waiting for a ticket's result.
+    pub(crate) fn earliest_expiry(&self) -> Option<u64> {
+        match self {
+            Self::Planned(planned) => planned.schedule.earliest_expiry(),
+            Self::Scripted(_) => None,
+        }
+    }
+}

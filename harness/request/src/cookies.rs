@@ -1,0 +1,201 @@
+//! The cookies of one user (RFC 6265). All its requests go to one server, so only name, value, path and expiry are stored.
+
+use cookie_store::{Cookie, CookieExpiration};
+use url::Url;
+
+/// The most cookies of a user, and the most bytes of one. RFC 6265, section 6.1, asks for 50 and 4,096.
+const MAX_COOKIES: usize = 180;
+const MAX_BYTES: usize = 8_192;
+
+/// A cookie jar.
+#[derive(Clone, Debug, Default)]
+pub struct CookieJar {
+    /// The oldest first.
+    cookies: Vec<Stored>,
+}
+
+#[derive(Clone, Debug)]
+struct Stored {
+    name: Box<str>,
+    value: Box<str>,
+    path: Box<str>,
+    expires: CookieExpiration,
+}
+
+impl CookieJar {
+    /// Applies a `Set-Cookie` header of the response to `request`, which is in HTTP/1.1 format. Like a browser, it ignores a cookie
+    /// that is malformed, is for another domain, or is `Secure` on plain HTTP to another machine.
+    pub fn store(&mut self, header: &str, request: &[u8], is_secure: bool) {
+        let Some(mut url) = url_of(head_of(request), is_secure) else {
+            return;
+        };
+        let Ok(cookie) = Cookie::parse(header, &url) else {
+            return;
+        };
+        url.set_path(&cookie.path);
+        if header.len() > MAX_BYTES || header.contains(['\r', '\n', '\0']) || !cookie.matches(&url) {
+            return;
+        }
+        let new = Stored {
+            name: cookie.name().into(),
+            value: cookie.value().into(),
+            path: Box::from(&*cookie.path),
+            expires: cookie.expires.clone(),
+        };
+        match self
+            .cookies
+            .iter_mut()
+            .find(|old| old.name == new.name && old.path == new.path)
+        {
+            Some(old) => *old = new,
+            None => self.cookies.push(new),
+        }
+        self.cookies.retain(|cookie| !cookie.expires.is_expired());
+        if self.cookies.len() > MAX_COOKIES {
+            self.cookies.remove(0);
+        }
+    }
+
+    /// The values of all cookies.
+    pub fn values(&self) -> impl Iterator<Item = &str> {
+        self.cookies.iter().map(|cookie| &*cookie.value)
+    }
+
+    /// The value of the newest cookie of this name.
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
+        let found = self.cookies.iter().rfind(|cookie| *cookie.name == *name);
+        found.map(|cookie| &*cookie.value)
+    }
+
+    /// Replaces the cookies that `request` got from the jar `before` with those of this one, after a redirect.
+    pub fn refresh(&self, before: &Self, request: &mut Vec<u8>) {
+        let mut head = head_of(request).to_owned();
+        let length = head.len();
+        self.write(before, &mut head);
+        request.splice(..length, head.bytes());
+    }
+
+    /// Adds the cookies to the `head` of a request. Those that it has stay, unless this jar or `before` has their name.
+    pub(crate) fn write(&self, before: &Self, head: &mut String) {
+        if self.cookies.is_empty() && before.cookies.is_empty() {
+            return;
+        }
+        let path = head.split([' ', '?']).nth(1).unwrap_or_default();
+        // RFC 6265, sections 5.1.4 and 5.4.
+        let applies = |cookie: &&Stored| {
+            let below = path.strip_prefix(&*cookie.path);
+            below.is_some_and(|rest| rest.is_empty() || rest.starts_with('/') || cookie.path.ends_with('/'))
+                && !cookie.expires.is_expired()
+        };
+        let mut own: Vec<&Stored> = self.cookies.iter().filter(applies).collect();
+        own.sort_by_key(|cookie| std::cmp::Reverse(cookie.path.len()));
+        let mut pairs = String::with_capacity(128);
+        while let Some((line, value)) = header(head, "cookie") {
+            for pair in value.split(';').map(str::trim) {
+                let name = pair.split('=').next().unwrap_or_default();
+                if self.get(name).or_else(|| before.get(name)).is_none() {
+                    pairs.extend(["; ", pair]);
+                }
+            }
+            head.replace_range(line, "");
+        }
+        for cookie in own {
+            pairs.extend(["; ", &cookie.name, "=", &cookie.value]);
+        }
+        if let Some(pairs) = pairs.strip_prefix("; ") {
+            head.extend(["Cookie: ", pairs, "\r\n"]);
+        }
+    }
+}
+
+/// The request line and the headers, each with its line break.
+fn head_of(request: &[u8]) -> &str {
+    let end = request.windows(4).position(|four| four == b"\r\n\r\n");
+    str::from_utf8(&request[..end.map_or(0, |end| end + 2)]).unwrap_or_default()
+}
+
+/// The position of a header's line, and its value.
+fn header<'a>(head: &'a str, name: &str) -> Option<(std::ops::Range<usize>, &'a str)> {
+    let mut end = 0;
+    head.split_inclusive('\n').find_map(|line| {
+        end += line.len();
+        let (start, rest) = line.split_at_checked(name.len())?;
+        let value = rest
+            .strip_prefix(':')
+            .filter(|_| start.eq_ignore_ascii_case(name))?;
+        Some((end - line.len()..end, value.trim()))
+    })
+}
+
+fn url_of(head: &str, is_secure: bool) -> Option<Url> {
+    let scheme = if is_secure { "https://" } else { "http://" };
+    Url::parse(&[scheme, header(head, "host")?.1, head.split(' ').nth(1)?].concat()).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn jar(headers: &[&str]) -> CookieJar {
+        let mut jar = CookieJar::default();
+        for header in headers {
+            jar.store(
+                header,
+                b"GET /app/login HTTP/1.1\r\nHost: www.shop.test\r\n\r\n",
+                false,
+            );
+        }
+        jar
+    }
+
+    #[test]
+    fn cookies_are_sent_as_a_browser_sends_them() {
+        for (headers, path, sent) in [
+            (&["a=1; Path=/", "b=2"][..], "/app/x?y", Some("b=2; a=1")),
+            (&["a=1; Path=/", "b=2"], "/apple", Some("a=1")),
+            (&["a=1", "a=\"x%20y\""], "/app", Some("a=\"x%20y\"")),
+            (&["a=1", "a=; Max-Age=0"], "/app", None),
+            (
+                &["a=1", "a=; expires=Thu, 01 Jan 1970 00:00:00 GMT"],
+                "/app",
+                None,
+            ),
+            (
+                &[
+                    "a=1; Domain=.shop.test; HttpOnly",
+                    "b=2; Domain=other.test",
+                    "c=3; Secure",
+                    "d",
+                ],
+                "/app",
+                Some("a=1"),
+            ),
+            (&[&format!("a={}", "x".repeat(MAX_BYTES))], "/app", None),
+        ] {
+            let (jar, mut head) = (jar(headers), format!("GET {path} HTTP/1.1\r\n"));
+            jar.write(&jar, &mut head);
+            assert_eq!(
+                header(&head, "cookie").map(|(_, value)| value),
+                sent,
+                "{headers:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_redirect_keeps_the_cookies_of_the_file_and_drops_deleted_ones() {
+        let mut request = b"PUT /app HTTP/1.1\r\ncookie: own=1; old=2\r\nA: b\r\n\r\nbody".to_vec();
+        jar(&["new=3"]).refresh(&jar(&["old=2"]), &mut request);
+        assert_eq!(
+            request,
+            b"PUT /app HTTP/1.1\r\nA: b\r\nCookie: own=1; new=3\r\n\r\nbody"
+        );
+    }
+
+    #[test]
+    fn a_full_jar_drops_its_oldest_cookie() {
+        let headers: Vec<String> = (0..=MAX_COOKIES).map(|index| format!("c{index}=1")).collect();
+        let jar = jar(&headers.iter().map(String::as_str).collect::<Vec<_>>());
+        assert_eq!((jar.get("c0"), jar.get("c1")), (None, Some("1")));
+    }
+}

@@ -1,0 +1,246 @@
+//! Generated values: `{{ uuid }}`, `{{ random(1, 6) }}`, `{{ choice('s', 'm') }}`, `{{ text(12) }}` and `{{ now }}`.
+
+use std::fmt::Write as _;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use jiff::Timestamp;
+
+/// The most characters of `text(...)`.
+const MAX_TEXT: i64 = 16 << 20;
+
+/// SplitMix64 (Steele, Lea, Flood, OOPSLA 2014). Its state is one word, so every request and every user can have a stream.
+#[derive(Clone, Debug)]
+pub struct Random(u64);
+
+impl Random {
+    /// Stream number `index` of `seed`.
+    pub const fn new(seed: u64, index: u64) -> Self {
+        Self(seed ^ Self(index).word())
+    }
+
+    /// Uniform over all of `u64`.
+    pub const fn word(&mut self) -> u64 {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let z = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        z ^ (z >> 31)
+    }
+
+    /// Uniform over `0..=most`.
+    pub const fn up_to(&mut self, most: u64) -> u64 {
+        ((self.word() as u128 * (most as u128 + 1)) >> 64) as u64
+    }
+
+    const fn between(&mut self, least: i64, most: i64) -> i64 {
+        least.wrapping_add_unsigned(self.up_to(most.abs_diff(least)))
+    }
+}
+
+/// Gives each generated placeholder of a load its own seed, in the order in which they are bound. Clones share the sequence.
+#[derive(Clone, Debug, Default)]
+pub struct Draws {
+    seed: u64,
+    bound: Arc<AtomicU64>,
+}
+
+impl Draws {
+    /// The sequence of `seed`.
+    pub fn new(seed: u64) -> Self {
+        Self {
+            seed,
+            bound: Arc::default(),
+        }
+    }
+
+    /// A copy that yields the same seeds without using them up.
+    pub(crate) fn fork(&self) -> Self {
+        Self {
+            seed: self.seed,
+            bound: Arc::new(self.bound.load(Ordering::Relaxed).into()),
+        }
+    }
+
+    pub(crate) fn next_seed(&self) -> u64 {
+        Random::new(self.seed, self.bound.fetch_add(1, Ordering::Relaxed)).word()
+    }
+}
+
+/// A kind of generated value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Generator {
+    /// A version 4 UUID.
+    Uuid,
+    /// An integer in this inclusive range.
+    Integer(i64, i64),
+    /// One of these texts.
+    Choice(Vec<String>),
+    /// Lower-case letters, with a length in this inclusive range.
+    Text(i64, i64),
+    /// The time in RFC 3339 format.
+    Now,
+    /// Unix time, in units of this many milliseconds.
+    UnixTime(i64),
+}
+
+impl Generator {
+    /// None if `word` names no generator. The error says how to write it.
+    pub(crate) fn parse(word: &str) -> Option<Result<Self, &'static str>> {
+        let Some((function, rest)) = word.split_once('(') else {
+            return match word {
+                "uuid" => Some(Ok(Self::Uuid)),
+                "now" => Some(Ok(Self::Now)),
+                "now.s" => Some(Ok(Self::UnixTime(1_000))),
+                "now.ms" => Some(Ok(Self::UnixTime(1))),
+                _ => word
+                    .starts_with("now.")
+                    .then_some(Err("write `now`, `now.s` or `now.ms`")),
+            };
+        };
+        let arguments = rest.strip_suffix(')').and_then(arguments).unwrap_or_default();
+        let numbers: Option<Vec<i64>> = arguments.iter().map(|text| text.parse().ok()).collect();
+        Some(match (function.trim_end(), numbers.as_deref()) {
+            ("random", Some(&[least, most])) if least <= most => Ok(Self::Integer(least, most)),
+            ("random", _) => Err("give two integers, the lower one first: `random(1, 100)`"),
+            ("text", Some(&[length @ 0..=MAX_TEXT])) => Ok(Self::Text(length, length)),
+            ("text", Some(&[least @ 0..=MAX_TEXT, most @ 0..=MAX_TEXT])) if least <= most => {
+                Ok(Self::Text(least, most))
+            }
+            ("text", _) => Err("give a length of at most 16777216, or a range: `text(12)`, `text(5, 20)`"),
+            ("choice", _) if !arguments.is_empty() => Ok(Self::Choice(arguments)),
+            ("choice", _) => Err("list numbers or quoted strings, without `|`: `choice('red', 'green')`"),
+            ("uuid" | "now", _) => Err("leave out the parentheses"),
+            _ => return None,
+        })
+    }
+
+    /// Whether it reads the clock, so that a request with it cannot be prepared ahead.
+    pub const fn is_time(&self) -> bool {
+        matches!(self, Self::Now | Self::UnixTime(_))
+    }
+
+    pub(crate) fn write(&self, mut random: Random, out: &mut String) {
+        // Writing to a string cannot fail.
+        let _ = match self {
+            Self::Uuid => {
+                // The version and variant bits are those of RFC 9562, section 5.4.
+                let (high, low) = (random.word(), random.word() >> 2 | 1 << 63);
+                let (a, b, c) = (high >> 32, high >> 16 & 0xffff, high & 0xfff);
+                write!(
+                    out,
+                    "{a:08x}-{b:04x}-4{c:03x}-{:04x}-{:012x}",
+                    low >> 48,
+                    low << 16 >> 16
+                )
+            }
+            Self::Integer(least, most) => write!(out, "{}", random.between(*least, *most)),
+            Self::Choice(all) => out.write_str(&all[random.up_to(all.len() as u64 - 1) as usize]),
+            Self::Text(least, most) => (0..random.between(*least, *most))
+                .try_for_each(|_| out.write_char(char::from(b'a' + random.up_to(25) as u8))),
+            Self::Now => write!(out, "{:.3}", Timestamp::now()),
+            Self::UnixTime(unit) => write!(out, "{}", Timestamp::now().as_millisecond() / unit),
+        };
+    }
+}
+
+/// Splits a list of numbers and quoted strings.
+fn arguments(mut list: &str) -> Option<Vec<String>> {
+    let mut all = Vec::new();
+    loop {
+        list = list.trim_start();
+        let (argument, rest) = match list.chars().next()? {
+            quote @ ('"' | '\'') => list[1..].split_once(quote)?,
+            _ => {
+                let (number, rest) = list.split_at(list.find([',', ' ']).unwrap_or(list.len()));
+                crate::number::is_number(number).then_some((number, rest))?
+            }
+        };
+        all.push(argument.to_owned());
+        list = match rest.trim_start() {
+            "" => return Some(all),
+            rest => rest.strip_prefix(',')?,
+        };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::{Scope, Template, Values, Within};
+
+    fn drawn(template: &str, seed: u64) -> BTreeSet<String> {
+        let scope = Scope {
+            draws: Draws::new(seed),
+            ..Scope::default()
+        };
+        let bound = Template::parse(template)
+            .unwrap()
+            .bind(&scope, Within::Json)
+            .unwrap();
+        let render = |draw| {
+            let mut text = String::new();
+            bound.write(&Values { draw, ..Values::NONE }, &mut text);
+            text
+        };
+        (0..300).map(render).collect()
+    }
+
+    #[test]
+    fn values_cover_their_range_and_nothing_else() {
+        for (template, pattern, distinct) in [
+            (
+                "{{ uuid }}",
+                r#"^"[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}"$"#,
+                300,
+            ),
+            ("{{ random(-1, 1) }}", "^(-1|0|1)$", 3),
+            (
+                "{{ random(-9223372036854775808, 9223372036854775807) }}",
+                r"^-?\d+$",
+                300,
+            ),
+            ("{{ random(1, 2) }}{{ random(1, 2) }}", "^[12][12]$", 4),
+            (
+                "{{ choice('a, b', \"it's\", 2.5) }}",
+                r#"^("a, b"|"it's"|2\.5)$"#,
+                3,
+            ),
+            ("{{ text(8, 9) }}", r#"^"[a-z]{8,9}"$"#, 300),
+        ] {
+            let (all, pattern) = (drawn(template, 1), regex::Regex::new(pattern).unwrap());
+            assert!(all.iter().all(|text| pattern.is_match(text)), "{all:?}");
+            assert_eq!(all.len(), distinct, "{template}");
+        }
+        let time = regex::Regex::new(r#"^"20\d\d-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z" \d{10} \d{13}$"#).unwrap();
+        assert!(
+            drawn("{{ now }} {{ now.s }} {{ now.ms }}", 1)
+                .iter()
+                .all(|text| time.is_match(text))
+        );
+    }
+
+    #[test]
+    fn the_seed_decides_the_values() {
+        assert_eq!(drawn("{{ uuid }}", 1), drawn("{{ uuid }}", 1));
+        assert!(drawn("{{ uuid }}", 1).is_disjoint(&drawn("{{ uuid }}", 2)));
+    }
+
+    #[test]
+    fn wrong_arguments_are_refused() {
+        for word in [
+            "random(2, 1)",
+            "random(1)",
+            "random(1, 2",
+            "text(-1)",
+            "text(16777217)",
+            "choice()",
+            "choice(a)",
+            "now.h",
+            "uuid()",
+        ] {
+            assert!(Generator::parse(word).unwrap().is_err(), "{word}");
+        }
+    }
+}

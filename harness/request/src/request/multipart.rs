@@ -1,0 +1,144 @@
+//! `multipart/form-data` bodies (RFC 7578).
+
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+use super::Binary;
+use crate::error::ParseError;
+use crate::scope::{Scope, Values};
+use crate::template::{BoundTemplate, Template, Within};
+
+/// A field or a file of a multipart body.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Part {
+    /// The name of the field.
+    pub name: String,
+    /// Its content, unless that is a file.
+    pub value: Option<Template>,
+    /// The file with its content. Whoever reads it sets `content`.
+    pub file: Option<PathBuf>,
+    /// The bytes of `file`.
+    pub content: Option<Binary>,
+    /// The file name that the server sees.
+    pub filename: Option<Template>,
+    /// Its media type.
+    pub content_type: Option<String>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Multipart {
+    parts: Vec<BoundPart>,
+    /// A boundary that occurs in none of the files.
+    boundary: String,
+}
+
+#[derive(Clone, Debug)]
+struct BoundPart {
+    part: Part,
+    value: Option<BoundTemplate>,
+    filename: Option<BoundTemplate>,
+}
+
+impl Multipart {
+    /// None if there are no parts.
+    pub(super) fn bind(parts: &[Part], scope: &Scope) -> Result<Option<Self>, ParseError> {
+        let bind = |template: Option<&Template>| {
+            template
+                .map(|template| template.bind(scope, Within::Text))
+                .transpose()
+        };
+        let bound = parts.iter().map(|part| {
+            Ok(BoundPart {
+                value: bind(part.value.as_ref())?,
+                filename: bind(part.filename.as_ref())?,
+                part: part.clone(),
+            })
+        });
+        let files = || parts.iter().filter_map(|part| part.content.as_ref());
+        let mut boundary = "tally-7f3a9c51e8d24b60".to_owned();
+        while files().any(|file| String::from_utf8_lossy(&file.0).contains(&boundary)) {
+            boundary.push('x');
+        }
+        let parts: Vec<BoundPart> = bound.collect::<Result<_, ParseError>>()?;
+        Ok((!parts.is_empty()).then_some(Self { parts, boundary }))
+    }
+
+    /// Returns the body, and appends its `Content-Type` to the `head` of the request.
+    pub(super) fn render(&self, values: &Values<'_>, head: &mut String) -> Vec<u8> {
+        let text = |template: Option<&BoundTemplate>| template.map(|template| template.cell(values));
+        let texts: Vec<_> = self.parts.iter().map(|part| text(part.value.as_ref())).collect();
+        let mut boundary = self.boundary.clone();
+        while texts.iter().flatten().any(|cell| cell.text().contains(&boundary)) {
+            boundary.push('x');
+        }
+        head.extend(["Content-Type: multipart/form-data; boundary=", &boundary, "\r\n"]);
+        let mut body = Vec::new();
+        for (BoundPart { part, filename, .. }, value) in self.parts.iter().zip(&texts) {
+            let mut start = format!(
+                "--{boundary}\r\nContent-Disposition: form-data; name=\"{}\"",
+                escaped(&part.name)
+            );
+            if let Some(filename) = text(filename.as_ref()) {
+                start.extend(["; filename=\"", &escaped(filename.text()), "\""]);
+            }
+            if let Some(kind) = &part.content_type {
+                start.extend(["\r\nContent-Type: ", &kind.replace(['\r', '\n'], " ")]);
+            }
+            start.extend(["\r\n\r\n", value.as_ref().map_or("", |cell| cell.text())]);
+            body.extend_from_slice(start.as_bytes());
+            body.extend_from_slice(part.content.as_ref().map_or(&[][..], |file| &file.0));
+            body.extend_from_slice(b"\r\n");
+        }
+        body.extend_from_slice(format!("--{boundary}--\r\n").as_bytes());
+        body
+    }
+}
+
+/// Escapes the name of a field or file as browsers do.
+fn escaped(name: &str) -> String {
+    name.replace('"', "%22").replace('\r', "%0D").replace('\n', "%0A")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_content_can_end_its_part() {
+        let usual = "tally-7f3a9c51e8d24b60";
+        let field = Part {
+            name: "a\"\r\n".to_owned(),
+            value: Template::parse("{{ id }}").ok(),
+            file: None,
+            content: None,
+            filename: None,
+            content_type: None,
+        };
+        let file = Part {
+            value: None,
+            content: Some(usual.as_bytes().to_vec().into()),
+            ..field.clone()
+        };
+        let multipart = Multipart::bind(&[field, file], &Scope::default())
+            .unwrap()
+            .unwrap();
+        for (id, suffix) in [("a".to_owned(), "x"), (format!("{usual}x"), "xx")] {
+            let mut head = String::new();
+            let body = multipart.render(
+                &Values {
+                    id: &id,
+                    ..Values::NONE
+                },
+                &mut head,
+            );
+            let start =
+                format!("--{usual}{suffix}\r\nContent-Disposition: form-data; name=\"a%22%0D%0A\"\r\n\r\n");
+            assert_eq!(
+                String::from_utf8(body).unwrap(),
+                format!("{start}{id}\r\n{start}{usual}\r\n--{usual}{suffix}--\r\n")
+            );
+            assert!(head.ends_with(&format!("boundary={usual}{suffix}\r\n")));
+        }
+    }
+}
