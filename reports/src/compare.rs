@@ -4,6 +4,7 @@
 //! over trials. The first arm is the baseline.
 
 mod fairness;
+mod gate;
 mod sentence;
 
 use std::collections::BTreeSet;
@@ -90,6 +91,7 @@ impl Comparison {
             },
             arms: arms.iter().zip(&entries).map(result).collect(),
             expectations: expectations(arms, &entries),
+            gates: Vec::new(),
             numbers: metrics(&entries, paired, subject),
             settings,
             environment: fairness::environment(arms),
@@ -138,6 +140,12 @@ fn metrics(entries: &Matched<'_>, paired: bool, subject: &Subject) -> Vec<Metric
     }
     if trials().any(|trial| !trial.summary.faults.is_empty()) {
         metrics.extend(subject.fault_metrics.iter().chain(&FAULT_METRICS));
+    }
+    if trials()
+        .flat_map(|trial| &trial.summary.cluster)
+        .any(|cluster| !cluster.failovers.is_empty())
+    {
+        metrics.extend(&metric::FAILOVER_METRICS);
     }
     let values = |metric: &&ComparedMetric| -> Values {
         // An invalid trial has no value.

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use tally_history::Extra;
 
 use crate::metric::MetricResult;
+use crate::statistics::Interval;
 use crate::table::{Layout, Table, Text};
 use crate::{phrase, row};
 
@@ -31,6 +32,9 @@ pub struct Comparison {
     /// The experiment's expectations, with their result on each arm.
     #[serde(default)]
     pub expectations: Vec<ExpectationResults>,
+    /// The result of each gate on each arm but the first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gates: Vec<GateResult>,
     /// The metrics.
     pub numbers: Vec<MetricResult>,
     /// Settings that differ between the arms: what is compared.
@@ -52,6 +56,25 @@ pub enum Pairing {
     Paired,
     /// The trials are independent samples.
     Unpaired,
+}
+
+/// One gate on one arm.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct GateResult {
+    /// As written: `p99 > +10%`.
+    pub fail_if: String,
+    /// The label of the arm.
+    pub arm: String,
+    /// False if the interval shows the difference; none without an interval.
+    pub passed: Option<bool>,
+    /// The difference from the baseline, in the unit of the gate's limit: 0.1 is 10 %.
+    pub estimate: Option<f64>,
+    /// Its confidence interval.
+    pub interval: Option<Interval>,
+    /// How many trials, or pairs of trials, it rests on.
+    pub trials: usize,
+    /// The result in words.
+    pub shown: String,
 }
 
 /// One arm.

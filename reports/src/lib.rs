@@ -4,6 +4,7 @@
 //! stored results, so a run directory can be rendered again at any time. A plug-in adds sections through [`Sections`].
 
 mod arm;
+mod capacity;
 pub mod chart;
 mod compare;
 mod comparison;
@@ -13,6 +14,7 @@ mod format;
 mod metric;
 mod phrase;
 mod plugin;
+mod recovery;
 mod run_report;
 mod sections;
 mod service;
@@ -21,9 +23,10 @@ mod table;
 pub mod unit;
 
 pub use arm::{Arm, ArmTrials, ComparedRun, ComparedTrial};
+pub use capacity::{Capacity, RateRun};
 pub use compare::{NotComparable, check_comparable, duration, safety, title, valid_trials};
 pub use comparison::{
-    ArmResult, Comparison, Differing, ExpectationOutcome, ExpectationResults, Pairing, TrialLine,
+    ArmResult, Comparison, Differing, ExpectationOutcome, ExpectationResults, GateResult, Pairing, TrialLine,
 };
 pub use document::{Detail, Document};
 pub use error::Error;
@@ -34,6 +37,7 @@ pub use format::text::{comparison_text, grid, text, to_text};
 pub use format::{FORMATS, Format, MeasuredRun, Options};
 pub use metric::{ComparedMetric, Difference, Estimate, MetricResult, Significance, Unit};
 pub use plugin::{Plugins, Sections, Slot, Subject};
+pub use recovery::{FaultRecovery, RecoveryComparison, SystemResult};
 pub use run_report::{
     AgentFacts, Attachment, Correctness, ExpectationLine, GeneratorFacts, Memory, RunReport, TrialReport,
     Violation, Warning,

@@ -86,6 +86,22 @@ pub(crate) const FAULT_METRICS: [ComparedMetric; 2] = [
     ),
 ];
 
+/// The metrics of trials in which a cluster lost its leader.
+pub(crate) const FAILOVER_METRICS: [ComparedMetric; 2] = [
+    ComparedMetric::new(
+        "time_to_new_leader",
+        "time to a new leader",
+        Unit::Nanoseconds,
+        |trial| trial.summary.number(Max, Metric::TimeToNewLeader, ""),
+    ),
+    ComparedMetric::new(
+        "time_to_first_write",
+        "time to the first write",
+        Unit::Nanoseconds,
+        |trial| trial.summary.number(Max, Metric::TimeToFirstWrite, ""),
+    ),
+];
+
 /// The metrics of a Kubernetes workload: what its pods cost, and how soon it scaled up.
 pub(crate) const WORKLOAD_METRICS: [ComparedMetric; 4] = [
     ComparedMetric::new("pod_seconds", "pod-seconds", Unit::SetSeconds, |trial| {
@@ -246,7 +262,7 @@ impl MetricResult {
         let base = values.first().cloned().unwrap_or_default();
         let differences = values.iter().enumerate().map(|(arm, other)| {
             let family = families.get(arm).copied().unwrap_or(1);
-            let (shift, trials) = shift(metric, &base, other, paired, family)?;
+            let (shift, trials) = shift(metric.is_relative(), &base, other, paired, family)?;
             (arm > 0).then(|| difference(metric, shift, trials))
         });
         Self {
@@ -289,15 +305,15 @@ impl Estimate {
 }
 
 /// The shift on the scale of the comparison (logarithms for ratios), and the trials it rests on.
-fn shift(
-    metric: &ComparedMetric,
+pub(crate) fn shift(
+    is_relative: bool,
     base: &[Option<f64>],
     other: &[Option<f64>],
     paired: bool,
     family: usize,
 ) -> Option<(Shift, usize)> {
     let scaled = |value: f64| {
-        if metric.is_relative() {
+        if is_relative {
             value.max(f64::MIN_POSITIVE).ln()
         } else {
             value

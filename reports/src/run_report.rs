@@ -252,6 +252,9 @@ pub struct GeneratorFacts {
     pub valid: bool,
     /// Whether the generator ran with realtime priority.
     pub realtime: bool,
+    /// Whether it ran out of CPU, or took CPU that the service needed.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub crowded: bool,
     /// Requests sent by the generator's second thread, because the first was delayed.
     #[serde(default)]
     pub relieved: u64,

@@ -1,5 +1,7 @@
 //! The sections of a report on a run and on a comparison. Each is written once, for all formats.
 
+mod breakdown;
+mod cluster;
 mod comparison;
 mod faults;
 mod run;

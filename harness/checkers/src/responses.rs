@@ -1,5 +1,7 @@
 //! Counts the outcomes of a service's requests, and reports the responses that failed a check.
 
+use std::collections::BTreeMap;
+
 use tally_history::{Cause, CheckResult, Doubt, Line, Outcome, RequestRecord, Result};
 
 use crate::checker::{Checker, Trial, step};
@@ -8,8 +10,9 @@ use crate::report::CheckReport;
 
 #[derive(Debug, Default)]
 pub(crate) struct Responses {
-    /// The ids of all operations.
-    ids: Vec<u32>,
+    /// The ids of all operations, as a bitmap in pages of 512.
+    ids: BTreeMap<u64, [u64; 8]>,
+    malformed: Finding,
     succeeded: u64,
     refused: u64,
     unknown: u64,
@@ -28,7 +31,14 @@ impl Checker for Responses {
         let Line::Request(RequestRecord { op, done }) = line else {
             return;
         };
-        self.ids.push(op.id as u32);
+        let (word, bit) = (
+            &mut self.ids.entry(op.id / 512).or_default()[(op.id / 64 % 8) as usize],
+            1 << (op.id % 64),
+        );
+        if *word & bit != 0 {
+            self.malformed.note(op.id, || "recorded twice".into());
+        }
+        *word |= bit;
         let load = usize::from(op.load);
         self.examined.resize(self.examined.len().max(load + 1), 0);
         self.examined[load] += u64::from(done.outcome == Outcome::Ok || done.failed_check.is_some());
@@ -71,24 +81,19 @@ impl Checker for Responses {
         }
     }
 
-    fn finish(
-        mut self: Box<Self>,
-        trial: &Trial<'_>,
-        report: &mut CheckReport,
-    ) -> Result<Option<CheckResult>> {
-        self.ids.sort_unstable();
-        let mut malformed = Finding::default();
-        for pair in self.ids.windows(2).filter(|pair| pair[0] == pair[1]) {
-            malformed.note(u64::from(pair[0]), || "recorded twice".into());
-        }
-        self.ids.dedup();
-        report.requests += self.ids.len() as u64;
+    fn finish(self: Box<Self>, trial: &Trial<'_>, report: &mut CheckReport) -> Result<Option<CheckResult>> {
+        report.requests += self
+            .ids
+            .values()
+            .flatten()
+            .map(|word| u64::from(word.count_ones()))
+            .sum::<u64>();
         report.accepted += self.succeeded;
         report.answered += self.succeeded;
         report.refused += self.refused;
         report.unknown += self.unknown;
         report.too_slow += self.too_slow;
-        report.gaps.malformed.absorb(malformed);
+        report.gaps.malformed.absorb(self.malformed);
         report.declined.absorb(self.declined);
         report.failed.absorb(self.failed);
         report.recovered.absorb(self.recovered);

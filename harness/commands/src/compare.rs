@@ -4,8 +4,9 @@ use std::path::PathBuf;
 
 use crate::global::Global;
 use clap::Args;
+use tally_history::Gate;
 use tally_output::{Exit, Output};
-use tally_runner::comparison::{gather, present};
+use tally_runner::comparison::{gather, present, present_recovery};
 
 /// The flags of `tally compare`.
 #[derive(Debug, Args)]
@@ -21,6 +22,35 @@ pub(crate) struct Compare {
     /// Print the comparison in this format.
     #[arg(long, value_parser = crate::report::formats(|format| format.comparison.is_some()))]
     pub(crate) format: Option<&'static tally_reports::Format>,
+    /// Exit with 1 if the confidence interval shows this difference from the baseline, and with 3 if there are too few trials:
+    /// `p99 > +10%`, `success_rate < -1%`, `shopper.read: p95 > +5ms`. May be repeated.
+    #[arg(long, value_name = "GATE", value_parser = tally_config::parse_gate)]
+    pub(crate) fail_if: Vec<Gate>,
+    /// Compare only how soon each arm recovered from faults of the same name. The arms may be different systems under different loads.
+    #[arg(long, conflicts_with_all = ["fail_if", "format"])]
+    pub(crate) recovery: bool,
+}
+
+/// Refuses a gate that names none of `loads`.
+pub(crate) fn check_gates<'a>(
+    gates: &[Gate],
+    loads: impl IntoIterator<Item = &'a String>,
+    output: &Output,
+) -> Result<(), Exit> {
+    let loads: std::collections::BTreeSet<&str> = loads.into_iter().map(String::as_str).collect();
+    let Some(unknown) = gates
+        .iter()
+        .filter_map(|gate| gate.load.as_deref())
+        .find(|load| !loads.contains(load))
+    else {
+        return Ok(());
+    };
+    let help = (!loads.is_empty()).then(|| tally_config::one_of(unknown, loads));
+    output.error(
+        &format!("--fail-if: no results are kept for a load or step `{unknown}`"),
+        help.as_deref(),
+    );
+    Err(Exit::BadInput)
 }
 
 /// Compares runs and comparisons that are stored.
@@ -48,6 +78,17 @@ pub(crate) fn run(args: &Compare, global: &Global, output: &Output) -> Exit {
             return Exit::BadInput;
         }
     };
+    let trials = gathered
+        .arms
+        .iter()
+        .flat_map(|arm| &arm.runs)
+        .flat_map(|run| &run.report.trials);
+    let groups = trials
+        .flat_map(|trial| &trial.summary.breakdown)
+        .flat_map(|all| all.loads.iter().chain(&all.endpoints));
+    if let Err(exit) = check_gates(&args.fail_if, groups.map(|group| &group.name), output) {
+        return exit;
+    }
     let directory = match &args.into {
         Some(place) => std::fs::create_dir_all(place)
             .map(|()| place.clone())
@@ -65,7 +106,14 @@ pub(crate) fn run(args: &Compare, global: &Global, output: &Output) -> Exit {
             return Exit::Environment;
         }
     };
-    let (exit, comparison) = present(gathered, &directory, args.format, output);
+    if args.recovery {
+        let (exit, recovery) = present_recovery(gathered, &directory, output);
+        output.document(
+            &serde_json::json!({ "exit_code": exit.code(), "directory": directory, "recovery": recovery }),
+        );
+        return exit;
+    }
+    let (exit, comparison) = present(gathered, &directory, &args.fail_if, args.format, output);
     if let Some(comparison) = comparison {
         output.document(&serde_json::json!({
             "exit_code": exit.code(), "directory": directory, "comparison": comparison,

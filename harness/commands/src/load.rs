@@ -1,5 +1,7 @@
 //! `tally load URL`: writes an experiment file from its flags and runs it like any other.
 
+mod find_rate;
+
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -27,6 +29,12 @@ pub(crate) struct Load {
     /// Closed loop instead of a rate: this many virtual users, each sending its next request after the previous response.
     #[arg(long, value_name = "N")]
     pub(crate) users: Option<u32>,
+    /// Search for the highest rate at which the expectations hold, starting at --rate. Each attempt lasts --for.
+    #[arg(long, conflicts_with_all = ["users", "save", "junit"])]
+    pub(crate) find_rate: bool,
+    /// Never send more than this. Default: `20000/s`.
+    #[arg(long, value_name = "RATE")]
+    pub(crate) max_rate: Option<String>,
     /// Duration of the measured load.
     #[arg(
         long = "for",
@@ -167,6 +175,9 @@ pub(crate) fn run(args: &Load, global: &Global, output: &Output) -> Exit {
         keep_data: args.keep_data,
         ..Settings::new(&global.runs_dir)
     };
+    if args.find_rate {
+        return find_rate::run(args, &text, &experiment, &settings, output);
+    }
     run_all(
         &[(text, experiment)],
         &settings,
@@ -210,9 +221,21 @@ fn experiment(args: &Load) -> Result<String, Wrong> {
             Value::Array(expected.map(|that| table([("that", text(&that))])).collect()),
         ),
     ];
+    let mut safety = Vec::from_iter(args.max_rate.as_ref().map(|rate| ("max_rate", text(rate))));
     if !args.allow_host.is_empty() {
         let hosts = args.allow_host.iter().map(|host| text(host)).collect();
-        keys.push(("safety", table([("hosts", Value::Array(hosts))])));
+        safety.push(("hosts", Value::Array(hosts)));
+    }
+    if !safety.is_empty() {
+        keys.push((
+            "safety",
+            Value::Table(
+                safety
+                    .into_iter()
+                    .map(|(key, value)| (key.to_owned(), value))
+                    .collect(),
+            ),
+        ));
     }
     written(keys)
 }

@@ -104,6 +104,7 @@ fn measured(run: &RunReader, report: RunReport) -> Result<MeasuredRun, String> {
             let analysis = Analysis::read(&reader, registry().history.plugins(), threads)
                 .map_err(|error| error.to_string())?;
             times.push((reader.number(), analysis.distributions(&window.spans)));
+            analysis.verify().map_err(|error| error.to_string())?;
         }
     }
     Ok(MeasuredRun { report, times })

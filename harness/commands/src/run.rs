@@ -33,6 +33,9 @@ pub struct Run {
     /// several. On a cluster there are also `hpa-cpu`, `hpa-queue` and `kubelet`.
     #[arg(long, value_name = "ARM,...", value_delimiter = ',')]
     pub(crate) against: Vec<String>,
+    /// Fail a comparison if the confidence interval shows this difference from the first arm: `p99 > +10%`. May be repeated.
+    #[arg(long, value_name = "GATE", value_parser = tally_config::parse_gate, conflicts_with = "no_compare")]
+    pub(crate) fail_if: Vec<tally_history::Gate>,
     /// Ignore the file's [compare] table.
     #[arg(long, conflicts_with = "against")]
     pub(crate) no_compare: bool,
@@ -221,6 +224,10 @@ fn compares(args: &Run, experiments: &[(String, Experiment)]) -> Result<bool, (&
     let arms = experiments.iter().filter(|(_, one)| one.compare.is_some());
     match arms.count() {
         _ if !args.against.is_empty() => Ok(true),
+        0 if !args.fail_if.is_empty() => Err((
+            "--fail-if needs arms to compare",
+            "name them with --against; a limit for one run is an [[expect]]",
+        )),
         0 => Ok(false),
         _ if args.no_compare => Ok(false),
         some if some < experiments.len() => Err((

@@ -1,15 +1,17 @@
 //! `[compare]`: the arms of a comparison, what each one changes, and the order of their trials.
 
 use serde::{Deserialize, Serialize};
+use tally_history::Gate;
 
 use crate::diagnose::Diagnostics;
 use crate::document::{Entry, Node, Value};
+use crate::gate::parse_gate;
 use crate::keys::{Kind, Table};
 use crate::overrides::{Scope, leaves};
 use crate::{choices, keys};
 
 /// What a comparison does with the experiment.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Compare {
     /// Names of the arms, as `--against` takes them.
     pub arms: Vec<String>,
@@ -18,6 +20,9 @@ pub struct Compare {
     pub changes: Vec<Vec<(String, String)>>,
     /// In which order trials of the arms follow each other.
     pub order: CompareOrder,
+    /// The differences from the first arm that fail the comparison.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub fail_if: Vec<Gate>,
 }
 
 choices! {
@@ -45,6 +50,8 @@ keys! {
         arms: Option<Node> = Kind::Arms, required;
         /// The order in which trials run.
         order: CompareOrder, default "interleaved";
+        /// Differences from the first arm that fail the comparison if their confidence interval shows them: `["p99 > +10%"]`.
+        fail_if: Vec<(String, Node)>;
     }
 }
 
@@ -78,10 +85,33 @@ pub(crate) fn read(
             .label("nothing to compare")
             .help("write `arms = [\"threshold\", \"fixed-4\"]`");
     }
+    if arms.len() == 1 && table.has("fail_if") {
+        table
+            .invalid("fail_if", "F0205", "a gate needs two named arms", diagnostics)
+            .label("which is the baseline?")
+            .help("list the baseline first; an arm without changes is `arms.old = {}`");
+    }
+    let mut fail_if = Vec::new();
+    for (text, node) in &table.keys.fail_if {
+        match parse_gate(text) {
+            Ok(gate) => fail_if.push(gate),
+            Err(help) => {
+                diagnostics
+                    .at(
+                        &node.place,
+                        "F0204",
+                        format!("`{}` is not a gate", text.escape_debug()),
+                    )
+                    .label("invalid")
+                    .help(help);
+            }
+        }
+    }
     Compare {
         arms,
         changes,
         order: table.keys.order,
+        fail_if,
     }
 }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tally_history::Selection;
 
 use crate::diagnose::{Diagnostics, Place, did_you_mean};
 use crate::document::Node;
@@ -58,6 +59,9 @@ pub struct Expectation {
     pub condition: Condition,
     /// The part of the trial that it applies to.
     pub when: When,
+    /// The requests that it applies to.
+    #[serde(default, skip_serializing_if = "Selection::is_all")]
+    pub selection: Selection,
     /// Whether the trial is stopped as failed when the expectation does not hold during the load.
     pub abort: bool,
     /// How long it may fail without interruption before `abort` stops the trial.
@@ -69,6 +73,15 @@ impl Expectation {
     /// counts, and `None` without data. An expectation without data never holds.
     pub fn evaluate(&self, lookup: &dyn Fn(&MetricRef) -> Option<f64>) -> Evaluation {
         self.condition.evaluate(lookup)
+    }
+
+    /// The condition with the requests that it applies to: `p95(latency) < 200ms [load shopper.read]`.
+    pub fn text(&self) -> String {
+        if self.selection.is_all() {
+            self.that.clone()
+        } else {
+            format!("{} [{}]", self.that, self.selection)
+        }
     }
 
     /// The metrics it needs.
@@ -84,6 +97,12 @@ keys! {
         /// The part of the trial: before, during, after, steady, measure, always, during:FAULT or after:FAULT. If a `before`
         /// condition is false when the first fault is due, nothing is injected.
         when: String, default "measure";
+        /// Only the requests of this load, or of one of its steps: `shopper`, `shopper.read`.
+        load: Option<String>;
+        /// Only the requests that were sent to this node of a cluster.
+        node: Option<String>;
+        /// Only the responses with this status: `"503"`, `"5xx"`, or a code such as `"UNAVAILABLE"`.
+        status: Option<String>;
         /// The name shown in reports. Default: the condition.
         name: Option<String> = Kind::Name;
         /// Stop and fail the trial as soon as the condition is false.
@@ -127,6 +146,11 @@ pub(crate) fn read(
         that: that.clone(),
         condition,
         when,
+        selection: Selection {
+            load: keys.load.clone(),
+            node: keys.node.clone(),
+            status: keys.status.clone(),
+        },
         abort: keys.abort,
         grace: keys.grace,
     })

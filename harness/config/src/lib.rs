@@ -17,6 +17,7 @@ mod fault;
 mod fault_family;
 mod fault_target;
 mod format;
+mod gate;
 mod keys;
 mod load;
 mod overrides;
@@ -43,6 +44,7 @@ pub use fault::Fault;
 pub use fault_family::{FaultEntry, FaultFamily, FaultTable};
 pub use fault_target::{FaultTarget, SelectorKeys, overlap_by_name};
 pub use format::{Explanation, Format, Plugin};
+pub use gate::parse_gate;
 pub use keys::{
     Addition, CustomKind, DAY, Field, Flat, FromValue, HOUR, Key, Kind, Reader, Section, Table, Word,
     defaults, join, optional, required,

@@ -2,6 +2,7 @@
 
 mod faults;
 mod metrics;
+mod selection;
 mod service;
 
 use std::time::Duration;
@@ -24,6 +25,8 @@ pub(crate) struct Places {
     pub(crate) loads: Vec<Reader>,
     pub(crate) faults: Vec<Reader>,
     pub(crate) expectations: Vec<Place>,
+    pub(crate) expectation_tables: Vec<Reader>,
+    pub(crate) gates: Place,
 }
 
 /// Checks the parts of an experiment that could be read.
@@ -55,6 +58,7 @@ pub(crate) fn check(
         service::check(experiment, service, places, diagnostics);
     }
     metrics::check(experiment, places, diagnostics);
+    selection::check(experiment, places, diagnostics);
     statistics(experiment, places, diagnostics);
 }
 

@@ -1,47 +1,55 @@
-//! A trial in memory, from which every metric of every window is computed.
+//! An index of a trial, from which every metric of every window is computed.
 //!
-//! A million requests take 40 MiB; the text of the history is never held in memory.
+//! Memory does not grow with the number of requests: each takes 48 bytes of a temporary file.
 
+mod classes;
 mod distribution;
+mod failover;
 mod gaps;
+mod groups;
 mod interval;
+mod rows;
 
 pub use distribution::Distribution;
 
 use hdrhistogram::Histogram;
 
+use self::classes::Classes;
+use self::rows::Rows;
+use crate::cluster::RolePeriod;
 use crate::error::Result;
-use crate::failures::Failures;
 use crate::frame::Tail;
 use crate::history::{Line, read_history};
-use crate::metric::{Form, Function, Metric, Source, of_faults, of_one};
-use crate::op::Cause;
+use crate::metric::{Form, Function, Metric, Source, of_failovers, of_faults, of_one};
 use crate::plugin::{Measurements, Plugin};
-use crate::record::{Effect, FaultRecord, SCHEMA_VERSION, Sample};
-use crate::row::{End, Row, due_in, with_requests_in_flight};
+use crate::record::{FaultRecord, SCHEMA_VERSION, Sample};
+use crate::row::{End, Row, with_requests_in_flight};
+use crate::selection::Selection;
 use crate::summary::{FaultTimes, Quantiles, Second, Summary, WindowSummary, histogram, histogram_of};
 use crate::trial::TrialReader;
+use crate::usage::{self, ProgramUsage};
 use crate::window::{self, Window};
 use crate::workload::WorkloadSummary;
 
 const SECOND: u64 = 1_000_000_000;
+/// Seconds beyond a day count in the last one, so that a wrong time in a history cannot use unlimited memory.
+const LAST_SECOND: u64 = 86_399;
 /// Histograms hold whole numbers, so ratios are recorded in millionths.
 const RATIO: f64 = 1e6;
 
-/// A trial loaded into memory for queries.
+/// A trial loaded for queries.
 #[derive(Debug, Default)]
 pub struct Analysis {
-    /// Sorted by due time.
-    rows: Vec<Row>,
-    failures: Failures,
-    /// Due times of the requests that were resent.
-    resent: Vec<u64>,
+    rows: Rows,
+    classes: Classes,
+    roles: Vec<RolePeriod>,
+    programs: Vec<ProgramUsage>,
     torn: bool,
     /// Whether clients wait for responses on their connections, so that a fault can abort the requests in flight.
     is_synchronous: bool,
     faults: Vec<FaultRecord>,
-    /// When successful responses arrived; ascending if there are faults.
-    arrivals: Vec<u64>,
+    /// When the last successful response arrived.
+    last_arrival: Option<u64>,
     samples: Vec<Sample>,
     workload: Option<WorkloadSummary>,
     plugins: Vec<Box<dyn Measurements>>,
@@ -70,6 +78,10 @@ impl Analysis {
     ) -> Result<Self> {
         let mut analysis = Self {
             faults,
+            rows: Rows::new(trial.directory()),
+            classes: Classes::new(trial.contract()?.unwrap_or_default()),
+            roles: failover::periods(trial.roles()?.0),
+            programs: usage::summarize(trial.directory())?,
             ..Self::default()
         };
         let tail = read_history(&trial.history_path(), plugins, |line| {
@@ -77,17 +89,7 @@ impl Analysis {
             each(line);
         })?;
         analysis.torn = tail != Tail::Clean;
-        analysis.rows.sort_unstable_by_key(|row| row.intended);
-        let arrivals = analysis
-            .rows
-            .iter()
-            .filter_map(|row| Some(row.intended.saturating_add(row.latency()?)));
-        if analysis.faults.is_empty() {
-            analysis.arrivals.extend(arrivals.max());
-        } else {
-            analysis.arrivals.extend(arrivals);
-            analysis.arrivals.sort_unstable();
-        }
+        analysis.rows.close_chunk();
         analysis.samples = trial.series()?.0;
         for plugin in plugins {
             analysis.plugins.push(plugin.measure(trial, threads)?);
@@ -105,36 +107,29 @@ impl Analysis {
         let row = match line {
             Line::Request(record) => {
                 self.is_synchronous = true;
-                self.resent
-                    .extend((record.done.resent > 0).then_some(record.op.intended));
-                self.failures.observe(record);
-                Some(Row::of(record))
+                Some(Row::of(record, self.classes.of(record)))
             }
             Line::Plugin(line) => line.row(),
             Line::ReadBack(_) => None,
         };
         let Some(row) = row else { return };
-        // Requests complete almost in the order in which they were due. If this keeps the rows sorted, the final sort is one pass.
-        let later = self
-            .rows
-            .iter()
-            .rev()
-            .take(32)
-            .take_while(|other| other.intended > row.intended);
-        self.rows.insert(self.rows.len() - later.count(), row);
+        self.last_arrival = self.last_arrival.max(row.arrival());
+        self.rows.push(row);
     }
 
     /// For a trial that was stopped early: drops the requests that had not come due, and those that the stop cut off. Neither says
     /// anything about the system under test.
     pub fn cut_at_stop(&mut self) {
-        let last_sent = self
-            .rows
-            .iter()
-            .rfind(|row| row.end != End::Dropped)
-            .map(|row| row.intended);
-        self.rows
-            .retain(|row| row.end != End::Stopped && Some(row.intended) <= last_sent);
-        self.failures.forget(Cause::Stopped);
+        self.rows.cut_at_stop();
+        self.classes.ignores_stop = true;
+    }
+
+    /// Confirms the results of all queries so far.
+    ///
+    /// # Errors
+    /// If the temporary file could not be read, so that they lack requests.
+    pub fn verify(&self) -> Result<()> {
+        self.rows.verify()
     }
 
     /// Whether the history ends in a torn frame.
@@ -165,9 +160,12 @@ impl Analysis {
         let mut summary = Summary {
             schema_version: SCHEMA_VERSION,
             torn: self.torn,
+            breakdown: windows.first().and_then(|always| self.breakdown(always)),
             windows,
             seconds: self.seconds(),
-            faults: self.fault_times(),
+            faults: self.fault_times(Selection::ALL),
+            cluster: self.cluster(),
+            programs: self.programs.clone(),
             ..Summary::default()
         };
         for plugin in &self.plugins {
@@ -178,13 +176,29 @@ impl Analysis {
 
     /// Summarizes the requests that were due in `spans`.
     pub fn window(&self, name: String, spans: Vec<Window>) -> WindowSummary {
+        self.window_of(Selection::ALL, name, spans)
+    }
+
+    /// Like [`Analysis::window`], for some of the requests.
+    pub fn window_of(&self, selection: &Selection, name: String, spans: Vec<Window>) -> WindowSummary {
         let mut window = WindowSummary {
             name,
             ..WindowSummary::default()
         };
-        let rows = self.rows_in(&spans);
+        let selected = self.classes.select(selection);
+        let (mut requests, mut tagged) = (vec![0; selected.len()], Vec::new());
         let mut times: [Histogram<u64>; 4] = std::array::from_fn(|_| histogram());
-        for row in rows.iter().copied().flatten() {
+        self.rows.scan(&spans, |row| {
+            let Some(has_status) = selected[row.class as usize] else {
+                return;
+            };
+            if !has_status {
+                window.counts.offered += 1;
+                window.counts.sent += u64::from(row.lag().is_some());
+                return;
+            }
+            requests[row.class as usize] += 1;
+            tagged.extend((row.tag != 0).then_some(*row));
             window.counts.add(row);
             let service = row
                 .latency()
@@ -197,22 +211,20 @@ impl Analysis {
             {
                 record(histogram, nanos);
             }
-        }
+        });
         [window.latency, window.service, window.lag, window.first_byte] = times.each_ref().map(Quantiles::of);
         window.too_few = window.latency.too_few();
         // The load lasts until the next request would have been due.
-        let spacing = self.last_due() / (self.rows.len() as u64).saturating_sub(1).max(1);
+        let spacing = self.rows.last_due / self.rows.count.saturating_sub(1).max(1);
         let load = Window {
             from: 0,
-            to: self.last_due().saturating_add(spacing.max(1)),
+            to: self.rows.last_due.saturating_add(spacing.max(1)),
         };
         window.length = spans.iter().map(|span| span.intersect(load).length()).sum();
-        let resent = self.resent.iter().filter(|at| Window::any_contains(&spans, **at));
-        window.counts.resent = resent.count() as u64;
-        window.failures = self.failures.within(&spans);
+        self.classes.count(requests, &mut window);
         window.spans = spans;
         for plugin in &self.plugins {
-            plugin.extend_window(&mut window, &rows);
+            plugin.extend_window(&mut window, &[&tagged]);
         }
         window
     }
@@ -228,14 +240,26 @@ impl Analysis {
         window: &WindowSummary,
         fault: Option<&str>,
     ) -> Option<f64> {
+        self.number_of(Selection::ALL, function, metric, window, fault)
+    }
+
+    /// Like [`Analysis::number`], for a `window` that [`Analysis::window_of`] has made of the same `selection`.
+    pub fn number_of(
+        &self,
+        selection: &Selection,
+        function: Function,
+        metric: Metric,
+        window: &WindowSummary,
+        fault: Option<&str>,
+    ) -> Option<f64> {
         let spans = &window.spans;
         match metric.source() {
-            Source::Requests(of, stored) => function.of_quantiles(stored(window)).or_else(|| {
-                let rows = self.rows_in(spans).into_iter().flatten();
-                function.of_histogram(&histogram_of(rows.filter_map(of)))
-            }),
+            Source::Requests(of, stored) => function
+                .of_quantiles(stored(window))
+                .or_else(|| function.of_histogram(&self.times(selection, spans, of))),
             Source::PluginTimes => function.of_histogram(&histogram_of(self.request_times(metric, spans)?)),
-            Source::Faults(of) => of_faults(&self.fault_times(), of, function, fault?),
+            Source::Faults(of) => of_faults(&self.fault_times(selection), of, function, fault?),
+            Source::Failovers(of) => of_failovers(&self.failovers(selection), of, function, fault?),
             Source::Bytes(of) => {
                 let inside = self
                     .samples
@@ -255,11 +279,9 @@ impl Analysis {
 
     /// A metric that the workload or a plug-in provides.
     fn of_scaling(&self, function: Function, metric: Metric, spans: &[Window]) -> Option<f64> {
-        let last = self
-            .rows
-            .last()
-            .map(|row| row.intended)
-            .max(self.arrivals.last().copied());
+        let last = (self.rows.count > 0)
+            .then_some(self.rows.last_due)
+            .max(self.last_arrival);
         let end = last.map_or(0, |last| (last / SECOND + 1).saturating_mul(SECOND));
         match &self.workload {
             Some(workload) if !matches!(metric, Metric::Plugin(_)) => {
@@ -294,34 +316,24 @@ impl Analysis {
 
     /// The lag (from due to sent) of every request that was sent.
     pub fn lags(&self) -> Histogram<u64> {
-        histogram_of(self.rows.iter().filter_map(Row::lag))
+        self.times(Selection::ALL, &[Window::ALWAYS], Row::lag)
     }
 
-    /// The requests that were due in `spans`, each once.
-    fn rows_in(&self, spans: &[Window]) -> Vec<&[Row]> {
-        let disjoint = window::merged(spans.iter().copied()).into_iter();
-        disjoint.map(|span| due_in(&self.rows, span)).collect()
-    }
-
-    fn last_due(&self) -> u64 {
-        self.rows.last().map_or(0, |row| row.intended)
-    }
-
-    /// Each second in which a request was due, with its requests.
-    fn by_second(&self) -> impl Iterator<Item = (u64, &[Row])> {
-        let mut rest = &self.rows[..];
-        std::iter::from_fn(move || {
-            let second = rest.first()?.intended / SECOND;
-            let rows;
-            (rows, rest) = rest.split_at(rest.partition_point(|row| row.intended / SECOND == second));
-            Some((second, rows))
-        })
+    fn times(&self, selection: &Selection, spans: &[Window], of: fn(&Row) -> Option<u64>) -> Histogram<u64> {
+        let (selected, mut times) = (self.classes.select(selection), histogram());
+        self.rows.scan(spans, |row| {
+            record(
+                &mut times,
+                of(row).filter(|_| selected[row.class as usize] == Some(true)),
+            )
+        });
+        times
     }
 
     /// Every second from 0 to the last request or response.
     fn seconds(&self) -> Vec<Second> {
         let (mut seconds, mut latency) = (Vec::new(), histogram());
-        for (second, rows) in self.by_second() {
+        self.rows.by_second(|second, rows| {
             latency.reset();
             for row in rows {
                 let due = at(&mut seconds, row.intended);
@@ -338,7 +350,7 @@ impl Analysis {
                 (known.p50, known.p99) = (latency.value_at_quantile(0.5), latency.value_at_quantile(0.99));
                 known.max = latency.max();
             }
-        }
+        });
         seconds
     }
 
@@ -346,23 +358,44 @@ impl Analysis {
     fn impact(&self, fault: &FaultRecord) -> Window {
         let window = window::of_fault(fault);
         if self.is_synchronous {
-            with_requests_in_flight(window, &self.rows)
+            let (from, mut recent) = (window.from.saturating_sub(SECOND), Vec::new());
+            self.rows.scan(
+                &[Window {
+                    from,
+                    to: window.from,
+                }],
+                |row| recent.push(*row),
+            );
+            recent.sort_unstable_by_key(|row| row.intended);
+            with_requests_in_flight(window, &recent)
         } else {
             window
         }
     }
 
     /// The times of every fault, in the order of the fault log.
-    fn fault_times(&self) -> Vec<FaultTimes> {
+    fn fault_times(&self, selection: &Selection) -> Vec<FaultTimes> {
+        if self.faults.is_empty() {
+            return Vec::new();
+        }
+        let spans: Vec<Window> = self.faults.iter().map(window::of_fault).collect();
+        let selected: Vec<bool> = self
+            .classes
+            .select(selection)
+            .iter()
+            .map(|selected| *selected == Some(true))
+            .collect();
+        let arrivals = self.arrivals_around(&spans, &selected);
         let times = |fault: &FaultRecord| {
-            let since = |later: &Option<Effect>| {
-                Some(later.as_ref()?.at.saturating_sub(fault.effective.as_ref()?.at))
-            };
+            let since = |later: Option<u64>| Some(later?.saturating_sub(fault.effective.as_ref()?.at));
             FaultTimes {
                 name: fault.name.clone(),
-                time_to_detect: since(&fault.detected),
-                time_to_recover: since(&fault.recovered),
-                answer_gap: gaps::longest(&self.arrivals, window::of_fault(fault), self.last_due()),
+                time_to_detect: since(fault.detected.as_ref().map(|effect| effect.at)),
+                time_to_recover: since(match &selection.load {
+                    Some(load) => fault.recovered_by_load.get(load).copied(),
+                    None => fault.recovered.as_ref().map(|effect| effect.at),
+                }),
+                answer_gap: gaps::longest(&arrivals, window::of_fault(fault), self.rows.last_due),
             }
         };
         self.faults.iter().map(times).collect()
@@ -375,10 +408,9 @@ fn record(histogram: &mut Histogram<u64>, nanos: Option<u64>) {
     }
 }
 
-/// The entry of the second that contains `nanos`. Seconds beyond a day count in the last one, so that a wrong time in a
-/// history cannot use unlimited memory.
+/// The entry of the second that contains `nanos`.
 fn at(seconds: &mut Vec<Second>, nanos: u64) -> &mut Second {
-    let index = (nanos / SECOND).min(86_399) as usize;
+    let index = (nanos / SECOND).min(LAST_SECOND) as usize;
     while seconds.len() <= index {
         seconds.push(Second {
             second: seconds.len() as u64,

@@ -50,3 +50,41 @@ pub struct Link {
     /// The receiver.
     pub to: String,
 }
+
+/// What happened to the roles of a cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterSummary {
+    /// Its nodes.
+    pub nodes: Vec<String>,
+    /// Who had which role, by program, role and time.
+    pub roles: Vec<RolePeriod>,
+    /// One for each fault that hit or unseated a leader.
+    pub failovers: Vec<Failover>,
+}
+
+/// A time in which the holders of a role did not change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RolePeriod {
+    /// The observation with which it began.
+    #[serde(flatten)]
+    pub seen: RoleObservation,
+    /// When it ended; none if it lasted as long as the trial.
+    pub until: Option<u64>,
+    /// Whether exactly one node should have this role.
+    pub is_leader: bool,
+}
+
+/// How a cluster replaced its leader. Times are nanoseconds since the fault took effect.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Failover {
+    /// The name of the fault.
+    pub fault: String,
+    /// The leader when it fired.
+    pub old_leader: String,
+    /// The first other node that claimed the role.
+    pub new_leader: Option<String>,
+    /// When that was seen.
+    pub time_to_new_leader: Option<u64>,
+    /// When writes were acknowledged again.
+    pub time_to_first_write: Option<u64>,
+}

@@ -11,6 +11,12 @@ pub struct Contract {
     /// The names of the nodes that take load; empty without a cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<String>,
+    /// Where the load went, without credentials.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub url: String,
+    /// Whether the protocol names its statuses, as all but HTTP do.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub has_named_statuses: bool,
     /// What the keys of a register held before the trial.
     pub initial: InitialState,
     /// By how many nanoseconds an agent's clock may have differed from the harness's at the start; none without agents.

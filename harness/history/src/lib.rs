@@ -9,6 +9,7 @@
 //!       history.jsonl.zst        every operation and read-back; see `read_history`
 //!       faults.jsonl series.jsonl   the fault log and samples; workload.jsonl for a Kubernetes workload; files of plug-ins
 //!       roles.jsonl              of a cluster: which nodes had which role
+//!       usage.jsonl              of programs: their memory and CPU time
 //!       contract.json            of a service: what its checkers have to examine, and may assume
 //!       latency.hdr lag.hdr      HdrHistogram interval logs, made from the history
 //!       plan.json                what this trial was to send, from trial 2 on: each is drawn from its own seed
@@ -22,6 +23,7 @@
 
 mod analysis;
 mod append;
+mod breakdown;
 mod cluster;
 mod comparison;
 mod contract;
@@ -46,14 +48,17 @@ mod row;
 mod run;
 mod scaling;
 mod seal;
+mod selection;
 mod summary;
 mod trial;
+mod usage;
 mod validity;
 mod window;
 mod workload;
 
 pub use analysis::{Analysis, Distribution};
-pub use cluster::{CLIENTS, FaultScope, Link, RoleObservation, Victim};
+pub use breakdown::{Breakdown, Group};
+pub use cluster::{CLIENTS, ClusterSummary, Failover, FaultScope, Link, RoleObservation, RolePeriod, Victim};
 pub use comparison::{
     ArmRecord, ArmTrial, ComparisonReader, ComparisonRecord, ComparisonStart, ComparisonWriter,
     comparison_directory, write_documents,
@@ -72,7 +77,7 @@ pub use frame::{
 };
 pub use history::{Line, read_history};
 pub use lines::{LineWriter, read_lines};
-pub use metric::{DurationOf, Form, Function, Known, Metric, MetricDef, Source, Subject, other_names};
+pub use metric::{DurationOf, Form, Function, Gate, Known, Metric, MetricDef, Source, Subject, other_names};
 pub use name::COMPARISONS;
 pub use op::{Cause, Completion, Observed, Op, Outcome, RegisterOp, RequestRecord, Timing, Transcript};
 pub use plugin::{Measurements, Plugin, PluginLine};
@@ -83,9 +88,11 @@ pub use row::{End, Row};
 pub use run::{Document, RunRecord, RunStart, RunStatus, RunWriter};
 pub use scaling::{Reaction, Scaling, reversals};
 pub use seal::{describe_changes, seal, verify_seal};
+pub use selection::Selection;
 pub use summary::{Counts, FaultTimes, Quantiles, Second, Summary, WindowSummary, histogram, histogram_of};
 pub use tally_secrets::mask;
 pub use trial::{TrialReader, TrialWriter};
+pub use usage::{ProgramUsage, UsageSample};
 pub use validity::{Draw, InvalidReason, TrialValidity, independent, is_decided};
 pub use window::Window;
 pub use workload::{

@@ -57,9 +57,15 @@ impl LineWriter {
 /// # Errors
 /// If the file cannot be read or a whole line is not a `T`.
 pub fn read_lines<T: DeserializeOwned>(path: &Path) -> Result<(Vec<T>, Tail)> {
+    let mut values = Vec::new();
+    let tail = for_each_line(path, |value| values.push(value))?;
+    Ok((values, tail))
+}
+
+/// Like [`read_lines`], one line at a time.
+pub(crate) fn for_each_line<T: DeserializeOwned>(path: &Path, mut each: impl FnMut(T)) -> Result<Tail> {
     let file = open(path)?;
     let mut reader = BufReader::new(file);
-    let mut values = Vec::new();
     let mut offset = 0;
     let mut line = Vec::new();
     loop {
@@ -68,12 +74,12 @@ pub fn read_lines<T: DeserializeOwned>(path: &Path) -> Result<(Vec<T>, Tail)> {
             .read_until(b'\n', &mut line)
             .map_err(HistoryError::io("read", path))? as u64;
         if read == 0 {
-            return Ok((values, Tail::Clean));
+            return Ok(Tail::Clean);
         }
         if line.last() != Some(&b'\n') {
-            return Ok((values, Tail::Torn { offset }));
+            return Ok(Tail::Torn { offset });
         }
-        values.push(
+        each(
             serde_json::from_slice(&line).map_err(|error| HistoryError::Damaged {
                 path: path.to_owned(),
                 offset,

@@ -4,15 +4,18 @@
 //! this file alone. Percentiles are not metrics, see [`Function`]. A metric is computed from stored files, so old runs have it too.
 
 mod function;
+mod gate;
 mod number;
 
 pub use function::Function;
-pub(crate) use number::{of_faults, of_one};
+pub use gate::Gate;
+pub(crate) use number::{of_failovers, of_faults, of_one};
 
 use std::sync::{Mutex, PoisonError};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::cluster::Failover;
 use crate::record::Sample;
 use crate::row::Row;
 use crate::scaling::{Reaction, Scaling};
@@ -80,6 +83,8 @@ pub enum Source {
     Requests(fn(&Row) -> Option<u64>, fn(&WindowSummary) -> &Quantiles),
     /// A duration of each fault; none if its end was not seen.
     Faults(fn(&FaultTimes) -> Option<u64>),
+    /// A duration of each fault that hit a leader; none if its end was not seen.
+    Failovers(fn(&Failover) -> Option<u64>),
     /// The time from each rise in load to an event of the reaction to it.
     Reactions(fn(&Reaction) -> Option<u64>),
     /// A count, computed from the scaling data of some windows.
@@ -158,6 +163,10 @@ metrics! {
         "The time from a fault taking effect to the end of the last outage that it caused, in the load that took longest. Without a function, the slowest fault in the window.";
     AnswerGap = "answer_gap", ALL, DuringTrial, Source::Faults(|fault| fault.answer_gap),
         "The longest time without a successful response during a fault's impact window. Without a function, the worst fault in the window.";
+    TimeToNewLeader = "time_to_new_leader", &[Subject::Service], AtTheEnd, Source::Failovers(|failover| failover.time_to_new_leader),
+        "The time from a fault on the leader of a cluster until another node claims that role. Without a function, the slowest failover in the window. No data if no other node took over.";
+    TimeToFirstWrite = "time_to_first_write", &[Subject::Service], AtTheEnd, Source::Failovers(|failover| failover.time_to_first_write),
+        "The time from a fault on the leader of a cluster until writes are acknowledged again. Without a function, the slowest failover in the window.";
     ScaleUpDelay = "scale_up_delay", SCALED, AtTheEnd, Source::Reactions(|reaction| reaction.served),
         "The time from a rise in load until new capacity serves requests, for example until a new pod is ready. Without a function, the slowest rise in the window. No data if nothing was added.";
     ScaleDecisionDelay = "scale_decision_delay", SCALED, AtTheEnd, Source::Reactions(|reaction| reaction.decided),
@@ -178,6 +187,8 @@ metrics! {
         "Requests sent more than 5 ms after they were due.";
     Dropped = "dropped", ALL, DuringTrial, Source::Requested(|counts| counts.dropped),
         "Requests that the load generator could not send at all.";
+    Responses = "responses", &[Subject::Service, Subject::Workload], DuringTrial, Source::Requested(|counts| counts.responses),
+        "Requests that got a response. With `status` in the expectation, those that got this status.";
     Refused = "refused", ALL, DuringTrial, Source::Requested(|counts| counts.refused),
         "Requests that were definitely rejected, for example with status 429.";
     Accepted = "accepted", ALL, DuringTrial, Source::Requested(|counts| counts.accepted),
@@ -204,7 +215,8 @@ const USE_SUCCESS_RATE: &str =
     "`success_rate` is the share of requests that succeeded: `success_rate >= 99%`";
 const USE_LATENCY: &str = "`latency` is the response time: `p95(latency) < 300ms`";
 const USE_GOODPUT: &str = "`goodput` is the number of successful requests per second";
-const USE_RSS: &str = "of the processes under test, only the memory is measured: `rss`";
+const USE_RSS: &str =
+    "of the processes under test, only the memory can be limited: `rss`; the report shows their CPU use";
 
 const OTHER_NAMES: &[(&str, &str)] = &[
     ("error_rate", USE_SUCCESS_RATE),
@@ -280,7 +292,7 @@ impl Metric {
     pub fn form(self) -> Form {
         match self.source() {
             Source::Requests(..) | Source::PluginTimes => Form::Times(DurationOf::Request),
-            Source::Faults(_) => Form::Times(DurationOf::Fault),
+            Source::Faults(_) | Source::Failovers(_) => Form::Times(DurationOf::Fault),
             Source::Reactions(_) => Form::Times(DurationOf::ScaleUp),
             Source::Bytes(_) => Form::Bytes,
             Source::Share(_) => Form::Share,

@@ -45,7 +45,7 @@ pub trait PluginLine: Any + Debug {
 
 /// What a plug-in has measured in one trial. Times are in nanoseconds.
 pub trait Measurements: Debug {
-    /// Adds its fields to the summary of a window; `rows` are the requests that were due in it.
+    /// Adds its fields to the summary of a window; `rows` are the requests with a [`Row::tag`] that were due in it.
     fn extend_window(&self, window: &mut WindowSummary, rows: &[&[Row]]);
 
     /// Adds its fields to the summary of the trial.

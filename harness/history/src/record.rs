@@ -2,6 +2,8 @@
 //!
 //! All times are nanoseconds since the start of the trial, by the harness's monotonic clock.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::FaultScope;
@@ -47,6 +49,9 @@ pub struct FaultRecord {
     pub detected: Option<Effect>,
     /// When the service had recovered: a replacement serves, or responses succeed again.
     pub recovered: Option<Effect>,
+    /// For a service: when each load, and each `LOAD.STEP`, had recovered. Those that did not are missing.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub recovered_by_load: BTreeMap<String, u64>,
     /// When the fault itself had ended (process resumed, restarted or replaced).
     pub healed: Option<Effect>,
     /// Why a step is missing.
@@ -69,6 +74,7 @@ impl FaultRecord {
             symptom: None,
             detected: None,
             recovered: None,
+            recovered_by_load: BTreeMap::new(),
             healed: None,
             problem: None,
         }

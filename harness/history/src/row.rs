@@ -39,6 +39,10 @@ pub struct Row {
     pub retried: bool,
     /// Free for the plug-in that made the row; 0 in the harness's own.
     pub tag: u8,
+    /// The index of its class; 0 in the rows of plug-ins.
+    pub(crate) class: u32,
+    /// Bytes sent and received.
+    pub(crate) bytes: [u32; 2],
 }
 
 impl Row {
@@ -57,10 +61,12 @@ impl Row {
             accepted: false,
             retried: false,
             tag: 0,
+            class: 0,
+            bytes: [0; 2],
         }
     }
 
-    pub(crate) fn of(RequestRecord { op, done }: &RequestRecord) -> Self {
+    pub(crate) fn of(RequestRecord { op, done }: &RequestRecord, class: u32) -> Self {
         let end = match done.outcome {
             _ if done.timing.sent.is_none() => End::Dropped,
             _ if done.cause == Some(Cause::Undecided) => End::Undecided,
@@ -73,8 +79,53 @@ impl Row {
         Self {
             accepted: done.outcome == Outcome::Ok,
             retried: done.attempts > done.resent.saturating_add(1),
+            class,
+            bytes: [done.bytes_sent, done.bytes_received],
             ..Self::new(op.intended, done.timing, end)
         }
+    }
+
+    /// The row as it is stored in a temporary file.
+    pub(crate) fn encode(&self) -> [[u8; 8]; 6] {
+        let flags = u32::from_le_bytes([
+            self.end as u8,
+            self.accepted.into(),
+            self.retried.into(),
+            self.tag,
+        ]);
+        let pair = |[low, high]: [u32; 2]| u64::from(low) | u64::from(high) << 32;
+        [
+            self.intended,
+            self.lag,
+            self.first_byte,
+            self.duration,
+            pair([flags, self.class]),
+            pair(self.bytes),
+        ]
+        .map(u64::to_le_bytes)
+    }
+
+    pub(crate) fn decode(words: &[[u8; 8]; 6]) -> Self {
+        use End::{Answered, Dropped, Failed, Refused, Stopped, Unanswered, Undecided};
+        let [intended, lag, first_byte, duration, class, bytes] = words.map(u64::from_le_bytes);
+        let [end, accepted, retried, tag, ..] = words[4];
+        Self {
+            intended,
+            lag,
+            first_byte,
+            duration,
+            end: [Dropped, Refused, Answered, Failed, Unanswered, Undecided, Stopped][usize::from(end)],
+            accepted: accepted != 0,
+            retried: retried != 0,
+            tag,
+            class: (class >> 32) as u32,
+            bytes: [bytes as u32, (bytes >> 32) as u32],
+        }
+    }
+
+    /// When its successful response arrived.
+    pub(crate) fn arrival(&self) -> Option<u64> {
+        Some(self.intended.saturating_add(self.latency()?))
     }
 
     /// From due to sent.

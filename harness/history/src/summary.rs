@@ -1,11 +1,16 @@
 //! The summary of a trial: counts, latencies, seconds and windows. Equal histories give equal bytes.
 
+use std::collections::BTreeMap;
+
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
+use crate::breakdown::Breakdown;
+use crate::cluster::ClusterSummary;
 use crate::extra::Extra;
 use crate::failures::FailureCount;
 use crate::row::{End, Row};
+use crate::usage::ProgramUsage;
 use crate::validity::is_decided;
 use crate::window::Window;
 
@@ -20,6 +25,11 @@ pub fn histogram() -> Histogram<u64> {
         .unwrap_or_else(|_| unreachable!("1 < an hour, and 3 digits are valid"));
     histogram.auto(false);
     histogram
+}
+
+/// An empty histogram of the same precision that starts small, for when there are many.
+pub(crate) fn growing_histogram() -> Histogram<u64> {
+    Histogram::new(3).unwrap_or_else(|_| unreachable!("3 digits are valid"))
 }
 
 /// A histogram of `values`.
@@ -127,6 +137,18 @@ pub struct Counts {
     /// Sent again because the first attempt raced with the close of an idle connection.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub resent: u64,
+    /// For a service: got a response, whatever its status.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub responses: u64,
+    /// Of those answered: got a redirect that was neither followed nor expected.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub redirected: u64,
+    /// The bytes of all requests, without TLS.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub bytes_sent: u64,
+    /// The bytes of all responses, without TLS.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub bytes_received: u64,
     /// The counts of plug-ins.
     #[serde(flatten)]
     pub extra: Extra,
@@ -146,6 +168,8 @@ impl Counts {
         self.timeout += u64::from(matches!(row.end, End::Unanswered | End::Stopped));
         self.undecided += u64::from(row.end == End::Undecided);
         self.recovered += u64::from(answered && row.retried);
+        self.bytes_sent += u64::from(row.bytes[0]);
+        self.bytes_received += u64::from(row.bytes[1]);
     }
 
     /// Answered requests divided by sent requests; none if nothing was sent.
@@ -191,6 +215,9 @@ pub struct WindowSummary {
     /// For a service: the requests that did not succeed, by cause, the most frequent first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failures: Vec<FailureCount>,
+    /// For a service: the number of responses, by status.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub statuses: BTreeMap<String, u64>,
     /// From due to answered, over answered requests.
     pub latency: Quantiles,
     /// Percentiles of `latency` with too few requests: they are just the maximum.
@@ -208,6 +235,11 @@ pub struct WindowSummary {
 }
 
 impl WindowSummary {
+    /// Sent requests per second; none for an empty window.
+    pub fn rate(&self) -> Option<f64> {
+        (self.length > 0).then(|| self.counts.sent as f64 * 1e9 / self.length as f64)
+    }
+
     /// Answered requests per second; none for an empty window.
     pub fn goodput(&self) -> Option<f64> {
         (self.length > 0).then(|| self.counts.answered as f64 * 1e9 / self.length as f64)
@@ -241,6 +273,15 @@ pub struct Summary {
     pub seconds: Vec<Second>,
     /// The faults.
     pub faults: Vec<FaultTimes>,
+    /// For a service: the results by load, endpoint and node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub breakdown: Option<Breakdown>,
+    /// For a cluster: its roles and failovers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<ClusterSummary>,
+    /// The memory and CPU use of the programs that Tally started.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub programs: Vec<ProgramUsage>,
     /// The fields of plug-ins.
     #[serde(flatten)]
     pub extra: Extra,

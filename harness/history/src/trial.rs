@@ -13,10 +13,11 @@ use crate::durable::{read_json, sync_directory, write_json};
 use crate::error::Result;
 use crate::extra::Extra;
 use crate::frame::{FrameWriter, Tail};
-use crate::lines::{LineWriter, read_lines};
+use crate::lines::{LineWriter, for_each_line, read_lines};
 use crate::op::RequestRecord;
 use crate::read_back::ReadBack;
 use crate::record::{FaultRecord, Sample};
+use crate::usage::{FILE as USAGE, UsageSample};
 use crate::workload::{FILE as WORKLOAD, WorkloadLine};
 
 const HISTORY: &str = "history.jsonl.zst";
@@ -91,6 +92,11 @@ impl TrialWriter {
         let mut sample = sample.clone();
         sample.extra.fill(&self.sample_defaults);
         self.lines(SERIES)?.line(&sample)
+    }
+
+    /// Records the memory and CPU time of a program.
+    pub fn usage(&mut self, sample: &UsageSample) -> Result<()> {
+        self.lines(USAGE)?.line(sample)
     }
 
     /// Adds fields that every sample is stored with, unless it has its own.
@@ -194,7 +200,18 @@ impl TrialReader {
 
     /// The samples.
     pub fn series(&self) -> Result<(Vec<Sample>, Tail)> {
-        self.lines(SERIES)
+        let (path, mut samples) = (self.directory.join(SERIES), Vec::<Sample>::new());
+        if !path.exists() {
+            return Ok((samples, Tail::Clean));
+        }
+        let tail = for_each_line(&path, |mut sample: Sample| {
+            // Equal fields are shared: in a soak test they would be most of Tally's memory.
+            if let Some(last) = samples.last().filter(|last| last.extra == sample.extra) {
+                sample.extra = last.extra.clone();
+            }
+            samples.push(sample);
+        })?;
+        Ok((samples, tail))
     }
 
     /// The fault log, which every trial has.

@@ -9,6 +9,7 @@ mod style;
 
 use std::io::{IsTerminal, Write};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Instant;
 
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -29,6 +30,9 @@ pub struct Output {
     quiet: bool,
     colors: Colors,
     progress: ProgressForm,
+    /// For the runs within a longer job: when that began.
+    job_started: Option<Instant>,
+    shows_steps: bool,
     state: Arc<Mutex<Printed>>,
 }
 
@@ -91,6 +95,8 @@ impl Output {
             quiet: style.quiet,
             colors,
             progress: style.progress,
+            job_started: None,
+            shows_steps: true,
             state: Arc::default(),
         }
     }
@@ -220,13 +226,35 @@ impl Output {
         }
     }
 
+    /// The same output, whose progress displays all count their time from now.
+    #[must_use]
+    pub fn with_one_clock(&self) -> Self {
+        Self {
+            job_started: Some(Instant::now()),
+            ..self.clone()
+        }
+    }
+
+    /// The same output for one of many runs: its progress display has only the status line and events.
+    #[must_use]
+    pub fn without_steps(&self) -> Self {
+        Self {
+            shows_steps: false,
+            ..self.clone()
+        }
+    }
+
     /// A progress display of the kind that was asked for.
     pub fn progress(&self) -> Progress {
         // An explicit progress format is always used; otherwise `--quiet` turns progress off.
-        Progress::new(match self.progress {
-            ProgressForm::Auto if self.quiet => ProgressForm::None,
-            asked => asked,
-        })
+        Progress::new(
+            match self.progress {
+                ProgressForm::Auto if self.quiet => ProgressForm::None,
+                asked => asked,
+            },
+            self.job_started,
+            self.shows_steps,
+        )
     }
 }
 

@@ -20,10 +20,11 @@ pub struct Progress {
     bar: Option<ProgressBar>,
     last: Option<Instant>,
     started: Instant,
+    shows_steps: bool,
 }
 
 impl Progress {
-    pub(super) fn new(kind: Kind) -> Self {
+    pub(super) fn new(kind: Kind, started: Option<Instant>, shows_steps: bool) -> Self {
         let kind = match kind {
             Kind::Auto if std::io::stderr().is_terminal() && std::env::var_os("CI").is_none() => Kind::Auto,
             Kind::Auto => Kind::Plain,
@@ -38,21 +39,27 @@ impl Progress {
         Self {
             kind,
             bar,
-            last: None,
-            started: Instant::now(),
+            last: (!shows_steps).then(Instant::now),
+            started: started.unwrap_or_else(Instant::now),
+            shows_steps,
         }
     }
 
     /// Reports that a step was reached.
     pub fn step(&mut self, text: &str) {
-        self.line("\u{2713}", "phase", text);
-        self.last = None;
+        self.phase("\u{2713}", text);
     }
 
     /// Reports a step that came out badly.
     pub fn failed(&mut self, text: &str) {
-        self.line("\u{2717}", "phase", text);
-        self.last = None;
+        self.phase("\u{2717}", text);
+    }
+
+    fn phase(&mut self, mark: &str, text: &str) {
+        if self.shows_steps {
+            self.line(mark, "phase", text);
+            self.last = None;
+        }
     }
 
     /// Prints `text` after `mark`, or as a JSON object of the kind `event`.

@@ -10,7 +10,7 @@ mod resume;
 pub use arm::{Arm, ArmError};
 pub use execute::{ComparisonPlan, ComparisonRun, run_comparison};
 pub use gather::gather;
-pub use present::{PAGE, conclude, link, present, write_comparison};
+pub use present::{PAGE, conclude, link, present, present_recovery, publish, write_comparison};
 pub use resume::{finished_trials, resume_all};
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 //!
 //! `run/` runs one experiment, and `comparison/` the same one on several arms.
 
+pub mod capacity;
 pub mod comparison;
 pub mod hpa_settings;
 mod registry;

@@ -3,6 +3,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::sync::{Mutex, PoisonError};
 use std::thread::ScopedJoinHandle;
 use std::time::Duration;
 
@@ -74,6 +75,7 @@ fn run_load(
         deployment,
         load: load.as_ref(),
         agents,
+        ended: Mutex::default(),
     };
     running.run()
 }
@@ -120,6 +122,8 @@ struct Running<'a> {
     deployment: &'a dyn Deployment,
     load: &'a dyn Load,
     agents: Option<&'a AgentGroup>,
+    /// The names of the faults that have ended.
+    ended: Mutex<Vec<String>>,
 }
 
 /// Sets a flag when dropped, so that threads which wait for it also end after an error or a panic.
@@ -214,13 +218,36 @@ impl Running<'_> {
                 work()
             });
             while done.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                self.trial.show_counts(name, &self.load.counts());
+                self.trial.show_counts(
+                    name,
+                    &[self.active_faults(), self.load.pace(), self.load.counts()].concat(),
+                );
                 if !self.trial.runner.is_exiting() {
                     self.deployment.maintain();
                 }
             }
             join(thread, "the load thread")
         })
+    }
+
+    /// `[fault: crash]  `; empty if none is active.
+    fn active_faults(&self) -> String {
+        let (now, ended) = (
+            self.trial.now(),
+            self.ended.lock().unwrap_or_else(PoisonError::into_inner),
+        );
+        let active = self
+            .trial
+            .plan
+            .faults
+            .iter()
+            .filter(|fault| fault.start <= now && !ended.contains(&fault.name));
+        let names: Vec<&str> = active.map(|fault| fault.name.as_str()).collect();
+        if names.is_empty() || self.trial.is_cancelled() {
+            String::new()
+        } else {
+            format!("[fault: {}]  ", names.join(", "))
+        }
     }
 
     /// Injects the faults, and sends each to `on_fault` when it has ended.
@@ -233,6 +260,10 @@ impl Running<'_> {
         let (faults, capabilities) = (&trial.plan.faults, self.deployment.capabilities());
         tally_core::run_faults(faults, &capabilities, trial.start().start, trial, &|fault| {
             trial.runner.fault_ended(fault);
+            self.ended
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .push(fault.name.clone());
             // The receiver may have failed; that is reported at the end.
             let _ = on_fault.send(fault.clone());
         })

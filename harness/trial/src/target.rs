@@ -116,6 +116,11 @@ pub trait Load: Sync {
     /// Receives asynchronous results, on its own thread, until `drained` is set.
     fn listen(&self, _drained: &AtomicBool) {}
 
+    /// The current rate, latency and errors, which precede the counts while load is sent.
+    fn pace(&self) -> String {
+        String::new()
+    }
+
     /// The counts for the status line.
     fn counts(&self) -> String;
 

@@ -3,6 +3,7 @@
 use std::ffi::CStr;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
+use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -104,6 +105,22 @@ impl Process {
     /// The highest resident set size that it has had; 0 if it is gone.
     pub fn peak_resident_bytes(&self) -> u64 {
         status_bytes(&self.file("status"), "VmHWM:")
+    }
+
+    /// Its own CPU time, and that of the children that it has reaped; 0 if it is gone.
+    pub fn cpu_times(&self) -> [Duration; 2] {
+        let stat = read(&format!("/proc/{}/stat", self.id));
+        let fields = stat.rsplit_once(") ").unwrap_or_default().1.split(' ');
+        // User and system time, in ticks of 10 ms (`USER_HZ`).
+        let ticks = |from| {
+            fields
+                .clone()
+                .skip(from)
+                .take(2)
+                .filter_map(|field| field.parse::<u64>().ok())
+                .sum::<u64>()
+        };
+        [11, 13].map(|from| Duration::from_millis(10 * ticks(from)))
     }
 
     /// Its command line, not sanitised; empty if it is gone.

@@ -99,8 +99,14 @@ impl Rows<'_> {
             for (place, row) in y.places().zip(self.rows) {
                 chart.draw_series(row.bars.iter().filter_map(|(from, to, style)| {
                     let (from, to) = (x.place(*from)?, x.place(*to)?);
+                    // A fault fills the whole lane, so that it shows behind other bars.
+                    let half = if matches!(style, Style::Band(_)) {
+                        0.48
+                    } else {
+                        0.3
+                    };
                     Some(Rectangle::new(
-                        [(from, place - 0.3), (to, place + 0.3)],
+                        [(from, place - half), (to, place + half)],
                         style.color().filled(),
                     ))
                 }))?;

@@ -133,6 +133,17 @@ fn suite<'a>(run: &JunitSuite<'a>) -> Suite<'a> {
             reason: format!("{}: {}", run.verdict, reason(run.found)),
         });
     }
+    if let JunitFound::Arm(comparison, arm) = run.found {
+        let gates = comparison
+            .gates
+            .iter()
+            .filter(|gate| gate.arm == comparison.arms[arm].label);
+        cases.extend(gates.map(|gate| Case {
+            name: format!("fail if {}", gate.fail_if),
+            element: element(gate.passed),
+            reason: gate.shown.clone(),
+        }));
+    }
     let count = |element| cases.iter().filter(|case| case.element == Some(element)).count();
     Suite {
         name: run.name,

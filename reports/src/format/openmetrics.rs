@@ -1,12 +1,13 @@
 //! OpenMetrics text, for Prometheus and compatible systems.
 
+use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
 
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet, text};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::{Registry, Unit};
-use tally_history::Distribution;
+use tally_history::{Counts, Distribution, Group, Summary, is_decided};
 
 use super::{Format, MeasuredRun};
 use crate::table::sanitize;
@@ -34,6 +35,9 @@ struct Figures {
     requests: Vec<Sample<u64>>,
     findings: Vec<Sample<u64>>,
     times: [Vec<Sample<Distribution>>; 2],
+    /// Counters and gauges that only some runs have, by name and help.
+    counters: BTreeMap<(String, &'static str), Vec<Sample<u64>>>,
+    gauges: BTreeMap<(String, &'static str), Vec<Sample<f64>>>,
 }
 
 /// The document of `runs`, with `# EOF` at its end.
@@ -49,14 +53,153 @@ fn openmetrics(runs: &[MeasuredRun]) -> Result<String, fmt::Error> {
     Ok(document)
 }
 
+fn label(name: &'static str, value: &str) -> (&'static str, String) {
+    (name, sanitize(value))
+}
+
+fn with(labels: &Labels, name: &'static str, value: &str) -> Labels {
+    labels.iter().cloned().chain([label(name, value)]).collect()
+}
+
+fn outcomes(counts: &Counts) -> impl Iterator<Item = (&'static str, u64)> {
+    let always = [
+        ("answered", counts.answered),
+        ("refused", counts.refused),
+        ("failed", counts.failed),
+        ("timeout", counts.timeout),
+        ("dropped", counts.dropped),
+    ];
+    always
+        .into_iter()
+        .chain((counts.undecided > 0).then_some(("undecided", counts.undecided)))
+}
+
 impl Figures {
+    fn gauge(&mut self, name: &str, help: &'static str, labels: Labels, value: f64) {
+        self.gauges
+            .entry((format!("tally_{name}"), help))
+            .or_default()
+            .push((labels, value));
+    }
+
+    /// Loads, endpoints and nodes each have their own families, so that a sum over a family counts every request once.
+    fn add_group(&mut self, by: &str, labels: &Labels, group: &Group) {
+        let mut count = |name: &str, help, key, value: &str, count| {
+            self.counters
+                .entry((format!("tally_{by}_{name}"), help))
+                .or_default()
+                .push((with(labels, key, value), count));
+        };
+        for (outcome, requests) in outcomes(&group.counts) {
+            count(
+                "requests",
+                "Requests of the measure phase by outcome.",
+                "outcome",
+                outcome,
+                requests,
+            );
+        }
+        for (status, responses) in &group.statuses {
+            count("responses", "Responses by status.", "status", status, *responses);
+        }
+        for failure in &group.failures {
+            count(
+                "errors",
+                "Failed requests by cause.",
+                "cause",
+                &failure.label(),
+                failure.count,
+            );
+        }
+        for (direction, bytes) in [
+            ("sent", group.counts.bytes_sent),
+            ("received", group.counts.bytes_received),
+        ] {
+            count(
+                "bytes",
+                "Bytes of requests and responses.",
+                "direction",
+                direction,
+                bytes,
+            );
+        }
+        let latency = &group.latency;
+        for (percentile, nanos) in [
+            (50, latency.p50),
+            (90, latency.p90),
+            (95, latency.p95),
+            (99, latency.p99),
+        ] {
+            if is_decided(latency.count, f64::from(percentile) / 100.0) {
+                let labels = with(labels, "percentile", &percentile.to_string());
+                self.gauge(
+                    &format!("{by}_latency_seconds"),
+                    "Latency of successful requests.",
+                    labels,
+                    nanos as f64 / 1e9,
+                );
+            }
+        }
+    }
+
+    fn add_service(&mut self, trial: &Labels, summary: &Summary) {
+        let Some(breakdown) = &summary.breakdown else {
+            return;
+        };
+        for (by, groups) in [("load", &breakdown.loads), ("node", &breakdown.nodes)] {
+            for group in groups {
+                self.add_group(by, &with(trial, by, &group.name), group);
+            }
+        }
+        for group in &breakdown.endpoints {
+            let (load, step) = group.name.split_once('.').unwrap_or((&group.name, ""));
+            let own = [
+                label("load", load),
+                label("step", step),
+                label("request", &group.request),
+            ];
+            self.add_group("endpoint", &[&trial[..], &own].concat(), group);
+        }
+        for program in &summary.programs {
+            let (labels, peak) = (
+                with(trial, "program", &program.name),
+                program.rss.iter().copied().max().unwrap_or(0),
+            );
+            self.gauge(
+                "program_peak_rss_bytes",
+                "Peak resident memory.",
+                labels.clone(),
+                peak as f64,
+            );
+            self.gauge(
+                "program_cpu_seconds",
+                "CPU time during the trial.",
+                labels,
+                program.cpu_time as f64 / 1e9,
+            );
+        }
+        for failover in summary.cluster.iter().flat_map(|cluster| &cluster.failovers) {
+            for (until, nanos) in [
+                ("new_leader", failover.time_to_new_leader),
+                ("first_write", failover.time_to_first_write),
+            ] {
+                let labels = with(&with(trial, "fault", &failover.fault), "until", until);
+                self.gauge(
+                    "failover_seconds",
+                    "Time since a fault on the leader; NaN if not observed.",
+                    labels,
+                    nanos.map_or(f64::NAN, |nanos| nanos as f64 / 1e9),
+                );
+            }
+        }
+    }
+
     fn add(&mut self, run: &MeasuredRun) {
         let report = &run.report;
         let of_run = |more: &[(&'static str, &str)]| {
             let own = [("run", report.run_id.as_str())];
             let all = own.iter().chain(more);
-            all.map(|(name, value)| (*name, sanitize(value)))
-                .collect::<Labels>()
+            all.map(|(name, value)| label(name, value)).collect::<Labels>()
         };
         self.runs.push(of_run(&[
             ("experiment", &report.name),
@@ -80,21 +223,11 @@ impl Figures {
             let number = trial.number.to_string();
             let of_trial = |name, value| of_run(&[("trial", &number), (name, value)]);
             if let Some(window) = trial.summary.window("always") {
-                let counts = &window.counts;
-                for (outcome, count) in [
-                    ("answered", counts.answered),
-                    ("refused", counts.refused),
-                    ("failed", counts.failed),
-                    ("timeout", counts.timeout),
-                    ("dropped", counts.dropped),
-                ] {
-                    self.requests.push((of_trial("outcome", outcome), count));
-                }
-                if counts.undecided > 0 {
-                    self.requests
-                        .push((of_trial("outcome", "undecided"), counts.undecided));
-                }
+                self.requests.extend(
+                    outcomes(&window.counts).map(|(outcome, count)| (of_trial("outcome", outcome), count)),
+                );
             }
+            self.add_service(&of_run(&[("trial", &number)]), &trial.summary);
             if let Some(found) = &trial.correctness {
                 for (kind, count) in [
                     ("lost", found.lost),
@@ -144,7 +277,17 @@ impl Collector for Figures {
                 &self.findings,
             ),
         ];
-        for (name, help, samples) in counters {
+        for ((name, help), samples) in &self.gauges {
+            let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+            for (labels, value) in samples {
+                family.encode_family(labels)?.encode_gauge(value)?;
+            }
+        }
+        let optional = self
+            .counters
+            .iter()
+            .map(|((name, help), samples)| (name.as_str(), *help, samples));
+        for (name, help, samples) in counters.into_iter().chain(optional) {
             let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
             for (labels, count) in samples {
                 family

@@ -55,6 +55,10 @@ pub(crate) fn comparison(doc: &mut Document, comparison: &Comparison, arms: &[Ar
     for sentence in violation.into_iter().chain(sentences.next()) {
         doc.lead(sentence);
     }
+    // A page is read from the top; in a terminal, the end stays on the screen.
+    if doc.shows(Full) {
+        gates(doc, comparison);
+    }
     doc.chart(|| overview_chart(arms, plugins));
     sentences.for_each(|sentence| doc.paragraph(sentence));
     if doc.shows(Full) {
@@ -90,6 +94,7 @@ pub(crate) fn comparison(doc: &mut Document, comparison: &Comparison, arms: &[Ar
     doc.section(Full, "method", |doc| doc.definitions(method.copied()));
     if !doc.shows(Full) {
         doc.section(Brief, "caveats", |doc| doc.warnings(&comparison.notes));
+        doc.section(Brief, "gates", |doc| gates(doc, comparison));
     }
 }
 
@@ -109,6 +114,22 @@ pub fn overview_chart(arms: &[Arm], plugins: Plugins<'_>) -> Result<Chart, Error
             None => system.ready_workers(trial, nanos),
         },
     )
+}
+
+fn gates(doc: &mut Document, comparison: &Comparison) {
+    let rows = comparison.gates.iter().map(|gate| {
+        let word = gate
+            .passed
+            .map_or("cannot tell", |passed| if passed { "passed" } else { "failed" });
+        let arms = format!("{} against {}", gate.arm, comparison.arms[0].label);
+        row![
+            Text::badge(phrase::held(gate.passed).0, word),
+            Text::from("fail if ").then_code(&gate.fail_if),
+            arms,
+            &gate.shown
+        ]
+    });
+    doc.table(Table::new(["result", "gate", "arm", "difference [95 %]"], rows).layout(Layout::Words));
 }
 
 fn facts(comparison: &Comparison, arms: &[Arm]) -> Vec<(&'static str, String)> {

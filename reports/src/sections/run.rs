@@ -126,6 +126,17 @@ fn header(doc: &mut Document, report: &RunReport) {
         facts.push(("exit code", report.exit_code.to_string()));
     }
     doc.lead(&report.sentence);
+    if let Some(breakdown) = report
+        .trials
+        .first()
+        .and_then(|trial| trial.summary.breakdown.as_ref())
+    {
+        let mut load = vec![("url", breakdown.url.clone())];
+        if let [only] = &breakdown.endpoints[..] {
+            load.push(("request", only.request.clone()));
+        }
+        doc.facts(load);
+    }
     doc.facts(facts);
 }
 
@@ -212,6 +223,10 @@ fn tiles(report: &RunReport, subject: &Subject) -> Vec<(&'static str, Text)> {
         (
             "p50 latency",
             of_requests(Function::Median, Metric::Latency, duration),
+        ),
+        (
+            "p95 latency",
+            of_requests(Function::P95, Metric::Latency, duration),
         ),
         (
             "p99 latency",

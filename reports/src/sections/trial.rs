@@ -2,7 +2,7 @@
 
 use tally_history::{Second, Step, WindowSummary};
 
-use super::{faults, workload};
+use super::{breakdown, cluster, faults, workload};
 use crate::chart::{self, Timeline};
 use crate::document::Detail::{Brief, Full, Summary};
 use crate::document::Document;
@@ -11,13 +11,14 @@ use crate::run_report::{AgentFacts, Correctness, GeneratorFacts, TrialReport};
 use crate::table::{Layout, Table, Text, Tone, named_row};
 use crate::{phrase, row, unit};
 
-const COLUMNS: [&str; 9] = [
+const COLUMNS: [&str; 10] = [
     "offered",
     "succeeded",
     "refused",
     "failed",
     "p50",
     "p90",
+    "p95",
     "p99",
     "p99.9",
     "max",
@@ -26,6 +27,9 @@ const COLUMNS: [&str; 9] = [
 /// `is_only` is false if the run has more trials, and so an [`overview`].
 pub(super) fn trial(doc: &mut Document, trial: &TrialReport, system: &dyn Sections, is_only: bool) {
     let (summary, subject, time) = (&trial.summary, system.subject(), Timeline::of(trial));
+    if let Some(nodes) = &summary.cluster {
+        doc.section(Brief, "cluster", |doc| cluster::cluster(doc, nodes, trial, &time));
+    }
     doc.section(Brief, "latency", |doc| {
         if summary.torn {
             doc.paragraph(
@@ -45,14 +49,26 @@ pub(super) fn trial(doc: &mut Document, trial: &TrialReport, system: &dyn Sectio
         };
         doc.sparkline(label, summary.seconds.iter().map(of).collect(), unit::nanos);
         doc.chart(|| chart::percentiles(summary));
+        if summary.breakdown.is_some() {
+            doc.chart(|| chart::latency_against_rate(summary));
+        }
     });
     doc.section(Brief, "load", |doc| {
         doc.chart(|| chart::throughput(&time, &summary.seconds));
         if let Some(window) = summary.window("") {
+            if summary.breakdown.is_some() {
+                breakdown::traffic(doc, window);
+            }
             requests(doc, window);
+        }
+        if let Some(breakdown) = &summary.breakdown {
+            doc.chart(|| chart::errors(&time, "cause", breakdown.errors.iter().collect()));
         }
         system.trial(doc, Slot::Load, trial);
     });
+    if let Some(groups) = &summary.breakdown {
+        breakdown::groups(doc, groups, &time);
+    }
     system.trial(doc, Slot::BeforeFaults, trial);
     if let Some(summary) = &trial.workload {
         doc.section(Summary, "scaling of the workload", |doc| {
@@ -71,6 +87,9 @@ pub(super) fn trial(doc: &mut Document, trial: &TrialReport, system: &dyn Sectio
         None => doc.paragraph(Text::badge(Tone::Doubtful, "not checked")),
     });
     system.trial(doc, Slot::AfterCorrectness, trial);
+    doc.section(Summary, "programs", |doc| {
+        breakdown::programs(doc, &summary.programs, &time)
+    });
     doc.section(Summary, "load generator", |doc| {
         generator(doc, &trial.generator);
         doc.chart(|| chart::lag(summary, &trial.generator));
@@ -79,6 +98,7 @@ pub(super) fn trial(doc: &mut Document, trial: &TrialReport, system: &dyn Sectio
         let rows = trial
             .memory
             .iter()
+            .filter(|memory| summary.programs.is_empty() || memory.label != "largest program")
             .map(|memory| row![&memory.label, unit::bytes(memory.bytes)]);
         doc.table(Table::new(["process", "peak RSS"], rows));
     });
@@ -148,6 +168,7 @@ fn numbers(name: String, window: &WindowSummary) -> Vec<Text> {
     let times = [
         (0.5, latency.p50),
         (0.9, latency.p90),
+        (0.95, latency.p95),
         (0.99, latency.p99),
         (0.999, latency.p999),
         (0.0, latency.max),

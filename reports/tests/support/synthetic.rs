@@ -85,6 +85,7 @@ fn faults(seconds: u64) -> Vec<FaultRecord> {
             role: "leader".into(),
             target: "add-0/replica-2".into(),
             scope: tally_history::FaultScope::default(),
+            recovered_by_load: [].into(),
             planned: at(0.6),
             duration: at(0.04),
             requested: Some(at(0.6) + 2 * MS),
@@ -104,6 +105,7 @@ fn faults(seconds: u64) -> Vec<FaultRecord> {
             role: "worker".into(),
             target: "mul-0/worker".into(),
             scope: tally_history::FaultScope::default(),
+            recovered_by_load: [].into(),
             planned: at(0.8),
             duration: at(0.05),
             requested: Some(at(0.8) + 900 * MS),
@@ -153,6 +155,7 @@ fn window(name: &str, seconds: &[Second], from: u64, to: u64, p50: u64) -> Windo
     };
     WindowSummary {
         failures: Vec::new(),
+        statuses: [].into(),
         name: name.into(),
         spans: vec![Window {
             from: from * SECOND,
@@ -175,6 +178,9 @@ fn summary(seconds: u64) -> Summary {
     Summary {
         schema_version: 1,
         torn: false,
+        breakdown: None,
+        cluster: None,
+        programs: Vec::new(),
         windows: vec![
             window("always", &all, part(0.05), part(0.95), 41 * MS),
             window("steady", &all, part(0.05), part(0.6), 39 * MS),
@@ -257,6 +263,7 @@ pub(crate) fn trial(number: u32, seconds: u64) -> TrialReport {
             lag_p999: 810_000,
             lag_max: 2_160_000,
             bound: 16_400_000,
+            crowded: false,
             valid: true,
             realtime: true,
             relieved: 3,

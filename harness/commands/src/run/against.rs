@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 use tally_config::{Experiment, Plan};
+use tally_history::Gate;
 use tally_reports::{Comparison, JunitFound, JunitSuite};
 
 use super::{Run, RunPlugin};
@@ -18,12 +19,19 @@ pub(super) fn run(plans: &[ComparisonPlan], settings: &Settings, args: &Run, out
     let interrupt = Interrupt::listen();
     let (mut exit, mut compared) = (Exit::Pass, Vec::new());
     for plan in plans {
-        let one = compare(plan, settings, args.fail_fast, interrupt, output);
-        output.line(&format!(
-            "{}  exit {}  (a difference between arms does not change the verdict)",
-            one.exit.word(),
-            one.exit.code()
-        ));
+        let of_file = plan
+            .first()
+            .into_iter()
+            .flat_map(|first| &first.compare)
+            .flat_map(|compare| &compare.fail_if);
+        let gates: Vec<Gate> = of_file.chain(&args.fail_if).cloned().collect();
+        let remark = if gates.is_empty() {
+            "  (a difference between arms does not change the verdict)"
+        } else {
+            ""
+        };
+        let one = compare(plan, &gates, settings, args.fail_fast, interrupt, output);
+        output.line(&format!("{}  exit {}{remark}", one.exit.word(), one.exit.code()));
         exit = exit.worse(one.exit);
         compared.push(one);
         if interrupt.is_set() || (args.fail_fast && exit != Exit::Pass) {
@@ -76,6 +84,7 @@ impl Compared {
 /// Runs one file on every arm and compares them.
 fn compare(
     plan: &ComparisonPlan,
+    gates: &[Gate],
     settings: &Settings,
     fail_fast: bool,
     interrupt: Interrupt,
@@ -84,7 +93,7 @@ fn compare(
     let started = Instant::now();
     let result = run_comparison(plan, settings, fail_fast, interrupt, output);
     let (exit, comparison) = match &result.directory {
-        Some(directory) => conclude(&settings.runs_dir, directory, output),
+        Some(directory) => conclude(&settings.runs_dir, directory, gates, output),
         None => (Exit::Environment, None),
     };
     let name = plan.first().map_or("", |first| first.name.as_str());
@@ -97,6 +106,8 @@ fn compare(
         // Too few trials to compare need no extra message if the trials have said why.
         exit: if result.exit == Exit::Pass {
             exit
+        } else if exit == Exit::Fail {
+            result.exit.worse(exit)
         } else {
             result.exit
         },
@@ -115,6 +126,7 @@ pub(super) fn plan(
     output: &Output,
 ) -> Result<ComparisonPlan, Exit> {
     let (mut source, mut own) = load(file, overrides, output)?;
+    crate::compare::check_gates(&args.fail_if, &own.load_names(), output)?;
     let of_file = own.compare.as_ref().map(|compare| compare.arms.as_slice());
     let list = of_file.filter(|_| args.against.is_empty());
     let is_complete = list.is_some_and(|arms| arms.len() > 1);

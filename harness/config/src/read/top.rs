@@ -127,6 +127,7 @@ pub(super) fn read(
     let expectations = read_expectations(&keys.expect, &keys.fault, format, &mut places, diagnostics);
     let plugin = format.plugin.filter(|_| service.is_none());
     let compare = keys.compare.map(|table| {
+        places.gates = table.place_of("fail_if");
         let scope = Scope::new(FileKeys::SECTION, &format.additions);
         compare::read(
             &table,
@@ -178,6 +179,7 @@ fn read_expectations(
     let read = |table: &Table<_>| {
         let expectation = expect::read(table, &names, &format.metrics(), diagnostics)?;
         places.expectations.push(table.place_of("that"));
+        places.expectation_tables.push(table.reader.clone());
         Some(expectation)
     };
     tables.iter().filter_map(read).collect()

@@ -1,7 +1,6 @@
 //! Times of a trial counted in buckets, for systems that add up the buckets of many runs.
 
 use super::Analysis;
-use crate::row::Row;
 use crate::window::Window;
 
 /// Upper bounds of the buckets in nanoseconds, in steps of 1, 2 and 5 from 100 us to 50 s; the last has none.
@@ -31,27 +30,32 @@ pub struct Distribution {
 }
 
 impl Distribution {
-    fn of(times: impl Iterator<Item = u64>) -> Self {
+    fn empty() -> Self {
         let bounds = BOUNDS.into_iter().chain([u64::MAX]);
-        let mut distribution = Self {
+        Self {
             buckets: bounds.map(|bound| (bound, 0)).collect(),
             ..Self::default()
-        };
-        for time in times {
-            distribution.count += 1;
-            distribution.sum += u128::from(time);
-            let place = BOUNDS.partition_point(|bound| *bound < time);
-            distribution.buckets[place].1 += 1;
         }
-        distribution
+    }
+
+    fn extend(&mut self, times: impl IntoIterator<Item = u64>) {
+        for time in times {
+            self.count += 1;
+            self.sum += u128::from(time);
+            self.buckets[BOUNDS.partition_point(|bound| *bound < time)].1 += 1;
+        }
     }
 }
 
 impl Analysis {
     /// Latency of the answered and lag of the sent requests that were due in `spans`.
     pub fn distributions(&self, spans: &[Window]) -> [Distribution; 2] {
-        let rows = self.rows_in(spans);
-        [Row::latency, Row::lag].map(|time| Distribution::of(rows.iter().copied().flatten().filter_map(time)))
+        let (mut latency, mut lag) = (Distribution::empty(), Distribution::empty());
+        self.rows.scan(spans, |row| {
+            latency.extend(row.latency());
+            lag.extend(row.lag());
+        });
+        [latency, lag]
     }
 }
 
@@ -62,7 +66,8 @@ mod tests {
     /// A time equal to a bound falls in that bound's bucket, no time is left out, and the bounds are the documented ones.
     #[test]
     fn every_time_is_in_one_bucket() {
-        let found = Distribution::of([0, 100_000, 100_001, 5_000_000_000, u64::MAX - 1].into_iter());
+        let mut found = Distribution::empty();
+        found.extend([0, 100_000, 100_001, 5_000_000_000, u64::MAX - 1]);
         let filled: Vec<(u64, u64)> = found
             .buckets
             .iter()

@@ -1,6 +1,45 @@
 //! Gaps between successful responses.
 
+use super::Analysis;
 use crate::window::Window;
+
+impl Analysis {
+    /// When successful responses of the chosen classes arrived, ascending: all that arrived in `spans`, and the first and last of
+    /// each stretch outside them.
+    pub(super) fn arrivals_around(&self, spans: &[Window], classes: &[bool]) -> Vec<u64> {
+        let spans = crate::window::merged(spans.iter().copied());
+        let (mut arrivals, mut outside) = (Vec::new(), vec![None::<[u64; 2]>; spans.len() + 1]);
+        self.rows.scan(&[Window::ALWAYS], |row| {
+            let Some(at) = row.arrival().filter(|_| classes[row.class as usize]) else {
+                return;
+            };
+            let next = spans.partition_point(|span| span.to < at);
+            if spans.get(next).is_some_and(|span| span.from <= at) {
+                arrivals.push(at);
+            } else {
+                let [first, last] = outside[next].unwrap_or([at; 2]);
+                outside[next] = Some([first.min(at), last.max(at)]);
+            }
+        });
+        arrivals.extend(outside.into_iter().flatten().flatten());
+        arrivals.sort_unstable();
+        arrivals
+    }
+}
+
+/// The response that ends the longest pause which begins in `span`; none if no response came after `span`. The very first response
+/// will not do, because it may have been under way when the fault struck.
+pub(super) fn resumed(responses: &[u64], span: Window) -> Option<u64> {
+    responses.last().filter(|last| **last >= span.to)?;
+    let after = &responses[responses.partition_point(|at| *at <= span.from)..];
+    let pauses = std::iter::once(&span.from)
+        .chain(after)
+        .zip(after)
+        .take_while(|(start, _)| **start < span.to);
+    pauses
+        .min_by_key(|(start, end)| std::cmp::Reverse(*end - *start))
+        .map(|(_, end)| *end)
+}
 
 /// The longest time between two successive responses that overlaps `impact`, in nanoseconds. None if no response came after the start
 /// of `impact`, or if responses stopped for good before both its end and `last_due`. `responses` are times, ascending.

@@ -12,7 +12,7 @@ use hdrhistogram::serialization::interval_log::{IntervalLogWriterBuilder, Tag};
 use super::{Analysis, record};
 use crate::durable::write_bytes;
 use crate::error::{HistoryError, Result};
-use crate::row::{Row, due_in};
+use crate::row::Row;
 use crate::summary::histogram;
 
 impl Analysis {
@@ -42,22 +42,25 @@ impl Analysis {
             .begin_log_with(&mut bytes, &mut serializer)
             .map_err(|error| failed(error.to_string()))?;
         let mut values = histogram();
-        let mut write = |rows: &[Row], start: Duration, length: Duration, tag: Option<Tag<'_>>| {
+        let mut written = Ok(());
+        self.rows.by_second(|second, rows| {
             values.reset();
             for row in rows {
                 record(&mut values, time(row));
             }
-            let written = log.write_histogram(&values, start, length, tag);
-            written.map_err(|error| failed(format!("{error:?}")))
-        };
-        for (second, rows) in self.by_second() {
-            write(rows, Duration::from_secs(second), Duration::from_secs(1), None)?;
-        }
+            if written.is_ok() {
+                written =
+                    log.write_histogram(&values, Duration::from_secs(second), Duration::from_secs(1), None);
+            }
+        });
         for fault in &self.faults {
             let (window, tag) = (self.impact(fault), format!("during:{}", fault.name));
             let [start, length] = [window.from, window.length()].map(Duration::from_nanos);
-            write(due_in(&self.rows, window), start, length, Tag::new(&tag))?;
+            values.reset();
+            self.rows.scan(&[window], |row| record(&mut values, time(row)));
+            written = written.and_then(|()| log.write_histogram(&values, start, length, Tag::new(&tag)));
         }
+        written.map_err(|error| failed(format!("{error:?}")))?;
         drop(log);
         Ok(bytes)
     }

@@ -28,6 +28,8 @@ pub enum Function {
 }
 
 impl Function {
+    /// The 95th percentile.
+    pub const P95: Self = Self::Percentile(9_500);
     /// The 99th percentile.
     pub const P99: Self = Self::Percentile(9_900);
 

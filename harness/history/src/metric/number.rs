@@ -1,6 +1,7 @@
 //! Computes metrics from a stored summary and from scaling data.
 
 use super::{Function, Metric, Source};
+use crate::cluster::Failover;
 use crate::scaling::Scaling;
 use crate::summary::{FaultTimes, Summary, WindowSummary};
 use crate::validity::is_decided;
@@ -20,9 +21,40 @@ impl Summary {
         match metric.source() {
             Source::Requests(_, stored) => function.of_quantiles(stored(window)),
             Source::PluginTimes => function.of_quantiles(&window.extra.get(metric.name())),
-            Source::Faults(of) => of_faults(&self.faults, of, function, ""),
+            Source::Faults(_) | Source::Failovers(_) => self.of_fault(function, metric, ""),
             _ => of_one(window.value(metric)?, function, window),
         }
+    }
+
+    /// A function of a per-fault metric over the occurrences of the fault `name`, or over all faults if that is empty.
+    pub fn of_fault(&self, function: Function, metric: Metric, name: &str) -> Option<f64> {
+        match metric.source() {
+            Source::Faults(of) => of_faults(&self.faults, of, function, name),
+            Source::Failovers(of) => of_failovers(&self.cluster.as_ref()?.failovers, of, function, name),
+            _ => None,
+        }
+    }
+
+    /// Like [`Summary::decided`], for one load or step.
+    pub fn decided_of(&self, load: &str, function: Function, metric: Metric) -> Option<f64> {
+        let (breakdown, always) = (self.breakdown.as_ref()?, self.window("")?);
+        let group = breakdown
+            .loads
+            .iter()
+            .chain(&breakdown.endpoints)
+            .find(|group| group.name == load)?;
+        let window = WindowSummary {
+            name: always.name.clone(),
+            length: always.length,
+            counts: group.counts.clone(),
+            latency: group.latency,
+            ..WindowSummary::default()
+        };
+        Self {
+            windows: vec![window],
+            ..Self::default()
+        }
+        .decided(function, metric)
     }
 
     /// A function of a metric over the whole measure phase, for headlines and comparisons; none for a percentile of too few
@@ -95,4 +127,17 @@ pub(crate) fn of_faults(
         .filter(|fault| name.is_empty() || called(&fault.name) == name);
     let times: Option<Vec<u64>> = chosen.map(time).collect();
     function.of_values(times?)
+}
+
+/// Like [`of_faults`], over the faults that hit a leader.
+pub(crate) fn of_failovers(
+    failovers: &[Failover],
+    time: fn(&Failover) -> Option<u64>,
+    function: Function,
+    name: &str,
+) -> Option<f64> {
+    let chosen = failovers
+        .iter()
+        .filter(|failover| name.is_empty() || called(&failover.fault) == name);
+    function.of_values(chosen.map(time).collect::<Option<_>>()?)
 }

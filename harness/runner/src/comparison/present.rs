@@ -2,8 +2,11 @@
 
 use std::path::{Component, Path, PathBuf};
 
-use tally_history::write_documents;
-use tally_reports::{Arm, Comparison, Format, comparison_html, comparison_text};
+use serde::Serialize;
+use tally_history::{Gate, write_documents};
+use tally_reports::{
+    Arm, Comparison, Document, Format, RecoveryComparison, comparison_html, comparison_text, to_html, to_text,
+};
 
 use super::gather::{Gathered, Missing, gather};
 use crate::registry;
@@ -16,28 +19,28 @@ pub const PAGE: &str = "comparison.html";
 pub fn present(
     mut gathered: Gathered,
     directory: &Path,
+    gates: &[Gate],
     format: Option<&Format>,
     output: &Output,
 ) -> (Exit, Option<Comparison>) {
-    for missing in &gathered.left_out {
-        output.note(&format!("left out: {}: {}", missing.wanted, missing.problem));
-    }
+    note_left_out(&gathered, output);
     if gathered.arms.len() < 2 {
         let help = "name two runs or more; runs with the same settings are trials of one arm unless they have labels: a=RUN b=RUN";
         output.error("there is only one arm to compare", Some(help));
         return (Exit::BadInput, None);
     }
     link_runs(&mut gathered.arms, directory);
-    let comparison = match Comparison::of(&gathered.arms, gathered.interleaved, &registry().reports) {
+    let mut comparison = match Comparison::of(&gathered.arms, gathered.interleaved, &registry().reports) {
         Ok(comparison) => comparison,
         Err(unfair) => {
             for problem in &unfair.problems {
                 output.error(&format!("not comparable: {problem}"), None);
             }
-            output.note("Nothing was compared: arms must share workload, phases, faults, bounds, replicas, service times and limits.");
+            output.note("Nothing was compared: arms must share workload, phases, faults, bounds, replicas, service times and limits. `tally compare --recovery` puts different systems side by side.");
             return (Exit::Inconclusive, None);
         }
     };
+    comparison.apply_gates(gates, &gathered.arms, &registry().reports);
     let options = registry().report_options().color(output.is_colored());
     let render = format.and_then(|format| format.comparison);
     match render.map(|render| render(&comparison, &gathered.arms, options)) {
@@ -62,7 +65,76 @@ pub fn present(
             Exit::Environment
         }
     };
+    let verdicts = comparison.gates.iter().map(|gate| match gate.passed {
+        Some(true) => Exit::Pass,
+        Some(false) => Exit::Fail,
+        None => Exit::Inconclusive,
+    });
+    (verdicts.fold(exit, Exit::worse), Some(comparison))
+}
+
+/// Prints the document that `write` writes, and stores it in `directory` as `page`, as text, and as the JSON of `results`.
+pub fn publish(
+    title: &str,
+    page: &str,
+    results: &impl Serialize,
+    write: impl Fn(&mut Document),
+    directory: &Path,
+    output: &Output,
+) -> Exit {
+    let options = registry().report_options();
+    output.line(&to_text(options.color(output.is_colored()), &write));
+    let store = || -> Result<(), Box<dyn std::error::Error>> {
+        let json = serde_json::to_string_pretty(results)? + "\n";
+        let documents = [
+            (page, to_html(title, &write)?),
+            ("results.json", json),
+            ("summary.txt", to_text(options, &write)),
+        ];
+        Ok(write_documents(directory, &documents)?)
+    };
+    if let Err(problem) = store() {
+        output.error(
+            &problem.to_string(),
+            Some("is the disk full, or the place not writable?"),
+        );
+        return Exit::Environment;
+    }
+    output.line(&format!("report: {}", directory.join(page).display()));
+    Exit::Pass
+}
+
+/// Like [`present`], for the recovery of systems that share neither load nor settings.
+pub fn present_recovery(
+    mut gathered: Gathered,
+    directory: &Path,
+    output: &Output,
+) -> (Exit, Option<RecoveryComparison>) {
+    note_left_out(&gathered, output);
+    link_runs(&mut gathered.arms, directory);
+    let comparison = RecoveryComparison::of(&gathered.arms);
+    if comparison.faults.is_empty() {
+        output.error(
+            "none of these runs has a fault",
+            Some("leave out --recovery to compare their latency"),
+        );
+        return (Exit::BadInput, None);
+    }
+    let exit = publish(
+        &comparison.title,
+        PAGE,
+        &comparison,
+        |doc| comparison.write(doc),
+        directory,
+        output,
+    );
     (exit, Some(comparison))
+}
+
+fn note_left_out(gathered: &Gathered, output: &Output) {
+    for missing in &gathered.left_out {
+        output.note(&format!("left out: {}: {}", missing.wanted, missing.problem));
+    }
 }
 
 fn link_runs(arms: &mut [Arm], directory: &Path) {
@@ -130,14 +202,19 @@ fn escaped(name: &[u8]) -> String {
 }
 
 /// Compares the trials of one comparison and writes the result into its directory.
-pub fn conclude(root: &Path, directory: &Path, output: &Output) -> (Exit, Option<Comparison>) {
+pub fn conclude(
+    root: &Path,
+    directory: &Path,
+    gates: &[Gate],
+    output: &Output,
+) -> (Exit, Option<Comparison>) {
     let name = directory.display().to_string();
     match gather(root, &[name]) {
         Ok(gathered) if gathered.arms.is_empty() => {
             output.note("no trial has results, so there is nothing to compare");
             (Exit::Inconclusive, None)
         }
-        Ok(gathered) => present(gathered, directory, None, output),
+        Ok(gathered) => present(gathered, directory, gates, None, output),
         Err(problems) => {
             for missing in problems {
                 output.error(&format!("{}: {}", missing.wanted, missing.problem), None);

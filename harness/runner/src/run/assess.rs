@@ -145,6 +145,7 @@ pub(super) fn assess(
     {
         evaluator.excuse_latency(experiment, plan, &mut expectations);
     }
+    analysis.verify()?;
     let mut warnings = Vec::new();
     let mut exit = Exit::Pass;
     // A system that was unhealthy before the first fault was not tested.

@@ -44,10 +44,10 @@ impl Evaluator<'_> {
     ) {
         let failed = experiment.expectations.iter().zip(judged);
         for (expectation, judged) in failed.filter(|(_, judged)| judged.held == Some(false)) {
-            let window = self.window(&expectation.when, plan);
+            let window = self.selected(expectation, plan);
             let without_latency = |metric: &MetricRef| match metric.sample {
                 Sample::One(Metric::Latency | Metric::FirstByte) => None,
-                _ => self.lookup(metric, &expectation.when, &window),
+                _ => self.lookup(metric, expectation, &window),
             };
             if expectation.evaluate(&without_latency).held != Some(false) {
                 judged.held = None;
@@ -61,9 +61,8 @@ impl Evaluator<'_> {
 
     /// Judges one expectation.
     pub(super) fn judge_one(&self, expectation: &Expectation, plan: &Plan) -> ExpectationLine {
-        let window = self.window(&expectation.when, plan);
-        let evaluate =
-            |window| expectation.evaluate(&|metric| self.lookup(metric, &expectation.when, window));
+        let window = self.selected(expectation, plan);
+        let evaluate = |window| expectation.evaluate(&|metric| self.lookup(metric, expectation, window));
         let mut verdict = evaluate(&window);
         // A response that Tally could not evaluate may have been a success or a failure; the result must not depend on which.
         let undecided = window.counts.undecided;
@@ -103,7 +102,7 @@ impl Evaluator<'_> {
             verdict.shown
         };
         ExpectationLine {
-            text: expectation.that.clone(),
+            text: expectation.text(),
             when: expectation.when.to_string(),
             held: verdict.held,
             shown: unknown.unwrap_or(shown),
@@ -116,6 +115,16 @@ impl Evaluator<'_> {
         measured
             .map_or(0, |measured| measured.counts.offered)
             .max(window.counts.offered)
+    }
+
+    /// The requests that an expectation applies to.
+    fn selected(&self, expectation: &Expectation, plan: &Plan) -> WindowSummary {
+        let window = self.window(&expectation.when, plan);
+        if expectation.selection.is_all() {
+            return window;
+        }
+        self.analysis
+            .window_of(&expectation.selection, window.name, window.spans)
     }
 
     fn window(&self, when: &When, plan: &Plan) -> WindowSummary {
@@ -146,7 +155,7 @@ impl Evaluator<'_> {
     }
 
     /// A metric in the units of expectations: seconds, bytes, shares, counts.
-    fn lookup(&self, metric: &MetricRef, when: &When, window: &WindowSummary) -> Option<f64> {
+    fn lookup(&self, metric: &MetricRef, expectation: &Expectation, window: &WindowSummary) -> Option<f64> {
         let function = metric.function;
         let what = match metric.sample {
             Sample::One(what) => what,
@@ -179,7 +188,13 @@ impl Evaluator<'_> {
         if vacuous || !known {
             return None;
         }
-        let value = self.analysis.number(function, what, window, faults_in(when))?;
+        let value = self.analysis.number_of(
+            &expectation.selection,
+            function,
+            what,
+            window,
+            faults_in(&expectation.when),
+        )?;
         Some(match metric.unit() {
             Unit::Time => value / 1e9,
             _ => value,

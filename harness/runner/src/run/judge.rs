@@ -46,7 +46,12 @@ pub(super) fn verdict(
             let is_of_recovery = ["time_to_recover", "answer_gap"]
                 .iter()
                 .any(|name| one.shown.contains(&format!("{name}) = no data")));
-            let remedy = if is_of_recovery {
+            let is_of_failover = ["time_to_new_leader", "time_to_first_write"]
+                .iter()
+                .any(|name| one.shown.contains(&format!("{name}) = no data")));
+            let remedy = if is_of_failover {
+                "no failover was observed: aim a fault at a role named `leader` or `primary`, and let it last longer than an election"
+            } else if is_of_recovery {
                 "no recovery from the fault was observed: check whether the service is still down, or run the load for longer"
             } else {
                 "lengthen the phase, raise the rate, or drop the expectation"
@@ -240,6 +245,7 @@ impl Generator {
             bound: bound.as_nanos() as u64,
             valid: dropped == 0 && is_valid(&lag, latency_p99),
             realtime: !reports.is_empty() && reports.iter().all(|sent| sent.report.realtime),
+            crowded,
             relieved: reports.iter().map(|sent| sent.report.relieved).sum(),
             cpu_seconds: reports.iter().map(|sent| sent.report.cpu_seconds).sum(),
             agents: agents(reports),

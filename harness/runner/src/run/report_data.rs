@@ -120,7 +120,7 @@ pub(super) fn merge(line: &mut ExpectationLine, judged: &ExpectationLine) {
 /// The line for an expectation of a run in which no trial finished.
 pub(super) fn not_run(expectation: &Expectation) -> ExpectationLine {
     ExpectationLine {
-        text: expectation.that.clone(),
+        text: expectation.text(),
         when: expectation.when.to_string(),
         held: None,
         shown: "nothing was run".to_owned(),

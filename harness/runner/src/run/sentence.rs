@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use tally_checkers::CheckReport;
-use tally_history::{Function, Metric, Validity, WindowSummary};
+use tally_history::{FailureCount, Function, Group, Metric, Validity, WindowSummary};
 use tally_output::Exit;
 use tally_reports::{ExpectationLine, Warning};
 
@@ -19,8 +19,11 @@ pub(super) fn sentence(
 ) -> String {
     let parts = [
         cause(exit, expectations, trials, warnings),
+        failed_endpoints(trials),
         requests(exit, trials),
+        redirects(trials),
         faults(trials),
+        failover(trials),
         times(trials),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join(" ")
@@ -202,6 +205,71 @@ fn causes(trials: &[Judgement]) -> String {
         1..=3 => format!(" ({})", shown.join(", ")),
         _ => format!(" ({}, and other causes)", shown.join(", ")),
     }
+}
+
+/// Names the endpoints and nodes that failed every request of a trial, which a good overall rate would hide.
+fn failed_endpoints(trials: &[Judgement]) -> Option<String> {
+    let breakdowns = trials
+        .iter()
+        .filter_map(|trial| trial.report.summary.breakdown.as_ref());
+    let mut failed: Vec<&Group> = breakdowns
+        .flat_map(|breakdown| [&breakdown.endpoints, &breakdown.nodes])
+        .map(|groups| {
+            groups
+                .iter()
+                .filter(|group| group.failed_entirely())
+                .collect::<Vec<_>>()
+        })
+        .find(|failed| !failed.is_empty())?;
+    failed.sort_by_key(|group| std::cmp::Reverse(group.counts.sent));
+    let describe = |group: &&Group| {
+        let cause = group
+            .failures
+            .first()
+            .map(FailureCount::label)
+            .unwrap_or_default();
+        let mostly = if group.failures.len() > 1 { "mostly " } else { "" };
+        let request: String = group.request.chars().take(60).collect();
+        format!("{} {request}", group.name).trim_end().to_owned()
+            + &format!(" ({} sent, {mostly}{cause})", group.counts.sent)
+    };
+    let mut names: Vec<String> = failed.iter().take(2).map(describe).collect();
+    names.extend((failed.len() > 2).then(|| format!("{} more", failed.len() - 2)));
+    Some(format!(
+        "Every request failed for {}.",
+        tally_reports::unit::list(&names)
+    ))
+}
+
+/// Redirects count as successes, but the page that was meant to be measured may never have been reached.
+fn redirects(trials: &[Judgement]) -> Option<String> {
+    let count: u64 = windows(trials, "always")
+        .map(|window| window.counts.redirected)
+        .sum();
+    (count > 0).then(|| format!("{count} got a redirect, which was not followed."))
+}
+
+/// The slowest change of leader.
+fn failover(trials: &[Judgement]) -> Option<String> {
+    let valid = trials.iter().filter(|trial| trial.report.validity().counts());
+    let failovers = valid
+        .flat_map(|trial| &trial.report.summary.cluster)
+        .flat_map(|cluster| &cluster.failovers);
+    let slowest = failovers.max_by_key(|failover| failover.time_to_first_write.unwrap_or(u64::MAX))?;
+    let (old, time) = (&slowest.old_leader, |nanos: u64| readable(nanos as f64));
+    let writes = slowest
+        .time_to_first_write
+        .map(|nanos| format!("; writes resumed after {}", time(nanos)));
+    Some(
+        match slowest.new_leader.as_ref().zip(slowest.time_to_new_leader) {
+            Some((new, nanos)) => format!(
+                "{new} took over from {old} after {}{}.",
+                time(nanos),
+                writes.unwrap_or_default()
+            ),
+            None => format!("No node took over from {old}."),
+        },
+    )
 }
 
 /// How many faults there were, and what became of the requests that were due while one was in effect.

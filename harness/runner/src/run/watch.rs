@@ -224,7 +224,8 @@ impl<'a> Watch<'a> {
             validity: &TrialValidity::with(late.then_some(InvalidReason::GeneratorLate)),
         };
         let judge = |(index, one)| (index, evaluator.judge_one(one, self.plan));
-        Ok(chosen.into_iter().map(judge).collect())
+        let judged = chosen.into_iter().map(judge).collect();
+        analysis.verify().map(|()| judged)
     }
 
     /// The records of all faults that have begun; one without a record counts as having an effect since it was due.

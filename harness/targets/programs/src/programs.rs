@@ -151,6 +151,10 @@ impl Programs {
         let instance = &self.instances[index];
         let view = self.shared.views()[index].clone();
         let tree = Process::descendants(instance.supervisor, all);
+        let reaped = all
+            .iter()
+            .find(|process| process.id == instance.supervisor)
+            .map(|supervisor| supervisor.cpu_times()[1]);
         State {
             label: instance.label.clone(),
             program: instance.program.name.clone(),
@@ -160,6 +164,7 @@ impl Programs {
             ended: view.ended,
             restarts: view.starts.saturating_sub(1),
             resident: tree.iter().map(Process::resident_bytes).sum(),
+            cpu: tree.iter().flat_map(Process::cpu_times).chain(reaped).sum(),
         }
     }
 

@@ -20,6 +20,7 @@ mod probe;
 mod programs;
 mod protocol;
 mod read_back;
+mod recent;
 mod recorder;
 mod recovery;
 mod requests;

@@ -106,6 +106,8 @@ impl Load for ServiceLoad<'_> {
             nodes: Vec::new(),
             initial: initial_state(&self.client.service),
             clock_uncertainty,
+            url: self.client.url.to_string(),
+            has_named_statuses: self.client.service.is_grpc(),
         };
         self.trial.write(|writer| writer.contract(&contract));
         Ok(())
@@ -133,6 +135,10 @@ impl Load for ServiceLoad<'_> {
         self.limits.count_request();
         let done = serde_json::from_slice(&data.body);
         done.map(|done| self.record(done)).is_ok()
+    }
+
+    fn pace(&self) -> String {
+        self.recorder.pace(self.trial.now())
     }
 
     fn counts(&self) -> String {
@@ -174,8 +180,7 @@ impl Load for ServiceLoad<'_> {
         let mut requests =
             std::mem::take(&mut *self.availability.lock().unwrap_or_else(PoisonError::into_inner));
         let loads = contracts(self.trial.experiment, &self.client.service);
-        let names: Vec<&str> = loads.iter().map(|load| load.name.as_str()).collect();
-        recovery::explain(faults, &mut requests, &names);
+        recovery::explain(faults, &mut requests, &loads);
     }
 
     fn read_back(&self, faults: &[FaultRecord]) -> Result<(), TrialError> {

@@ -114,6 +114,15 @@ impl Deployment for RunningPrograms<'_> {
         let states = self.programs.states();
         sample.rss[0] = states.iter().map(|state| state.resident).max().unwrap_or(0);
         peaks.observe("largest program", sample.rss[0]);
+        for state in states {
+            let usage = tally_history::UsageSample {
+                at: sample.at,
+                program: state.label,
+                rss: state.resident,
+                cpu: state.cpu.as_nanos() as u64,
+            };
+            self.service.client.trial.write(|writer| writer.usage(&usage));
+        }
         Some(sample)
     }
 

@@ -6,6 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use tally_history::{Cause, Outcome, RequestRecord};
 use tally_trial::SharedWriter;
 
+use crate::recent::Recent;
 use crate::requests::RequestPosition;
 
 /// The completed requests so far.
@@ -41,6 +42,7 @@ struct Table {
     writes: Vec<AckedWrite>,
     /// The captured values, by the index of the write; empty if nothing is captured.
     captured: Vec<Box<str>>,
+    recent: Recent,
     counts: Counts,
 }
 
@@ -58,6 +60,7 @@ impl Recorder {
     /// Records a completed request and the value captured from its response.
     pub fn request(&self, which: RequestPosition, record: RequestRecord, captured: String) {
         self.with(|table| {
+            table.recent.observe(&record);
             let (done, counts) = (&record.done, &mut table.counts);
             counts.sent += u64::from(done.timing.sent.is_some());
             counts.succeeded += u64::from(done.outcome == Outcome::Ok);
@@ -99,6 +102,11 @@ impl Recorder {
 
     pub(crate) fn update(&self, index: u32, change: impl FnOnce(&mut AckedWrite)) {
         self.with(|table| change(&mut table.writes[index as usize]));
+    }
+
+    /// The rate, latency and errors of the last second.
+    pub(crate) fn pace(&self, now: u64) -> String {
+        self.with(|table| table.recent.describe(now))
     }
 
     pub(crate) fn counts(&self) -> Counts {

@@ -1,7 +1,7 @@
 //! Finds when the service recovered from each fault: at the end of the last outage that the fault caused, in the load that took
 //! longest. An outage is made of failed requests, or of a stall in which requests wait and none succeeds.
 
-use tally_history::{Cause, Effect, FaultRecord, Outcome, RequestRecord};
+use tally_history::{Cause, Effect, FaultRecord, LoadContract, Outcome, RequestRecord};
 
 const MILLISECOND: u64 = 1_000_000;
 /// After a fault has ended and the load has been healthy for this long, later errors are not attributed to it.
@@ -16,6 +16,7 @@ const STALL_FACTOR: u64 = 4;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Availability {
     load: u16,
+    step: Option<u16>,
     due: u64,
     end: u64,
     served: bool,
@@ -30,6 +31,7 @@ impl Availability {
         }
         Some(Self {
             load: record.op.load,
+            step: record.op.step,
             due: record.op.intended,
             end: done.timing.done.or(done.timing.gave_up)?,
             served: done.outcome == Outcome::Ok || done.observed.is_some(),
@@ -115,6 +117,13 @@ enum Impact {
     Outage(Option<u64>),
 }
 
+impl Impact {
+    fn record(self, fault: &mut FaultRecord, load: &str) {
+        let (Self::NoOutage(at) | Self::Outage(at)) = self;
+        fault.recovered_by_load.extend(at.map(|at| (load.to_owned(), at)));
+    }
+}
+
 /// `requests` are those of one load, in the order of their due times.
 fn impact(requests: &[Availability], baseline: Baseline, span: Span) -> Impact {
     let first_success = |due: u64| {
@@ -174,8 +183,8 @@ fn impact(requests: &[Availability], baseline: Baseline, span: Span) -> Impact {
     }
 }
 
-/// Fills in `recovered` of every fault that took effect. `loads` are the names of the loads.
-pub(crate) fn explain(faults: &mut [FaultRecord], requests: &mut [Availability], loads: &[&str]) {
+/// Fills in `recovered` and `recovered_by_load` of every fault that took effect.
+pub(crate) fn explain(faults: &mut [FaultRecord], requests: &mut [Availability], loads: &[LoadContract]) {
     requests.sort_unstable_by_key(|request| (request.load, request.due));
     let asked_for = |fault: &FaultRecord| {
         Some(
@@ -194,6 +203,7 @@ pub(crate) fn explain(faults: &mut [FaultRecord], requests: &mut [Availability],
     let by_load: Vec<_> = by_load
         .map(|requests| (requests, Baseline::of(requests, first)))
         .collect();
+    let mut spans = Vec::new();
     for fault in faults {
         let Some(begin) = fault.effective.as_ref().map(|effect| effect.at) else {
             continue;
@@ -212,7 +222,9 @@ pub(crate) fn explain(faults: &mut [FaultRecord], requests: &mut [Availability],
         };
         let (mut outages, mut first_success) = (Vec::new(), Vec::new());
         for (requests, baseline) in &by_load {
-            match impact(requests, *baseline, span) {
+            let impact = impact(requests, *baseline, span);
+            impact.record(fault, &loads[usize::from(requests[0].load)].name);
+            match impact {
                 Impact::Outage(end) => outages.push(end.map(|end| (end, requests[0].load))),
                 Impact::NoOutage(at) => first_success.extend(at),
             }
@@ -223,7 +235,7 @@ pub(crate) fn explain(faults: &mut [FaultRecord], requests: &mut [Availability],
                 at,
                 evidence: format!(
                     "the end of the last outage of the load `{}`",
-                    loads[usize::from(load)]
+                    loads[usize::from(load)].name
                 ),
             }),
             None => first_success.into_iter().min().map(|at| Effect {
@@ -231,6 +243,21 @@ pub(crate) fn explain(faults: &mut [FaultRecord], requests: &mut [Availability],
                 evidence: "no outage: the first success of a request that was due since".to_owned(),
             }),
         });
+        spans.push((fault, span));
+    }
+    requests.sort_unstable_by_key(|request| (request.load, request.step, request.due));
+    for requests in requests.chunk_by(|a, b| (a.load, a.step) == (b.load, b.step)) {
+        let load = &loads[usize::from(requests[0].load)];
+        let Some(step) = requests[0]
+            .step
+            .and_then(|step| load.steps.get(usize::from(step)))
+        else {
+            continue;
+        };
+        let baseline = Baseline::of(requests, first);
+        for (fault, span) in &mut spans {
+            impact(requests, baseline, *span).record(fault, &format!("{}.{step}", load.name));
+        }
     }
 }
 
@@ -246,6 +273,7 @@ mod tests {
             let (end, served) = fate(due);
             Availability {
                 load,
+                step: None,
                 due: due * MILLISECOND,
                 end: end * MILLISECOND,
                 served,
@@ -258,8 +286,7 @@ mod tests {
         move |due| (due + 2, !during.contains(&due))
     }
 
-    /// When the service recovered from each of `faults`, in ms.
-    fn recovered(faults: &[(u64, u64)], loads: &[Vec<Availability>]) -> Vec<Option<u64>> {
+    fn explained(faults: &[(u64, u64)], loads: &[Vec<Availability>]) -> Vec<FaultRecord> {
         let effect = |at: u64| {
             Some(Effect {
                 at: at * MILLISECOND,
@@ -278,9 +305,48 @@ mod tests {
             )
         };
         let mut faults: Vec<_> = faults.iter().map(fault).collect();
-        explain(&mut faults, &mut loads.concat(), &["a", "b"]);
+        explain(
+            &mut faults,
+            &mut loads.concat(),
+            &["a", "b"].map(|name| LoadContract {
+                name: name.into(),
+                steps: vec!["read".into(), "write".into()],
+                ..LoadContract::default()
+            }),
+        );
+        faults
+    }
+
+    /// When the service recovered from each of `faults`, in ms.
+    fn recovered(faults: &[(u64, u64)], loads: &[Vec<Availability>]) -> Vec<Option<u64>> {
+        let faults = explained(faults, loads);
         let at = |fault: &FaultRecord| Some(fault.recovered.as_ref()?.at / MILLISECOND);
         faults.iter().map(at).collect()
+    }
+
+    #[test]
+    fn each_load_and_step_has_its_own_recovery() {
+        let step = |step, outage| {
+            load(0, 10, failing(outage))
+                .into_iter()
+                .map(|request| Availability {
+                    step: Some(step),
+                    ..request
+                })
+                .collect()
+        };
+        let loads = [
+            step(0, 0..0),
+            step(1, 1_000..3_000),
+            load(1, 10, failing(1_000..10_000)),
+        ];
+        let fault = &explained(&[(1_000, 2_000)], &loads)[0];
+        let times: Vec<_> = fault
+            .recovered_by_load
+            .iter()
+            .map(|(name, at)| (name.as_str(), at / MILLISECOND))
+            .collect();
+        assert_eq!(times, [("a", 3_002), ("a.read", 1_002), ("a.write", 3_002)]);
     }
 
     #[test]

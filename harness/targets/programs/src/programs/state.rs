@@ -56,6 +56,8 @@ pub struct State {
     pub restarts: u32,
     /// Resident bytes of all its processes; shared memory counts once per process.
     pub resident: u64,
+    /// The CPU time of all its processes, including those that have exited.
+    pub cpu: std::time::Duration,
 }
 
 /// Why an instance is not ready.

@@ -1,0 +1,121 @@
+//! A gate: a difference from the baseline that fails a comparison, such as `p99 > +10%`.
+
+use tally_condition::Quantity;
+use tally_history::{Function, Gate, Metric};
+
+use crate::diagnose::one_of;
+
+/// The metrics that a gate can name. Latencies are those that summaries store.
+const METRICS: [(&str, Function, Metric); 14] = [
+    ("p50", Function::Median, Metric::Latency),
+    ("median", Function::Median, Metric::Latency),
+    ("p90", Function::Percentile(9_000), Metric::Latency),
+    ("p95", Function::P95, Metric::Latency),
+    ("p99", Function::P99, Metric::Latency),
+    ("p99.9", Function::Percentile(9_990), Metric::Latency),
+    ("avg", Function::Avg, Metric::Latency),
+    ("max", Function::Max, Metric::Latency),
+    ("success_rate", Function::Value, Metric::SuccessRate),
+    ("goodput", Function::Value, Metric::Goodput),
+    ("time_to_recover", Function::Max, Metric::TimeToRecover),
+    ("answer_gap", Function::Max, Metric::AnswerGap),
+    ("time_to_new_leader", Function::Max, Metric::TimeToNewLeader),
+    ("time_to_first_write", Function::Max, Metric::TimeToFirstWrite),
+];
+
+/// Parses `[LOAD:] METRIC > +LIMIT`.
+///
+/// # Errors
+/// What is wrong, with an example.
+pub fn parse_gate(text: &str) -> Result<Gate, String> {
+    let (load, condition) = text
+        .split_once(':')
+        .map_or((None, text), |(load, rest)| (Some(load.trim().to_owned()), rest));
+    let [name, limit] = condition.split(['<', '>']).collect::<Vec<_>>()[..] else {
+        return Err("a gate is one comparison, such as `p99 > +10%` or `success_rate < -1%`".to_owned());
+    };
+    let name = name.trim().trim_end_matches("(latency)");
+    let Some((_, function, metric)) = METRICS.into_iter().find(|(known, ..)| *known == name) else {
+        return Err(format!(
+            "unknown metric `{}`: {}",
+            name.escape_debug(),
+            one_of(name, METRICS.map(|(name, ..)| name))
+        ));
+    };
+    let fails_above = !matches!(metric, Metric::SuccessRate | Metric::Goodput);
+    let example = if fails_above {
+        format!("`{name} > +10%` or `{name} > +5ms`")
+    } else {
+        format!("`{name} < -1%`")
+    };
+    if condition.contains('>') != fails_above {
+        return Err(format!("this would fail on an improvement: write {example}"));
+    }
+    if load.is_some() && fails_above && metric != Metric::Latency {
+        return Err(format!("`{name}` is compared for all loads together"));
+    }
+    let limit = limit.replace(' ', "");
+    let (sign, size) = match limit.split_at_checked(1) {
+        Some(("+", size)) => (1.0, size),
+        Some(("-", size)) => (-1.0, size),
+        _ => {
+            return Err(format!(
+                "the limit is a difference from the baseline, with its sign: write {example}"
+            ));
+        }
+    };
+    let (size, is_relative) = match Quantity::parse(size) {
+        Some(Quantity::Share(share)) if sign > 0.0 || share < 1.0 => (share, metric != Metric::SuccessRate),
+        Some(Quantity::Time(seconds)) if fails_above => (seconds * 1e9, false),
+        Some(Quantity::Number(rate)) if metric == Metric::Goodput => (rate, false),
+        _ => {
+            return Err(format!(
+                "`{}` is not a change of `{name}`: write {example}",
+                limit.escape_debug()
+            ));
+        }
+    };
+    Ok(Gate {
+        text: text.trim().to_owned(),
+        load,
+        function,
+        metric,
+        fails_above,
+        limit: sign * size,
+        is_relative,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_limit_is_relative_except_for_times_and_points() {
+        for (text, limit, is_relative) in [
+            ("p99 > +10%", 0.1, true),
+            ("a.b: p95(latency)>+5ms", 5e6, false),
+            ("success_rate < -1 %", -0.01, false),
+            ("goodput < -5%", -0.05, true),
+        ] {
+            let gate: Gate = parse_gate(text).unwrap();
+            assert_eq!((gate.limit, gate.is_relative), (limit, is_relative), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_gate_that_would_not_mean_what_it_says_is_refused() {
+        for (text, reason) in [
+            ("p99 > 200ms", "with its sign"),
+            ("p99 < +10%", "improvement"),
+            ("p99 > +10", "not a change"),
+            ("goodput < -100%", "not a change"),
+            ("p98 > +1%", "unknown metric"),
+            ("p99 > +1% || p50 > +1%", "one comparison"),
+            ("a: answer_gap > +1s", "all loads"),
+            ("", "one comparison"),
+        ] {
+            assert!(parse_gate(text).unwrap_err().contains(reason), "{text}");
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! Checks the loads, steps, nodes and statuses that expectations and gates name.
+
+use super::Places;
+use crate::diagnose::{Diagnostics, Place, one_of};
+use crate::service::NEEDS_TARGET;
+use crate::{Experiment, Metric, MetricRef};
+
+impl Experiment {
+    /// The names of a service's loads, and `LOAD.STEP` for each of their steps.
+    pub fn load_names(&self) -> Vec<String> {
+        let mut names = Vec::new();
+        for (load, spec) in self
+            .loads
+            .iter()
+            .zip(self.service().into_iter().flat_map(|service| &service.loads))
+        {
+            names.push(load.name.clone());
+            let _ = spec; //STEPS
+        }
+        names
+    }
+}
+
+pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
+    let loads = experiment.load_names();
+    for gate in experiment.compare.iter().flat_map(|compare| &compare.fail_if) {
+        must_exist(
+            "load or step",
+            gate.load.as_deref(),
+            &loads,
+            &places.gates,
+            diagnostics,
+        );
+    }
+    for (expectation, table) in experiment.expectations.iter().zip(&places.expectation_tables) {
+        let Some(service) = experiment.service() else {
+            table.refuse(&["load", "node", "status"], NEEDS_TARGET, diagnostics);
+            continue;
+        };
+        let selection = &expectation.selection;
+        let nodes: Vec<String> = service.programs.iter().map(|node| node.name.clone()).collect();
+        let nodes = if nodes.len() > 1 { &nodes[..] } else { &[] };
+        must_exist(
+            "load or step",
+            selection.load.as_deref(),
+            &loads,
+            &table.place_of("load"),
+            diagnostics,
+        );
+        must_exist(
+            "target node",
+            selection.node.as_deref(),
+            nodes,
+            &table.place_of("node"),
+            diagnostics,
+        );
+        if let Some(status) = selection
+            .status
+            .as_ref()
+            .filter(|status| !is_status(status, service.is_grpc()))
+        {
+            table
+                .invalid(
+                    "status",
+                    "F0204",
+                    format!("`{}` is not a status", status.escape_debug()),
+                    diagnostics,
+                )
+                .label("no response can have it")
+                .help("write `503` or `5xx`; outside HTTP also a code such as `UNAVAILABLE` or `40001`");
+        }
+        for key in ["load", "node", "status"]
+            .into_iter()
+            .filter(|key| table.has(key))
+        {
+            let mut metrics = expectation.metrics().into_iter().flat_map(MetricRef::metrics);
+            if let Some(metric) = metrics.find(|metric| !is_measured_by(key, *metric)) {
+                let help = match (key, metric) {
+                    ("status", _) => "`responses` counts those with this status: `rate(responses) < 1%`",
+                    (_, Metric::TimeToRecover) => "`answer_gap` is the outage of one node",
+                    _ => "move it to an [[expect]] of its own",
+                };
+                table
+                    .invalid(
+                        key,
+                        "F0210",
+                        format!("`{}` is not measured by {key}", metric.name()),
+                        diagnostics,
+                    )
+                    .label("does not apply")
+                    .help(help);
+            }
+        }
+    }
+}
+
+fn must_exist(
+    what: &str,
+    name: Option<&str>,
+    known: &[String],
+    place: &Place,
+    diagnostics: &mut Diagnostics,
+) {
+    let Some(name) = name.filter(|name| !known.iter().any(|known| known == name)) else {
+        return;
+    };
+    let help = if known.is_empty() {
+        "this experiment has none to choose from".to_owned()
+    } else {
+        one_of(name, known.iter().map(String::as_str))
+    };
+    diagnostics
+        .at(
+            place,
+            "F0507",
+            format!("there is no {what} `{}`", name.escape_debug()),
+        )
+        .label("refers to nothing")
+        .help(help);
+}
+
+fn is_status(text: &str, has_codes: bool) -> bool {
+    match text.as_bytes() {
+        [b'1'..=b'5', b'x', b'x'] | [b'1'..=b'5', b'0'..=b'9', b'0'..=b'9'] => true,
+        code => {
+            has_codes
+                && !code.is_empty()
+                && code
+                    .iter()
+                    .all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9' | b'_'))
+        }
+    }
+}
+
+/// Correctness counters and `time_to_new_leader` are the same for every load, as they are for every window.
+fn is_measured_by(key: &str, metric: Metric) -> bool {
+    use Metric as M;
+    match metric {
+        M::Responses
+        | M::Latency
+        | M::FirstByte
+        | M::Goodput
+        | M::SuccessRate
+        | M::Accepted
+        | M::Answered
+        | M::Refused
+        | M::Failed => true,
+        M::SendLag | M::AnswerGap | M::TimeToFirstWrite => key != "status",
+        M::TimeToRecover | M::TimeToNewLeader => key == "load",
+        _ => metric.is_safety() && key == "load" || metric.is_of_requests() && key != "status",
+    }
+}

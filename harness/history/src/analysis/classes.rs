@@ -1,0 +1,227 @@
+//! Sorts requests into classes with the same endpoint, node, status and cause, so that a row needs only an index.
+
+use std::collections::BTreeMap;
+
+use crate::contract::Contract;
+use crate::failures::FailureCount;
+use crate::op::{Cause, RegisterOp, RequestRecord};
+use crate::selection::Selection;
+use crate::summary::WindowSummary;
+
+/// The most distinct request lines, and the most error codes, that are told apart. The rest are counted together.
+const MAX_NAMES: usize = 200;
+
+/// Strings by index; 0 is none.
+#[derive(Debug, Default)]
+struct Names {
+    indices: BTreeMap<String, u16>,
+    names: Vec<String>,
+}
+
+impl Names {
+    fn index(&mut self, name: &str) -> u16 {
+        if let Some(index) = self.indices.get(name) {
+            return *index;
+        }
+        if self.names.len() == MAX_NAMES {
+            return u16::MAX;
+        }
+        self.names.push(name.to_owned());
+        self.indices.insert(name.to_owned(), self.names.len() as u16);
+        self.names.len() as u16
+    }
+
+    fn name(&self, index: u16) -> Option<&str> {
+        let name = self.names.get(usize::from(index).checked_sub(1)?);
+        Some(name.map_or("(others)", String::as_str))
+    }
+}
+
+/// What a group of requests has in common.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Class {
+    pub(super) load: u16,
+    pub(super) step: Option<u16>,
+    pub(super) request: u16,
+    pub(super) node: Option<u16>,
+    status: u16,
+    code: u16,
+    cause: Option<Cause>,
+    check: u16,
+    is_resent: bool,
+    is_unconfirmed: bool,
+    /// Whether it is a write, if the experiment says so.
+    is_write: Option<bool>,
+}
+
+/// The classes of a trial. Class 0 has the rows of plug-ins.
+#[derive(Debug, Default)]
+pub(super) struct Classes {
+    pub(super) contract: Contract,
+    pub(super) all: Vec<Class>,
+    /// Whether [`Cause::Stopped`] is left out of the failures.
+    pub(super) ignores_stop: bool,
+    indices: BTreeMap<Class, u32>,
+    requests: Names,
+    codes: Names,
+    checks: Names,
+}
+
+impl Classes {
+    pub(super) fn new(contract: Contract) -> Self {
+        Self {
+            contract,
+            all: vec![Class::default()],
+            ..Self::default()
+        }
+    }
+
+    /// The index of the request's class.
+    pub(super) fn of(&mut self, RequestRecord { op, done }: &RequestRecord) -> u32 {
+        // The query of a URL does not make another endpoint.
+        let path = op
+            .function
+            .split_once('?')
+            .map(|(path, _)| path)
+            .filter(|path| path.contains(" /"));
+        let register = op
+            .register
+            .as_ref()
+            .map(|access| matches!(access, RegisterOp::Write { .. }));
+        let mut class = Class {
+            load: op.load,
+            step: op.step,
+            request: self.requests.index(path.unwrap_or(&op.function)),
+            node: op.node,
+            status: done.status,
+            code: done.code.as_ref().map_or(0, |code| self.codes.index(code)),
+            cause: done.cause,
+            check: done
+                .failed_check
+                .as_ref()
+                .map_or(0, |name| self.checks.index(name)),
+            is_resent: done.resent > 0,
+            is_unconfirmed: done.unconfirmed,
+            is_write: register.or(done.needs_read_back.then_some(true)),
+        };
+        if op.input.is_some() {
+            class.is_write = Some(self.step(&class) != Some("read"));
+        }
+        *self.indices.entry(class).or_insert_with(|| {
+            self.all.push(class);
+            self.all.len() as u32 - 1
+        })
+    }
+
+    pub(super) fn load(&self, class: &Class) -> Option<&str> {
+        Some(&self.contract.loads.get(usize::from(class.load))?.name)
+    }
+
+    pub(super) fn step(&self, class: &Class) -> Option<&str> {
+        Some(
+            self.contract
+                .loads
+                .get(usize::from(class.load))?
+                .steps
+                .get(usize::from(class.step?))?,
+        )
+    }
+
+    pub(super) fn node(&self, class: &Class) -> Option<&str> {
+        Some(self.contract.nodes.get(usize::from(class.node?))?)
+    }
+
+    pub(super) fn request(&self, class: &Class) -> &str {
+        self.requests.name(class.request).unwrap_or_default()
+    }
+
+    /// The status as its protocol names it; none without a response.
+    fn status(&self, class: &Class) -> Option<String> {
+        let is_http = !self.contract.has_named_statuses && !self.request(class).starts_with("GRPC ");
+        match (class.status, self.codes.name(class.code)) {
+            (0, _) => None,
+            (_, Some(code)) => Some(code.to_owned()),
+            (200, None) if !is_http => Some("OK".to_owned()),
+            (status, None) => Some(status.to_string()),
+        }
+    }
+
+    /// Why the requests failed, with a count of 0.
+    pub(super) fn failure(&self, class: &Class) -> Option<FailureCount> {
+        let cause = class
+            .cause
+            .filter(|cause| !(self.ignores_stop && *cause == Cause::Stopped))?;
+        let detail = match cause {
+            Cause::Status => self.status(class),
+            Cause::Check => self.checks.name(class.check).map(str::to_owned),
+            _ => None,
+        };
+        Some(FailureCount {
+            cause,
+            detail: detail.unwrap_or_default(),
+            count: 0,
+        })
+    }
+
+    /// For each class: none if it has another load or node, otherwise whether it has the status.
+    pub(super) fn select(&self, selection: &Selection) -> Vec<Option<bool>> {
+        let select = |class: &Class| {
+            let has_load = selection
+                .load
+                .as_deref()
+                .is_none_or(|name| match name.split_once('.') {
+                    Some((load, step)) => self.load(class) == Some(load) && self.step(class) == Some(step),
+                    None => self.load(class) == Some(name),
+                });
+            let has_node = selection
+                .node
+                .as_deref()
+                .is_none_or(|name| self.node(class) == Some(name));
+            let has_status = selection.status.as_deref().is_none_or(|name| {
+                self.status(class).as_deref() == Some(name)
+                    || class.status.to_string() == name
+                    || format!("{}xx", class.status / 100) == name
+            });
+            (has_load && has_node).then_some(has_status)
+        };
+        self.all.iter().map(select).collect()
+    }
+
+    /// For each class, whether a success acknowledges a write. If the experiment declares no writes, the method decides.
+    pub(super) fn writes(&self) -> Vec<bool> {
+        let is_declared = self.all.iter().any(|class| class.is_write == Some(true));
+        let is_write = |class: &Class| {
+            let method = self.request(class).split(' ').next().unwrap_or_default();
+            let reads = ["GET", "HEAD", "OPTIONS", "SELECT"]
+                .iter()
+                .any(|read| read.eq_ignore_ascii_case(method));
+            !class.is_unconfirmed && class.is_write.unwrap_or(!is_declared && !reads)
+        };
+        self.all.iter().map(is_write).collect()
+    }
+
+    /// Adds statuses and causes to `window`, from the number of requests in each class.
+    pub(super) fn count(&self, requests: impl IntoIterator<Item = u64>, window: &mut WindowSummary) {
+        let mut failures = BTreeMap::<_, u64>::new();
+        for (class, count) in self.all.iter().zip(requests).filter(|(_, count)| *count > 0) {
+            window.counts.resent += u64::from(class.is_resent) * count;
+            if let Some(status) = self.status(class) {
+                window.counts.responses += count;
+                *window.statuses.entry(status).or_default() += count;
+            }
+            if class.is_unconfirmed && (300..400).contains(&class.status) {
+                window.counts.redirected += count;
+            }
+            if let Some(failure) = self.failure(class) {
+                *failures.entry((failure.cause, failure.detail)).or_default() += count;
+            }
+        }
+        window.failures = failures
+            .into_iter()
+            .map(|((cause, detail), count)| FailureCount { cause, detail, count })
+            .collect();
+        window
+            .failures
+            .sort_by_key(|failure| std::cmp::Reverse(failure.count));
+    }
+}

@@ -1,0 +1,130 @@
+//! Finds who led a cluster, and how soon a new leader took over and acknowledged writes.
+
+use super::{Analysis, gaps};
+use crate::cluster::{ClusterSummary, Failover, RoleObservation, RolePeriod};
+use crate::record::FaultRecord;
+use crate::selection::Selection;
+use crate::window::{self, Window};
+
+/// A role with one of these words in its name belongs to one node at a time.
+const LEADER_WORDS: [&str; 5] = ["leader", "primary", "master", "coordinator", "active"];
+/// A leader that is elected later than this after a fault and its outage is not attributed to it.
+const QUIET: u64 = 5 * super::SECOND;
+
+pub(super) fn periods(mut observations: Vec<RoleObservation>) -> Vec<RolePeriod> {
+    observations.sort_by(|a, b| (&a.program, &a.role, a.at).cmp(&(&b.program, &b.role, b.at)));
+    let mut periods: Vec<RolePeriod> = Vec::new();
+    for seen in observations {
+        if let Some(last) = periods
+            .last_mut()
+            .filter(|last| (&last.seen.program, &last.seen.role) == (&seen.program, &seen.role))
+        {
+            last.until = Some(seen.at);
+        }
+        let is_leader = seen
+            .role
+            .split(['-', '_'])
+            .any(|word| LEADER_WORDS.contains(&word));
+        periods.push(RolePeriod {
+            seen,
+            until: None,
+            is_leader,
+        });
+    }
+    periods
+}
+
+impl Analysis {
+    /// None unless the trial has roles or several nodes.
+    pub(super) fn cluster(&self) -> Option<ClusterSummary> {
+        let mut nodes = self.classes.contract.nodes.clone();
+        for node in self
+            .roles
+            .iter()
+            .flat_map(|period| period.seen.holders.iter().chain(&period.seen.unreachable))
+        {
+            if !nodes.contains(node) {
+                nodes.push(node.clone());
+            }
+        }
+        (nodes.len() > 1 || !self.roles.is_empty()).then(|| ClusterSummary {
+            nodes,
+            roles: self.roles.clone(),
+            failovers: self.failovers(Selection::ALL),
+        })
+    }
+
+    /// The failovers, timed by the writes among `selection`.
+    pub(super) fn failovers(&self, selection: &Selection) -> Vec<Failover> {
+        let roles = || {
+            self.roles
+                .split_inclusive(|period| period.until.is_none())
+                .filter(|role| role[0].is_leader)
+        };
+        let of_fault = |fault| roles().find_map(|role| self.failover(fault, role, selection));
+        self.faults.iter().filter_map(of_fault).collect()
+    }
+
+    /// `role` are the periods of one role, in order.
+    fn failover(&self, fault: &FaultRecord, role: &[RolePeriod], selection: &Selection) -> Option<Failover> {
+        let (from, impact) = (fault.effective.as_ref()?.at, window::of_fault(fault));
+        let (before, after) = role.split_at(role.partition_point(|period| period.seen.at <= from));
+        let leaders = &before
+            .iter()
+            .rfind(|period| !period.seen.holders.is_empty())?
+            .seen
+            .holders;
+        let victim = leaders
+            .iter()
+            .find(|leader| fault.scope.victims.iter().any(|victim| victim.node == **leader));
+        // A change of leader after another fault has begun belongs to that one, unless this one still holds the leader down.
+        let (own_until, quiet) = if victim.is_some() {
+            (impact.to, QUIET)
+        } else {
+            (from + 1, 0)
+        };
+        let begins = self
+            .faults
+            .iter()
+            .filter_map(|other| Some(other.effective.as_ref()?.at));
+        let until = begins
+            .filter(|at| *at >= own_until)
+            .fold(impact.to.saturating_add(quiet), u64::min);
+        let elected = after
+            .iter()
+            .take_while(|period| period.seen.at < until)
+            .find_map(|period| {
+                Some((
+                    period.seen.holders.iter().find(|node| !leaders.contains(node))?,
+                    period.seen.at,
+                ))
+            });
+        let old_leader = victim.or(elected.and(leaders.first()))?;
+        // An isolated leader may go on acknowledging writes, which says nothing about its successor.
+        let classes = self
+            .classes
+            .all
+            .iter()
+            .zip(self.classes.writes())
+            .zip(self.classes.select(selection));
+        let counts: Vec<bool> = classes
+            .map(|((class, is_write), selected)| {
+                is_write
+                    && selected == Some(true)
+                    && (elected.is_none() || self.classes.node(class) != Some(old_leader))
+            })
+            .collect();
+        let span = Window {
+            from,
+            to: elected.map_or(impact.to, |(_, at)| at),
+        };
+        let writes = self.arrivals_around(&[span], &counts);
+        Some(Failover {
+            fault: fault.name.clone(),
+            old_leader: old_leader.clone(),
+            new_leader: elected.map(|(node, _)| node.clone()),
+            time_to_new_leader: elected.map(|(_, at)| at - from),
+            time_to_first_write: gaps::resumed(&writes, span).map(|at| at - from),
+        })
+    }
+}

@@ -1,0 +1,157 @@
+//! Computes the [`Breakdown`] of a trial.
+
+use std::collections::BTreeMap;
+
+use hdrhistogram::Histogram;
+
+use super::classes::Class;
+use super::{Analysis, LAST_SECOND};
+use crate::breakdown::{Breakdown, Group};
+use crate::metric::Function;
+use crate::summary::{Quantiles, WindowSummary, growing_histogram};
+
+/// One way to divide the requests.
+struct Division {
+    /// The group of each class.
+    of_class: Vec<Option<usize>>,
+    groups: Vec<(Group, Histogram<u64>)>,
+}
+
+impl Analysis {
+    /// The results in `window` by load, endpoint and node; none for the system of a plug-in.
+    pub(super) fn breakdown(&self, window: &WindowSummary) -> Option<Breakdown> {
+        let classes = &self.classes;
+        classes.contract.loads.first()?;
+        let mut divisions = [
+            self.divide(|class| Some((class.load, classes.load(class)?.to_owned(), ""))),
+            self.divide(|class| Some((class.node, classes.node(class)?.to_owned(), ""))),
+            self.divide(|class| {
+                let (load, request) = (classes.load(class)?, classes.request(class));
+                Some(match classes.step(class) {
+                    Some(step) => ((class.load, class.step, ""), format!("{load}.{step}"), request),
+                    None => ((class.load, None, request), load.to_owned(), request),
+                })
+            }),
+        ];
+        let mut requests = vec![0; classes.all.len()];
+        self.rows.scan(&window.spans, |row| {
+            requests[row.class as usize] += 1;
+            for division in &mut divisions {
+                let Some(index) = division.of_class[row.class as usize] else {
+                    continue;
+                };
+                let (group, latency) = &mut division.groups[index];
+                group.counts.add(row);
+                let _grows = row.latency().map(|nanos| latency.record(nanos));
+            }
+        });
+        let errors = self.add_series(&mut divisions[..2]);
+        let [loads, nodes, endpoints] = divisions.map(|Division { of_class, groups }| {
+            let finish = |(index, (mut group, latency)): (usize, (Group, Histogram<u64>))| {
+                let mut own = WindowSummary {
+                    counts: std::mem::take(&mut group.counts),
+                    ..WindowSummary::default()
+                };
+                let counts = of_class.iter().zip(&requests);
+                classes.count(
+                    counts.map(|(owner, count)| u64::from(*owner == Some(index)) * count),
+                    &mut own,
+                );
+                Group {
+                    rate: own.counts.sent as f64 * 1e9 / window.length.max(1) as f64,
+                    counts: own.counts,
+                    latency: Quantiles::of(&latency),
+                    statuses: own.statuses,
+                    failures: own.failures,
+                    ..group
+                }
+            };
+            groups.into_iter().enumerate().map(finish).collect()
+        });
+        Some(Breakdown {
+            url: classes.contract.url.clone(),
+            loads,
+            endpoints,
+            nodes,
+            errors,
+        })
+    }
+
+    /// `describe` returns the sort key, the name and the request of a class's group.
+    fn divide<'a, K: Ord>(
+        &'a self,
+        describe: impl Fn(&'a Class) -> Option<(K, String, &'a str)>,
+    ) -> Division {
+        let mut members = BTreeMap::<K, (Group, Vec<usize>)>::new();
+        for (index, class) in self.classes.all.iter().enumerate().skip(1) {
+            if let Some((key, name, request)) = describe(class) {
+                let group = Group {
+                    name,
+                    request: request.to_owned(),
+                    ..Group::default()
+                };
+                members.entry(key).or_insert((group, Vec::new())).1.push(index);
+            }
+        }
+        let mut division = Division {
+            of_class: vec![None; self.classes.all.len()],
+            groups: Vec::new(),
+        };
+        for (group, classes) in members.into_values() {
+            for class in classes {
+                division.of_class[class] = Some(division.groups.len());
+            }
+            division.groups.push((group, growing_histogram()));
+        }
+        division
+    }
+
+    /// Fills the series of divisions with several groups, and returns the errors of each second by cause.
+    fn add_series(&self, divisions: &mut [Division]) -> BTreeMap<String, Vec<u64>> {
+        let causes: Vec<_> = self
+            .classes
+            .all
+            .iter()
+            .map(|class| Some(self.classes.failure(class)?.label()))
+            .collect();
+        let zeros = vec![0; (self.rows.last_due / super::SECOND).min(LAST_SECOND) as usize + 1];
+        let mut errors: BTreeMap<String, Vec<u64>> = causes
+            .iter()
+            .flatten()
+            .map(|cause| (cause.clone(), zeros.clone()))
+            .collect();
+        let mut divisions: Vec<_> = divisions
+            .iter_mut()
+            .filter(|division| division.groups.len() > 1)
+            .collect();
+        if errors.is_empty() && divisions.is_empty() {
+            return errors;
+        }
+        for (group, _) in divisions.iter_mut().flat_map(|division| &mut division.groups) {
+            (group.errors_per_second, group.p95_per_second) = (zeros.clone(), zeros.clone());
+        }
+        self.rows.by_second(|second, rows| {
+            let second = second.min(LAST_SECOND) as usize;
+            for cause in rows.iter().filter_map(|row| causes[row.class as usize].as_ref()) {
+                if let Some(series) = errors.get_mut(cause) {
+                    series[second] += 1;
+                }
+            }
+            for division in &mut divisions {
+                let mut latencies = vec![Vec::new(); division.groups.len()];
+                for row in rows {
+                    let Some(index) = division.of_class[row.class as usize] else {
+                        continue;
+                    };
+                    latencies[index].extend(row.latency());
+                    division.groups[index].0.errors_per_second[second] +=
+                        u64::from(causes[row.class as usize].is_some());
+                }
+                for ((group, _), latencies) in division.groups.iter_mut().zip(latencies) {
+                    group.p95_per_second[second] = Function::P95.of_values(latencies).unwrap_or(0.0) as u64;
+                }
+            }
+        });
+        errors
+    }
+}

@@ -1,0 +1,56 @@
+//! The results of a service by load, endpoint and node.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::failures::FailureCount;
+use crate::summary::{Counts, Quantiles};
+
+/// The requests of a trial, divided in three ways.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Breakdown {
+    /// Where the load went.
+    pub url: String,
+    /// In the order of the experiment.
+    pub loads: Vec<Group>,
+    /// The steps of each load or, if it has none, its distinct requests.
+    pub endpoints: Vec<Group>,
+    /// Empty without a cluster.
+    pub nodes: Vec<Group>,
+    /// The failed requests of each second, by cause.
+    pub errors: BTreeMap<String, Vec<u64>>,
+}
+
+/// The requests of one load, endpoint or node. All but the series cover the measure phase.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Group {
+    /// The name of the load or node; `LOAD.STEP` for a step.
+    pub name: String,
+    /// For an endpoint: its request as in the experiment, without the query.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub request: String,
+    /// What became of the requests.
+    pub counts: Counts,
+    /// Requests sent per second.
+    pub rate: f64,
+    /// The latency of the successful ones.
+    pub latency: Quantiles,
+    /// The number of responses, by status.
+    pub statuses: BTreeMap<String, u64>,
+    /// The requests that did not succeed, the most frequent cause first.
+    pub failures: Vec<FailureCount>,
+    /// For one of several loads or nodes: its failed requests in each second of the trial.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub errors_per_second: Vec<u64>,
+    /// Likewise its p95 latency in nanoseconds, or 0 without a success.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub p95_per_second: Vec<u64>,
+}
+
+impl Group {
+    /// Whether requests were sent, and each of them is known to have failed.
+    pub const fn failed_entirely(&self) -> bool {
+        self.counts.sent > 0 && self.counts.answered + self.counts.undecided == 0
+    }
+}

@@ -1,0 +1,163 @@
+//! Finds the highest rate at which an experiment's expectations hold. Each attempt is an ordinary, stored run.
+
+mod judge;
+mod search;
+
+use std::ops::RangeInclusive;
+use std::path::Path;
+use std::time::Instant;
+
+use tally_config::Experiment;
+use tally_output::{Exit, Output};
+use tally_reports::{Capacity, RateRun, unit};
+
+use self::judge::{Concurrency, judge};
+use self::search::{Next, deciding, next};
+use crate::comparison::link;
+use crate::run::{Interrupt, Settings, execute};
+
+/// A search usually takes 10 to 20 runs. One that takes this many has contradictory results.
+const MAX_RUNS: usize = 40;
+
+/// A search for the highest rate that holds. Rates are requests per second.
+#[derive(Debug)]
+pub struct RateSearch<'a> {
+    /// The first rate to try.
+    pub start: u64,
+    /// The rates that may be tried.
+    pub rates: RangeInclusive<u64>,
+    /// The most requests that can be in flight; none if requests share connections.
+    pub connections: Option<u32>,
+    /// How each attempt is run.
+    pub settings: &'a Settings,
+    /// Where the report will be written.
+    pub directory: &'a Path,
+}
+
+impl RateSearch<'_> {
+    /// Runs the search. `at_rate` makes the source and the experiment for a rate; the flag asks for twice the duration.
+    pub fn run(
+        &self,
+        at_rate: impl Fn(u64, bool) -> Result<(String, Experiment), Exit>,
+        output: &Output,
+    ) -> (Exit, Capacity) {
+        let interrupt = Interrupt::listen();
+        let mut concurrency = Concurrency {
+            connections: self.connections,
+            unloaded: f64::INFINITY,
+        };
+        let mut found = Capacity::default();
+        let exit = loop {
+            let (rate, confirms) = match next(&found.runs, self.start, &self.rates) {
+                Next::Done(low, high) => break conclude(&mut found, low, high),
+                Next::Run { .. } if found.runs.len() == MAX_RUNS => {
+                    found.sentence = format!(
+                        "{MAX_RUNS} runs did not agree on a rate. Use a longer --for, or a quieter machine."
+                    );
+                    break Exit::Inconclusive;
+                }
+                Next::Run { rate, confirms } => (rate, confirms),
+            };
+            let run = RateRun {
+                rate,
+                confirms,
+                ..RateRun::default()
+            };
+            let attempted = at_rate(rate, confirms)
+                .and_then(|input| self.attempt(run, &input, &mut concurrency, &mut found, interrupt, output));
+            if let Some(exit) = interrupt.exit().or(attempted.err()) {
+                found.sentence = format!(
+                    "The search stopped at {}/s, before it had a result.",
+                    unit::count(rate)
+                );
+                break exit;
+            }
+        };
+        (found.verdict, found.exit_code) = (exit.word().to_owned(), exit.code());
+        (exit, found)
+    }
+
+    /// Completes `run` and adds it to `found`; the error ends the search.
+    fn attempt(
+        &self,
+        mut run: RateRun,
+        (source, experiment): &(String, Experiment),
+        concurrency: &mut Concurrency,
+        found: &mut Capacity,
+        interrupt: Interrupt,
+        output: &Output,
+    ) -> Result<(), Exit> {
+        let finished = execute(
+            source,
+            experiment,
+            self.settings,
+            interrupt,
+            &output.without_steps(),
+        );
+        let exit = finished.exit;
+        let report = finished
+            .report
+            .filter(|_| matches!(exit, Exit::Pass | Exit::Fail | Exit::Inconclusive))
+            .ok_or(exit)?;
+        let trial = report.trials.first().ok_or(exit)?;
+        let window = trial.summary.window("").ok_or(Exit::Bug)?;
+        if window.service.count > 0 {
+            concurrency.unloaded = concurrency.unloaded.min(window.service.mean);
+        }
+        (run.held, run.reason) = judge(run.rate, exit, &report, trial, *concurrency);
+        (run.sent, run.succeeded) = (window.counts.sent, window.counts.answered);
+        run.latency = (trial.validity().counts() && run.held.is_some()).then_some(window.latency);
+        run.page = finished
+            .directory
+            .and_then(|own| link(self.directory, &own.join("report.html")));
+        run.run.clone_from(&report.run_id);
+        let line = format!(
+            "run {} at {}/s: {}",
+            found.runs.len() + 1,
+            unit::count(run.rate),
+            run.word()
+        );
+        let mut progress = output.progress();
+        if run.held == Some(true) {
+            progress.step(&line);
+        } else {
+            progress.failed(&format!("{line}: {}", run.reason));
+        }
+        found.url = trial
+            .summary
+            .breakdown
+            .iter()
+            .map(|breakdown| breakdown.url.as_str())
+            .collect();
+        found.expectations = report.expectations.iter().map(|line| line.text.clone()).collect();
+        found.runs.push(run);
+        // A server that outlives the run may still be working on the requests that timed out.
+        if window.counts.timeout > 0
+            && experiment
+                .service()
+                .is_some_and(|service| service.programs.is_empty())
+        {
+            progress.tick("waiting for the service to work off its backlog");
+            tally_core::sleep_until(Instant::now() + experiment.phases.measure, &|| interrupt.is_set());
+        }
+        Ok(())
+    }
+}
+
+/// States the result of a search that ended between the rates `low` and `high`.
+fn conclude(found: &mut Capacity, low: Option<u64>, high: Option<u64>) -> Exit {
+    let held = low.map_or_else(
+        || "No rate held.".to_owned(),
+        |rate| format!("{}/s held, also in a run twice as long.", unit::count(rate)),
+    );
+    let (exit, limit, why) = match high.and_then(|rate| deciding(&found.runs, rate)) {
+        Some(run) if run.held.is_some() => {
+            found.fails_at = high;
+            (low.map_or(Exit::Fail, |_| Exit::Pass), "service", format!("{}/s failed: {}.", unit::count(run.rate), run.reason))
+        }
+        Some(run) => (Exit::Inconclusive, "generator", format!("At {}/s the load generator was the limit, so the service may sustain more: {}.", unit::count(run.rate), run.reason)),
+        None => (Exit::Inconclusive, "max_rate", "That is the most that --max-rate and the limit of requests per run allow, so the service may sustain more.".to_owned()),
+    };
+    (found.holds_at, found.limited_by, found.sentence) = (low, Some(limit), format!("{held} {why}"));
+    exit
+}

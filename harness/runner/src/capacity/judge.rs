@@ -1,0 +1,116 @@
+//! Decides whether the service sustained the rate of one run, and if not, whether the service or Tally was the limit.
+
+use tally_history::Second;
+use tally_output::Exit;
+use tally_reports::{RunReport, TrialReport, unit};
+
+/// A service that is this much too slow for its load makes latency grow by this many seconds per second.
+const OVERLOAD: f64 = 0.02;
+
+/// What limits the requests in flight.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Concurrency {
+    /// None if requests share connections.
+    pub(super) connections: Option<u32>,
+    /// The lowest mean time from sending to the response in any run so far, in nanoseconds.
+    pub(super) unloaded: f64,
+}
+
+/// Whether the rate held, and why not.
+pub(super) fn judge(
+    rate: u64,
+    exit: Exit,
+    report: &RunReport,
+    trial: &TrialReport,
+    concurrency: Concurrency,
+) -> (Option<bool>, String) {
+    let phase = trial.measure_phase().map_or(0..0, |span| {
+        span.from.div_ceil(1_000_000_000)..span.to / 1_000_000_000
+    });
+    let seconds: Vec<&Second> = trial
+        .summary
+        .seconds
+        .iter()
+        .filter(|second| phase.contains(&second.second))
+        .collect();
+    let backlog = backlog(&seconds.iter().map(|second| second.p50).collect::<Vec<_>>());
+    if exit == Exit::Pass && backlog.is_none() {
+        return (Some(true), String::new());
+    }
+    // By Little's law, the requests in flight are the rate times the time that each takes.
+    let fills = |nanos: f64, share: f64| {
+        concurrency
+            .connections
+            .is_some_and(|most| nanos.is_finite() && rate as f64 * nanos / 1e9 >= share * f64::from(most))
+    };
+    let service = trial.summary.window("").map_or(0, |window| window.service.p99) as f64;
+    let failed = report.expectations.iter().find(|line| line.held == Some(false));
+    let first_sentence = report
+        .sentence
+        .split(". ")
+        .next()
+        .unwrap_or_default()
+        .trim_start_matches("Cannot tell: ")
+        .to_owned();
+    match (exit, backlog) {
+        _ if fills(concurrency.unloaded, 0.95) => (
+            None,
+            "all connections were in use; raise --connections".to_owned(),
+        ),
+        (Exit::Fail, _) => (
+            Some(false),
+            failed.map_or(first_sentence, |line| line.shown.clone()),
+        ),
+        _ if trial.generator.crowded => (
+            None,
+            "Tally ran short of CPU; give it a machine of its own".to_owned(),
+        ),
+        (Exit::Pass, Some(backlog)) => (Some(false), backlog),
+        _ if trial.generator.valid => (None, first_sentence),
+        _ if fills(service, 0.9) && service > 2.0 * concurrency.unloaded => (
+            Some(false),
+            "responses slowed down until all connections were waiting".to_owned(),
+        ),
+        _ => (None, "the generator was late".to_owned()),
+    }
+}
+
+/// Describes the growth of the median latency of each second, if it grew throughout. A short run can meet its expectations
+/// although the queue would grow without bound.
+fn backlog(medians: &[u64]) -> Option<String> {
+    let (last, middle) = (medians.len().checked_sub(1)?, medians.len() / 2);
+    let grows = |from: usize, to: usize| {
+        medians[to] as f64 - medians[from] as f64 >= OVERLOAD * 1e9 * (to - from) as f64
+    };
+    let is_growing =
+        medians[0] > 0 && medians[last] > medians[0] * 3 / 2 && grows(0, middle) && grows(middle, last);
+    is_growing.then(|| {
+        format!(
+            "a backlog built up, and p50 grew from {} to {}",
+            unit::nanos(medians[0]),
+            unit::nanos(medians[last])
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_steady_growth_is_a_backlog() {
+        let grows =
+            |millis: &[u64]| backlog(&millis.iter().map(|ms| ms * 1_000_000).collect::<Vec<_>>()).is_some();
+        assert!(grows(&[20, 50, 80, 110, 140]) && grows(&[30, 80]));
+        for flat in [
+            &[5, 5, 5, 5, 900][..],
+            &[5, 300, 300, 300, 300],
+            &[1, 2, 3, 4, 5],
+            &[900, 950, 1_000],
+            &[7],
+            &[],
+        ] {
+            assert!(!grows(flat), "{flat:?}");
+        }
+    }
+}

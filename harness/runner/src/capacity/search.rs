@@ -1,0 +1,144 @@
+//! Chooses the next rate of a capacity search from the runs so far.
+
+use std::ops::RangeInclusive;
+
+use tally_reports::RateRun;
+
+/// The search ends when the rate that fails is at most this factor above the one that holds.
+const PRECISION: f64 = 1.05;
+/// A run that cannot tell is tried this often before the generator counts as the limit.
+const ATTEMPTS: usize = 3;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Next {
+    Run {
+        rate: u64,
+        confirms: bool,
+    },
+    /// The highest rate that held, and the lowest that did not.
+    Done(Option<u64>, Option<u64>),
+}
+
+/// The run that decides about `rate`: the last one that could tell. A confirmation overrides the shorter runs before it.
+pub(super) fn deciding(runs: &[RateRun], rate: u64) -> Option<&RateRun> {
+    let own = runs.iter().filter(|run| run.rate == rate);
+    own.max_by_key(|run| (run.confirms, run.held.is_some()))
+}
+
+pub(super) fn next(runs: &[RateRun], start: u64, rates: &RangeInclusive<u64>) -> Next {
+    let run = |rate: u64| Next::Run {
+        rate: rate.clamp(*rates.start(), *rates.end()),
+        confirms: false,
+    };
+    let attempts = |like: &RateRun| {
+        runs.iter()
+            .filter(|run| (run.rate, run.confirms, run.held) == (like.rate, like.confirms, like.held))
+            .count()
+    };
+    if let Some(last) = runs
+        .last()
+        .filter(|last| last.held.is_none() && attempts(last) < ATTEMPTS)
+    {
+        return Next::Run {
+            rate: last.rate,
+            confirms: last.confirms,
+        };
+    }
+    let decided = || runs.iter().filter_map(|run| deciding(runs, run.rate));
+    let high = decided()
+        .filter(|run| run.held != Some(true))
+        .min_by_key(|run| run.rate);
+    let low = decided()
+        .filter(|run| high.is_none_or(|high| run.rate < high.rate))
+        .max_by_key(|run| run.rate);
+    // The generator's own limit is not worth finding precisely.
+    let is_wide = |low: u64, high: &RateRun| {
+        high.rate > low + 1 && high.rate as f64 > low as f64 * high.held.map_or(1.25, |_| PRECISION)
+    };
+    match (low, high) {
+        (None, None) => run(start),
+        (Some(low), None) if low.rate < *rates.end() => run(low.rate * 2),
+        (None, Some(high)) if high.rate > *rates.start() => run(high.rate / 2),
+        (Some(low), Some(high)) if is_wide(low.rate, high) => run(low.rate.midpoint(high.rate)),
+        // One failure may have been a hiccup.
+        (_, Some(high))
+            if !high.confirms
+                && runs.iter().filter(|run| run.rate == high.rate).count() < ATTEMPTS
+                && attempts(high) == 1 =>
+        {
+            run(high.rate)
+        }
+        (Some(low), _) if !low.confirms => Next::Run {
+            rate: low.rate,
+            confirms: true,
+        },
+        _ => Next::Done(low.map(|run| run.rate), high.map(|run| run.rate)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `held` gets the number of the run, its rate, and whether it is a long one.
+    fn search(held: impl Fn(usize, u64, bool) -> Option<bool>) -> (Option<u64>, Option<u64>) {
+        let mut runs = Vec::new();
+        loop {
+            assert!(runs.len() < crate::capacity::MAX_RUNS, "{runs:?}");
+            match next(&runs, 50, &(2..=20_000)) {
+                Next::Run { rate, confirms } => runs.push(RateRun {
+                    rate,
+                    confirms,
+                    held: held(runs.len(), rate, confirms),
+                    ..RateRun::default()
+                }),
+                Next::Done(low, high) => return (low, high),
+            }
+        }
+    }
+
+    fn assert_brackets(found: (Option<u64>, Option<u64>), capacity: u64) {
+        let (low, high) = (found.0.unwrap(), found.1.unwrap());
+        assert!(
+            (low..high).contains(&capacity) && high <= (low * 105 / 100).max(low + 1),
+            "{found:?} for {capacity}"
+        );
+    }
+
+    #[test]
+    fn the_range_contains_the_capacity_and_is_at_most_five_percent_wide() {
+        for capacity in (2..200).chain((200..20_000).step_by(199)) {
+            assert_brackets(search(|_, rate, _| Some(rate <= capacity)), capacity);
+        }
+    }
+
+    #[test]
+    fn one_run_that_is_wrong_or_cannot_tell_does_not_mislead_it() {
+        for odd in 0..9 {
+            for result in [Some(false), Some(true), None] {
+                assert_brackets(
+                    search(|n, rate, _| if n == odd { result } else { Some(rate <= 730) }),
+                    730,
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn a_rate_that_holds_only_briefly_does_not_count() {
+        assert_brackets(
+            search(|_, rate, is_long| Some(rate <= if is_long { 600 } else { 730 })),
+            600,
+        );
+    }
+
+    #[test]
+    fn it_ends_at_its_limits_and_at_those_of_the_generator() {
+        assert_eq!(search(|_, _, _| Some(true)), (Some(20_000), None));
+        assert_eq!(search(|_, _, _| Some(false)), (None, Some(2)));
+        assert_eq!(
+            search(|_, rate, _| (rate <= 900).then_some(true)),
+            (Some(800), Some(1_000))
+        );
+    }
+}

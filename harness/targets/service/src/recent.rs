@@ -1,0 +1,85 @@
+//! The rate, latency and errors of the last second, for the progress display.
+
+use tally_history::{Function, Outcome, RequestRecord};
+
+/// The most latencies that are kept per second; at higher rates, every second or fourth one is, and so on.
+const MAX_LATENCIES: usize = 2_048;
+
+/// The requests that completed since the display was last updated.
+#[derive(Debug, Default)]
+pub(crate) struct Recent {
+    since: u64,
+    succeeded: u64,
+    failed: u64,
+    latencies: Vec<u64>,
+    halvings: u32,
+    shown: String,
+}
+
+impl Recent {
+    pub(crate) fn observe(&mut self, RequestRecord { op, done }: &RequestRecord) {
+        if done.outcome != Outcome::Ok {
+            self.failed += u64::from(done.timing.sent.is_some());
+            return;
+        }
+        // Scrambled, so that the sample does not keep to one step of a scenario.
+        if self.succeeded.wrapping_mul(0x9E37_79B9_7F4A_7C15).leading_zeros() >= self.halvings {
+            self.latencies
+                .extend(done.timing.done.map(|end| end.saturating_sub(op.intended)));
+        }
+        self.succeeded += 1;
+        if self.latencies.len() == MAX_LATENCIES {
+            let mut index = 0_u64;
+            self.latencies.retain(|_| {
+                index += 1;
+                index.count_ones() % 2 == 1
+            });
+            self.halvings += 1;
+        }
+    }
+
+    /// `200/s  p95 3.1 ms  errors 0/s  `, updated once a second; empty in the first.
+    pub(crate) fn describe(&mut self, now: u64) -> String {
+        let seconds = now.saturating_sub(self.since) as f64 / 1e9;
+        if seconds >= 1.0 {
+            let last = std::mem::take(self);
+            let p95 = Function::P95
+                .of_values(last.latencies)
+                .map_or_else(|| "-".to_owned(), |nanos| format!("{:.1} ms", nanos / 1e6));
+            let [rate, errors] =
+                [last.succeeded + last.failed, last.failed].map(|count| count as f64 / seconds);
+            (self.since, self.shown) = (now, format!("{rate:.0}/s  p95 {p95}  errors {errors:.0}/s  "));
+        }
+        self.shown.clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tally_history::{Completion, Op, Timing};
+
+    use super::*;
+
+    #[test]
+    fn the_display_covers_the_last_second_in_bounded_memory() {
+        let mut recent = Recent::default();
+        for n in 0..101_000 {
+            let timing = Timing {
+                sent: Some(0),
+                done: Some(if n % 8 == 3 { 9_000_000 } else { 1_000_000 }),
+                ..Timing::default()
+            };
+            let done = Completion::new(if n < 100_000 { Outcome::Ok } else { Outcome::Fail }, 200, timing);
+            recent.observe(&RequestRecord {
+                op: Op::new(n, 0, "", 0),
+                done,
+            });
+        }
+        assert!(recent.latencies.len() < MAX_LATENCIES);
+        assert_eq!(
+            recent.describe(1_000_000_000),
+            "101000/s  p95 9.0 ms  errors 1000/s  "
+        );
+        assert_eq!(recent.describe(2_000_000_000), "0/s  p95 -  errors 0/s  ");
+    }
+}

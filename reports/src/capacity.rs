@@ -1,0 +1,121 @@
+//! The result of a search for the highest rate that holds, and its report.
+
+use serde::Serialize;
+use tally_history::{Quantiles, is_decided};
+
+use crate::document::Detail::{Brief, Full};
+use crate::document::Document;
+use crate::table::{Layout, Table, Text};
+use crate::{chart, phrase, row, unit};
+
+/// The result of a capacity search. Rates are requests per second.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub struct Capacity {
+    /// The word of the exit code.
+    pub verdict: String,
+    /// 0 if the capacity was found, 1 if no rate holds, 3 if only a lower bound is known.
+    pub exit_code: u8,
+    /// The result in words.
+    pub sentence: String,
+    /// Where the load went.
+    pub url: String,
+    /// What had to hold.
+    pub expectations: Vec<String>,
+    /// The highest rate that held, also in a longer run.
+    pub holds_at: Option<u64>,
+    /// The lowest rate at which the service failed.
+    pub fails_at: Option<u64>,
+    /// What ended the search: `service`, `generator` or `max_rate`; none if it was cut short.
+    pub limited_by: Option<&'static str>,
+    /// In the order in which they ran.
+    pub runs: Vec<RateRun>,
+}
+
+/// One run at a constant rate.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub struct RateRun {
+    /// The offered rate.
+    pub rate: u64,
+    /// Whether it lasted twice as long, to confirm an earlier one.
+    pub confirms: bool,
+    /// Whether the service sustained the rate; none if the run cannot tell.
+    pub held: Option<bool>,
+    /// Why not.
+    pub reason: String,
+    /// Requests that were sent.
+    pub sent: u64,
+    /// Requests that succeeded.
+    pub succeeded: u64,
+    /// Their latency; none if the timings are invalid.
+    pub latency: Option<Quantiles>,
+    /// The id of the run.
+    pub run: String,
+    /// Its page, as a link from this report.
+    pub page: Option<String>,
+}
+
+impl RateRun {
+    /// p50, p95 and p99.
+    fn percentiles(&self) -> [Option<f64>; 3] {
+        let latency = self.latency.unwrap_or_default();
+        [(0.5, latency.p50), (0.95, latency.p95), (0.99, latency.p99)]
+            .map(|(share, nanos)| is_decided(latency.count, share).then_some(nanos as f64))
+    }
+
+    /// `held`, `confirmed`, `failed` or `cannot tell`.
+    pub const fn word(&self) -> &'static str {
+        match self.held {
+            Some(true) if self.confirms => "confirmed",
+            Some(true) => "held",
+            Some(false) => "failed",
+            None => "cannot tell",
+        }
+    }
+}
+
+impl Capacity {
+    /// `capacity: 400 to 420 requests/s`.
+    pub fn headline(&self) -> String {
+        match (self.holds_at.map(unit::count), self.fails_at.map(unit::count)) {
+            (Some(low), Some(high)) => format!("capacity: {low} to {high} requests/s"),
+            (Some(low), None) => format!("capacity: at least {low} requests/s"),
+            (None, Some(high)) => format!("capacity: below {high} requests/s"),
+            (None, None) => "capacity: unknown".to_owned(),
+        }
+    }
+
+    /// Writes the report.
+    pub fn write(&self, doc: &mut Document) {
+        let tone = phrase::held((self.exit_code <= 1).then_some(self.exit_code == 0)).0;
+        doc.verdict(tone, &self.verdict, self.headline(), self.exit_code);
+        if doc.shows(Full) {
+            doc.title("The highest rate that holds");
+        }
+        doc.lead(&self.sentence);
+        doc.facts(vec![
+            ("url", self.url.clone()),
+            ("expected", self.expectations.join(", ")),
+        ]);
+        let mut runs: Vec<&RateRun> = self.runs.iter().collect();
+        runs.sort_by_key(|run| run.rate);
+        let last_valid = runs
+            .chunk_by(|a, b| a.rate == b.rate)
+            .filter_map(|same| same.iter().rfind(|run| run.latency.is_some()));
+        let dots: Vec<_> = last_valid
+            .map(|run| (run.rate as f64, run.percentiles()))
+            .collect();
+        if !dots.is_empty() {
+            doc.chart(|| chart::rate_curve(&dots, self.fails_at.map(|rate| rate as f64)));
+        }
+        doc.section(Brief, "runs, by rate", |doc| {
+            let rows = runs.iter().map(|run| {
+                let [p50, p95, p99] = run.percentiles().map(|nanos| nanos.map_or_else(|| "-".to_owned(), |nanos| unit::nanos(nanos as u64)));
+                let rate = Text::default().then_link(format!("{}/s", unit::count(run.rate)), run.page.clone());
+                row![rate, unit::share(run.succeeded, run.sent), p50, p95, p99, Text::badge(phrase::held(run.held).0, run.word()).note(&run.reason)]
+            });
+            doc.table(Table::new(["rate", "succeeded", "p50", "p95", "p99", "result"], rows).layout(Layout::Verdicts));
+            doc.note("A rate holds if all expectations hold and no backlog builds up. The search doubles the rate and then bisects. \
+                 It repeats both ends of the range, the lower one for twice as long.");
+        });
+    }
+}

@@ -1,0 +1,194 @@
+//! A cluster over time: a lane for each node with its roles and faults, for each link that a fault hit, and for the failovers.
+
+use std::collections::BTreeMap;
+
+use tally_history::{ClusterSummary, FaultRecord, RolePeriod};
+
+use super::{Axis, Band, Chart, Error, LegendEntry, ROWS, Row, Rows, Style, Timeline};
+use crate::table::{Layout, Table};
+use crate::unit;
+
+const LEADER: Style = Style::Series(0);
+const OTHER_ROLES: [Style; 2] = [Style::Series(2), Style::Series(4)];
+const NO_LEADER: Style = Style::Series(1);
+const SEVERAL_LEADERS: Style = Style::Series(3);
+const UNREACHABLE: Style = Style::Series(5);
+const FAILOVER: Style = Style::Series(6);
+/// The most lanes of nodes, and of links.
+const MAX_LANES: usize = 32;
+/// Time is rounded to this many steps, which keeps the shortest bar visible and bounds the size of the drawing.
+const STEPS: f64 = 400.0;
+
+/// Collects lanes, and a legend of what they contain.
+struct Lanes {
+    end: f64,
+    rows: Vec<Row>,
+    legend: Vec<LegendEntry>,
+}
+
+impl Lanes {
+    fn bar(&mut self, lane: &str, (from, to): (f64, f64), style: Style, meaning: &str) {
+        if self.rows.last().is_none_or(|row| row.name != lane) {
+            self.rows.push(Row {
+                name: lane.to_owned(),
+                ..Row::default()
+            });
+        }
+        if !meaning.is_empty() && self.legend.iter().all(|entry| entry.text != meaning) {
+            self.legend.push(LegendEntry::filled(style, "area", meaning));
+        }
+        let (step, last) = (self.end / STEPS, self.rows.len() - 1);
+        let bars = &mut self.rows[last].bars;
+        match bars
+            .iter_mut()
+            .rfind(|bar| bar.2 == style)
+            .filter(|bar| (bar.0..=bar.1 + step / 2.0).contains(&from))
+        {
+            Some(touching) => touching.1 = touching.1.max(to),
+            None => bars.push((from, to.max(from + step), style)),
+        }
+    }
+
+    fn period(&mut self, lane: &str, period: &RolePeriod, style: Style, meaning: &str) {
+        self.bar(
+            lane,
+            (seconds(period.seen.at), period.until.map_or(self.end, seconds)),
+            style,
+            meaning,
+        );
+    }
+
+    fn fault(&mut self, lane: &str, fault: &FaultRecord) {
+        let band = Band::of(0, fault, self.end);
+        if let Some(active) = band.active {
+            self.bar(lane, active, band.style(), &format!("fault: {}", fault.kind));
+        }
+    }
+
+    fn node(&mut self, node: &String, cluster: &ClusterSummary, faults: &[FaultRecord]) {
+        for fault in faults
+            .iter()
+            .filter(|fault| fault.scope.victims.iter().any(|victim| victim.node == *node))
+        {
+            self.fault(node, fault);
+        }
+        self.bar(node, (0.0, self.end), Style::Outside, "");
+        for period in cluster
+            .roles
+            .iter()
+            .filter(|period| period.seen.unreachable.contains(node))
+        {
+            self.period(node, period, UNREACHABLE, "not responding");
+        }
+        let (leaders, others): (Vec<_>, Vec<_>) = cluster
+            .roles
+            .chunk_by(|a, b| a.seen.role == b.seen.role)
+            .partition(|role| role[0].is_leader);
+        let styled = others.into_iter().zip(OTHER_ROLES.into_iter().cycle());
+        for (role, style) in styled.chain(leaders.into_iter().map(|role| (role, LEADER))) {
+            for period in role.iter().filter(|period| period.seen.holders.contains(node)) {
+                self.period(node, period, style, &period.seen.role);
+            }
+        }
+    }
+}
+
+fn seconds(nanos: u64) -> f64 {
+    nanos as f64 / 1e9
+}
+
+/// The faults on each link; both directions share a lane if a fault hit both.
+fn links(faults: &[FaultRecord]) -> BTreeMap<String, Vec<&FaultRecord>> {
+    let mut lanes = BTreeMap::<_, Vec<_>>::new();
+    for fault in faults {
+        for link in &fault.scope.links {
+            let is_mutual = fault
+                .scope
+                .links
+                .iter()
+                .any(|back| (&back.to, &back.from) == (&link.from, &link.to));
+            if !is_mutual || link.from < link.to {
+                let arrow = if is_mutual { '\u{2194}' } else { '\u{2192}' };
+                lanes
+                    .entry(format!("{}{arrow}{}", link.from, link.to))
+                    .or_default()
+                    .push(fault);
+            }
+        }
+    }
+    lanes
+}
+
+pub(crate) fn cluster(
+    time: &Timeline,
+    cluster: &ClusterSummary,
+    faults: &[FaultRecord],
+) -> Result<Chart, Error> {
+    let mut lanes = Lanes {
+        end: time.end,
+        rows: Vec::new(),
+        legend: Vec::new(),
+    };
+    for node in cluster.nodes.iter().take(MAX_LANES) {
+        lanes.node(node, cluster, faults);
+    }
+    let links = links(faults);
+    for (link, faults) in links.iter().take(MAX_LANES) {
+        for fault in faults {
+            lanes.fault(link, fault);
+        }
+    }
+    for (lane, counts, style) in [
+        ("no leader", 0..1, NO_LEADER),
+        ("2+ leaders", 2..usize::MAX, SEVERAL_LEADERS),
+    ] {
+        for period in cluster
+            .roles
+            .iter()
+            .filter(|period| period.is_leader && counts.contains(&period.seen.holders.len()))
+        {
+            lanes.period(lane, period, style, "");
+        }
+    }
+    for (index, lane) in ["to new leader", "to first write"].into_iter().enumerate() {
+        for failover in &cluster.failovers {
+            let effect = faults
+                .iter()
+                .find(|fault| fault.name == failover.fault)
+                .and_then(|fault| fault.effective.as_ref());
+            if let Some((effect, took)) =
+                effect.zip([failover.time_to_new_leader, failover.time_to_first_write][index])
+            {
+                lanes.bar(
+                    lane,
+                    (seconds(effect.at), seconds(effect.at + took)),
+                    FAILOVER,
+                    "time since the fault",
+                );
+            }
+        }
+    }
+    let x = [10, 4].map(|ticks| Axis::time(time.end, ticks));
+    let panel = Rows {
+        rows: &lanes.rows,
+        x: [&x[0], &x[1]],
+        shaded: None,
+        upright: None,
+    }
+    .panel("")?;
+    let mut description = "A lane for each node, with the role that it claimed and the faults that hit it, and one for each link that a fault hit.".to_owned();
+    if cluster.nodes.len().max(links.len()) > MAX_LANES {
+        description += &format!(" The first {MAX_LANES} of each are shown.");
+    }
+    let rows = cluster.roles.iter().take(ROWS).map(|RolePeriod { seen, .. }| {
+        [
+            unit::moment(seen.at),
+            seen.role.clone(),
+            seen.holders.join(", "),
+            seen.unreachable.join(", "),
+        ]
+    });
+    let table = Table::new(["from", "role", "claimed by", "not responding"], rows).layout(Layout::Words);
+    let note = (cluster.roles.len() > ROWS).then(|| "The rest is in roles.jsonl.".to_owned());
+    Ok(Chart::new("Nodes over time", description, vec![panel], lanes.legend).data(table, note))
+}

@@ -1,0 +1,146 @@
+//! Charts of named series with a value per second: errors, latency by load and node, and the programs' memory and CPU.
+
+use tally_history::{Group, ProgramUsage};
+
+use super::{Axis, Chart, Error, LegendEntry, Line, ROWS, Style, Timeline, per_row, values};
+use crate::table::{Table, named_row};
+use crate::unit;
+
+/// The palette has this many colours.
+const MAX_SERIES: usize = 7;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scale {
+    Count,
+    Nanoseconds,
+    Bytes,
+}
+
+/// Failed requests by cause, load or node; none if there were none.
+pub(crate) fn errors(
+    time: &Timeline,
+    by: &str,
+    series: Vec<(&String, &Vec<u64>)>,
+) -> Result<Option<Chart>, Error> {
+    let total: u64 = series.iter().flat_map(|(_, counts)| *counts).sum();
+    let description = format!(
+        "{} failed in all phases, shown by their scheduled second.",
+        unit::plural(total as usize, "request")
+    );
+    if total == 0 {
+        return Ok(None);
+    }
+    chart(
+        time,
+        &format!("Errors per second, by {by}"),
+        &description,
+        series,
+        Scale::Count,
+    )
+}
+
+pub(crate) fn latency_by_group(time: &Timeline, by: &str, groups: &[Group]) -> Result<Option<Chart>, Error> {
+    let series = groups
+        .iter()
+        .map(|group| (&group.name, &group.p95_per_second))
+        .collect();
+    let description =
+        "The p95 of each second, on a logarithmic scale. A gap means that no request succeeded.";
+    chart(
+        time,
+        &format!("Latency by {by}"),
+        description,
+        series,
+        Scale::Nanoseconds,
+    )
+}
+
+pub(crate) fn memory(time: &Timeline, programs: &[ProgramUsage]) -> Result<Option<Chart>, Error> {
+    let series = programs
+        .iter()
+        .map(|program| (&program.name, &program.rss))
+        .collect();
+    let description =
+        "The resident memory of all processes of each program. Shared memory counts once per process.";
+    chart(time, "Memory, in MiB", description, series, Scale::Bytes)
+}
+
+pub(crate) fn cpu(time: &Timeline, programs: &[ProgramUsage]) -> Result<Option<Chart>, Error> {
+    let series = programs
+        .iter()
+        .map(|program| (&program.name, &program.cpu_percent))
+        .collect();
+    chart(
+        time,
+        "CPU, in percent of one core",
+        "User and system time of all processes of each program.",
+        series,
+        Scale::Count,
+    )
+}
+
+fn chart(
+    time: &Timeline,
+    title: &str,
+    description: &str,
+    mut series: Vec<(&String, &Vec<u64>)>,
+    scale: Scale,
+) -> Result<Option<Chart>, Error> {
+    let Some(length @ 1..) = series.iter().map(|(_, values)| values.len()).max() else {
+        return Ok(None);
+    };
+    let mut description = description.to_owned();
+    if series.len() > MAX_SERIES {
+        description += &format!(" The {MAX_SERIES} highest of {} are shown.", series.len());
+        series.sort_by_cached_key(|(_, values)| std::cmp::Reverse(values.iter().sum::<u64>()));
+        series.truncate(MAX_SERIES);
+    }
+    let point = |(second, value): (usize, &u64)| {
+        let divisor = if scale == Scale::Bytes { 1_048_576.0 } else { 1.0 };
+        (
+            second as f64 + 0.5,
+            (*value > 0 || scale != Scale::Nanoseconds).then_some(*value as f64 / divisor),
+        )
+    };
+    let (mut lines, mut legend) = (Vec::new(), Vec::new());
+    for (index, (name, values)) in series.iter().enumerate() {
+        lines.push(Line::straight(
+            Style::series(index),
+            values.iter().enumerate().map(point).collect(),
+        ));
+        legend.push(LegendEntry::line(Style::series(index), name));
+    }
+    let linear = Axis::counts(values(&lines).fold(0.0, f64::max));
+    let (y, show): (_, fn(u64) -> String) = match scale {
+        Scale::Count => (linear, unit::count),
+        Scale::Bytes => (linear, unit::bytes),
+        Scale::Nanoseconds => (Axis::durations(values(&lines)), |nanos| {
+            if nanos == 0 {
+                "none".into()
+            } else {
+                unit::nanos(nanos)
+            }
+        }),
+    };
+    let each = per_row(length, ROWS / 2);
+    let rows = (0..length).step_by(each).map(|from| {
+        let highest = series
+            .iter()
+            .map(|(_, values)| values.iter().skip(from).take(each).max().copied());
+        named_row(
+            format!("{from} s"),
+            highest.map(|value| value.map(show).unwrap_or_default()),
+        )
+    });
+    let table = Table::new(
+        ["from"]
+            .into_iter()
+            .chain(series.iter().map(|(name, _)| name.as_str())),
+        rows,
+    );
+    let panel = time.panel("", [180, 170], &y, &lines, &[])?;
+    let note = (each > 1).then(|| format!("Each row has the highest values of {each} seconds."));
+    Ok(Some(
+        Chart::new(title, description, vec![panel], time.legend(legend)).data(table, note),
+    ))
+}

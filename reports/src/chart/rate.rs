@@ -1,0 +1,119 @@
+//! Latency against the request rate, within a trial and over the runs of a capacity search.
+
+use tally_history::{Second, Summary, Window};
+
+use super::{Axis, Chart, Error, LegendEntry, Line, Panel, Plot, Style, per_row, supports_p99, values};
+use crate::statistics::median;
+use crate::table::{Table, named_row};
+use crate::unit;
+
+const TITLE: &str = "Latency against rate";
+/// The most dots of one series.
+const DOTS: usize = 60;
+
+/// A dot for each measured second outside the faults; none if there are fewer than two.
+pub(crate) fn latency_against_rate(summary: &Summary) -> Result<Option<Chart>, Error> {
+    let spans = summary.window("steady").map_or(&[][..], |window| &window.spans);
+    let is_steady = |second: &&Second| {
+        let from = second.second * 1_000_000_000;
+        let whole = Window {
+            from,
+            to: from + 1_000_000_000,
+        };
+        second.answered > 0 && spans.iter().any(|span| span.intersect(whole) == whole)
+    };
+    let mut seconds: Vec<&Second> = summary.seconds.iter().filter(is_steady).collect();
+    if seconds.len() < 2 {
+        return Ok(None);
+    }
+    seconds.sort_by_key(|second| second.offered);
+    let each = per_row(seconds.len(), DOTS);
+    let dot = |group: &[&Second]| {
+        let middle = |of: fn(&Second) -> u64| {
+            median(&group.iter().map(|second| of(second) as f64).collect::<Vec<_>>())
+        };
+        (
+            middle(|second| second.offered).unwrap_or(0.0),
+            [middle(|second| second.p50), middle(|second| second.p99)],
+        )
+    };
+    let dots: Vec<_> = seconds.chunks(each).map(dot).collect();
+    let names = ["p50", if supports_p99(seconds) { "p99" } else { "max" }];
+    let what = if each == 1 {
+        "one second".to_owned()
+    } else {
+        format!("the median of {each} seconds with a similar rate")
+    };
+    let description = format!(
+        "Each dot is {what}, outside the faults. Latency that climbs with the rate shows saturation."
+    );
+    let legend = names
+        .iter()
+        .enumerate()
+        .map(|(index, name)| LegendEntry::filled(Style::series(index), "dot", name));
+    let chart = Chart::new(
+        TITLE,
+        description,
+        vec![panel(&dots, Vec::new(), &[])?],
+        legend.collect(),
+    );
+    let rows = dots.iter().map(|(rate, times)| {
+        named_row(
+            unit::digits(*rate),
+            times.map(|nanos| unit::nanos(nanos.unwrap_or(0.0) as u64)),
+        )
+    });
+    Ok(Some(chart.data(
+        Table::new(["requests/s"].into_iter().chain(names), rows),
+        None,
+    )))
+}
+
+/// p50, p95 and p99 by ascending rate. The rates from `failed` upwards are shaded.
+pub(crate) fn rate_curve(dots: &[(f64, [Option<f64>; 3])], failed: Option<f64>) -> Result<Chart, Error> {
+    let (mut lines, mut legend) = (Vec::new(), Vec::new());
+    for (index, name) in ["p50", "p95", "p99"].into_iter().enumerate() {
+        lines.push(Line::straight(
+            Style::series(index),
+            dots.iter().map(|(rate, times)| (*rate, times[index])).collect(),
+        ));
+        legend.push(LegendEntry::line(Style::series(index), name));
+    }
+    legend.extend(failed.map(|_| LegendEntry::filled(Style::Outside, "area", "does not hold")));
+    let panel = panel(dots, lines, failed.map(|from| (from, f64::MAX)).as_slice())?;
+    Ok(Chart::new(
+        TITLE,
+        "Each dot is the last valid run at a constant rate, on a logarithmic scale.",
+        vec![panel],
+        legend,
+    ))
+}
+
+fn panel<const N: usize>(
+    dots: &[(f64, [Option<f64>; N])],
+    mut lines: Vec<Line>,
+    outside: &[(f64, f64)],
+) -> Result<Panel, Error> {
+    for (rate, times) in dots {
+        lines.extend(
+            times
+                .iter()
+                .enumerate()
+                .map(|(index, time)| Line::straight(Style::series(index), vec![(*rate, *time)])),
+        );
+    }
+    let mut x = Axis::counts(dots.iter().map(|(rate, _)| *rate).fold(0.0, f64::max));
+    // Room for the last label.
+    x.to *= 1.03;
+    for (_, label) in &mut x.ticks {
+        label.push_str("/s");
+    }
+    let y = Axis::durations(values(&lines));
+    Panel::new("", [240, 220], |size| {
+        Plot {
+            outside,
+            ..Plot::new(size, &x, &y, &lines)
+        }
+        .draw()
+    })
+}

@@ -1,0 +1,158 @@
+//! Applies gates to a comparison. A gate fails only if the whole confidence interval lies beyond its limit.
+
+use tally_history::{Gate, Metric};
+
+use super::{common, sections_of_arms};
+use crate::arm::{Arm, ComparedTrial};
+use crate::comparison::{Comparison, GateResult, Pairing};
+use crate::metric::shift;
+use crate::plugin::Plugins;
+use crate::unit;
+
+impl Comparison {
+    /// Holds each of `arms`, of which this is the comparison, against the first.
+    pub fn apply_gates(&mut self, gates: &[Gate], arms: &[Arm], plugins: Plugins<'_>) {
+        let trials = common(arms, sections_of_arms(arms, plugins).subject())
+            .unwrap_or_default()
+            .0;
+        // The intervals hold jointly, so that more gates do not mean more false alarms.
+        let family = gates.len() * arms.len().saturating_sub(1);
+        for gate in gates {
+            let value = |entry: &ComparedTrial<'_>| {
+                let summary = entry.is_valid().then_some(&entry.trial.summary)?;
+                match &gate.load {
+                    Some(load) => summary.decided_of(load, gate.function, gate.metric),
+                    None => summary.decided(gate.function, gate.metric),
+                }
+            };
+            for (arm, own) in arms.iter().zip(&trials).skip(1) {
+                let [base, other] =
+                    [&trials[0], own].map(|trials| trials.iter().map(value).collect::<Vec<_>>());
+                let mut result = judge(
+                    gate,
+                    &arm.label,
+                    [&base, &other],
+                    self.pairing == Pairing::Paired,
+                    family,
+                );
+                // A trial that never recovered, or in which nothing succeeded, has no value: leaving it out would flatter the arm.
+                let missing = own
+                    .iter()
+                    .filter(|entry| entry.is_valid() && value(entry).is_none())
+                    .count();
+                if missing > 0 && result.passed != Some(false) {
+                    result.passed = None;
+                    result.shown = format!(
+                        "no value in {}: too few successful requests, or no recovery",
+                        unit::plural(missing, "trial")
+                    );
+                }
+                self.gates.push(result);
+            }
+        }
+    }
+}
+
+fn judge(
+    gate: &Gate,
+    arm: &str,
+    [base, other]: [&[Option<f64>]; 2],
+    paired: bool,
+    family: usize,
+) -> GateResult {
+    let unscaled = |value: f64| {
+        if gate.is_relative {
+            value.exp_m1().min(1e9)
+        } else {
+            value
+        }
+    };
+    let found = shift(gate.is_relative, base, other, paired, family);
+    let estimate = found.map(|(shift, _)| unscaled(shift.estimate));
+    let interval = found
+        .and_then(|(shift, _)| shift.interval)
+        .map(|interval| interval.map(unscaled));
+    let trials = found.map_or(0, |(_, trials)| trials);
+    let is_beyond = |value: f64| {
+        if gate.fails_above {
+            value > gate.limit
+        } else {
+            value < gate.limit
+        }
+    };
+    let (passed, shown) = match estimate.zip(interval) {
+        None => (
+            None,
+            format!(
+                "{}, too few for an interval: run at least 6",
+                unit::plural(trials, "valid trial")
+            ),
+        ),
+        Some((estimate, interval)) => {
+            let [estimate, low, high] =
+                [estimate, interval.low, interval.high].map(|value| signed(gate, value));
+            let is_open = is_beyond(interval.low) != is_beyond(interval.high);
+            let remark = if is_open {
+                "; the interval includes the limit, so more trials may change this"
+            } else {
+                ""
+            };
+            (
+                Some(is_open || !is_beyond(interval.low)),
+                format!("{estimate} [{low}, {high}] in {trials} trials{remark}"),
+            )
+        }
+    };
+    GateResult {
+        fail_if: gate.text.clone(),
+        arm: arm.to_owned(),
+        passed,
+        estimate,
+        interval,
+        trials,
+        shown,
+    }
+}
+
+fn signed(gate: &Gate, value: f64) -> String {
+    let size = match gate.metric {
+        _ if gate.is_relative => format!("{} %", unit::digits(value.abs() * 100.0)),
+        Metric::SuccessRate => format!("{} points", unit::digits(value.abs() * 100.0)),
+        Metric::Goodput => format!("{}/s", unit::digits(value.abs())),
+        _ => unit::nanos(value.abs() as u64),
+    };
+    format!("{}{size}", if value < 0.0 { '-' } else { '+' })
+}
+
+#[cfg(test)]
+mod tests {
+    use tally_history::Function;
+
+    use super::*;
+
+    #[test]
+    fn a_gate_fails_only_if_the_interval_shows_it() {
+        let passed = |limit: f64, is_relative, values: &[u32]| {
+            let gate = Gate {
+                text: String::new(),
+                load: None,
+                function: Function::P99,
+                metric: Metric::Latency,
+                fails_above: limit > 0.0,
+                limit,
+                is_relative,
+            };
+            let other: Vec<_> = values.iter().map(|value| Some(f64::from(*value))).collect();
+            judge(&gate, "new", [&vec![Some(100.0); values.len()], &other], true, 1).passed
+        };
+        let (slower, lower) = ([112, 115, 120, 118, 113, 130], [80, 85, 82, 88, 70, 84]);
+        assert_eq!(passed(0.1, true, &slower), Some(false));
+        assert_eq!(passed(0.1, true, &slower[..5]), None);
+        assert_eq!(passed(0.1, true, &[95, 115, 120, 118, 113, 130]), Some(true));
+        assert_eq!(passed(0.1, true, &lower), Some(true));
+        assert_eq!(passed(-0.1, true, &lower), Some(false));
+        assert_eq!(passed(-0.1, true, &slower), Some(true));
+        assert_eq!(passed(11.0, false, &slower), Some(false));
+        assert_eq!(passed(12.0, false, &slower), Some(true));
+    }
+}

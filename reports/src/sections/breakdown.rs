@@ -1,0 +1,167 @@
+//! The results of a service by status, load, endpoint and node, and what its programs used.
+
+use std::collections::BTreeMap;
+
+use tally_history::{Breakdown, Cause, Group, ProgramUsage, WindowSummary};
+
+use crate::chart::{self, Timeline};
+use crate::document::Detail::{Brief, Full};
+use crate::document::Document;
+use crate::table::{Layout, Table, Text, Tone, named_row};
+use crate::{phrase, row, unit};
+
+/// The rate, bytes and statuses of all requests.
+pub(super) fn traffic(doc: &mut Document, window: &WindowSummary) {
+    let Some(rate) = window.rate() else { return };
+    let mut parts = vec![format!("{} requests/s", unit::digits(rate))];
+    for (bytes, verb) in [
+        (window.counts.bytes_sent, "sent"),
+        (window.counts.bytes_received, "received"),
+    ] {
+        let pace = unit::bytes((bytes as f64 * 1e9 / window.length as f64) as u64);
+        parts.extend((bytes > 0).then(|| format!("{} {verb} ({pace}/s)", unit::bytes(bytes))));
+    }
+    doc.paragraph(format!("throughput: {}", parts.join(", ")));
+    if !window.statuses.is_empty() {
+        doc.paragraph(format!(
+            "statuses: {}",
+            counted(statuses(&window.statuses).collect(), 12)
+        ));
+    }
+    if window.counts.redirected > 0 {
+        let text = format!(
+            "{} counted as successes without being followed. To follow them, use ",
+            unit::count(window.counts.redirected)
+        );
+        doc.paragraph(
+            Text::badge(Tone::Doubtful, "redirects")
+                .then(text)
+                .then_code("-L")
+                .then(", or ")
+                .then_code("redirects")
+                .then(" in [target]."),
+        );
+    }
+}
+
+fn statuses(counts: &BTreeMap<String, u64>) -> impl Iterator<Item = (String, u64)> {
+    counts.iter().map(|(status, count)| match status.as_str() {
+        "301" | "302" | "303" | "307" | "308" => (format!("{status} redirect"), *count),
+        _ => (status.clone(), *count),
+    })
+}
+
+/// The `most` frequent: `200 (1,197), 503 (3)`.
+fn counted(mut counts: Vec<(String, u64)>, most: usize) -> String {
+    counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+    let mut parts: Vec<String> = counts
+        .iter()
+        .take(most)
+        .map(|(name, count)| format!("{name} ({})", unit::count(*count)))
+        .collect();
+    let others: u64 = counts.iter().skip(most).map(|(_, count)| count).sum();
+    parts.extend((others > 0).then(|| format!("others ({})", unit::count(others))));
+    parts.join(", ")
+}
+
+pub(super) fn groups(doc: &mut Document, breakdown: &Breakdown, time: &Timeline) {
+    let Breakdown {
+        loads,
+        endpoints,
+        nodes,
+        ..
+    } = breakdown;
+    // If every load has one endpoint, one table says it all.
+    let (loads_shown, endpoints) = if endpoints.len() == loads.len() {
+        (endpoints, &[][..])
+    } else {
+        (loads, &endpoints[..])
+    };
+    for (by, groups, series) in [
+        ("load", &loads_shown[..], &loads[..]),
+        ("endpoint", endpoints, &[]),
+        ("node", nodes, nodes),
+    ] {
+        if groups.len() < 2 && by != "node" {
+            continue;
+        }
+        doc.section(Brief, format!("by {by}"), |doc| {
+            table(doc, by, groups);
+            doc.chart(|| chart::latency_by_group(time, by, series));
+            doc.chart(|| {
+                chart::errors(
+                    time,
+                    by,
+                    series
+                        .iter()
+                        .map(|group| (&group.name, &group.errors_per_second))
+                        .collect(),
+                )
+            });
+        });
+    }
+}
+
+fn table(doc: &mut Document, by: &str, groups: &[Group]) {
+    let full = doc.shows(Full);
+    let mut sorted: Vec<&Group> = groups.iter().collect();
+    // A long table is cut, so failures come first.
+    if sorted.len() > 20 {
+        sorted
+            .sort_by_key(|group| std::cmp::Reverse(group.counts.sent.saturating_sub(group.counts.answered)));
+    }
+    let has_one_name = groups.iter().all(|group| group.name == groups[0].name);
+    let rows = sorted.into_iter().map(|group| {
+        let (counts, latency) = (&group.counts, &group.latency);
+        let is_unique = groups.iter().filter(|other| other.name == group.name).count() == 1;
+        let name = match (is_unique, has_one_name) {
+            (true, _) => Text::from(&group.name).note(if full { &group.request[..] } else { "" }),
+            (false, true) => Text::from(&group.request),
+            (false, false) => Text::from(format!("{} {}", group.name, group.request)),
+        };
+        let share = unit::share(counts.answered, counts.offered);
+        let share = if group.failed_entirely() {
+            Text::badge(Tone::Bad, &share)
+        } else {
+            share.into()
+        };
+        let mut row = row![name, unit::count(counts.offered), unit::digits(group.rate), share];
+        let times = [(0.5, latency.p50), (0.95, latency.p95), (0.99, latency.p99)];
+        row.extend(times.map(|(share, nanos)| phrase::percentile(latency.count, share, nanos).into()));
+        row.extend(full.then(|| unit::bytes(counts.bytes_received).into()));
+        let errors = group
+            .failures
+            .iter()
+            .filter(|failure| failure.cause != Cause::Status);
+        let outcomes =
+            statuses(&group.statuses).chain(errors.map(|failure| (failure.label(), failure.count)));
+        row.push(counted(outcomes.collect(), doc.limit(3, 8)).into());
+        row
+    });
+    let head = [by, "requests", "per s", "succeeded", "p50", "p95", "p99"]
+        .into_iter()
+        .chain(full.then_some("received"))
+        .chain(["statuses and errors"]);
+    doc.table(Table::new(head, rows).layout(Layout::Verdicts));
+}
+
+pub(super) fn programs(doc: &mut Document, programs: &[ProgramUsage], time: &Timeline) {
+    let rows = programs.iter().map(|program| {
+        let peak_cpu = program
+            .cpu_percent
+            .iter()
+            .max()
+            .map(|percent| format!("{percent} %"));
+        named_row(
+            &program.name,
+            [
+                unit::bytes(program.rss.iter().copied().max().unwrap_or(0)),
+                unit::nanos(program.cpu_time),
+                peak_cpu.unwrap_or_default(),
+            ],
+        )
+    });
+    doc.table(Table::new(["program", "peak RSS", "CPU time", "peak CPU"], rows));
+    doc.chart(|| chart::memory(time, programs));
+    doc.chart(|| chart::cpu(time, programs));
+}

@@ -1,0 +1,72 @@
+//! The section on a cluster: its nodes over time, its failovers, and when it had no leader or several.
+
+use tally_history::{ClusterSummary, RolePeriod};
+
+use crate::chart::{self, Timeline};
+use crate::document::Document;
+use crate::run_report::TrialReport;
+use crate::table::{Table, Text};
+use crate::unit;
+
+pub(super) fn cluster(doc: &mut Document, cluster: &ClusterSummary, trial: &TrialReport, time: &Timeline) {
+    doc.chart(|| chart::cluster(time, cluster, &trial.faults));
+    let rows = cluster.failovers.iter().map(|failover| {
+        let after = |nanos: Option<u64>| {
+            nanos.map_or_else(
+                || "not observed".to_owned(),
+                |nanos| format!("after {}", unit::nanos(nanos)),
+            )
+        };
+        [
+            failover.fault.clone(),
+            failover.old_leader.clone(),
+            failover.new_leader.clone().unwrap_or_else(|| "none".to_owned()),
+            after(failover.time_to_new_leader),
+            after(failover.time_to_first_write),
+        ]
+    });
+    doc.table(Table::new(
+        [
+            "fault",
+            "old leader",
+            "new leader",
+            "took over",
+            "first acknowledged write",
+        ],
+        rows,
+    ));
+    let same = |a: &RolePeriod, b: &RolePeriod| a.until.is_some() && a.seen.holders == b.seen.holders;
+    let terms: Vec<_> = cluster
+        .roles
+        .chunk_by(same)
+        .filter(|term| term[0].is_leader)
+        .collect();
+    let unusual: Vec<Text> = terms
+        .iter()
+        .filter(|term| term[0].seen.holders.len() != 1 || terms.len() == 1)
+        .map(|term| describe(term).into())
+        .collect();
+    let shown = doc.limit(8, 40);
+    let omitted = unusual.len().saturating_sub(shown);
+    doc.lines(unusual.into_iter().take(shown));
+    doc.omitted(omitted, "roles.jsonl");
+    if !cluster.roles.is_empty() {
+        doc.note("Roles are what the nodes say when they are probed, so a change is seen up to one probe late, and a write may be acknowledged before it. \
+             A leader that is cut off may claim its role until it notices; only the checkers can tell whether that did harm.");
+    }
+}
+
+/// `no leader from 10.020 s for 1.3 s`.
+fn describe(term: &[RolePeriod]) -> String {
+    let (seen, until) = (&term[0].seen, term[term.len() - 1].until);
+    let who = match &seen.holders[..] {
+        [] => format!("no {}", seen.role),
+        [only] => format!("{only} was {}", seen.role),
+        several => format!("{} each claimed to be {}", unit::list(several), seen.role),
+    };
+    let length = until.map_or_else(
+        || "until the end".to_owned(),
+        |until| format!("for {}", unit::nanos(until.saturating_sub(seen.at))),
+    );
+    format!("{who} from {} {length}", unit::moment(seen.at))
+}
