@@ -32,7 +32,8 @@ const LAYERS: &[Layer] = &[
     // To the right of the history, everything is a function of the run folder.
     Layer("reports", &["reports"], &["history"]),
     Layer("checkers", &["harness/checkers"], &["history"]),
-    Layer("history", &["harness/history"], &["text"]),
+    Layer("history", &["harness/history"], &["text", "consistency"]),
+    Layer("consistency", &["harness/consistency"], &[]),
     Layer("clients", &["harness/clients"], &["text"]),
     Layer(
         "text",

@@ -1,14 +1,12 @@
 //! Checks that the reads and writes of each key are linearizable, and explains every read that is not.
 
-mod linearize;
-
 use std::collections::{BTreeMap, BTreeSet};
 
+use tally_consistency::unique::{Access, Anomaly, Kind, Mark, Problem, Violation, check_key};
 use tally_history::{
     CheckResult, Doubt, Line, Metric, Observed, Outcome, RegisterOp, RequestRecord, Result, Step,
 };
 
-use self::linearize::{Access, Anomaly, Kind, Mark, Problem, Violation, check_key};
 use crate::checker::{Checker, OpLines, Trial, quoted, step};
 use crate::finding::{EXAMPLES, Example, Finding};
 use crate::report::CheckReport;

@@ -10,14 +10,30 @@
 
 use std::collections::HashMap;
 
-use tally_history::InitialState;
+use serde::{Deserialize, Serialize};
+
+/// What is known about the data of the service before the first request.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum InitialState {
+    /// Tally started the service in a new data directory.
+    #[default]
+    Empty,
+    /// Tally started the service, but does not know where it keeps its data.
+    PresumedEmpty,
+    /// The service was running already: each key may hold any value.
+    Unknown,
+}
 
 /// A digest of a key or a value; equal texts have equal marks.
-pub(super) type Mark = [u8; 16];
+pub type Mark = [u8; 16];
 
+/// What an access does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub enum Kind {
+    /// A read.
     Read,
+    /// A write.
     Write,
     /// A write that may have taken effect more than once, because it was retried.
     Repeated,
@@ -25,53 +41,64 @@ pub(super) enum Kind {
 
 /// A read that returned a result, or a write that may have taken effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Access {
-    pub(super) id: u64,
-    pub(super) key: Mark,
+pub struct Access {
+    /// The id of the operation.
+    pub id: u64,
+    /// Its key.
+    pub key: Mark,
     /// None stands for an absent key.
-    pub(super) value: Option<Mark>,
-    pub(super) kind: Kind,
-    pub(super) start: i64,
+    pub value: Option<Mark>,
+    /// What it does.
+    pub kind: Kind,
+    /// When it was sent.
+    pub start: i64,
     /// `i64::MAX` for a write without an acknowledgement, which may take effect at any time after its start.
-    pub(super) end: i64,
+    pub end: i64,
 }
 
 /// What is wrong with a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Anomaly {
+pub enum Anomaly {
     /// No write has its value.
     Unwritten,
     /// It ended before the write of its value began.
     Early,
-    /// Its value had been replaced; the operation `newer` wrote or read the replacement.
-    Stale { newer: u64 },
+    /// Its value had been replaced.
+    Stale {
+        /// The operation that wrote or read the replacement.
+        newer: u64,
+    },
 }
 
 /// A read that no order explains.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Violation {
-    pub(super) read: u64,
-    pub(super) anomaly: Anomaly,
+pub struct Violation {
+    /// Its id.
+    pub read: u64,
+    /// What is wrong with it.
+    pub anomaly: Anomaly,
     /// The operations that prove it by themselves, the read included.
-    pub(super) ops: Vec<u64>,
+    pub ops: Vec<u64>,
 }
 
 /// A broken precondition: the history may hide violations, but the ones found are real.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Problem {
+pub enum Problem {
     /// A value was written twice, or was there before it was written.
     RepeatedValue,
     /// A service that was presumed empty had a value before the first write.
     NotEmpty,
 }
 
+/// The result for one key.
 #[derive(Debug, Default)]
-pub(super) struct Checked {
-    pub(super) violations: Vec<Violation>,
+pub struct Checked {
+    /// In the order in which the reads ended.
+    pub violations: Vec<Violation>,
     /// With an operation that shows it.
-    pub(super) problem: Option<(u64, Problem)>,
+    pub problem: Option<(u64, Problem)>,
     /// Some read began after a write had been acknowledged.
-    pub(super) is_tested: bool,
+    pub is_tested: bool,
 }
 
 /// How a value came into the register.
@@ -197,7 +224,7 @@ fn sources(
 }
 
 /// Checks the accesses of one key, which are in the order of their ends.
-pub(super) fn check_key(accesses: &[Access], initial: InitialState) -> Checked {
+pub fn check_key(accesses: &[Access], initial: InitialState) -> Checked {
     let (mut sources, problem) = sources(accesses, initial);
     let mut checked = Checked {
         problem,

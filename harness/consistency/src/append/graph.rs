@@ -1,0 +1,207 @@
+//! Finds short cycles in the dependency graph, in time linear in its size.
+
+use std::collections::VecDeque;
+
+use rustc_hash::FxHashMap;
+
+use crate::symbol::Symbol;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Kind {
+    WriteWrite,
+    WriteRead,
+    ReadWrite,
+    RealTime,
+}
+
+/// A dependency, with the append that shows it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Edge {
+    pub(super) from: u32,
+    to: u32,
+    pub(super) kind: Kind,
+    pub(super) key: Symbol,
+    pub(super) element: Symbol,
+}
+
+impl Edge {
+    pub(super) const fn new(from: usize, to: usize, kind: Kind, key: Symbol, element: Symbol) -> Self {
+        Self {
+            from: from as u32,
+            to: to as u32,
+            kind,
+            key,
+            element,
+        }
+    }
+}
+
+/// Which cycles count.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Rule {
+    UpTo(Kind),
+    /// Those that snapshot isolation forbids (Cerone and Gotsman, *Analysing Snapshot Isolation*, 2016).
+    NoAdjacentReadWrite,
+}
+
+/// Twice the number of a node, plus 1 if it was reached by an rw edge and the rule depends on that.
+type Vertex = u32;
+
+impl Rule {
+    fn follow(self, from: Vertex, edge: &Edge) -> Option<Vertex> {
+        match (self, edge.kind) {
+            (Self::UpTo(last), kind) => (kind <= last).then_some(2 * edge.to),
+            (_, Kind::RealTime) => None,
+            (_, Kind::ReadWrite) => from.is_multiple_of(2).then_some(2 * edge.to + 1),
+            _ => Some(2 * edge.to),
+        }
+    }
+}
+
+/// The sorted vertices of a strongly connected component.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Component(Vec<Vertex>);
+
+impl Component {
+    pub(super) fn nodes(&self) -> impl Iterator<Item = usize> {
+        self.0.iter().map(|vertex| *vertex as usize / 2)
+    }
+}
+
+/// Its nodes are the transactions, followed by at most as many points in time.
+pub(super) struct Graph {
+    transactions: u32,
+    edges: Vec<Edge>,
+    /// Where the edges from each node begin.
+    offsets: Vec<usize>,
+}
+
+impl Graph {
+    pub(super) fn new(transactions: usize, mut edges: Vec<Edge>) -> Self {
+        edges.retain(|edge| edge.from != edge.to);
+        edges.sort_unstable_by_key(|edge| (edge.from, edge.kind, edge.to));
+        let mut offsets = vec![0; 2 * transactions + 1];
+        for edge in &edges {
+            offsets[edge.from as usize + 1] += 1;
+        }
+        for node in 1..offsets.len() {
+            offsets[node] += offsets[node - 1];
+        }
+        Self {
+            transactions: transactions as u32,
+            edges,
+            offsets,
+        }
+    }
+
+    fn edges_from(&self, vertex: Vertex) -> &[Edge] {
+        let node = vertex as usize / 2;
+        &self.edges[self.offsets[node]..self.offsets[node + 1]]
+    }
+
+    /// The components that contain a cycle: Tarjan's algorithm, without recursion.
+    pub(super) fn components(&self, rule: Rule) -> Vec<Component> {
+        const DONE: u32 = u32::MAX;
+        // The lowest height of `open` that each vertex reaches; 0 before it is visited.
+        let mut low = vec![0; 4 * self.transactions as usize];
+        let (mut components, mut open, mut path) = (Vec::new(), Vec::new(), Vec::new());
+        for root in (0..self.transactions).map(|node| 2 * node) {
+            let mut entering = Some(root).filter(|root| low[*root as usize] == 0);
+            loop {
+                if let Some(vertex) = entering.take() {
+                    open.push(vertex);
+                    low[vertex as usize] = open.len() as u32;
+                    path.push((vertex, open.len(), self.edges_from(vertex)));
+                }
+                let Some((vertex, height, edges)) = path.last_mut() else {
+                    break;
+                };
+                if let Some((edge, rest)) = edges.split_first() {
+                    match rule.follow(*vertex, edge) {
+                        // The edge is looked at again after the visit.
+                        Some(next) if low[next as usize] == 0 => entering = Some(next),
+                        next => {
+                            low[*vertex as usize] =
+                                low[*vertex as usize].min(next.map_or(DONE, |next| low[next as usize]));
+                            *edges = rest;
+                        }
+                    }
+                    continue;
+                }
+                if low[*vertex as usize] as usize == *height {
+                    let members = &mut open[*height - 1..];
+                    for member in &*members {
+                        low[*member as usize] = DONE;
+                    }
+                    if members.len() > 1 {
+                        members.sort_unstable();
+                        components.push(Component(members.to_vec()));
+                    }
+                    open.truncate(*height - 1);
+                }
+                path.pop();
+            }
+        }
+        components.sort_unstable();
+        components
+    }
+
+    /// The edges that leave the transactions of a cycle. It is the shortest one, unless the component is so large that only some of
+    /// its transactions can be tried as a start.
+    pub(super) fn short_cycle(&self, rule: Rule, component: &Component) -> Vec<Edge> {
+        let (mut best, mut work) = (Vec::new(), 0);
+        for start in component
+            .0
+            .iter()
+            .take_while(|vertex| **vertex / 2 < self.transactions)
+        {
+            let limit = if best.is_empty() { usize::MAX } else { best.len() };
+            best = self
+                .cycle_through(rule, component, *start, limit, &mut work)
+                .unwrap_or(best);
+            if best.len() == 2 || work > 200_000 + 50 * component.0.len() {
+                break;
+            }
+        }
+        best
+    }
+
+    /// Breadth-first search for a cycle of fewer than `limit` transactions.
+    fn cycle_through(
+        &self,
+        rule: Rule,
+        component: &Component,
+        start: Vertex,
+        limit: usize,
+        work: &mut usize,
+    ) -> Option<Vec<Edge>> {
+        let mut parents = FxHashMap::<Vertex, (Vertex, Edge)>::default();
+        let mut queue = VecDeque::from([(start, 1)]);
+        while !parents.contains_key(&start) {
+            let (vertex, length) = queue.pop_front().filter(|(_, length)| *length < limit)?;
+            for edge in self.edges_from(vertex) {
+                *work += 1;
+                let is_new =
+                    |next: &Vertex| !parents.contains_key(next) && component.0.binary_search(next).is_ok();
+                let Some(next) = rule.follow(vertex, edge).filter(is_new) else {
+                    continue;
+                };
+                parents.insert(next, (vertex, *edge));
+                if edge.to < self.transactions {
+                    queue.push_back((next, length + 1));
+                } else {
+                    queue.push_front((next, length));
+                }
+            }
+        }
+        let back = std::iter::successors(parents.get(&start), |(vertex, _)| {
+            parents.get(vertex).filter(|_| *vertex != start)
+        });
+        let mut cycle: Vec<_> = back
+            .map(|(_, edge)| *edge)
+            .filter(|edge| edge.from < self.transactions)
+            .collect();
+        cycle.reverse();
+        Some(cycle)
+    }
+}

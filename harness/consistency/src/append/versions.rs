@@ -1,0 +1,345 @@
+//! Infers the version order of each key and the dependencies that follow from it, and reports anomalies that need no cycle.
+
+use rustc_hash::{FxHashMap, FxHashSet};
+
+use super::graph::{Edge, Kind};
+use crate::budget::Budget;
+use crate::history::{History, MicroOp, Outcome};
+use crate::model::Isolation;
+use crate::report::{Anomaly, Report};
+use crate::symbol::Symbol;
+
+struct Append {
+    txn: usize,
+    element: Symbol,
+}
+
+/// A read by a committed transaction.
+struct Read<'a> {
+    txn: usize,
+    list: &'a [Symbol],
+    /// The number of the key's appends that are listed before it.
+    position: usize,
+}
+
+/// The operations on one key, by transaction and then in program order.
+struct Key<'a> {
+    history: &'a History,
+    key: Symbol,
+    appends: Vec<Append>,
+    reads: Vec<Read<'a>>,
+}
+
+pub(super) fn dependencies(
+    history: &History,
+    isolation: Isolation,
+    budget: &Budget<'_>,
+    report: &mut Report,
+) -> Vec<Edge> {
+    let keys = keys(history);
+    let orders: Vec<_> = keys.iter().map(|key| key.version_order(report)).collect();
+    let ordered = || {
+        keys.iter()
+            .zip(&orders)
+            .filter_map(|(key, order)| Some((key, order.as_ref()?)))
+    };
+    // A transaction without a response has committed if one of its appends was read.
+    let mut committed: Vec<bool> = history.operations.iter().map(|op| op.is_ok()).collect();
+    for (key, order) in ordered() {
+        for at in order {
+            committed[key.appends[*at].txn] = true;
+        }
+    }
+    let mut edges = Vec::new();
+    for (done, (key, order)) in ordered().enumerate() {
+        let unread = key.unread(order, &committed);
+        let latest = key
+            .reads
+            .iter()
+            .filter(|read| read.list.len() == order.len())
+            .count();
+        let is_full = (edges.len() + latest * unread.len()) * 2 * size_of::<Edge>() > budget.memory;
+        if is_full || (budget.is_expired)() {
+            let limit = if is_full { "memory" } else { "time" };
+            report.cannot_tell(
+                format!(
+                    "the search for dependencies ran out of {limit} after {done} of {} key(s)",
+                    keys.len()
+                ),
+                "run `tally check` with a higher `--time-limit` or `--memory-limit`",
+            );
+            break;
+        }
+        key.add_edges(order, &unread, &mut edges);
+        if isolation >= Isolation::SnapshotIsolation {
+            key.check_lost_update(order, report);
+        }
+    }
+    edges
+}
+
+fn keys(history: &History) -> Vec<Key<'_>> {
+    let (mut keys, mut places) = (Vec::new(), FxHashMap::default());
+    for (txn, op) in history.operations.iter().enumerate() {
+        for step in op.micro_ops() {
+            let (MicroOp::Append(key, _) | MicroOp::Read(key, _)) = *step;
+            let place = *places.entry(key).or_insert_with(|| {
+                keys.push(Key {
+                    history,
+                    key,
+                    appends: Vec::new(),
+                    reads: Vec::new(),
+                });
+                keys.len() - 1
+            });
+            let key = &mut keys[place];
+            match step {
+                MicroOp::Append(_, element) => key.appends.push(Append {
+                    txn,
+                    element: *element,
+                }),
+                MicroOp::Read(_, list) if op.is_ok() => key.reads.push(Read {
+                    txn,
+                    list,
+                    position: key.appends.len(),
+                }),
+                MicroOp::Read(..) => {}
+            }
+        }
+    }
+    keys
+}
+
+impl Key<'_> {
+    fn show(&self, symbol: Symbol) -> String {
+        self.history.symbols.show(symbol)
+    }
+
+    fn is_by(&self, append: usize, txn: usize) -> bool {
+        self.appends.get(append).is_some_and(|append| append.txn == txn)
+    }
+
+    fn has_failed(&self, append: usize) -> bool {
+        self.history.operations[self.appends[append].txn].outcome == Outcome::Fail
+    }
+
+    /// What the transaction of `read` had appended before it.
+    fn own_appends(&self, read: &Read<'_>) -> &[Append] {
+        let before = &self.appends[..read.position];
+        &before[before.partition_point(|append| append.txn < read.txn)..]
+    }
+
+    /// Reports `read`; `why` gets the name of the transaction `other`.
+    fn blame(
+        &self,
+        report: &mut Report,
+        anomaly: Anomaly,
+        read: &Read<'_>,
+        other: usize,
+        why: impl FnOnce(String) -> String,
+    ) {
+        report.add(anomaly, || {
+            let (name, list) = (
+                self.history.name(read.txn),
+                self.history.symbols.show_list(read.list),
+            );
+            let sentence = format!(
+                "{name} read key {} as {list}, {}",
+                self.show(self.key),
+                why(self.history.name(other))
+            );
+            (sentence, vec![read.txn, other])
+        });
+    }
+
+    /// The appends that were read, in the order in which they took effect; none if the reads show no such order.
+    fn version_order(&self, report: &mut Report) -> Option<Vec<usize>> {
+        self.check_final_read(report);
+        let mut writers = FxHashMap::default();
+        for (at, append) in self.appends.iter().enumerate() {
+            let writer = writers.entry(append.element).or_insert(at);
+            if self.has_failed(*writer) {
+                *writer = at;
+            } else if *writer != at && !self.has_failed(at) {
+                let cause = format!(
+                    "{} may have been appended to key {} more than once",
+                    self.show(append.element),
+                    self.show(self.key)
+                );
+                report.cannot_tell(cause, "append each element once, and do not retry transactions");
+                return None;
+            }
+        }
+        let Some(longest) = self
+            .reads
+            .iter()
+            .min_by_key(|read| std::cmp::Reverse(read.list.len()))
+        else {
+            return Some(Vec::new());
+        };
+        let order = self.resolve(longest, &writers, report)?;
+        for read in &self.reads {
+            if let Some((own, other)) = read
+                .list
+                .iter()
+                .zip(longest.list)
+                .find(|(own, other)| own != other)
+            {
+                self.resolve(read, &writers, report)?;
+                self.blame(report, Anomaly::IncompatibleOrder, read, longest.txn, |name| {
+                    format!(
+                        "with {} in the place where {name} read {}",
+                        self.show(*own),
+                        self.show(*other)
+                    )
+                });
+                return None;
+            }
+            self.check_visibility(read, &order, report);
+        }
+        Some(order)
+    }
+
+    /// The append of each element of `read`; none if one of them cannot be there.
+    fn resolve(
+        &self,
+        read: &Read<'_>,
+        writers: &FxHashMap<Symbol, usize>,
+        report: &mut Report,
+    ) -> Option<Vec<usize>> {
+        let mut seen = vec![false; self.appends.len()];
+        let appends = read.list.iter().map(|element| {
+            let shown = || self.show(*element);
+            let Some(&at) = writers.get(element) else {
+                self.blame(report, Anomaly::Unexpected, read, read.txn, |_| {
+                    format!("but {} was never appended", shown())
+                });
+                return None;
+            };
+            let txn = self.appends[at].txn;
+            if self.has_failed(at) {
+                self.blame(report, Anomaly::AbortedRead, read, txn, |name| {
+                    format!("but {} was appended by {name}, which aborted", shown())
+                });
+            } else if std::mem::replace(&mut seen[at], true) {
+                self.blame(report, Anomaly::Duplicated, read, txn, |name| {
+                    format!("which has {name}'s append of {} twice", shown())
+                });
+            } else if at > 0 && self.is_by(at - 1, txn) && !seen[at - 1] {
+                self.blame(report, Anomaly::Internal, read, txn, |name| {
+                    format!(
+                        "but {name} appended {} before {}",
+                        self.show(self.appends[at - 1].element),
+                        shown()
+                    )
+                });
+            } else {
+                return Some(at);
+            }
+            None
+        });
+        appends.collect()
+    }
+
+    /// A read must return a version that another transaction committed, followed by its own appends so far.
+    fn check_visibility(&self, read: &Read<'_>, order: &[usize], report: &mut Report) {
+        let own = self.own_appends(read);
+        let (others, tail) = order[..read.list.len()].split_at(read.list.len().saturating_sub(own.len()));
+        if !tail.iter().copied().eq(read.position - own.len()..read.position) {
+            self.blame(report, Anomaly::Internal, read, read.txn, |_| {
+                "which does not end with its own appends".to_owned()
+            });
+        } else if others.iter().any(|at| self.is_by(*at, read.txn)) {
+            self.blame(report, Anomaly::Internal, read, read.txn, |_| {
+                "which includes an element that it appended only later".to_owned()
+            });
+        } else if let Some(&last) = others
+            .last()
+            .filter(|last| self.is_by(**last + 1, self.appends[**last].txn))
+        {
+            self.blame(
+                report,
+                Anomaly::IntermediateRead,
+                read,
+                self.appends[last].txn,
+                |name| {
+                    format!(
+                        "an intermediate state of {name}, which went on to append {}",
+                        self.show(self.appends[last + 1].element)
+                    )
+                },
+            );
+        }
+    }
+
+    fn check_final_read(&self, report: &mut Report) {
+        let ops = &self.history.operations;
+        let Some(read) = self.reads.iter().rfind(|read| ops[read.txn].is_final) else {
+            return;
+        };
+        let present: FxHashSet<_> = read.list.iter().collect();
+        for Append { txn, element } in &self.appends {
+            if ops[*txn].is_ok() && ops[*txn].end < ops[read.txn].start && !present.contains(element) {
+                self.blame(report, Anomaly::Lost, read, *txn, |name| {
+                    format!(
+                        "its final state, although {name} had appended {} and committed",
+                        self.show(*element)
+                    )
+                });
+            }
+        }
+    }
+
+    /// The committed appends that no read returned. They follow all others, in an unknown order.
+    fn unread(&self, order: &[usize], committed: &[bool]) -> Vec<usize> {
+        let read: FxHashSet<_> = order.iter().collect();
+        (0..self.appends.len())
+            .filter(|at| committed[self.appends[*at].txn] && !read.contains(at))
+            .collect()
+    }
+
+    fn add_edges(&self, order: &[usize], unread: &[usize], edges: &mut Vec<Edge>) {
+        let successors = |length: usize| {
+            order
+                .get(length..=length)
+                .unwrap_or(unread)
+                .iter()
+                .map(|at| &self.appends[*at])
+        };
+        for (place, at) in order.iter().enumerate() {
+            let Append { txn, element } = self.appends[*at];
+            edges.extend(
+                successors(place + 1)
+                    .map(|next| Edge::new(txn, next.txn, Kind::WriteWrite, self.key, element)),
+            );
+        }
+        // After its own append, a transaction's read adds nothing to its ww dependencies.
+        for read in self.reads.iter().filter(|read| self.own_appends(read).is_empty()) {
+            let last = order[..read.list.len()].last().map(|at| &self.appends[*at]);
+            edges.extend(
+                last.map(|last| Edge::new(last.txn, read.txn, Kind::WriteRead, self.key, last.element)),
+            );
+            let missed =
+                successors(read.list.len()).filter(|next| last.is_none_or(|last| last.txn != next.txn));
+            edges.extend(
+                missed.map(|next| Edge::new(read.txn, next.txn, Kind::ReadWrite, self.key, next.element)),
+            );
+        }
+    }
+
+    /// Finds a lost update among appends that were never read. Among the others, it is a G-single cycle.
+    fn check_lost_update(&self, order: &[usize], report: &mut Report) {
+        let mut updates = self.reads.iter().filter(|read| {
+            read.list.len() == order.len()
+                && self.is_by(read.position, read.txn)
+                && self.own_appends(read).is_empty()
+        });
+        if let Some(first) = updates.next()
+            && let Some(second) = updates.find(|read| read.txn != first.txn)
+        {
+            self.blame(report, Anomaly::LostUpdate, second, first.txn, |name| {
+                format!("as did {name}, and both appended to it and committed")
+            });
+        }
+    }
+}

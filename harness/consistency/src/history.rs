@@ -1,0 +1,345 @@
+//! The operations of one model, decoded from Jepsen's functions and values.
+
+use rustc_hash::FxHashMap;
+use serde_json::Value;
+
+use crate::model::Model;
+use crate::symbol::{Symbol, Symbols};
+
+/// How an operation ended.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Outcome {
+    /// It took effect.
+    #[default]
+    Ok,
+    /// It did not take effect.
+    Fail,
+    /// A compare-and-set did not take effect, because the register held another value.
+    Mismatch,
+    /// It may take effect at any time after its start.
+    Unknown,
+}
+
+/// An operation in Jepsen's terms.
+#[derive(Clone, Debug, Default)]
+pub struct Entry<'a> {
+    /// Its number in explanations.
+    pub id: u64,
+    /// Its client, if known. A lock is released by the client that acquired it.
+    pub client: Option<u64>,
+    /// When it was invoked.
+    pub start: i64,
+    /// When it completed. It precedes the operations that start strictly later.
+    pub end: i64,
+    /// How it ended.
+    pub outcome: Outcome,
+    /// `read`, `cas`, `txn`.
+    pub function: &'a str,
+    /// Null if there is only one, and for transactions.
+    pub key: Value,
+    /// That of the completion if it is ok, otherwise that of the invocation.
+    pub value: Value,
+    /// A read after the service had time to converge: what it misses is lost.
+    pub is_final: bool,
+}
+
+/// One step of a transaction.
+#[derive(Clone, Debug)]
+pub(crate) enum MicroOp {
+    Append(Symbol, Symbol),
+    Read(Symbol, Box<[Symbol]>),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Action {
+    Read(Symbol),
+    /// A delete writes [`Symbol::NIL`].
+    Write(Symbol),
+    Cas(Symbol, Symbol),
+    /// Appends to the text in a register.
+    Concat(Symbol),
+    Add(Symbol),
+    ReadSet(Box<[Symbol]>),
+    Enqueue(Symbol),
+    Dequeue(Symbol),
+    /// Dequeues until the queue is empty for good.
+    Drain(Box<[Symbol]>),
+    /// With its fencing token.
+    Acquire(Option<u64>),
+    Release,
+    Transaction(Box<[MicroOp]>),
+}
+
+/// A decoded [`Entry`].
+#[derive(Clone, Debug)]
+pub struct Operation {
+    /// See [`Entry::id`].
+    pub id: u64,
+    /// See [`Entry::client`].
+    pub client: Option<u64>,
+    /// When it was invoked.
+    pub start: i64,
+    /// When it completed; `i64::MAX` if its outcome is unknown.
+    pub end: i64,
+    /// How it ended.
+    pub outcome: Outcome,
+    pub(crate) is_final: bool,
+    pub(crate) key: Symbol,
+    pub(crate) action: Action,
+}
+
+impl Operation {
+    pub(crate) fn is_ok(&self) -> bool {
+        self.outcome == Outcome::Ok
+    }
+
+    pub(crate) fn micro_ops(&self) -> &[MicroOp] {
+        match &self.action {
+            Action::Transaction(steps) => steps,
+            _ => &[],
+        }
+    }
+
+    /// Jepsen's name for what it does.
+    pub const fn function(&self) -> &'static str {
+        match self.action {
+            Action::Read(_) | Action::ReadSet(_) => "read",
+            Action::Write(_) => "write",
+            Action::Cas(..) => "cas",
+            Action::Concat(_) => "append",
+            Action::Add(_) => "add",
+            Action::Enqueue(_) => "enqueue",
+            Action::Dequeue(_) => "dequeue",
+            Action::Drain(_) => "drain",
+            Action::Acquire(_) => "acquire",
+            Action::Release => "release",
+            Action::Transaction(_) => "txn",
+        }
+    }
+
+    /// Whether the service confirmed a change of its state.
+    pub fn is_acknowledged_write(&self) -> bool {
+        self.is_ok()
+            && match &self.action {
+                Action::Read(_) | Action::ReadSet(_) | Action::Dequeue(_) | Action::Drain(_) => false,
+                Action::Transaction(steps) => steps.iter().any(|step| matches!(step, MicroOp::Append(..))),
+                _ => true,
+            }
+    }
+}
+
+/// The operations on one model.
+#[derive(Debug)]
+pub struct History {
+    pub(crate) model: Model,
+    pub(crate) operations: Vec<Operation>,
+    pub(crate) symbols: Symbols,
+    /// What each register holds at first.
+    pub(crate) initial: Symbol,
+}
+
+impl History {
+    /// A history without operations, in which every key starts empty.
+    pub fn new(model: Model) -> Self {
+        Self {
+            model,
+            operations: Vec::new(),
+            symbols: Symbols::default(),
+            initial: Symbol::NIL,
+        }
+    }
+
+    /// Its model.
+    pub const fn model(&self) -> Model {
+        self.model
+    }
+
+    /// Its operations.
+    pub fn operations(&self) -> &[Operation] {
+        &self.operations
+    }
+
+    /// Orders the operations by their start, so that explanations do not depend on the order of recording.
+    pub fn sort(&mut self) {
+        self.operations.sort_by_key(|op| (op.start, op.id));
+    }
+
+    /// Adds an operation.
+    ///
+    /// # Errors
+    /// If the model has no such function, or the value does not have the function's form.
+    pub fn push(&mut self, entry: &Entry<'_>) -> Result<(), String> {
+        let action = self.decode(entry.function, &entry.value, entry.outcome == Outcome::Ok)?;
+        self.operations.push(Operation {
+            id: entry.id,
+            client: entry.client,
+            start: entry.start,
+            end: if entry.outcome == Outcome::Unknown {
+                i64::MAX
+            } else {
+                entry.end
+            },
+            outcome: match entry.outcome {
+                Outcome::Mismatch if !matches!(action, Action::Cas(..)) => Outcome::Fail,
+                outcome => outcome,
+            },
+            is_final: entry.is_final,
+            key: self.symbols.intern(&entry.key),
+            action,
+        });
+        Ok(())
+    }
+
+    fn decode(&mut self, function: &str, value: &Value, is_ok: bool) -> Result<Action, String> {
+        let result = if is_ok { value } else { &Value::Null };
+        let symbols = &mut self.symbols;
+        Ok(match (self.model, function) {
+            (Model::Register, "read" | "get") => Action::Read(symbols.intern(result)),
+            (Model::Register, "write" | "put") => Action::Write(symbols.intern(value)),
+            (Model::Register, "delete") => Action::Write(Symbol::NIL),
+            (Model::Register, "append") => Action::Concat(symbols.intern(value)),
+            (Model::Register, "cas") => match value.as_array().map(Vec::as_slice) {
+                Some([expected, new]) => Action::Cas(symbols.intern(expected), symbols.intern(new)),
+                _ => return Err("the value of `cas` must be `[expected new]`".to_owned()),
+            },
+            (Model::Set { .. }, "add") => Action::Add(element(symbols, value)?),
+            (Model::Set { .. }, "read") => Action::ReadSet(list(symbols, result)?),
+            (Model::Queue { .. }, "enqueue") => Action::Enqueue(element(symbols, value)?),
+            (Model::Queue { .. }, "dequeue") => Action::Dequeue(symbols.intern(result)),
+            (Model::Queue { .. }, "drain") => Action::Drain(list(symbols, result)?),
+            (Model::Lock { .. }, "acquire") if result.is_null() => Action::Acquire(None),
+            (Model::Lock { .. }, "acquire") => {
+                let token = result.as_u64().or_else(|| result.as_str()?.parse().ok());
+                Action::Acquire(Some(
+                    token.ok_or("a fencing token must be a non-negative integer")?,
+                ))
+            }
+            (Model::Lock { .. }, "release") => Action::Release,
+            (Model::Append { .. }, "txn" | "") => {
+                let steps = value
+                    .as_array()
+                    .ok_or("the value of a transaction must be a list")?;
+                Action::Transaction(
+                    steps
+                        .iter()
+                        .map(|step| micro_op(symbols, step))
+                        .collect::<Result<_, _>>()?,
+                )
+            }
+            (_, "") => return Err("the operation has no `f`".to_owned()),
+            (model, _) => {
+                return Err(format!(
+                    "the model `{}` has no function `{function:.40}`",
+                    model.name()
+                ));
+            }
+        })
+    }
+
+    /// The indices of each key's operations, in the order in which the keys appear.
+    pub(crate) fn by_key(&self) -> Vec<Vec<usize>> {
+        let (mut groups, mut places) = (Vec::<Vec<usize>>::new(), FxHashMap::default());
+        for (index, op) in self.operations.iter().enumerate() {
+            let place = *places.entry(op.key).or_insert(groups.len());
+            groups.resize_with(groups.len().max(place + 1), Vec::new);
+            groups[place].push(index);
+        }
+        groups
+    }
+
+    /// What operation `index` acts on: `queue 3`, or `the queue` if there are no keys.
+    pub(crate) fn subject(&self, index: usize) -> String {
+        match self.operations[index].key {
+            Symbol::NIL => format!("the {}", self.model.name()),
+            key => format!("{} {}", self.model.name(), self.symbols.show(key)),
+        }
+    }
+
+    /// `read #12`, or `T12` for a transaction.
+    pub(crate) fn name(&self, index: usize) -> String {
+        let op = &self.operations[index];
+        match op.action {
+            Action::Transaction(_) => format!("T{}", op.id),
+            Action::Write(Symbol::NIL) => format!("delete #{}", op.id),
+            _ => format!("{} #{}", op.function(), op.id),
+        }
+    }
+
+    /// An operation with its arguments and result: `cas 3 to 4 (mismatch)`. The steps of a transaction are separated by `; `.
+    pub fn describe(&self, op: &Operation) -> String {
+        let (function, show) = (op.function(), |symbol: &Symbol| self.symbols.show(*symbol));
+        let step = |step: &MicroOp| match step {
+            MicroOp::Append(key, value) => format!("append {} to key {}", show(value), show(key)),
+            MicroOp::Read(key, list) if op.is_ok() => {
+                format!("read key {}: {}", show(key), self.symbols.show_list(list))
+            }
+            MicroOp::Read(key, _) => format!("read key {}", show(key)),
+        };
+        let text = match &op.action {
+            Action::Write(Symbol::NIL) => "delete".to_owned(),
+            Action::Write(value) | Action::Concat(value) | Action::Add(value) | Action::Enqueue(value) => {
+                format!("{function} {}", show(value))
+            }
+            Action::Cas(expected, new) => format!("cas {} to {}", show(expected), show(new)),
+            Action::Read(value) | Action::Dequeue(value) if op.is_ok() => {
+                format!("{function}: {}", show(value))
+            }
+            Action::ReadSet(list) | Action::Drain(list) if op.is_ok() => {
+                format!("{function}: {} element(s)", list.len())
+            }
+            Action::Acquire(Some(token)) => format!("acquire: token {token}"),
+            Action::Transaction(steps) => steps.iter().map(step).collect::<Vec<_>>().join("; "),
+            _ => function.to_owned(),
+        };
+        text + match op.outcome {
+            Outcome::Ok => "",
+            Outcome::Fail => " (failed)",
+            Outcome::Mismatch => " (mismatch)",
+            Outcome::Unknown => " (outcome unknown)",
+        }
+    }
+
+    /// Explains why `reader` cannot have returned `value`, given one of the operations that write it, if there is any.
+    pub(crate) fn unexpected(
+        &self,
+        reader: usize,
+        value: Symbol,
+        writer: Option<usize>,
+    ) -> (String, Vec<usize>) {
+        let why = match writer {
+            None => "which was never written".to_owned(),
+            Some(writer) if matches!(self.operations[writer].outcome, Outcome::Fail | Outcome::Mismatch) => {
+                format!("although {} failed", self.name(writer))
+            }
+            Some(writer) => format!("before {} began", self.name(writer)),
+        };
+        let (name, value) = (self.name(reader), self.symbols.show(value));
+        let sentence = format!("{name} found {value} in {}, {why}", self.subject(reader));
+        (sentence, [reader].into_iter().chain(writer).collect())
+    }
+}
+
+fn element(symbols: &mut Symbols, value: &Value) -> Result<Symbol, String> {
+    match symbols.intern(value) {
+        Symbol::NIL => Err("an element must not be nil or empty".to_owned()),
+        symbol => Ok(symbol),
+    }
+}
+
+fn list(symbols: &mut Symbols, value: &Value) -> Result<Box<[Symbol]>, String> {
+    match value {
+        Value::Null => Ok(Box::default()),
+        Value::Array(elements) => Ok(elements.iter().map(|element| symbols.intern(element)).collect()),
+        _ => Err("a read must return a list of elements".to_owned()),
+    }
+}
+
+fn micro_op(symbols: &mut Symbols, step: &Value) -> Result<MicroOp, String> {
+    match step.as_array().map(Vec::as_slice) {
+        Some([f, key, value]) if f == "append" => {
+            Ok(MicroOp::Append(symbols.intern(key), element(symbols, value)?))
+        }
+        Some([f, key, value]) if f == "r" => Ok(MicroOp::Read(symbols.intern(key), list(symbols, value)?)),
+        _ => Err("each step of a transaction must be `[:append key element]` or `[:r key list]`".to_owned()),
+    }
+}

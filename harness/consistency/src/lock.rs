@@ -1,0 +1,127 @@
+//! Checks locks in O(n log n).
+//!
+//! A client certainly holds a lock from the end of its acquire to the start of its release, or until its lease may have expired.
+//! The history is linearizable exactly if these intervals are disjoint.
+
+use rustc_hash::FxHashMap;
+
+use crate::history::{Action, History};
+use crate::report::{Anomaly, Report};
+
+struct Hold {
+    acquire: usize,
+    release: Option<usize>,
+    token: Option<u64>,
+    from: i64,
+    until: i64,
+}
+
+impl Hold {
+    /// False if the lease may have expired before the response arrived.
+    const fn is_certain(&self) -> bool {
+        self.from <= self.until
+    }
+}
+
+pub(crate) fn check(history: &History, lease: Option<u64>, report: &mut Report) {
+    let mut is_tested = false;
+    for indices in history.by_key() {
+        let holds = holds(history, indices, lease);
+        is_tested |= holds
+            .iter()
+            .filter(|hold| hold.is_certain() || hold.token.is_some())
+            .count()
+            > 1;
+        check_exclusion(history, &holds, report);
+        check_tokens(history, &holds, report);
+    }
+    if !is_tested {
+        report.untested("no lock was held more than once");
+    }
+}
+
+/// In the order in which they were granted.
+fn holds(history: &History, mut indices: Vec<usize>, lease: Option<u64>) -> Vec<Hold> {
+    let ops = &history.operations;
+    indices.sort_by_key(|index| ops[*index].start);
+    let (mut holds, mut releases) = (Vec::new(), FxHashMap::default());
+    for index in indices.into_iter().rev() {
+        let op = &ops[index];
+        match op.action {
+            // Whatever its outcome, the client no longer relies on the lock.
+            Action::Release => {
+                releases.insert(op.client, index);
+            }
+            Action::Acquire(token) if op.is_ok() => {
+                let release = releases.get(&op.client).copied();
+                let expiry = lease.map_or(i64::MAX, |lease| op.start.saturating_add_unsigned(lease));
+                let until = release.map_or(expiry, |release| ops[release].start.min(expiry));
+                holds.push(Hold {
+                    acquire: index,
+                    release,
+                    token,
+                    from: op.end,
+                    until,
+                });
+            }
+            _ => {}
+        }
+    }
+    holds.sort_by_key(|hold| (hold.from, hold.until));
+    holds
+}
+
+fn check_exclusion(history: &History, holds: &[Hold], report: &mut Report) {
+    let mut longest: Option<&Hold> = None;
+    for hold in holds.iter().filter(|hold| hold.is_certain()) {
+        if let Some(other) = longest.filter(|other| hold.from < other.until) {
+            report.add(Anomaly::TwoHolders, || {
+                let (second, first) = (history.name(hold.acquire), history.name(other.acquire));
+                let sentence = format!(
+                    "{second} was granted {} while the client of {first} still held it",
+                    history.subject(hold.acquire)
+                );
+                (
+                    sentence,
+                    [hold.acquire, other.acquire]
+                        .into_iter()
+                        .chain(other.release)
+                        .collect(),
+                )
+            });
+        }
+        longest = longest.filter(|other| other.until > hold.until).or(Some(hold));
+    }
+}
+
+fn check_tokens(history: &History, holds: &[Hold], report: &mut Report) {
+    // The highest token of each prefix of `holds`, with its acquire.
+    let mut highest: Vec<Option<(u64, usize)>> = vec![None];
+    let (mut previous, mut owners) = (None::<&Hold>, FxHashMap::default());
+    for (at, hold) in holds.iter().enumerate() {
+        highest.push(highest[at].max(hold.token.map(|token| (token, hold.acquire))));
+        let Some(token) = hold.token else { continue };
+        let start = history.operations[hold.acquire].start;
+        let completed = highest[holds[..at].partition_point(|other| other.from < start)];
+        let held = previous.filter(|other| hold.is_certain() && other.until < hold.from);
+        let held = held.and_then(|other| Some((other.token?, other.acquire)));
+        let same = owners.insert(token, hold.acquire).map(|other| (token, other));
+        if let Some((before, other)) = completed
+            .max(held)
+            .max(same)
+            .filter(|(before, _)| *before >= token)
+        {
+            report.add(Anomaly::StaleToken, || {
+                let (name, lock) = (history.name(hold.acquire), history.subject(other));
+                let sentence = format!(
+                    "{name} got fencing token {token} for {lock}, after {} had got {before}",
+                    history.name(other)
+                );
+                (sentence, vec![hold.acquire, other])
+            });
+        }
+        if hold.is_certain() {
+            previous = Some(hold);
+        }
+    }
+}

@@ -1,0 +1,218 @@
+//! Checks queues in O(n log n). A dequeue that returns nothing is never a violation, as few brokers promise otherwise.
+
+use std::collections::BTreeMap;
+
+use crate::history::{Action, History, Outcome};
+use crate::model::Delivery;
+use crate::report::{Anomaly, Report};
+use crate::symbol::Symbol;
+
+/// See [`crate::Model::Queue`].
+#[derive(Clone, Copy)]
+pub(crate) struct Promise {
+    pub(crate) delivery: Delivery,
+    pub(crate) fifo: bool,
+    pub(crate) redelivers: bool,
+}
+
+/// The operations on one element, each list in the order of their starts.
+#[derive(Default)]
+struct Element {
+    /// Those that took effect or may have.
+    enqueues: Vec<usize>,
+    failed: Option<usize>,
+    dequeues: Vec<usize>,
+}
+
+struct Queue<'a> {
+    history: &'a History,
+    elements: BTreeMap<Symbol, Element>,
+    /// Dequeues and drains whose outcome is unknown.
+    unknown: Vec<usize>,
+    /// The last drain that completed.
+    drain: Option<usize>,
+}
+
+pub(crate) fn check(history: &History, promise: Promise, report: &mut Report) {
+    let mut has_delivered = false;
+    for indices in history.by_key() {
+        let queue = Queue::new(history, indices);
+        has_delivered |= queue
+            .elements
+            .values()
+            .any(|element| !element.dequeues.is_empty());
+        queue.check_deliveries(promise, report);
+        if promise.delivery != Delivery::AtMostOnce {
+            queue.check_losses(promise, report);
+        }
+        if promise.fifo {
+            queue.check_order(promise, report);
+        }
+    }
+    if !has_delivered {
+        report.untested("no dequeue returned an element");
+    }
+}
+
+impl<'a> Queue<'a> {
+    fn new(history: &'a History, mut indices: Vec<usize>) -> Self {
+        let ops = &history.operations;
+        indices.sort_by_key(|index| ops[*index].start);
+        let (mut elements, mut unknown, mut drain) = (BTreeMap::<Symbol, Element>::new(), Vec::new(), None);
+        for index in indices {
+            match (&ops[index].action, ops[index].outcome) {
+                (Action::Enqueue(value), Outcome::Fail) => {
+                    elements.entry(*value).or_default().failed = Some(index)
+                }
+                (Action::Enqueue(value), _) => elements.entry(*value).or_default().enqueues.push(index),
+                (_, Outcome::Unknown) => unknown.push(index),
+                (Action::Dequeue(value), Outcome::Ok) if *value != Symbol::NIL => {
+                    elements.entry(*value).or_default().dequeues.push(index);
+                }
+                (Action::Drain(values), Outcome::Ok) => {
+                    for value in values {
+                        elements.entry(*value).or_default().dequeues.push(index);
+                    }
+                    drain = Some(index);
+                }
+                _ => {}
+            }
+        }
+        Self {
+            history,
+            elements,
+            unknown,
+            drain,
+        }
+    }
+
+    fn first_delivery(&self, element: &Element) -> Option<usize> {
+        element
+            .dequeues
+            .iter()
+            .copied()
+            .min_by_key(|index| self.history.operations[*index].end)
+    }
+
+    fn check_deliveries(&self, promise: Promise, report: &mut Report) {
+        let (history, ops) = (self.history, &self.history.operations);
+        for (value, element) in &self.elements {
+            let Some(first) = self.first_delivery(element) else {
+                continue;
+            };
+            let (enqueue, copies) = (element.enqueues.first().copied(), element.enqueues.len());
+            if enqueue.is_none_or(|enqueue| ops[first].end < ops[enqueue].start) {
+                report.add(Anomaly::Unexpected, || {
+                    history.unexpected(first, *value, enqueue.or(element.failed))
+                });
+            } else if promise.delivery != Delivery::AtLeastOnce && element.dequeues.len() > copies {
+                report.add(Anomaly::Duplicated, || {
+                    let dequeues = &element.dequeues[..=copies];
+                    let sentence = format!(
+                        "{} delivered {} to {} and again to {}",
+                        history.subject(first),
+                        history.symbols.show(*value),
+                        history.name(dequeues[0]),
+                        history.name(dequeues[copies])
+                    );
+                    (
+                        sentence,
+                        dequeues.iter().rev().chain(&element.enqueues).copied().collect(),
+                    )
+                });
+            }
+        }
+    }
+
+    fn check_losses(&self, promise: Promise, report: &mut Report) {
+        let (history, ops) = (self.history, &self.history.operations);
+        // A drain without a response may have taken any number of elements.
+        let is_bounded = self
+            .unknown
+            .iter()
+            .all(|index| matches!(ops[*index].action, Action::Dequeue(_)));
+        let mut missing = Vec::new();
+        for (value, element) in &self.elements {
+            let acknowledged = element
+                .enqueues
+                .iter()
+                .copied()
+                .filter(|index| ops[*index].is_ok());
+            for enqueue in acknowledged.skip(element.dequeues.len()) {
+                match self.drain.filter(|drain| is_bounded && ops[enqueue].end < ops[*drain].start) {
+                    Some(drain) => missing.push((*value, enqueue, drain)),
+                    None => report.cannot_tell(
+                        format!("{} was not drained after {}", history.subject(enqueue), history.name(enqueue)),
+                        "the service has to be available after the last enqueue, long enough to empty the queue",
+                    ),
+                }
+            }
+        }
+        let excused = if promise.redelivers { 0 } else { self.unknown.len() };
+        for (value, enqueue, drain) in missing.iter().skip(excused) {
+            report.add(Anomaly::Lost, || {
+                let (queue, value, name) = (history.subject(*drain), history.symbols.show(*value), history.name(*enqueue));
+                let mut sentence = format!("{queue} was empty at the end and never delivered {value}, although {name} had been acknowledged");
+                if excused > 0 {
+                    sentence += &format!("; {} elements are missing, and dequeues without a response explain at most {excused}", missing.len());
+                }
+                (sentence, vec![*drain, *enqueue])
+            });
+        }
+    }
+
+    /// Finds elements that were delivered before any dequeue of an older element began.
+    fn check_order(&self, promise: Promise, report: &mut Report) {
+        let (history, ops) = (self.history, &self.history.operations);
+        // Where duplicates are allowed, a dequeue without a response may have been the first delivery of the older element.
+        let unknown = self
+            .unknown
+            .first()
+            .filter(|_| promise.delivery == Delivery::AtLeastOnce);
+        let certain_until = unknown.map_or(i64::MAX, |index| ops[*index].start);
+        let delivered = self
+            .elements
+            .iter()
+            .filter(|(_, element)| element.enqueues.len() == 1 && !element.dequeues.is_empty());
+        let mut by_start: Vec<_> = delivered.collect();
+        by_start.sort_by_key(|(_, element)| ops[element.enqueues[0]].start);
+        let mut by_end = by_start.clone();
+        by_end.sort_by_key(|(_, element)| ops[element.enqueues[0]].end);
+        let (mut older, mut slowest) = (by_end.into_iter().peekable(), None);
+        for (value, element) in by_start {
+            let start = ops[element.enqueues[0]].start;
+            while let Some((value, old)) = older.next_if(|(_, old)| ops[old.enqueues[0]].end < start) {
+                slowest = slowest.max(Some((
+                    ops[old.dequeues[0]].start,
+                    *value,
+                    old.enqueues[0],
+                    old.dequeues[0],
+                )));
+            }
+            let (Some((taken, old, enqueue, dequeue)), Some(first)) = (slowest, self.first_delivery(element))
+            else {
+                continue;
+            };
+            let queue = || history.subject(first);
+            if ops[first].end < taken.min(certain_until) {
+                report.add(Anomaly::Reordered, || {
+                    let (new, old) = (history.symbols.show(*value), history.symbols.show(old));
+                    let sentence = format!(
+                        "{} delivered {new} before {old}, although {old} had been enqueued first",
+                        queue()
+                    );
+                    (sentence, vec![first, dequeue, enqueue, element.enqueues[0]])
+                });
+            } else if ops[first].end < taken {
+                report.cannot_tell(
+                    format!(
+                        "{} of {} is out of order, unless it repeats a delivery whose response was lost",
+                        history.name(dequeue),
+                        queue()
+                    ),
+                    "check for exactly-once delivery if the queue never redelivers",
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! Shrinks a violation of linearizability to a minimal set of operations, and puts it into words.
+//!
+//! Deleting a write would make its reads wrong for a reason that the history does not have. So an operation is *weakened* instead: a
+//! read is dropped, and a write may have happened within its interval or not at all. What remains is impossible whatever the other
+//! operations did.
+
+use super::search::{Call, Decision, Solver, short};
+use super::states::Effect;
+use crate::history::{Action, History, Outcome};
+use crate::symbol::Symbol;
+
+/// Shrinking ends after this many searches without a result.
+const MAX_UNDECIDED: u32 = 32;
+/// How many operations are shown if shrinking ends early.
+const MAX_SHOWN: usize = 16;
+
+/// The operations of `calls`, which are not linearizable, that cannot be weakened; in the order of their ends.
+pub(super) fn shrink(solver: &Solver<'_>, calls: &[Call]) -> Vec<Call> {
+    let (mut core, mut optional): (Vec<Call>, Vec<Call>) = calls.iter().partition(|call| call.is_required);
+    core.sort_by_key(|call| call.end);
+    let (mut size, mut undecided) = (core.len(), 0);
+    while size > 1 {
+        size = size.min(core.len()).div_ceil(2);
+        // From the end, so that the earliest violation remains.
+        for from in (0..core.len()).step_by(size).rev() {
+            if undecided == MAX_UNDECIDED || (solver.budget.is_expired)() {
+                return core;
+            }
+            let mut kept = core.clone();
+            let writes = kept
+                .drain(from..core.len().min(from + size))
+                .filter(|call| !call.effect.is_pure());
+            let mut weakened: Vec<_> = writes
+                .map(|call| Call {
+                    is_required: false,
+                    ..call
+                })
+                .collect();
+            weakened.extend(&optional);
+            weakened.retain(|call| kept.last().is_some_and(|last| call.start <= last.end));
+            let all = [&kept[..], &weakened].concat();
+            match solver.decide(&all, short(all.len())) {
+                Decision::Violated => (core, optional) = (kept, weakened),
+                Decision::Stopped { .. } => undecided += 1,
+                Decision::Linearizable => {}
+            }
+        }
+    }
+    core
+}
+
+/// The sentence and the operations for `core`, whose last read is blamed. The write of the value that it read is added.
+pub(super) fn describe(history: &History, core: &[Call]) -> (String, Vec<usize>) {
+    let Some((blamed, value)) = core
+        .iter()
+        .rev()
+        .find_map(|call| Some((call, call.effect.compared()?)))
+    else {
+        unreachable!("writes alone are always linearizable");
+    };
+    let (source, is_possible) = source(history, blamed, value);
+    let is_mismatch = matches!(blamed.effect, Effect::Differs(_));
+    if !is_possible && !is_mismatch {
+        return history.unexpected(blamed.index, value, source);
+    }
+    let show = |value| history.symbols.show(value);
+    let found = if is_mismatch { "something other than " } else { "" };
+    let mut sentence = format!(
+        "{} found {found}{} in {}",
+        history.name(blamed.index),
+        show(value),
+        history.subject(blamed.index)
+    );
+    let earlier = core.iter().filter(|call| call.end < blamed.start);
+    let contrary =
+        earlier.filter(|call| is_mismatch || call.effect.stores().or(call.effect.needs()) != Some(value));
+    let rival = core.iter().find(|call| {
+        call.index != blamed.index && matches!(call.effect, Effect::Cas(expected, _) if expected == value)
+    });
+    if let Some(call) = contrary.max_by_key(|call| call.end) {
+        let what = match call.effect {
+            Effect::Write(Symbol::NIL) => "emptied it".to_owned(),
+            Effect::Write(value) | Effect::Cas(_, value) => format!("stored {}", show(value)),
+            Effect::Read(value) => format!("found {}", show(value)),
+            Effect::Differs(value) => format!("found something other than {}", show(value)),
+            Effect::Concat(value) => format!("appended {}", show(value)),
+        };
+        sentence += &format!(" after {} had {what}", history.name(call.index));
+    } else if let Some(rival) = rival {
+        sentence += &format!(" although {} replaced that value", history.name(rival.index));
+    }
+    sentence += ", and no order of the operations explains that";
+    if core.len() > MAX_SHOWN {
+        sentence = format!(
+            "no order explains {} operations on {}, of which the last {MAX_SHOWN} are shown",
+            core.len(),
+            history.subject(blamed.index)
+        );
+    }
+    let shown = core.iter().rev().take(MAX_SHOWN).map(|call| call.index);
+    (
+        sentence,
+        [blamed.index]
+            .into_iter()
+            .chain(shown)
+            .chain(source.filter(|_| is_possible))
+            .collect(),
+    )
+}
+
+/// The write of `value` that `reader` most likely saw, and whether the register can have held that value by then.
+fn source(history: &History, reader: &Call, value: Symbol) -> (Option<usize>, bool) {
+    let ops = &history.operations;
+    let others = || (0..ops.len()).filter(|at| ops[*at].key == ops[reader.index].key && *at != reader.index);
+    let writes = || {
+        others()
+            .filter(|at| matches!(ops[*at].action, Action::Write(new) | Action::Cas(_, new) if new == value))
+    };
+    let possible = writes().filter(|at| {
+        matches!(ops[*at].outcome, Outcome::Ok | Outcome::Unknown) && ops[*at].start <= reader.end
+    });
+    match possible.max_by_key(|at| ops[*at].start) {
+        Some(write) => (Some(write), true),
+        None if value == history.initial
+            || others().any(|at| matches!(ops[at].action, Action::Concat(_))) =>
+        {
+            (None, true)
+        }
+        None => (
+            writes().min_by_key(|at| ops[*at].start.abs_diff(reader.end)),
+            false,
+        ),
+    }
+}

@@ -1,0 +1,539 @@
+//! Searches for a linearization of one register: Wing and Gong's backtracking with Lowe's cache of visited configurations.
+//!
+//! The problem is NP-complete. These rules keep the search small without changing its result:
+//!
+//! - A read that fits the current state is taken at once.
+//! - Of several available operations with the same effect, only the one that ends first is tried.
+//! - A value is not overwritten while an operation needs it and nothing can restore it in time.
+//! - An optional operation is tried last, and never directly before a write.
+//! - A configuration is skipped if it was visited with a subset of its optional operations.
+//! - There is no backtracking past a read that overlaps nothing, because every linearization is in the same state there.
+
+use std::collections::BTreeMap;
+
+use rustc_hash::FxHashMap;
+
+use super::lists::Lists;
+use super::states::{Effect, State, States};
+use crate::budget::Budget;
+use crate::symbol::{Symbol, Symbols};
+
+/// Steps between two looks at the budget.
+const POLL_INTERVAL: u64 = 1 << 14;
+/// Bytes per cached configuration, including the old and the new table while the cache grows.
+const ENTRY_SIZE: usize = 160;
+
+/// An operation on the register.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Call<V = Symbol> {
+    /// Its index in the history.
+    pub(super) index: usize,
+    pub(super) start: i64,
+    pub(super) end: i64,
+    pub(super) effect: Effect<V>,
+    /// False if it may also have had no effect.
+    pub(super) is_required: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Limit {
+    Steps,
+    Time,
+    Memory,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Decision {
+    Linearizable,
+    Violated,
+    /// `ordered` is the length of the longest partial linearization.
+    Stopped {
+        limit: Limit,
+        ordered: usize,
+    },
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    /// Ignores mismatches, and lets optional operations repeat. It can only prove a violation.
+    Relaxed,
+    /// See [`Search::take_hidden_writes`]. If there are mismatches, it can only prove linearizability.
+    Greedy,
+    Exhaustive,
+}
+
+/// The steps of a search that takes a fraction of a second, or about as long as reading the operations.
+pub(super) const fn short(calls: usize) -> u64 {
+    2_000_000 + 200 * calls as u64
+}
+
+pub(super) struct Solver<'a> {
+    pub(super) symbols: &'a Symbols,
+    pub(super) initial: Symbol,
+    pub(super) budget: &'a Budget<'a>,
+}
+
+impl Solver<'_> {
+    /// Gives each pass at most `steps`.
+    pub(super) fn decide(&self, calls: &[Call], steps: u64) -> Decision {
+        let run = |mode| Search::new(self, calls, mode).run(self.budget, steps);
+        let has_mismatches = calls.iter().any(|call| matches!(call.effect, Effect::Differs(_)));
+        let can_relax = has_mismatches || calls.iter().any(|call| !call.is_required);
+        if can_relax
+            && let decision @ (Decision::Violated
+            | Decision::Stopped {
+                limit: Limit::Time, ..
+            }) = run(Mode::Relaxed)
+        {
+            return decision;
+        }
+        match run(Mode::Greedy) {
+            Decision::Violated if has_mismatches => run(Mode::Exhaustive),
+            decision => decision,
+        }
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Move {
+    Required(usize),
+    Optional(usize),
+    /// Stands for all optional moves, which are listed only when they are needed.
+    ListOptional,
+}
+
+/// A point of the search.
+#[derive(Clone, Copy, Default)]
+struct Configuration {
+    state: State,
+    /// The length of [`Search::taken`].
+    taken: usize,
+    /// The Zobrist hash of these operations. With 128 bits, a collision is far less likely than a hardware error.
+    hash: u128,
+    /// The latest start among them. An optional operation that ended earlier can no longer be used.
+    now: i64,
+    /// The optional operations that were used, as a node of [`Search::usages`].
+    usage: usize,
+    /// The last move was optional, and nothing has observed it yet.
+    is_speculative: bool,
+}
+
+struct Search<'a> {
+    mode: Mode,
+    states: States<'a>,
+    /// In the order of their ends.
+    required: Vec<Call<State>>,
+    is_isolated_read: Vec<bool>,
+    /// The remaining required operations.
+    by_start: Lists,
+    by_end: Lists,
+    /// Those that need each state, by end, and those that store it, by start.
+    consumers: Lists,
+    producers: Lists,
+    taken: Vec<usize>,
+    /// In the order of their effects, then of their ends.
+    optional: Vec<Call<State>>,
+    /// Ranges of `optional` with one effect, by the state that they need.
+    classes: BTreeMap<Option<State>, Vec<std::ops::Range<usize>>>,
+    optional_producers: Lists,
+    /// The ends of the optional operations that have one, in ascending order.
+    expiries: Vec<i64>,
+    /// A tree of the sets of used operations: each node has its parent and one operation. Node 0 is the empty set.
+    usages: Vec<(usize, usize)>,
+    /// For each optional operation, the node that added it to the current set, or 0.
+    used: Vec<usize>,
+    /// For each configuration, its latest entry in `visits`: a usage, and the entry before.
+    visited: FxHashMap<u128, usize>,
+    visits: Vec<(usize, Option<usize>)>,
+    at: Configuration,
+    steps: u64,
+}
+
+/// Two outputs of SplitMix64.
+fn zobrist(number: usize) -> u128 {
+    let mix = |seed: u64| {
+        let mut x = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        x = (x ^ (x >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        u128::from(x ^ (x >> 31))
+    };
+    mix(2 * number as u64 + 1) << 64 | mix(2 * number as u64 + 2)
+}
+
+fn order_by_start(calls: &[Call<State>]) -> Vec<usize> {
+    let mut order: Vec<usize> = (0..calls.len()).collect();
+    order.sort_by_key(|at| calls[*at].start);
+    order
+}
+
+impl<'a> Search<'a> {
+    fn new(solver: &Solver<'a>, calls: &[Call], mode: Mode) -> Self {
+        let calls = calls
+            .iter()
+            .filter(|call| mode != Mode::Relaxed || !matches!(call.effect, Effect::Differs(_)));
+        let mut states = States::new(solver.symbols, calls.clone().map(|call| call.effect));
+        let calls = calls.map(
+            |&Call {
+                 index,
+                 start,
+                 end,
+                 effect,
+                 is_required,
+             }| Call {
+                index,
+                start,
+                end,
+                effect: states.effect(effect),
+                is_required,
+            },
+        );
+        let (mut required, mut optional): (Vec<_>, Vec<_>) = calls.partition(|call| call.is_required);
+        required.sort_by_key(|call| call.end);
+        optional.sort_by_key(|call| (call.effect, call.end, call.start));
+        let (mut classes, mut first) = (BTreeMap::<_, Vec<_>>::new(), 0);
+        for class in optional.chunk_by(|a, b| a.effect == b.effect) {
+            classes
+                .entry(class[0].effect.needs())
+                .or_default()
+                .push(first..first + class.len());
+            first += class.len();
+        }
+        let (state, count, starts) = (
+            states.of(solver.initial),
+            required.len(),
+            order_by_start(&required),
+        );
+        let is_isolated_read = required.iter().enumerate().map(|(at, call)| {
+            matches!(call.effect, Effect::Read(_))
+                && (at == 0 || required[at - 1].end < call.start)
+                && starts
+                    .get(at + 1)
+                    .is_none_or(|next| call.end < required[*next].start)
+        });
+        let producers = |calls: &[Call<State>], starts: &[usize]| {
+            Lists::new(
+                states.count(),
+                calls.len(),
+                starts
+                    .iter()
+                    .filter_map(|at| Some((calls[*at].effect.stores()?, *at))),
+            )
+        };
+        let mut expiries: Vec<_> = optional
+            .iter()
+            .map(|call| call.end)
+            .filter(|end| *end < i64::MAX)
+            .collect();
+        expiries.sort_unstable();
+        Self {
+            mode,
+            expiries,
+            is_isolated_read: is_isolated_read.collect(),
+            by_start: Lists::new(1, count, starts.iter().map(|at| (0, *at))),
+            by_end: Lists::new(1, count, (0..count).map(|at| (0, at))),
+            consumers: Lists::new(
+                states.count(),
+                count,
+                (0..count).filter_map(|at| Some((required[at].effect.needs()?, at))),
+            ),
+            producers: producers(&required, &starts),
+            optional_producers: producers(&optional, &order_by_start(&optional)),
+            taken: Vec::new(),
+            usages: vec![(0, 0)],
+            used: vec![0; optional.len()],
+            visited: FxHashMap::default(),
+            visits: Vec::new(),
+            at: Configuration {
+                state,
+                now: i64::MIN,
+                ..Configuration::default()
+            },
+            steps: 0,
+            states,
+            required,
+            optional,
+            classes,
+        }
+    }
+
+    fn run(mut self, budget: &Budget<'_>, max_steps: u64) -> Decision {
+        let mut stack = Vec::new();
+        self.take_reads();
+        self.list_required(&mut stack);
+        let (mut ordered, mut next_poll) = (self.at.taken, POLL_INTERVAL);
+        while ordered < self.required.len() {
+            let Some((from, next)) = stack.pop() else {
+                return Decision::Violated;
+            };
+            self.steps += 1;
+            if self.steps >= next_poll {
+                next_poll = self.steps + POLL_INTERVAL;
+                let entries = self.visits.len() + stack.len() + self.states.cached();
+                let limits = [
+                    (
+                        Limit::Memory,
+                        entries * ENTRY_SIZE + 2 * size_of_val(&self.usages[..]) > budget.memory,
+                    ),
+                    (Limit::Time, (budget.is_expired)()),
+                    (Limit::Steps, self.steps > max_steps),
+                ];
+                if let Some((limit, _)) = limits.into_iter().find(|(_, is_reached)| *is_reached) {
+                    return Decision::Stopped { limit, ordered };
+                }
+            }
+            self.return_to(from);
+            let effect = match next {
+                Move::Required(at) => self.required[at].effect,
+                Move::Optional(at) => self.optional[at].effect,
+                Move::ListOptional => {
+                    self.list_optional(&mut stack);
+                    continue;
+                }
+            };
+            if !self.advance(next, effect) {
+                continue;
+            }
+            if self.at.usage == 0
+                && self.taken[from.taken..]
+                    .iter()
+                    .any(|at| self.is_isolated_read[*at])
+            {
+                stack.clear();
+                self.visits.clear();
+                self.visited = FxHashMap::default();
+            }
+            if self.is_new() {
+                ordered = ordered.max(self.at.taken);
+                self.list_required(&mut stack);
+            }
+        }
+        Decision::Linearizable
+    }
+
+    /// An operation can come next only if it has started by this time.
+    fn deadline(&self) -> i64 {
+        self.by_end.first(0).map_or(i64::MAX, |at| self.required[at].end)
+    }
+
+    fn started_by(&self, time: i64) -> impl Iterator<Item = usize> {
+        self.by_start
+            .iter(0)
+            .take_while(move |at| self.required[*at].start <= time)
+    }
+
+    /// Pushes the moves from the current configuration, the most urgent last.
+    fn list_required(&mut self, stack: &mut Vec<(Configuration, Move)>) {
+        let mut moves: Vec<_> = self
+            .started_by(self.deadline())
+            .map(|at| (self.required[at].effect, at))
+            .collect();
+        self.steps += moves.len() as u64;
+        if !self.optional.is_empty() && moves.iter().any(|(effect, _)| !effect.is_write()) {
+            stack.push((self.at, Move::ListOptional));
+        }
+        moves.retain(|(effect, _)| self.allows(*effect));
+        moves.sort_unstable();
+        moves.dedup_by(|later, first| later.0 == first.0 && self.keeps_options(first.1));
+        moves.sort_unstable_by_key(|(_, at)| std::cmp::Reverse(*at));
+        stack.extend(moves.into_iter().map(|(_, at)| (self.at, Move::Required(at))));
+    }
+
+    /// Whether taking this operation leaves all optional ones usable. Otherwise it is a real choice, and no shortcut applies.
+    fn keeps_options(&self, at: usize) -> bool {
+        let next = self.expiries.partition_point(|end| *end < self.at.now);
+        self.expiries
+            .get(next)
+            .is_none_or(|end| self.required[at].start <= *end)
+    }
+
+    fn allows(&self, effect: Effect<State>) -> bool {
+        effect.needs().is_none_or(|state| state == self.at.state)
+            && !(self.at.is_speculative && effect.is_write())
+    }
+
+    fn list_optional(&mut self, stack: &mut Vec<(Configuration, Move)>) {
+        let deadline = self.deadline();
+        let unconditional = (!self.at.is_speculative || self.states.has_appends()).then_some(None);
+        let needs = unconditional.into_iter().chain([Some(self.at.state)]);
+        let wanted: Vec<_> = self
+            .started_by(deadline)
+            .filter_map(|at| self.required[at].effect.needs())
+            .collect();
+        let first = stack.len();
+        for class in needs.filter_map(|state| self.classes.get(&state)).flatten() {
+            self.steps += class.len() as u64;
+            let usable = class.clone().find(|at| self.is_usable(*at, deadline));
+            let usable = usable.filter(|at| self.allows(self.optional[*at].effect));
+            stack.extend(usable.map(|at| (self.at, Move::Optional(at))));
+        }
+        // A detour would use up operations that may be needed later.
+        stack[first..].sort_by_key(|(_, next)| {
+            matches!(next, Move::Optional(at) if self.optional[*at].effect.stores().is_some_and(|state| wanted.contains(&state)))
+        });
+    }
+
+    fn is_usable(&self, at: usize, deadline: i64) -> bool {
+        self.used[at] == 0 && self.optional[at].start <= deadline && self.at.now <= self.optional[at].end
+    }
+
+    /// Makes a move, and returns whether a linearization may still follow.
+    fn advance(&mut self, next: Move, effect: Effect<State>) -> bool {
+        let before = self.at;
+        let Some(state) = self.states.step(before.state, effect) else {
+            return false;
+        };
+        match next {
+            Move::Required(at) => {
+                if effect.is_write() && self.mode != Mode::Exhaustive && !self.states.has_appends() {
+                    self.take_hidden_writes(at);
+                }
+                self.take(at);
+            }
+            _ if state == before.state => return false,
+            Move::Optional(at) if self.mode != Mode::Relaxed => {
+                self.at.usage = self.usages.len();
+                self.used[at] = self.at.usage;
+                self.usages.push((before.usage, at));
+            }
+            _ => {}
+        }
+        self.at.state = state;
+        self.take_reads();
+        self.at.is_speculative = self.at.taken == before.taken;
+        if self.states.has_appends() {
+            self.can_reach_next_read()
+        } else {
+            state == before.state || self.can_restore(before.state)
+        }
+    }
+
+    fn take(&mut self, at: usize) {
+        for list in [
+            &mut self.by_start,
+            &mut self.by_end,
+            &mut self.consumers,
+            &mut self.producers,
+        ] {
+            list.remove(at);
+        }
+        self.taken.push(at);
+        self.at.taken += 1;
+        self.at.hash ^= zobrist(at);
+        self.at.now = self.at.now.max(self.required[at].start);
+    }
+
+    fn return_to(&mut self, earlier: Configuration) {
+        for at in self.taken.drain(earlier.taken..).rev() {
+            for list in [
+                &mut self.by_start,
+                &mut self.by_end,
+                &mut self.consumers,
+                &mut self.producers,
+            ] {
+                list.restore(at);
+            }
+        }
+        while self.at.usage != earlier.usage {
+            let (parent, at) = self.usages[self.at.usage];
+            (self.at.usage, self.used[at]) = (parent, 0);
+        }
+        self.at = earlier;
+    }
+
+    fn take_reads(&mut self) {
+        let mut next = self.by_start.first(0);
+        while let Some(at) = next.filter(|at| self.required[*at].start <= self.deadline()) {
+            let effect = self.required[at].effect;
+            if effect.is_pure() && self.states.step(self.at.state, effect).is_some() && self.keeps_options(at)
+            {
+                self.take(at);
+            }
+            self.steps += 1;
+            next = self.by_start.after(at);
+        }
+    }
+
+    /// Takes, just before `write` hides them, all available writes whose remaining reads are available too. Only a mismatch could
+    /// have needed such a write later.
+    fn take_hidden_writes(&mut self, write: usize) {
+        let deadline = self.deadline();
+        for at in self
+            .started_by(deadline)
+            .filter(|at| *at != write)
+            .collect::<Vec<_>>()
+        {
+            let Effect::Write(state) = self.required[at].effect else {
+                continue;
+            };
+            let is_available = |read: usize| {
+                self.required[read].effect.is_pure()
+                    && self.required[read].start <= deadline
+                    && self.keeps_options(read)
+            };
+            if self.keeps_options(at)
+                && self.consumers.iter(state).all(is_available)
+                && !self.classes.contains_key(&Some(state))
+            {
+                self.take(at);
+                while let Some(read) = self.consumers.first(state) {
+                    self.take(read);
+                }
+            }
+        }
+    }
+
+    /// Whether `state` can come back in time for the next operation that needs it.
+    fn can_restore(&self, state: State) -> bool {
+        self.consumers.first(state).is_none_or(|consumer| {
+            let deadline = self.required[consumer].end;
+            self.producers
+                .first(state)
+                .is_some_and(|at| self.required[at].start <= deadline)
+                || self
+                    .optional_producers
+                    .iter(state)
+                    .any(|at| self.is_usable(at, deadline))
+        })
+    }
+
+    /// Whether the text that the next read returns begins with the current one, or with one that can be stored in time.
+    fn can_reach_next_read(&self) -> bool {
+        const LOOKAHEAD: usize = 64;
+        let mut remaining = self.by_end.iter(0).take(LOOKAHEAD).map(|at| &self.required[at]);
+        remaining
+            .find_map(|call| Some((call.effect.needs()?, call.end)))
+            .is_none_or(|(wanted, deadline)| {
+                let required = self.started_by(deadline).map(|at| &self.required[at]);
+                let stored = required
+                    .chain(&self.optional)
+                    .filter_map(|call| call.effect.stores());
+                [self.at.state]
+                    .into_iter()
+                    .chain(stored)
+                    .any(|state| self.states.is_prefix(state, wanted))
+            })
+    }
+
+    /// Records the current configuration, and returns whether it has to be explored.
+    fn is_new(&mut self) -> bool {
+        let key = self.at.hash
+            ^ zobrist(self.required.len() + 2 * self.at.state + usize::from(self.at.is_speculative));
+        let latest = self.visited.get(&key).copied();
+        for visit in std::iter::successors(latest, |visit| self.visits[*visit].1) {
+            let mut node = self.visits[visit].0;
+            loop {
+                self.steps += 1;
+                let (parent, at) = self.usages[node];
+                if node == 0 || self.used[at] == node {
+                    return false;
+                } else if self.used[at] == 0 {
+                    break;
+                }
+                node = parent;
+            }
+        }
+        self.visited.insert(key, self.visits.len());
+        self.visits.push((self.at.usage, latest));
+        true
+    }
+}

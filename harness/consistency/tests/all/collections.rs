@@ -1,0 +1,146 @@
+//! Sets and queues.
+
+use rand::RngExt;
+use rand::seq::SliceRandom;
+use serde_json::{Value, json};
+use tally_consistency::{Delivery, Model, Outcome};
+
+use super::{Op, agrees, check, for_seeds, is_linearizable, names, op, random_op};
+
+#[test]
+fn a_set_matches_exhaustive_search_for_each_element() {
+    for read_your_writes in [false, true] {
+        for_seeds(|rng| {
+            let mut ops: Vec<_> = (0..2).map(|element| random_op(rng, "add", element)).collect();
+            for is_final in [false, false, true] {
+                let elements = [(0, 0.8), (1, 0.8), (1, 0.02), (2, 0.02)]
+                    .into_iter()
+                    .filter(|(_, odds)| rng.random_bool(*odds));
+                let elements: Value = elements.map(|(element, _)| element).collect();
+                ops.push(if is_final {
+                    Op {
+                        is_final,
+                        ..op("read", elements, 40, 41)
+                    }
+                } else {
+                    random_op(rng, "read", elements)
+                });
+            }
+            let is_valid = (0..3).all(|element| {
+                is_linearizable(&ops, &0, &|copies, op| {
+                    let Some(read) = op.value.as_array() else {
+                        return vec![copies + usize::from(op.value == element)];
+                    };
+                    let found = read.iter().filter(|found| **found == element).count();
+                    Vec::from_iter(
+                        (found == *copies || (found == 0 && !read_your_writes && !op.is_final))
+                            .then_some(*copies),
+                    )
+                })
+            });
+            agrees(rng, Model::Set { read_your_writes }, &ops, is_valid)
+        });
+    }
+}
+
+/// The state is what is waiting and what has been delivered.
+fn queue_step(
+    delivery: Delivery,
+    fifo: bool,
+    state: &(Vec<Value>, Vec<Value>),
+    op: &Op,
+) -> Vec<(Vec<Value>, Vec<Value>)> {
+    let (may_lose, (waiting, delivered)) = (delivery == Delivery::AtMostOnce, state);
+    let with = |list: &[Value], value: &Value| [list, std::slice::from_ref(value)].concat();
+    let unchanged = |is_allowed: bool| is_allowed.then(|| state.clone());
+    match op.function {
+        "enqueue" => unchanged(may_lose)
+            .into_iter()
+            .chain([(with(waiting, &op.value), delivered.clone())])
+            .collect(),
+        "drain" => Vec::from_iter(unchanged(waiting.is_empty())),
+        _ => (0..waiting.len())
+            .filter(|at| (*at == 0 || !fifo) && (op.outcome == Outcome::Unknown || waiting[*at] == op.value))
+            .map(|at| {
+                (
+                    [&waiting[..at], &waiting[at + 1..]].concat(),
+                    with(delivered, &waiting[at]),
+                )
+            })
+            .chain(unchanged(
+                delivery == Delivery::AtLeastOnce && delivered.contains(&op.value),
+            ))
+            .collect(),
+    }
+}
+
+#[test]
+fn a_queue_matches_exhaustive_search() {
+    for delivery in [Delivery::AtLeastOnce, Delivery::AtMostOnce, Delivery::ExactlyOnce] {
+        for_seeds(|rng| {
+            let fifo = rng.random();
+            let mut ops: Vec<_> = (0..3).map(|element| random_op(rng, "enqueue", element)).collect();
+            let mut elements = [0, 1, 2, rng.random_range(0..4)];
+            elements[..3].shuffle(rng);
+            for element in &elements[..rng.random_range(2..5)] {
+                let dequeue = random_op(rng, "dequeue", *element);
+                ops.push(Op {
+                    start: dequeue.start + 8,
+                    end: dequeue.end + 8,
+                    ..dequeue
+                });
+            }
+            ops.push(op("drain", json!([]), 50, 51));
+            let is_valid = is_linearizable(&ops, &(vec![], vec![]), &|state, op| {
+                queue_step(delivery, fifo, state, op)
+            });
+            // The checker does not ask when a dequeue without a response could have taken its element, so it may miss a reordering.
+            let may_miss = fifo && ops[3..].iter().any(|op| op.outcome == Outcome::Unknown);
+            (is_valid || !may_miss)
+                && agrees(
+                    rng,
+                    Model::Queue {
+                        delivery,
+                        fifo,
+                        redelivers: false,
+                    },
+                    &ops,
+                    is_valid,
+                )
+        });
+    }
+}
+
+#[test]
+fn a_loss_needs_a_final_read_and_no_other_explanation() {
+    let set = check(
+        Model::Set {
+            read_your_writes: false,
+        },
+        &[op("add", 1, 0, 1), op("read", json!([]), 2, 3)],
+    );
+    assert!(set.counts.is_empty() && set.undecided.is_some());
+
+    let queue = |redelivers| Model::Queue {
+        delivery: Delivery::AtLeastOnce,
+        fifo: false,
+        redelivers,
+    };
+    let mut ops = vec![
+        op("enqueue", 1, 0, 1),
+        op("enqueue", 2, 0, 1),
+        op("dequeue", 2, 2, 3),
+    ];
+    assert_eq!(
+        check(queue(false), &ops).undecided.unwrap().cause,
+        "the queue was not drained after enqueue #0"
+    );
+    ops.push(op("drain", json!([]), 8, 9));
+    assert_eq!(names(&check(queue(false), &ops)), ["lost"]);
+    ops.push(Op {
+        outcome: Outcome::Unknown,
+        ..op("dequeue", (), 4, 5)
+    });
+    assert!(check(queue(false), &ops).counts.is_empty());
+    assert_eq!(names(&check(queue(true), &ops)), ["lost"]);
+}
