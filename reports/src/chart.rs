@@ -15,6 +15,7 @@ mod plot;
 mod rate;
 mod rows;
 mod throughput;
+mod violation;
 mod workload;
 
 use serde::Serialize;
@@ -36,6 +37,8 @@ use plot::{Plot, Size};
 pub(crate) use rate::{latency_against_rate, rate_curve};
 pub use rows::{Row, Rows};
 pub(crate) use throughput::throughput;
+pub use violation::Clock;
+pub(crate) use violation::violation;
 pub(crate) use workload::pods;
 
 use crate::error::Error;

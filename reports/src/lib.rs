@@ -6,6 +6,7 @@
 mod arm;
 mod capacity;
 pub mod chart;
+mod checked_history;
 mod compare;
 mod comparison;
 mod document;
@@ -24,6 +25,7 @@ pub mod unit;
 
 pub use arm::{Arm, ArmTrials, ComparedRun, ComparedTrial};
 pub use capacity::{Capacity, RateRun};
+pub use checked_history::CheckedHistory;
 pub use compare::{NotComparable, check_comparable, duration, safety, title, valid_trials};
 pub use comparison::{
     ArmResult, Comparison, Differing, ExpectationOutcome, ExpectationResults, GateResult, Pairing, TrialLine,

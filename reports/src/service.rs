@@ -96,7 +96,7 @@ fn correctness(doc: &mut Document, found: &Correctness) {
             found.conflicting,
             "conflicting",
             read_back,
-            "reads of a value that had been overwritten",
+            "results that contradict each other, such as a stale read",
         ),
         (
             failed,
@@ -136,20 +136,31 @@ fn correctness(doc: &mut Document, found: &Correctness) {
     doc.table(Table::new(["result", "check", "details"], rows).layout(Layout::Words));
 }
 
+pub(crate) fn validity_badge(validity: Validity) -> Text {
+    match validity {
+        Validity::Valid => Text::badge(Tone::Good, "valid"),
+        Validity::Violated => Text::badge(Tone::Bad, "violated"),
+        Validity::CannotTell => Text::badge(Tone::Doubtful, "cannot tell"),
+    }
+}
+
 fn checker(result: &CheckResult) -> Vec<Text> {
     let examined = match result.checker.as_str() {
         "responses" => "responses checked",
         "durability" => "acknowledged writes read back",
         _ => "operations examined",
     };
-    let badge = match result.validity {
-        Validity::Valid => Text::badge(Tone::Good, "valid"),
-        Validity::Violated => Text::badge(Tone::Bad, "violated"),
-        Validity::CannotTell => Text::badge(Tone::Doubtful, "cannot tell"),
-    };
     let cause = result.doubt.as_ref().map_or("", |doubt| doubt.cause.as_str());
-    let details = Text::from(format!("{} {examined}", unit::count(result.examined)));
-    row![badge, &result.checker, details.note(cause)]
+    let details = Text::from(format!(
+        "{} {examined}{}",
+        unit::count(result.examined),
+        result.anomalies_in_words()
+    ));
+    row![
+        validity_badge(result.validity),
+        &result.checker,
+        details.note(cause)
+    ]
 }
 
 /// A row of the table of checks: how many violations of one kind there are, and what they mean.

@@ -1,6 +1,7 @@
 //! The interface of a checker, and what it may use besides the lines of the history.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use tally_history::{
     CheckResult, Completion, Contract, Doubt, FaultRecord, Line, Observed, Op, Plugin, ReadBack, RegisterOp,
@@ -47,6 +48,10 @@ pub struct Options {
     pub planned: Option<u64>,
     /// The results that the plan states, by request id.
     pub expected: BTreeMap<u64, String>,
+    /// How long the search of one model may take.
+    pub time_limit: Duration,
+    /// How many bytes it may use.
+    pub memory_limit: usize,
 }
 
 impl Default for Options {
@@ -57,6 +62,8 @@ impl Default for Options {
             audit: AuditLimit::Sample(DEFAULT_AUDIT),
             planned: None,
             expected: BTreeMap::new(),
+            time_limit: tally_consistency::DEFAULT_TIME,
+            memory_limit: tally_consistency::DEFAULT_MEMORY,
         }
     }
 }
@@ -169,6 +176,7 @@ pub fn step(action: &str, op: &Op, done: &Completion) -> Step {
         done: done.timing.done,
         key: key.cloned(),
         value: value.cloned(),
+        model: None,
         transcript,
     }
 }

@@ -1,4 +1,5 @@
-//! Checks a history against what the service promises. Equal inputs give equal reports, byte for byte.
+//! Checks a history against what the service promises. Equal inputs give equal reports, byte for byte, unless a search runs
+//! out of time.
 //!
 //! Each promise has a [`Checker`], whose result is valid, violated or cannot tell:
 //!
@@ -7,6 +8,7 @@
 //! | responses | responses pass their checks | *unmet* (broken) |
 //! | durability | acknowledged writes are found when they are read back | *lost*, *wrong*, *duplicated* (unsafe); *late* (clean, or *non-monotonic* under read-your-writes) |
 //! | register | the reads and writes of each key are linearizable | *wrong*, *conflicting* (unsafe) |
+//! | one per load with a `model` | see `tally_consistency` | *lost*, *duplicated*, *wrong*, *conflicting* (unsafe) |
 //!
 //! A checker is one file and one line in [`Registry::default`], or a call of [`Registry::add_checker`] from another crate. It
 //! reports violations under one of the common names of [`CheckReport`], or as an [`Anomaly`] with a name of its own.
@@ -16,6 +18,7 @@
 mod checker;
 mod durability;
 mod finding;
+mod model;
 mod register;
 mod registry;
 mod report;
@@ -23,5 +26,6 @@ mod responses;
 
 pub use checker::{AuditLimit, Checker, DEFAULT_AUDIT, OpLines, Options, Trial, quoted, step};
 pub use finding::{EXAMPLES, Example, Finding};
+pub use model::{check_history, histories, model_example, model_result};
 pub use registry::{NewChecker, Registry, new_checker};
 pub use report::{Anomaly, CheckReport, Gaps, Safety};

@@ -6,7 +6,7 @@ use tally_history::{
 
 use crate::checker::{Checker, Options, Trial};
 use crate::report::CheckReport;
-use crate::{durability, register, responses};
+use crate::{durability, model, register, responses};
 
 /// Creates a checker for one trial.
 pub type NewChecker = fn(&Trial<'_>) -> Result<Box<dyn Checker>>;
@@ -34,6 +34,7 @@ impl Default for Registry {
                 new_checker::<responses::Responses>,
                 new_checker::<durability::Durability>,
                 new_checker::<register::Register>,
+                model::new,
             ],
             plugins: Vec::new(),
         }

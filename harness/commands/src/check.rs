@@ -1,6 +1,9 @@
 //! `tally check RUN...`: checks stored histories again with the current checker and the options of the run.
 
+mod history;
+
 use std::path::Path;
+use std::time::Duration;
 
 use clap::Args;
 use serde_json::{Value, json};
@@ -14,16 +17,60 @@ use tally_runner::run::{check_options, plan_of};
 /// The flags of `tally check`.
 #[derive(Debug, Args)]
 pub(crate) struct Check {
-    /// Runs: `latest`, `burst/latest`, a path, or an id.
+    /// Runs: `latest`, `burst/latest`, a path, or an id. With --model: files.
     #[arg(default_value = "latest")]
     pub(crate) runs: Vec<String>,
     /// Verify every certificate of a platform run, not a sample.
     #[arg(long)]
     pub(crate) audit_all: bool,
+    /// How long the search of one history may take before the result is "cannot tell". Default: 1m.
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    time_limit: Option<Duration>,
+    /// How much memory that search may use. Default: 1GiB.
+    #[arg(long, value_name = "SIZE", value_parser = size)]
+    memory_limit: Option<u64>,
+    #[command(flatten)]
+    pub(crate) history: history::HistoryFlags,
+}
+
+fn duration(text: &str) -> Result<Duration, &'static str> {
+    tally_condition::duration(text).ok_or("expected a duration such as 90s or 10m")
+}
+
+fn size(text: &str) -> Result<u64, &'static str> {
+    tally_condition::size(text).ok_or("expected a size such as 512MiB or 4GiB")
+}
+
+impl Check {
+    fn with_limits(&self, options: Options) -> Options {
+        Options {
+            time_limit: self.time_limit.unwrap_or(options.time_limit),
+            memory_limit: self
+                .memory_limit
+                .map_or(options.memory_limit, |bytes| bytes as usize),
+            ..options
+        }
+    }
 }
 
 /// Checks every trial of every run again.
 pub(crate) fn run(args: &Check, global: &Global, output: &Output) -> Exit {
+    match args.history.model() {
+        Ok(None) => {}
+        Ok(Some(model)) => {
+            return history::run(
+                &args.runs,
+                model,
+                &args.history,
+                &args.with_limits(Options::default()),
+                output,
+            );
+        }
+        Err(error) => {
+            output.error(&error, None);
+            return Exit::BadInput;
+        }
+    }
     let mut exit = Exit::Pass;
     let mut reports = Vec::new();
     for wanted in &args.runs {
@@ -38,7 +85,7 @@ pub(crate) fn run(args: &Check, global: &Global, output: &Output) -> Exit {
             Err((worse, problem)) => {
                 output.error(
                     &problem,
-                    Some("runs are named `latest`, `burst/latest`, or by their path"),
+                    Some("runs are named `latest`, `burst/latest`, or by their path; a history in a file needs --model"),
                 );
                 exit = exit.worse(worse);
             }
@@ -76,7 +123,7 @@ fn one(run: &RunReader, args: &Check, output: &Output) -> Checked {
         }
         let report = tally_runner::registry()
             .history
-            .check(&trial, &options)
+            .check(&trial, &args.with_limits(options))
             .map_err(unreadable)?;
         exit = exit.worse(judge(&report, status));
         let line = tally_runner::run::check_line(&report);

@@ -10,8 +10,8 @@ use tally_output::{Exit, Output};
 use crate::global::Global;
 use crate::unused_flags::{self, Rule};
 use crate::{
-    check, compare, completions, doctor, explain, hpa_cases, hpa_replay, import, init, latest, load, manual,
-    report, run, schema, serve, validate, workload,
+    check, compare, completions, doctor, explain, export, hpa_cases, hpa_replay, import, init, latest, load,
+    manual, report, run, schema, serve, validate, workload,
 };
 
 /// What a plug-in adds to the command line.
@@ -52,8 +52,10 @@ enum Command {
     Report(report::Report),
     /// Compare stored runs, arm against arm, with confidence intervals over their trials.
     Compare(compare::Compare),
-    /// Check stored histories again, against the plan of their run.
+    /// Check stored histories again, against the plan of their run; or, with --model, histories of Jepsen.
     Check(check::Check),
+    /// Print the history of a run in Jepsen's format, for other checkers: EDN, or JSON with --json.
+    Export(export::Export),
     /// Check this machine: what works, what is missing and how to get it.
     Doctor(doctor::Doctor),
     /// Restore the Kubernetes workload that a killed run left changed.
@@ -156,6 +158,8 @@ fn dispatch(
             args.runs = latest::compared(&global.runs_dir, &args.runs, output);
             compare::run(&args, global, output)
         }
+        Command::Export(args) => export::run(&args, global, output),
+        Command::Check(args) if args.history.model.is_some() => check::run(&args, global, output),
         Command::Check(mut args) => {
             args.runs = latest::runs(&global.runs_dir, &args.runs, output);
             check::run(&args, global, output)

@@ -7,6 +7,7 @@ mod completions;
 pub mod doctor;
 mod experiment_file;
 mod explain;
+mod export;
 mod global;
 mod hpa_cases;
 pub mod hpa_replay;

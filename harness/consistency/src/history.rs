@@ -164,6 +164,14 @@ impl History {
         self.operations.sort_by_key(|op| (op.start, op.id));
     }
 
+    /// Keeps what was known at `time`: later operations are dropped, and those in progress have an unknown outcome.
+    pub fn truncate(&mut self, time: i64) {
+        self.operations.retain(|op| op.start <= time);
+        for op in self.operations.iter_mut().filter(|op| op.end > time) {
+            (op.outcome, op.end) = (Outcome::Unknown, i64::MAX);
+        }
+    }
+
     /// Adds an operation.
     ///
     /// # Errors

@@ -1,6 +1,9 @@
 //! `contract.json` of a trial of a service: what its checkers have to examine, and what they may assume.
 
 use serde::{Deserialize, Serialize};
+pub use tally_consistency::unique::InitialState;
+
+use crate::model::ModelContract;
 
 /// The promises of the experiment, and the facts of the trial that the history does not show. Trials older than this file get the
 /// default, with which the checkers examine whatever the history has.
@@ -36,6 +39,9 @@ pub struct LoadContract {
     pub has_checks: bool,
     /// Whether its requests read keys of a register.
     pub reads_keys: bool,
+    /// Its model.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub model: Option<ModelContract>,
     /// Its checks with `when = "after"`.
     pub read_backs: Vec<ReadBackContract>,
 }
@@ -47,17 +53,4 @@ pub struct ReadBackContract {
     pub name: String,
     /// Whether a write that appears late is a failure.
     pub read_your_writes: bool,
-}
-
-/// What is known about the data of the service before the first request.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum InitialState {
-    /// Tally started the service in a new data directory.
-    #[default]
-    Empty,
-    /// Tally started the service, but does not know where it keeps its data.
-    PresumedEmpty,
-    /// The service was running already: each key may hold any value.
-    Unknown,
 }

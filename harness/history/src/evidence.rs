@@ -1,10 +1,12 @@
 //! What a checker concludes, and the operations that it cites for a violation.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
 use crate::metric::Metric;
+use crate::model::ModelStep;
 use crate::op::Transcript;
 
 /// The three results of a checker.
@@ -43,6 +45,9 @@ pub struct CheckResult {
     /// The metrics that it counts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub metrics: Vec<Metric>,
+    /// For a model: the number of violations of each kind, such as `G2-item`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub anomalies: BTreeMap<String, u64>,
 }
 
 impl CheckResult {
@@ -70,14 +75,29 @@ impl CheckResult {
             examined,
             doubt,
             metrics: metrics.to_vec(),
+            anomalies: BTreeMap::new(),
         }
+    }
+
+    /// The end of a sentence: `: 2 G-single, 1 lost`, or nothing.
+    pub fn anomalies_in_words(&self) -> String {
+        let counts: Vec<_> = self
+            .anomalies
+            .iter()
+            .map(|(name, count)| format!("{count} {name}"))
+            .collect();
+        format!(
+            "{}{}",
+            if counts.is_empty() { "" } else { ": " },
+            counts.join(", ")
+        )
     }
 }
 
 /// One operation that takes part in a violation. Times are nanoseconds since the start of the trial.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Step {
-    /// `request`, `write`, `read` or `read-back`.
+    /// `request`, `write`, `read`, `read-back`, or the function of a model.
     pub action: String,
     /// The id of the operation; for a read-back, that of the write.
     pub op: u64,
@@ -93,6 +113,9 @@ pub struct Step {
     /// The value that it read or wrote; none for a read that found the key absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
+    /// What it did, if its load has a model.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub model: Option<ModelStep>,
     /// The request and its response.
     #[serde(flatten)]
     pub transcript: Transcript,

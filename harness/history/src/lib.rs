@@ -38,6 +38,7 @@ mod frame;
 mod history;
 mod lines;
 mod metric;
+mod model;
 mod name;
 mod op;
 mod plugin;
@@ -78,6 +79,7 @@ pub use frame::{
 pub use history::{Line, read_history};
 pub use lines::{LineWriter, read_lines};
 pub use metric::{DurationOf, Form, Function, Gate, Known, Metric, MetricDef, Source, Subject, other_names};
+pub use model::{FINAL_READS, ModelContract, ModelInput, ModelOutput, ModelStep};
 pub use name::COMPARISONS;
 pub use op::{Cause, Completion, Observed, Op, Outcome, RegisterOp, RequestRecord, Timing, Transcript};
 pub use plugin::{Measurements, Plugin, PluginLine};

@@ -82,7 +82,7 @@ pub(super) fn trial(doc: &mut Document, trial: &TrialReport, system: &dyn Sectio
     doc.section(Summary, "correctness", |doc| match &trial.correctness {
         Some(found) => {
             system.trial(doc, Slot::Correctness, trial);
-            evidence(doc, found);
+            evidence(doc, found, &trial.faults);
         }
         None => doc.paragraph(Text::badge(Tone::Doubtful, "not checked")),
     });
@@ -223,7 +223,7 @@ fn requests(doc: &mut Document, window: &WindowSummary) {
 }
 
 /// Gaps in the history, and the first violations with the operations that prove them.
-fn evidence(doc: &mut Document, found: &Correctness) {
+fn evidence(doc: &mut Document, found: &Correctness, faults: &[tally_history::FaultRecord]) {
     for gap in found.gaps.iter().take(doc.limit(5, 64)) {
         doc.paragraph(Text::badge(Tone::Doubtful, "gap in the history").then(gap));
     }
@@ -242,6 +242,9 @@ fn evidence(doc: &mut Document, found: &Correctness) {
             doc.lines([violation.to_string()]);
         }
         doc.fold(violation.to_string(), index < 3, |doc| {
+            if index < doc.charted(8) {
+                doc.chart(|| chart::violation(violation, faults, chart::Clock::Time));
+            }
             if doc.shows(Full) {
                 let head = ["operation", "time", "request", "response"];
                 doc.table(Table::new(head, steps.map(row)).layout(Layout::Words));

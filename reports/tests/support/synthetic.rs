@@ -247,6 +247,7 @@ pub(crate) fn trial(number: u32, seconds: u64) -> TrialReport {
             unmet: Some(0),
             reads: 12_031,
             checkers: vec![CheckResult {
+                anomalies: Default::default(),
                 checker: "durability".into(),
                 validity: Validity::Valid,
                 examined: 12_031,

@@ -123,7 +123,19 @@ fn violations(trials: &[Judgement]) -> String {
                 .map(|result| format!("`{}` does not hold", result.checker)),
         );
     }
-    found.join(", ")
+    let results = trials.iter().flat_map(|trial| &trial.check.checkers);
+    let mut kinds: Vec<_> = results
+        .flat_map(|result| result.anomalies.keys())
+        .map(String::as_str)
+        .collect();
+    kinds.retain(|kind| counts.iter().all(|(phrase, _)| phrase != kind));
+    kinds.sort_unstable();
+    kinds.dedup();
+    if kinds.is_empty() {
+        found.join(", ")
+    } else {
+        format!("{} ({})", found.join(", "), kinds.join(", "))
+    }
 }
 
 fn sum(trials: &[Judgement], of: impl Fn(&CheckReport) -> u64) -> u64 {

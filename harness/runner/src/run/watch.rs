@@ -201,6 +201,7 @@ impl<'a> Watch<'a> {
             let options = Options {
                 threads: 1,
                 audit: AuditLimit::Sample(0),
+                time_limit: PERIOD,
                 expected: self.plan.expected(),
                 ..Options::default()
             };

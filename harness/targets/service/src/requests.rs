@@ -180,6 +180,7 @@ pub fn contracts(experiment: &Experiment, service: &Service) -> Vec<LoadContract
         name: load.name.clone(),
         steps: Vec::new(),
         has_checks: service.checks_of(&load.name, false).next().is_some(),
+        model: None,
         reads_keys: matches!(spec.register, Some(Register::Reads { .. })),
         read_backs: service
             .checks_of(&load.name, true)

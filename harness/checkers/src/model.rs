@@ -1,0 +1,184 @@
+//! Checks each load with a `model`.
+
+mod recorded;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
+
+use tally_consistency::{Anomaly, Budget, History, Model, Report, Violation};
+use tally_history::{CheckResult, Doubt, Line, Metric, ModelStep, Result, Step};
+
+pub use self::recorded::histories;
+use self::recorded::{Recorded, Recordings};
+use crate::checker::{Checker, Options, Trial, step};
+use crate::finding::{Example, Finding};
+use crate::report::CheckReport;
+
+pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
+    Ok(Box::new(Recordings::open(trial.reader, &trial.contract)?))
+}
+
+/// Checks a history within the limits of `options`; `on_poll` is called now and then during a long search.
+pub fn check_history(history: &History, options: &Options, on_poll: &dyn Fn()) -> Report {
+    let start = Instant::now();
+    let is_expired = || {
+        on_poll();
+        start.elapsed() >= options.time_limit
+    };
+    tally_consistency::check(
+        history,
+        &Budget {
+            is_expired: &is_expired,
+            memory: options.memory_limit,
+        },
+    )
+}
+
+/// The result of the checker `name`, with `doubt` in place of its own if there is one.
+pub fn model_result(name: &str, found: &Report, doubt: Option<Doubt>) -> CheckResult {
+    let own = found.undecided.clone().map(|own| Doubt {
+        cause: own.cause,
+        remedy: own.remedy.to_owned(),
+    });
+    let metrics = [
+        Metric::Lost,
+        Metric::Duplicated,
+        Metric::Wrong,
+        Metric::Conflicting,
+    ];
+    CheckResult {
+        anomalies: found
+            .counts
+            .iter()
+            .map(|(anomaly, count)| (anomaly.to_string(), *count))
+            .collect(),
+        ..CheckResult::new(
+            name,
+            &metrics,
+            found.examined,
+            !found.counts.is_empty(),
+            doubt.or(own),
+        )
+    }
+}
+
+/// A violation with its operations, in the order of its cycle or else of time. They have no transcripts.
+pub fn model_example(history: &History, violation: &Violation) -> Example {
+    let ops = history.operations();
+    let steps = violation
+        .operations
+        .iter()
+        .map(|index| &ops[*index])
+        .enumerate()
+        .map(|(at, op)| Step {
+            action: op.function().to_owned(),
+            op: op.id,
+            sent: Some(op.start as u64),
+            done: (op.end < i64::MAX).then_some(op.end as u64),
+            model: Some(ModelStep {
+                summary: history.describe(op),
+                client: op.client,
+                node: None,
+                dependency: violation.cycle.get(at).cloned(),
+            }),
+            ..Step::default()
+        });
+    let mut steps: Vec<_> = steps.collect();
+    if violation.cycle.is_empty() {
+        steps.sort_by_key(|step| (step.sent, step.op));
+    }
+    Example::new(ops[violation.operations[0]].id, violation.sentence.clone(), steps)
+}
+
+impl Checker for Recordings {
+    fn observe(&mut self, line: Line<'_>) {
+        if let Line::Request(record) = line {
+            self.add(record);
+        }
+    }
+
+    fn finish(self: Box<Self>, trial: &Trial<'_>, report: &mut CheckReport) -> Result<Option<CheckResult>> {
+        for recorded in self.close(report.gaps.torn_history) {
+            check(&recorded, trial, report)?;
+        }
+        Ok(None)
+    }
+}
+
+fn check(recorded: &Recorded, trial: &Trial<'_>, report: &mut CheckReport) -> Result<()> {
+    let history = &recorded.history;
+    let found = check_history(history, trial.options, &|| {});
+    let mut examples: Vec<_> = found
+        .violations
+        .iter()
+        .map(|violation| (violation.anomaly, model_example(history, violation)))
+        .collect();
+    let cited: BTreeSet<u64> = examples
+        .iter()
+        .flat_map(|(_, example)| &example.evidence)
+        .map(|step| step.op)
+        .collect();
+    let lines = trial.fetch(&cited)?;
+    let records = lines
+        .values()
+        .filter_map(|lines| lines.record.as_ref())
+        .chain(&recorded.final_reads);
+    let records: BTreeMap<_, _> = records.map(|record| (record.op.id, record)).collect();
+    for (anomaly, example) in &mut examples {
+        for cited in &mut example.evidence {
+            if let (Some(record), Some(model)) = (records.get(&cited.op), &mut cited.model) {
+                cited.transcript = step("", &record.op, &record.done).transcript;
+                model.node = record
+                    .op
+                    .node
+                    .and_then(|node| trial.contract.nodes.get(usize::from(node)).cloned());
+            }
+        }
+        if !matches!(anomaly, Anomaly::Lost | Anomaly::Duplicated) {
+            example.detail = format!("{anomaly}: {}", example.detail);
+        }
+    }
+    for (anomaly, count) in &found.counts {
+        let finding = match anomaly {
+            Anomaly::Lost => &mut report.lost,
+            Anomaly::Duplicated => &mut report.duplicated,
+            Anomaly::Unexpected | Anomaly::AbortedRead => &mut report.wrong,
+            _ => &mut report.conflicting,
+        };
+        let own = examples
+            .extract_if(.., |(kind, _)| kind == anomaly)
+            .map(|(_, example)| example);
+        finding.absorb(Finding {
+            count: *count,
+            examples: own.collect(),
+        });
+    }
+    report.reads += found.examined;
+    let written = history
+        .operations()
+        .iter()
+        .filter(|op| op.is_acknowledged_write())
+        .map(|op| op.end as u64);
+    let doubt = recorded
+        .doubt
+        .clone()
+        .or_else(|| trial.untested_fault(written.min()?))
+        .or_else(|| {
+            // The checkers of sets and queues notice this themselves.
+            let unread = recorded
+                .final_reads
+                .iter()
+                .filter(|read| read.done.output.is_none())
+                .count();
+            (unread > 0 && matches!(history.model(), Model::Register | Model::Append { .. })).then(|| Doubt {
+                cause: format!(
+                    "keys of the load `{}` could not be read after the load",
+                    recorded.load
+                ),
+                remedy: "check that the service recovers, or lengthen the drain phase".to_owned(),
+            })
+        });
+    let name = format!("{}: {}", recorded.load, history.model());
+    report.checkers.push(model_result(&name, &found, doubt));
+    Ok(())
+}

@@ -1,0 +1,198 @@
+//! Builds the histories of models from the records of a trial.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde_json::Value;
+use tally_consistency::{Entry, History, Model, Outcome as ModelOutcome};
+use tally_history::{
+    Contract, Doubt, FINAL_READS, Line, ModelInput, ModelOutput, Observed, Outcome, Plugin, RegisterOp,
+    RequestRecord, Result, Tail, TrialReader, read_history,
+};
+
+/// The history of one load.
+pub(super) struct Recorded {
+    pub(super) load: String,
+    pub(super) history: History,
+    pub(super) final_reads: Vec<RequestRecord>,
+    /// Why operations are missing.
+    pub(super) doubt: Option<Doubt>,
+    deadline: u64,
+}
+
+pub(super) struct Recordings {
+    by_load: BTreeMap<u16, Recorded>,
+    /// None if the trial has not finished.
+    final_reads: Option<Vec<RequestRecord>>,
+}
+
+impl Recordings {
+    pub(super) fn open(reader: &TrialReader, contract: &Contract) -> Result<Self> {
+        let by_load = contract.loads.iter().zip(0..).filter_map(|(load, index)| {
+            let (history, deadline) = (History::new(load.model?.model), load.model?.deadline);
+            Some((
+                index,
+                Recorded {
+                    load: load.name.clone(),
+                    history,
+                    final_reads: Vec::new(),
+                    doubt: None,
+                    deadline,
+                },
+            ))
+        });
+        Ok(Self {
+            by_load: by_load.collect(),
+            final_reads: reader.document(FINAL_READS)?,
+        })
+    }
+
+    pub(super) fn add(&mut self, record: &RequestRecord) {
+        if let Some(input) = &record.op.input
+            && let Some(recorded) = self.by_load.get_mut(&record.op.load)
+            && let Err(why) = decode(&mut recorded.history, record, input)
+        {
+            recorded.doubt.get_or_insert(Doubt {
+                cause: format!("the record of request {} cannot be decoded: {why}", record.op.id),
+                remedy: "check that the run is unchanged, and of this version of Tally".to_owned(),
+            });
+        }
+    }
+
+    pub(super) fn close(mut self, is_torn: bool) -> Vec<Recorded> {
+        let final_reads = self.final_reads.take().filter(|_| !is_torn);
+        let is_finished = final_reads.is_some();
+        for record in final_reads.into_iter().flatten() {
+            self.add(&record);
+            self.by_load
+                .entry(record.op.load)
+                .and_modify(|recorded| recorded.final_reads.push(record));
+        }
+        for recorded in self.by_load.values_mut() {
+            if recorded.doubt.is_some() {
+                // Without one of the writes, correct reads would look wrong.
+                recorded.history.truncate(i64::MIN);
+            } else if !is_finished {
+                // An operation is recorded when it ends, so only those that began a deadline earlier are certain to be there.
+                let latest = recorded.history.operations().iter().map(|op| op.start).max();
+                recorded
+                    .history
+                    .truncate(latest.unwrap_or(0) - recorded.deadline as i64);
+                recorded.doubt = Some(Doubt {
+                    cause: format!(
+                        "the history of the load `{}` is unfinished, so its end was not checked",
+                        recorded.load
+                    ),
+                    remedy: "let the run finish".to_owned(),
+                });
+            }
+            recorded.history.sort();
+        }
+        self.by_load.into_values().collect()
+    }
+}
+
+fn decode(history: &mut History, record: &RequestRecord, input: &Value) -> std::result::Result<(), String> {
+    let input = ModelInput::deserialize(input).map_err(|error| error.to_string())?;
+    let output = record
+        .done
+        .output
+        .as_deref()
+        .map(ModelOutput::deserialize)
+        .transpose();
+    push(
+        history,
+        record,
+        input.key.into(),
+        input,
+        output.map_err(|error| error.to_string())?,
+    )
+}
+
+fn push(
+    history: &mut History,
+    record: &RequestRecord,
+    key: Value,
+    input: ModelInput,
+    output: Option<ModelOutput>,
+) -> std::result::Result<(), String> {
+    let RequestRecord { op, done } = record;
+    let start = done.timing.sent.unwrap_or(op.intended);
+    let mut entry = Entry {
+        id: op.id,
+        client: input.client,
+        start: input.since.unwrap_or(start) as i64,
+        end: done.timing.done.or(done.timing.gave_up).unwrap_or(start) as i64,
+        outcome: ModelOutcome::Unknown,
+        function: &input.f,
+        key,
+        value: input.value,
+        is_final: input.is_final,
+    };
+    if done.may_repeat {
+        (1..done.attempts).try_for_each(|_| history.push(&entry))?;
+    }
+    match output {
+        Some(ModelOutput::Value(value)) => (entry.outcome, entry.value) = (ModelOutcome::Ok, value),
+        Some(ModelOutput::Applied) => entry.outcome = ModelOutcome::Ok,
+        Some(ModelOutput::NotApplied) => entry.outcome = ModelOutcome::Mismatch,
+        None if done.outcome == Outcome::Fail => entry.outcome = ModelOutcome::Fail,
+        None => {}
+    }
+    history.push(&entry)
+}
+
+/// Adds a request of a load with `reads` or `writes`.
+fn push_declared(history: &mut History, record: &RequestRecord) {
+    let (f, key, value, output) = match &record.op.register {
+        None => return,
+        Some(RegisterOp::Write { key, value }) => (
+            "write",
+            key,
+            value.as_str().into(),
+            record.done.is_acknowledged().then_some(ModelOutput::Applied),
+        ),
+        Some(RegisterOp::Read { key }) => {
+            let value = record.done.observed.as_ref().map(|observed| match observed {
+                Observed::Absent => Value::Null,
+                Observed::Value(value) => value.as_str().into(),
+            });
+            ("read", key, Value::Null, value.map(ModelOutput::Value))
+        }
+    };
+    let input = ModelInput {
+        f: f.to_owned(),
+        value,
+        ..ModelInput::default()
+    };
+    let pushed = push(history, record, key.as_str().into(), input, output);
+    debug_assert!(pushed.is_ok(), "a register takes any value");
+}
+
+/// The history of each load with a model, by its name. The loads with `reads` and `writes` share one, named after the first that reads.
+///
+/// # Errors
+/// If the trial cannot be read.
+pub fn histories(reader: &TrialReader, plugins: &[&dyn Plugin]) -> Result<Vec<(String, History)>> {
+    let contract = reader.contract()?.unwrap_or_default();
+    let (mut recordings, mut declared) = (
+        Recordings::open(reader, &contract)?,
+        History::new(Model::Register),
+    );
+    let tail = read_history(&reader.history_path(), plugins, |line| {
+        if let Line::Request(record) = line {
+            recordings.add(record);
+            push_declared(&mut declared, record);
+        }
+    })?;
+    let declared = contract
+        .loads
+        .iter()
+        .find(|load| load.reads_keys)
+        .map(|load| (load.name.clone(), declared));
+    let recorded = recordings.close(tail != Tail::Clean).into_iter();
+    Ok(recorded
+        .map(|recorded| (recorded.load, recorded.history))
+        .chain(declared)
+        .collect())
+}

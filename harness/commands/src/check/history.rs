@@ -1,0 +1,219 @@
+//! `tally check --model M FILE...`: checks Jepsen's histories.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use clap::Args;
+use serde_json::{Value, json};
+use tally_checkers::{Options, check_history, model_example, model_result};
+use tally_consistency::jepsen::{self, Conventions, Imported};
+use tally_consistency::{Delivery, Isolation, Model};
+use tally_history::{Effect, FaultRecord, Validity};
+use tally_output::{Exit, Output};
+use tally_reports::chart::Clock;
+use tally_reports::{CheckedHistory, Violation};
+
+/// About five million transactions.
+const MAX_FILE: u64 = 2 << 30;
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Histories in files")]
+pub(crate) struct HistoryFlags {
+    /// Check files with Jepsen's histories (EDN, JSON or log lines) against this model, instead of runs.
+    #[arg(long, requires = "runs", conflicts_with = "audit_all", value_parser = ["register", "set", "queue", "lock", "append"])]
+    pub(crate) model: Option<String>,
+    /// append: the promised isolation level. Default: serializable.
+    #[arg(long, value_name = "LEVEL", value_parser = ["read-committed", "snapshot-isolation", "serializable", "strict-serializable"])]
+    isolation: Option<String>,
+    /// queue: how often an element is delivered. Default: at-least-once.
+    #[arg(long, value_parser = ["at-least-once", "at-most-once", "exactly-once"])]
+    delivery: Option<String>,
+    /// queue: elements are delivered in order.
+    #[arg(long)]
+    fifo: bool,
+    /// set: every read contains what was acknowledged before it, not just the last read.
+    #[arg(long)]
+    read_your_writes: bool,
+    /// register: the value that each key starts with. Default: none.
+    #[arg(long, value_name = "VALUE")]
+    initial: Option<String>,
+    /// register: a read of nil says nothing, instead of saying that the key is empty.
+    #[arg(long)]
+    nil_is_unknown: bool,
+    /// register: a failed compare-and-set says that the key held another value.
+    #[arg(long)]
+    failed_cas_is_mismatch: bool,
+    /// Also write a page with a picture of each violation.
+    #[arg(long, value_name = "FILE.html", requires = "model", value_parser = page)]
+    html: Option<PathBuf>,
+}
+
+/// Keeps `--html *.edn` from overwriting a history.
+fn page(text: &str) -> Result<PathBuf, &'static str> {
+    let path = PathBuf::from(text);
+    path.extension()
+        .is_some_and(|extension| extension == "html")
+        .then_some(path)
+        .ok_or("the name must end in .html")
+}
+
+impl HistoryFlags {
+    /// The model, or the first flag that belongs to another.
+    pub(super) fn model(&self) -> Result<Option<Model>, String> {
+        let flags = [
+            ("isolation", "append", self.isolation.is_some()),
+            ("delivery", "queue", self.delivery.is_some()),
+            ("fifo", "queue", self.fifo),
+            ("read-your-writes", "set", self.read_your_writes),
+            ("initial", "register", self.initial.is_some()),
+            ("nil-is-unknown", "register", self.nil_is_unknown),
+            ("failed-cas-is-mismatch", "register", self.failed_cas_is_mismatch),
+        ];
+        let name = self.model.as_deref();
+        if let Some((flag, model, _)) = flags
+            .iter()
+            .find(|(_, model, is_given)| *is_given && name != Some(model))
+        {
+            return Err(format!("--{flag} has no effect here: it needs `--model {model}`"));
+        }
+        Ok(name.map(|name| match name {
+            "register" => Model::Register,
+            "set" => Model::Set {
+                read_your_writes: self.read_your_writes,
+            },
+            "queue" => Model::Queue {
+                delivery: serde_json::from_value(json!(self.delivery)).unwrap_or(Delivery::AtLeastOnce),
+                fifo: self.fifo,
+                redelivers: false,
+            },
+            "lock" => Model::Lock { lease: None },
+            _ => Model::Append {
+                isolation: serde_json::from_value(json!(self.isolation)).unwrap_or(Isolation::Serializable),
+            },
+        }))
+    }
+}
+
+pub(super) fn run(
+    files: &[String],
+    model: Model,
+    flags: &HistoryFlags,
+    options: &Options,
+    output: &Output,
+) -> Exit {
+    let conventions = Conventions {
+        initial: Value::from(flags.initial.as_deref().filter(|value| *value != "nil")),
+        nil_is_unknown: flags.nil_is_unknown,
+        failed_cas_is_mismatch: flags.failed_cas_is_mismatch,
+    };
+    let (mut exit, mut histories) = (Exit::Pass, Vec::new());
+    let style = tally_runner::registry()
+        .report_options()
+        .color(output.is_colored());
+    for file in files {
+        let text = tally_tables::read_text(Path::new(file), MAX_FILE)
+            .map_err(|error| error.of(Some(file)).to_string());
+        match text.and_then(|text| {
+            jepsen::read(&text, model, &conventions).map_err(|error| format!("{file}:{error}"))
+        }) {
+            Ok(imported) => {
+                let checked = check(file, &imported, options, output);
+                exit = exit.worse(match checked.result.validity {
+                    Validity::Valid => Exit::Pass,
+                    Validity::Violated => Exit::Unsafe,
+                    Validity::CannotTell => Exit::Inconclusive,
+                });
+                output.line(tally_reports::to_text(style, |doc| checked.write(doc)).trim());
+                histories.push(checked);
+            }
+            Err(error) => {
+                output.error(
+                    &error,
+                    Some("a history has events like `{:process 0, :type :invoke, :f :read, :value nil}`"),
+                );
+                exit = exit.worse(Exit::BadInput);
+            }
+        }
+    }
+    if let Some(path) = flags.html.as_ref().filter(|_| !histories.is_empty()) {
+        let page = tally_reports::to_html(&model.to_string(), |doc| {
+            for history in &histories {
+                history.write(doc);
+            }
+        });
+        let page = page.map_err(|error| error.to_string());
+        if let Err(error) =
+            page.and_then(|page| std::fs::write(path, page).map_err(|error| error.to_string()))
+        {
+            output.error(&format!("cannot write {}: {error}", path.display()), None);
+            exit = exit.worse(Exit::Environment);
+        }
+    }
+    output.document(&json!({ "exit_code": exit.code(), "histories": histories }));
+    exit
+}
+
+fn check(file: &str, imported: &Imported, options: &Options, output: &Output) -> CheckedHistory {
+    let Imported {
+        history,
+        times,
+        nemesis,
+    } = imported;
+    let (start, progress) = (Instant::now(), RefCell::new((0, None)));
+    let found = check_history(history, options, &|| {
+        let ((shown, display), seconds) = (&mut *progress.borrow_mut(), start.elapsed().as_secs());
+        if std::mem::replace(shown, seconds) < seconds {
+            let status = format!(
+                "{file}: searching, {seconds} s of at most {} s",
+                options.time_limit.as_secs()
+            );
+            display.get_or_insert_with(|| output.progress()).tick(&status);
+        }
+    });
+    let time = |position: u64| times.get(position as usize).copied().unwrap_or(position);
+    let violations = found.violations.iter().map(|violation| {
+        let mut example = model_example(history, violation);
+        for step in &mut example.evidence {
+            (step.sent, step.done) = (step.sent.map(time), step.done.map(time));
+        }
+        Violation {
+            kind: violation.anomaly.to_string(),
+            request: Some(example.n),
+            detail: example.detail,
+            evidence: example.evidence,
+        }
+    });
+    // One of each kind comes first.
+    let (mut violations, mut seen) = (violations.collect::<Vec<_>>(), BTreeMap::new());
+    violations.sort_by_cached_key(|violation| {
+        *seen
+            .entry(violation.kind.clone())
+            .and_modify(|count| *count += 1)
+            .or_insert(0)
+    });
+    let faults = nemesis.iter().map(|(position, name)| {
+        let at = time(*position as u64);
+        let effect = Some(Effect {
+            at,
+            evidence: String::new(),
+        });
+        FaultRecord {
+            effective: effect.clone(),
+            healed: effect,
+            ..FaultRecord::planned(name, name, "", at, 0)
+        }
+    });
+    CheckedHistory {
+        file: file.to_owned(),
+        result: model_result(&history.model().to_string(), &found, None),
+        violations,
+        clock: if times.is_empty() {
+            Clock::Position
+        } else {
+            Clock::Time
+        },
+        faults: faults.collect(),
+    }
+}

@@ -1,0 +1,82 @@
+//! `tally export RUN`: prints a history in Jepsen's format, for other checkers.
+
+use clap::Args;
+use tally_consistency::jepsen::{self, Format};
+use tally_history::{HistoryError, RunReader};
+use tally_output::{Exit, Output};
+
+use crate::global::Global;
+
+/// The flags of `tally export`.
+#[derive(Debug, Args)]
+pub(crate) struct Export {
+    /// The run: `latest`, `kv/latest`, a path, or an id.
+    #[arg(default_value = "latest")]
+    run: String,
+    /// The load, if several have a model.
+    #[arg(long, value_name = "NAME")]
+    load: Option<String>,
+    /// The number of the trial. Default: the first.
+    #[arg(long, value_name = "N")]
+    trial: Option<u32>,
+}
+
+/// Prints EDN, or JSON with `--json`.
+pub(crate) fn run(args: &Export, global: &Global, output: &Output) -> Exit {
+    match export(
+        args,
+        global,
+        if output.is_json() {
+            Format::Json
+        } else {
+            Format::Edn
+        },
+    ) {
+        Ok(text) => {
+            output.raw(&String::from_utf8_lossy(&text));
+            Exit::Pass
+        }
+        Err((exit, message)) => {
+            output.error(&message, None);
+            exit
+        }
+    }
+}
+
+fn export(args: &Export, global: &Global, format: Format) -> Result<Vec<u8>, (Exit, String)> {
+    let unreadable = |error: HistoryError| (Exit::Environment, error.to_string());
+    let run =
+        RunReader::open(&global.runs_dir, &args.run).map_err(|error| (Exit::BadInput, error.to_string()))?;
+    let refusal = |why: &str| (Exit::BadInput, format!("{} {why}", run.id()));
+    let trials = run.trials().map_err(unreadable)?;
+    let trial = trials
+        .iter()
+        .find(|trial| args.trial.is_none_or(|number| trial.number() == number));
+    let trial = trial.ok_or_else(|| refusal(&format!("has no such trial; it has {}", trials.len())))?;
+    let histories =
+        tally_checkers::histories(trial, tally_runner::registry().history.plugins()).map_err(unreadable)?;
+    let mut chosen = histories
+        .iter()
+        .filter(|(name, _)| args.load.as_ref().is_none_or(|load| load == name));
+    let (Some((_, history)), None) = (chosen.next(), chosen.next()) else {
+        let flags: Vec<_> = histories
+            .iter()
+            .map(|(name, _)| format!("`--load {name}`"))
+            .collect();
+        return Err(if flags.is_empty() {
+            refusal("has no load with `model` or `reads`")
+        } else {
+            refusal(&format!("needs {}", flags.join(" or ")))
+        });
+    };
+    let mut nemesis = Vec::new();
+    for fault in trial.faults().map_err(unreadable)?.0 {
+        for (verb, effect) in [("start", fault.effective), ("stop", fault.healed)] {
+            nemesis.extend(effect.map(|effect| (effect.at as i64, format!("{verb}-{}", fault.kind))));
+        }
+    }
+    let mut text = Vec::new();
+    jepsen::write(history, &nemesis, format, &mut text)
+        .map_err(|error| (Exit::Environment, error.to_string()))?;
+    Ok(text)
+}

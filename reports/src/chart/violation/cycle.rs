@@ -1,0 +1,73 @@
+//! Transactions one below the other, each with an arrow to the next, and the last with an arrow back to the first.
+
+use tally_history::Step;
+
+use super::{LINE, Svg, number, wrap};
+use crate::chart::{Chart, Drawing, Panel};
+use crate::error::Error;
+
+/// The left edge of the boxes, and the position of the arrows.
+const LEFT: i32 = 32;
+const ARROW: i32 = 56;
+/// The most lines in a box.
+const MAX_LINES: usize = 12;
+
+pub(super) fn draw(steps: &[Step]) -> Result<Chart, Error> {
+    let panel = Panel::new("", [0, 0], |size| Ok(drawing(steps, size.width as i32)))?;
+    let description = "Each arrow leads to a transaction that must come later: it overwrote a write (ww), read a write (wr), \
+        overwrote what was read (rw), or began after the commit (rt).";
+    Ok(Chart::new(
+        "Dependency cycle",
+        description,
+        vec![panel],
+        Vec::new(),
+    ))
+}
+
+fn drawing(steps: &[Step], width: i32) -> Drawing {
+    let (mut svg, mut y, inner) = (Svg::default(), 4, (width - LEFT - 4).min(420));
+    for (at, step) in steps.iter().enumerate() {
+        let Some((model, dependency)) = step
+            .model
+            .as_ref()
+            .and_then(|model| Some((model, model.dependency.as_ref()?)))
+        else {
+            continue;
+        };
+        let mut lines: Vec<_> = model
+            .summary
+            .split("; ")
+            .flat_map(|line| wrap(line, inner - 24))
+            .collect();
+        if lines.len() > MAX_LINES {
+            lines.splice(MAX_LINES - 1.., ["…".to_owned()]);
+        }
+        let height = LINE * (lines.len() as i32 + 1) + 12;
+        svg.rect("v-box", LEFT, y, inner, height);
+        let client = model.client.map(|client| format!(", client {client}"));
+        svg.text(
+            "v-name",
+            LEFT + 12,
+            y + LINE + 1,
+            &(number(step) + &client.unwrap_or_default()),
+        );
+        for (line, row) in lines.iter().zip(2..) {
+            svg.text("v-text", LEFT + 12, y + LINE * row + 1, line);
+        }
+        y += height;
+        let reason = wrap(&dependency.reason, width - ARROW - 44);
+        svg.text("v-name", ARROW + 12, y + 26, &dependency.kind);
+        for (line, row) in reason.iter().zip(0..) {
+            svg.text("f-t", ARROW + 40, y + 26 + LINE * row, line);
+        }
+        let length = LINE * reason.len() as i32 + 28;
+        let end = if at + 1 < steps.len() {
+            "m-5 -8l5 8l5 -8".to_owned()
+        } else {
+            format!("H8V24H{LEFT}m-8 -5l8 5l-8 5")
+        };
+        svg.path("v-arrow", &format!("M{ARROW} {y}v{length}{end}"));
+        y += length;
+    }
+    svg.finish(width, y + 4)
+}

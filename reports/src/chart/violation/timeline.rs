@@ -1,0 +1,195 @@
+//! Operations as bars in the lanes of their clients, in front of the faults.
+//!
+//! Operations take milliseconds and may be minutes apart, so events are evenly spaced in their order.
+
+use tally_history::{FaultRecord, Step};
+
+use super::{CHAR, Clock, LINE, Svg, number, wrap};
+use crate::chart::faults::Band;
+use crate::chart::{Chart, Drawing, LegendEntry, Panel, Style};
+use crate::error::Error;
+use crate::run_report::Violation;
+
+/// The most faults that are drawn.
+const MAX_FAULTS: usize = 8;
+/// Room above the lanes for the numbers of faults.
+const TOP: i32 = 18;
+
+struct Fault<'a> {
+    band: Band,
+    name: &'a str,
+    from: u64,
+    to: u64,
+}
+
+struct Layout<'a> {
+    /// Lanes in the order of their first operations.
+    lanes: Vec<Vec<&'a Step>>,
+    blamed: Option<&'a Step>,
+    faults: Vec<Fault<'a>>,
+    /// All times, sorted.
+    events: Vec<u64>,
+    clock: Clock,
+}
+
+fn client(step: &Step) -> Option<u64> {
+    step.model.as_ref()?.client
+}
+
+pub(super) fn draw(violation: &Violation, faults: &[FaultRecord], clock: Clock) -> Result<Chart, Error> {
+    let (steps, mut lanes) = (&violation.evidence, Vec::<Vec<&Step>>::new());
+    for step in steps {
+        match lanes
+            .iter_mut()
+            .find(|lane| client(step).is_some() && client(lane[0]) == client(step))
+        {
+            Some(lane) => lane.push(step),
+            None => lanes.push(vec![step]),
+        }
+    }
+    let mut events: Vec<u64> = steps
+        .iter()
+        .flat_map(|step| [step.sent, step.done])
+        .flatten()
+        .collect();
+    let (first, last) = (events.iter().copied().min(), events.iter().copied().max());
+    let faults = faults.iter().enumerate().filter_map(|(index, fault)| {
+        let from = fault.effective.as_ref()?.at;
+        let to = fault
+            .healed
+            .as_ref()
+            .map_or(u64::MAX, |healed| healed.at.max(from));
+        (from <= last? && first? <= to).then(|| Fault {
+            band: Band::of(index, fault, 0.0),
+            name: &fault.name,
+            from,
+            to,
+        })
+    });
+    let faults: Vec<_> = faults.take(MAX_FAULTS).collect();
+    events.extend(
+        faults
+            .iter()
+            .flat_map(|fault| [fault.from, fault.to])
+            .filter(|at| *at < u64::MAX),
+    );
+    events.sort_unstable();
+    events.dedup();
+    let mut legend = vec![
+        LegendEntry::filled(Style::Series(0), "area", "operation, from request to response"),
+        LegendEntry::filled(Style::Series(1), "area", "✗ its result is impossible"),
+    ];
+    legend.extend(faults.iter().map(|fault| {
+        LegendEntry::filled(
+            fault.band.style(),
+            "area",
+            &format!("{} {}", fault.band.label, fault.name),
+        )
+    }));
+    let blamed = steps.iter().rfind(|step| Some(step.op) == violation.request);
+    let layout = Layout {
+        lanes,
+        blamed,
+        faults,
+        events,
+        clock,
+    };
+    let panel = Panel::new("", [0, 0], |size| Ok(layout.draw(size.width as i32)))?;
+    Ok(Chart::new(
+        "Timeline",
+        "Events are in the order of time, but not to scale.",
+        vec![panel],
+        legend,
+    ))
+}
+
+impl Layout<'_> {
+    fn label(&self, step: &Step) -> String {
+        let mark = if self.blamed == Some(step) { "✗ " } else { "" };
+        match (&step.model, &step.key) {
+            (Some(model), _) => {
+                let node = model.node.as_ref().map(|node| format!(" (on {node})"));
+                format!(
+                    "{mark}{} {}{}",
+                    number(step),
+                    model.summary,
+                    node.unwrap_or_default()
+                )
+            }
+            (None, Some(_)) => format!(
+                "{mark}{}: {}",
+                step.name(),
+                step.value.as_deref().unwrap_or("nothing")
+            ),
+            (None, None) => format!("{mark}{}: {:.40}", step.name(), step.transcript.response),
+        }
+    }
+
+    fn draw(&self, width: i32) -> Drawing {
+        let left = if self.lanes.iter().any(|lane| client(lane[0]).is_some()) {
+            76
+        } else {
+            4
+        };
+        let x = |at: u64| {
+            let place = self.events.partition_point(|event| *event < at) as i32;
+            (left + (width - left) * (2 * place + 1) / (2 * self.events.len().max(1) as i32)).min(width - 4)
+        };
+        let (mut front, mut y) = (Svg::default(), TOP);
+        for lane in &self.lanes {
+            front.path("s-g", &format!("M0 {y}H{width}"));
+            if let Some(client) = client(lane[0]) {
+                front.text("f-t", 0, y + LINE, &format!("client {client}"));
+            }
+            for step in lane {
+                let (from, to) = (
+                    x(step.sent.or(step.done).unwrap_or(0)),
+                    x(step.done.unwrap_or(u64::MAX)),
+                );
+                let lines = wrap(&self.label(step), width - left - 4);
+                let longest = lines
+                    .iter()
+                    .map(|line| line.chars().count() as i32)
+                    .max()
+                    .unwrap_or(0);
+                for line in lines.iter().take(6) {
+                    y += LINE;
+                    front.text("v-text", from.min(width - 4 - longest * CHAR), y, line);
+                }
+                let style = Style::Series((self.blamed == Some(step)).into());
+                front.rect(&style.class("f"), from, y + 6, (to - from).max(4), 10);
+                y += 24;
+            }
+        }
+        let mut svg = Svg::default();
+        let mut free = 0;
+        for fault in &self.faults {
+            let from = x(fault.from);
+            svg.rect(
+                &fault.band.style().class("f"),
+                from,
+                TOP,
+                (x(fault.to) - from).max(4),
+                y - TOP,
+            );
+            svg.path("s-edge", &format!("M{from} {TOP}V{y}"));
+            let length = (fault.band.label.len() as i32 + 1) * CHAR;
+            free = from.max(free).min(width - length) + length;
+            svg.text("f-t", free - length, TOP - 5, &fault.band.label);
+        }
+        svg.path("s-a", &format!("M0 {y}H{width}"));
+        free = 0;
+        for at in &self.events {
+            svg.path("s-g", &format!("M{} {TOP}V{y}", x(*at)));
+            let label = self.clock.show(*at);
+            let half = label.len() as i32 * CHAR / 2;
+            if x(*at) - half >= free && x(*at) + half <= width {
+                svg.path("s-a", &format!("M{} {y}v4", x(*at)));
+                svg.text("f-t v-middle", x(*at), y + LINE, &label);
+                free = x(*at) + half + CHAR;
+            }
+        }
+        svg.0 += &front.0;
+        svg.finish(width, y + LINE + 6)
+    }
+}
