@@ -104,6 +104,7 @@ pub fn run(args: &Doctor, extra: &dyn Fn() -> Vec<Finding>, global: &Global, out
         realtime(),
         disk(&global.runs_dir),
         fuse(),
+        namespaces(),
         cluster_tools(),
     ];
     findings.extend(extra());
@@ -261,6 +262,20 @@ fn disk(runs: &Path) -> Finding {
         },
         needed_for: "run directories",
         fix: "remove old runs, or use --runs-dir on another disk",
+    }
+}
+
+fn namespaces() -> Finding {
+    let (state, found) = match tally_programs::Namespace::create() {
+        Ok(_) => (State::Ok, "used for links between nodes".to_owned()),
+        Err(error) => (State::Limited, format!("only the proxy: {error}")),
+    };
+    Finding {
+        check: "network namespaces",
+        state,
+        found,
+        needed_for: "network faults within a cluster, and on fixed ports",
+        fix: tally_programs::NAMESPACES_NEED,
     }
 }
 

@@ -2,10 +2,10 @@
 
 use tally_core::{Capability, KindInfo, Pick, Selector};
 
-use crate::diagnose::{Diagnostics, one_of};
-use crate::keys;
+use crate::diagnose::Diagnostics;
 use crate::keys::{Field, FromValue, Kind, Reader};
-use crate::service::{Service, Workload};
+use crate::service::{Service, Workload, unknown_name};
+use crate::{Fault, Node, keys};
 
 /// A kind of target, as far as the `[[fault]]` tables of a file are concerned.
 pub trait FaultTarget {
@@ -29,10 +29,22 @@ pub trait FaultTarget {
 
     /// Describes the victims of a selector for `tally explain`.
     fn describe(&self, selector: &Selector) -> String {
+        if let Some(role) = &selector.node_role {
+            return format!(
+                "{} of {}, by the role {role}",
+                selector.pick.name(),
+                selector.name()
+            );
+        }
         match selector.among.len() {
             0 | 1 => selector.name().to_owned(),
             _ => format!("{} of {}", selector.pick.name(), selector.name()),
         }
+    }
+
+    /// Whether two faults may be active at once although they can hit the same victim.
+    fn may_overlap(&self, _one: &Fault, _other: &Fault) -> bool {
+        false
     }
 
     /// If two selectors can hit the same victim: what the first hits, and the key that would keep them apart.
@@ -51,8 +63,10 @@ keys! {
     /// The keys that select victims.
     #[derive(Debug)]
     pub struct SelectorKeys in "[[fault]]" {
-        /// The program of your service that is hit, or a list of which `pick` says how many. Default: the one that receives the load.
+        /// The program or node that is hit. Of a cluster or a list, `pick` says how many. Default: the one that receives the load.
         program: Vec<String> = Kind::Names;
+        /// Hits a node that has this role when the fault fires: one of the `roles` of its `[[program]]`.
+        role: Option<Node> = Kind::Name;
         /// The labels of the pods of a workload on Kubernetes that can be hit: `app=checkout`. Default: any of its pods.
         selector: Option<String>;
         /// How many victims are hit.
@@ -114,9 +128,29 @@ impl FaultTarget for Service {
         ]
     }
 
+    fn may_overlap(&self, one: &Fault, other: &Fault) -> bool {
+        let stops_it = |fault: &Fault| {
+            matches!(
+                fault.kind.info().needs,
+                Capability::Processes | Capability::Memory
+            ) || fault.kind.name() == "power-loss"
+        };
+        let is_of_disk = |fault: &Fault| fault.kind.info().needs == Capability::Disk;
+        let has_choice = |fault: &Fault| fault.selector.among.len() > 1 && fault.selector.pick != Pick::All;
+        let roles = one
+            .selector
+            .node_role
+            .as_ref()
+            .zip(other.selector.node_role.as_ref());
+        // A process is stopped in one way at a time, and a disk fails in one.
+        let compete = stops_it(one) && stops_it(other) && !has_choice(one) && !has_choice(other)
+            || is_of_disk(one) && is_of_disk(other);
+        roles.is_some_and(|(one, other)| one != other) || one.kind.name() != other.kind.name() && !compete
+    }
+
     fn selector_keys(&self) -> (&'static [&'static str], &'static str) {
         (
-            &["program", "pick"],
+            &["program", "role", "pick"],
             "name one of the programs with `program`, or remove it",
         )
     }
@@ -128,39 +162,48 @@ impl FaultTarget for Service {
         table: &Reader,
         diagnostics: &mut Diagnostics,
     ) -> Option<Selector> {
-        let mut known: Vec<&str> = self
-            .programs
-            .iter()
-            .map(|program| program.name.as_str())
-            .collect();
+        let mut known = self.program_names();
         // Network faults also work for a `url`, although Tally did not start that service.
         let network = [
             Capability::Traffic,
             Capability::Partition,
             Capability::Connections,
         ];
-        if kind.is_some_and(|kind| network.contains(&kind.needs)) && !known.contains(&self.asked()) {
-            known.push(self.asked());
-        }
-        let mut among = Vec::new();
-        if !table.has("program") {
-            among.push(known.last().map_or(self.asked(), |last| last).to_owned());
-        }
-        for name in keys.program {
-            if !known.contains(&name.as_str()) {
-                table
-                    .invalid(
-                        "program",
-                        "F0507",
-                        format!("no program is named `{name}`"),
-                        diagnostics,
-                    )
-                    .label("refers to nothing")
-                    .help(one_of(&name, known));
-                return Some(Selector::among(Vec::new(), keys.pick));
+        let loaded = self
+            .topology
+            .program
+            .as_deref()
+            .filter(|name| known.contains(name));
+        let mut default = loaded
+            .or(self.programs.last().map(|node| node.group()))
+            .unwrap_or(self.asked());
+        if kind.is_some_and(|kind| network.contains(&kind.needs)) {
+            if !known.contains(&self.asked()) {
+                default = self.asked();
+                known.push(default);
             }
-            if !among.contains(&name) {
-                among.push(name);
+            known.extend(self.topology.dependencies.0.iter().map(|port| port.name.as_str()));
+        }
+        if let Some(name) = keys.program.iter().find(|name| !known.contains(&name.as_str())) {
+            unknown_name(table, "program", ("program", name), &known, diagnostics);
+            return Some(Selector::among(Vec::new(), keys.pick));
+        }
+        let names = if table.has("program") {
+            keys.program
+        } else {
+            vec![default.to_owned()]
+        };
+        let mut among = Vec::new();
+        for name in &names {
+            let nodes = self.nodes_of(name);
+            for name in nodes
+                .iter()
+                .map(|node| &node.name)
+                .chain(nodes.is_empty().then_some(name))
+            {
+                if !among.contains(name) {
+                    among.push(name.clone());
+                }
             }
         }
         if !among.is_empty() && keys.pick.of(among.len()) == 0 {
@@ -174,7 +217,33 @@ impl FaultTarget for Service {
                 .label("nobody to hit")
                 .help("name three or more: `program = [\"a\", \"b\", \"c\"]`");
         }
-        Some(Selector::among(among, keys.pick))
+        let node_role = keys.role.and_then(|role| {
+            let field = Field {
+                parent: table,
+                name: "role",
+                kind: Kind::Name,
+                node: &role,
+            };
+            String::from_value(&field, diagnostics)
+        });
+        let roles = among
+            .iter()
+            .flat_map(|name| self.nodes_of(name))
+            .flat_map(|node| &node.roles);
+        let mut roles: Vec<&str> = roles.map(|(name, _)| name.as_str()).collect();
+        roles.sort_unstable();
+        roles.dedup();
+        if let Some(role) = node_role.as_deref().filter(|role| !roles.contains(role)) {
+            unknown_name(table, "role", ("role", role), &roles, diagnostics);
+        }
+        let mut selector = Selector {
+            node_role,
+            ..Selector::among(among, keys.pick)
+        };
+        if let [cluster] = &names[..] {
+            selector.program = Some(cluster.clone());
+        }
+        Some(selector)
     }
 }
 

@@ -59,6 +59,9 @@ pub use service::{
     COPIES, CommandLine, Connection, Data, LOAD, Managed, NEEDS_TARGET, Program, Proto, ReadBack, Register,
     RequestSpec, RowOrder, Runtime, Service, ServiceCheck, Url, Workload, WorkloadKind, WorkloadName,
 };
+pub use service::{
+    ConfigFile, Link, LinkMode, NodeAction, NodeCall, Port, Ports, SetupNodes, Topology, unknown_name,
+};
 pub use share::Share;
 pub use tally_history::{Function, Metric};
 pub use units::{duration as parse_duration, format_duration};

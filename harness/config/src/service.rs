@@ -2,6 +2,7 @@
 
 mod check;
 pub(crate) mod client;
+mod program;
 mod request;
 mod route;
 mod runtime;
@@ -15,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tally_request::{Name, Request, Template};
+use tally_request::{Request, Template};
 use tally_workloads::Fingerprint;
 
 use crate::keys;
@@ -23,11 +24,13 @@ use crate::keys::{HOUR, Kind, defaults};
 
 pub(crate) use check::{CheckKeys, read_checks};
 pub use check::{ReadBack, ServiceCheck};
+pub(crate) use program::ProgramKeys;
+pub use program::{ConfigFile, NodeAction, NodeCall, Port, Ports, Program, SetupNodes, unknown_name};
 pub(crate) use request::RequestKeys;
 pub use request::{CommandLine, Data, Register, RequestSpec, RowOrder};
-pub use route::LOAD;
+pub use route::{LOAD, Link, LinkMode, Topology};
 pub use runtime::{Managed, Runtime};
-pub(crate) use target::{ProgramKeys, TargetKeys, read_target};
+pub(crate) use target::{TargetKeys, read_target};
 pub use url::Url;
 pub(crate) use url::scheme_of;
 pub use workload::{Workload, WorkloadKind, WorkloadName};
@@ -54,6 +57,9 @@ pub struct Service {
     /// The programs that Tally starts in this order, and stops after the trial.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub programs: Vec<Program>,
+    /// Which of them receive the load, and how they reach each other.
+    #[serde(default, skip_serializing_if = "Topology::is_default")]
+    pub topology: Topology,
     /// The readiness probe, repeated until it gets a status below 400.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready: Option<Request>,
@@ -83,29 +89,6 @@ pub struct Service {
     /// Hosts other than this machine that may receive load.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<String>,
-}
-
-/// A program under test, or one that it depends on.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Program {
-    /// The name by which faults refer to it.
-    pub name: String,
-    /// The program and its arguments.
-    pub command: Vec<Template>,
-    /// Environment variables, in addition to Tally's own.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub environment: Vec<(String, Template)>,
-    /// The working directory; that of the experiment file if there is none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub folder: Option<PathBuf>,
-}
-
-impl Program {
-    /// All its templates: the command, and the values of its environment.
-    pub fn words(&self) -> impl Iterator<Item = &Template> {
-        let environment = self.environment.iter().map(|(_, value)| value);
-        self.command.iter().chain(environment)
-    }
 }
 
 keys! {
@@ -215,17 +198,10 @@ impl Service {
 
     /// The names in `{{ port.NAME }}` that belong to no program; each gets a free port of its own.
     pub fn spare_ports(&self) -> BTreeSet<&str> {
-        let names = self
-            .programs
-            .iter()
-            .flat_map(Program::words)
-            .flat_map(Template::names);
-        let ports = names.filter_map(|name| match name {
-            Name::Port(name) => name.as_deref(),
-            _ => None,
-        });
-        ports
-            .filter(|name| self.programs.iter().all(|program| program.name != *name))
+        let owned = self.ports();
+        let references = self.programs.iter().flat_map(Program::port_references);
+        references
+            .filter(|key| owned.iter().all(|(_, port)| port.key != *key))
             .collect()
     }
 

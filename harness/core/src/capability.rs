@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::fault::{Fault, FaultError};
 use crate::injection::Injection;
 use crate::primitive::{CommandFault, DiskFault, NetworkFault, PodFault, Primitive, ProcessFault};
+use crate::roles::RoleSource;
 use crate::selector::Selector;
 
 /// What a kind of fault needs. An experiment may use the kinds whose capability its target has.
@@ -62,6 +63,8 @@ pub struct Capabilities<'a> {
     pub commands: Option<Arc<dyn Injector<CommandFault> + 'a>>,
     /// The faults of the plug-in that the deployment belongs to, which it downcasts.
     pub plugin: Option<Arc<dyn Injector<dyn Any> + 'a>>,
+    /// The roles of its nodes.
+    pub nodes: Option<Arc<dyn RoleSource + 'a>>,
     /// Whether the deployment shares this host's CPUs.
     pub host: bool,
     /// What the fault log calls the victims of a selector that a plug-in resolves.

@@ -10,6 +10,7 @@ mod fault;
 mod injection;
 mod kind;
 mod primitive;
+mod roles;
 mod schedule;
 mod selector;
 
@@ -18,8 +19,10 @@ pub use context::{Context, Silent};
 pub use fault::{Fault, FaultError};
 pub use injection::{Injection, sleep_until};
 pub use kind::{FaultAction, FaultKind, KindInfo};
+pub use primitive::links::LinkFilter;
 pub use primitive::{
     CommandFault, Direction, DiskFault, NetworkFailure, NetworkFault, PodFault, Primitive, ProcessFault,
 };
+pub use roles::RoleSource;
 pub use schedule::{FaultSpec, Phase, run_faults};
 pub use selector::{Pick, Selector};

@@ -1,9 +1,13 @@
 //! The arguments of the capabilities: the basic faults that a target can be asked to inject.
 
+pub(crate) mod links;
+
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tally_request::Template;
+
+use self::links::LinkFilter;
 
 /// A basic fault. A target prepares for those of a plan before it starts: with proxies, FUSE disks or permissions.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,6 +47,9 @@ pub struct NetworkFault {
     /// Only connections that this program opens.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
+    /// Which links are affected.
+    #[serde(default, skip_serializing_if = "LinkFilter::is_none")]
+    pub links: LinkFilter,
 }
 
 /// What a network fault does to traffic.
@@ -104,24 +111,8 @@ impl NetworkFault {
         failure: NetworkFailure::Partition,
         direction: Direction::Both,
         from: None,
+        links: LinkFilter::NONE,
     };
-
-    /// Whether the fault affects connections from the client `from` to the server `to`.
-    pub fn affects(&self, from: &str, to: &str, is_victim: impl Fn(&str) -> bool) -> bool {
-        let is_chosen = |name: &str| self.from.as_ref().is_none_or(|from| from == name);
-        match self.failure {
-            // Programs on the same side of a partition can still reach each other.
-            NetworkFailure::Partition => {
-                is_victim(from) != is_victim(to) && (is_chosen(from) || is_chosen(to))
-            }
-            _ => is_victim(to) && is_chosen(from),
-        }
-    }
-
-    /// Whether the fault can affect connections from `from` to `to` if some of `among` are victims.
-    pub fn may_affect(&self, from: &str, to: &str, among: &[String]) -> bool {
-        among.iter().any(|one| self.affects(from, to, |name| name == one))
-    }
 }
 
 /// A fault of the victims' disk.

@@ -12,6 +12,7 @@ use crate::context::Context;
 use crate::fault::FaultError;
 use crate::injection::{Injection, sleep_until};
 use crate::kind::FaultKind;
+use crate::roles;
 use crate::selector::Selector;
 
 /// A phase of a trial.
@@ -135,7 +136,16 @@ fn run_one(
     allowed: Result<(), FaultError>,
     others: Rendezvous,
 ) -> FaultRecord {
-    let injection = spec.injection(cx);
+    let nodes = on
+        .nodes
+        .as_ref()
+        .map_or_else(Vec::new, |nodes| nodes.roles(&spec.selector));
+    let victims = roles::resolve(&spec.selector, &nodes, spec.seed);
+    let mut injection = spec.injection(cx);
+    let allowed = allowed.and_then(|()| {
+        injection.selector = victims.as_ref().map_err(Clone::clone)?;
+        Ok(())
+    });
     let mut record = match allowed.and_then(|()| spec.kind.build(on, injection)) {
         Ok(mut fault) => injection.run_after(&mut *fault, || drop(others)),
         Err(FaultError(why)) => FaultRecord {
@@ -143,6 +153,7 @@ fn run_one(
             ..injection.record()
         },
     };
+    roles::annotate(&mut record, &spec.selector, &nodes);
     if let Some(role) = on.role {
         record.role = role(&spec.selector);
     }

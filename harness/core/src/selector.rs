@@ -51,6 +51,9 @@ pub struct Selector {
     /// The candidates: programs of a service, or the labels of a workload's pods (its name for any of them).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub among: Vec<String>,
+    /// The role that victims have when the fault fires.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node_role: Option<String>,
     /// The fields by which a plug-in selects victims.
     #[serde(flatten)]
     pub plugin: Map<String, Value>,
@@ -65,6 +68,7 @@ impl Selector {
             pick,
             program: (!among.is_empty()).then(|| among.join(", ")),
             among,
+            node_role: None,
             plugin: stored
                 .map(|(key, value)| (key.to_owned(), value))
                 .into_iter()

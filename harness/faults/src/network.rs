@@ -1,12 +1,16 @@
 //! Network faults.
 
+mod links;
+
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tally_config::{
-    Diagnostics, FaultFamily, FaultTable, HOUR, Key, Kind, Service, Word, format_duration, keys, one_of,
+    Diagnostics, FaultFamily, FaultTable, HOUR, Key, Kind, LOAD, Word, format_duration, keys,
 };
-use tally_core::{Capability, Direction, FaultAction, KindInfo, NetworkFailure, NetworkFault, Primitive};
+use tally_core::{
+    Capability, Direction, FaultAction, KindInfo, LinkFilter, NetworkFailure, NetworkFault, Primitive,
+};
 
 const SLOW: KindInfo = KindInfo::new(
     "slow",
@@ -53,11 +57,25 @@ const DIRECTIONS: Kind = Kind::Choice {
     instead: &[],
 };
 
+const TOPOLOGIES: Kind = Kind::choice(&[
+    ("isolate", "Those between the victims and everybody else."),
+    (
+        "bridge",
+        "Those between two halves of the cluster. The victim is the bridge: it still reaches both.",
+    ),
+]);
+
 keys! {
     struct Keys in "[[fault]]" {
-        /// Only connections that this program opens. Default: all, including those of the load.
-        from: Option<String> = Kind::Name;
-        /// slow, blackhole: which traffic is affected.
+        /// Only the victim's links with these programs or nodes. `clients` is the load, and `peers` every program. Default: all.
+        from: Vec<String> = Kind::Names;
+        /// Only connections to ports with these names. Default: all.
+        ports: Vec<String> = Kind::Names;
+        /// Which links of a cluster are affected.
+        topology: &'static str = TOPOLOGIES, default "isolate";
+        /// Affects the links between sets of nodes, instead of those of a victim: `[["db-0", "clients"], ["db-1", "db-2"]]`.
+        sets: Option<links::Sets>;
+        /// slow, blackhole, and partition of a service: which traffic is affected.
         direction: &'static str = DIRECTIONS, default "both", alias "way";
         /// slow: how much longer a round trip takes.
         delay: Option<Duration> = Kind::duration(1, HOUR);
@@ -119,7 +137,7 @@ impl FaultFamily for Network {
         if fault.kind != SLOW {
             fault.refuse(OF_SLOW, "it belongs to `kind = \"slow\"`: remove it", diagnostics);
         }
-        if fault.kind.needs != Capability::Traffic {
+        if fault.kind.needs != Capability::Traffic && (fault.kind != PARTITION || fault.service.is_none()) {
             fault.refuse(
                 &["direction"],
                 "it belongs to `slow` and `blackhole`: remove it",
@@ -131,13 +149,20 @@ impl FaultFamily for Network {
             "downstream" => Direction::Downstream,
             _ => Direction::Both,
         };
-        let network = NetworkFault {
+        let mut network = NetworkFault {
             failure,
             direction,
-            from: keys.from,
+            from: None,
+            links: LinkFilter::NONE,
         };
         if let Some(service) = fault.service {
-            check_routes(&network, service, fault, diagnostics);
+            links::read(&mut network, &keys, service, fault, diagnostics);
+        } else {
+            fault.refuse(
+                &["ports", "topology", "sets"],
+                "it applies to programs that Tally starts: remove it",
+                diagnostics,
+            );
         }
         Some(Self(network))
     }
@@ -173,49 +198,6 @@ fn slow(keys: &Keys, fault: &FaultTable<'_>, diagnostics: &mut Diagnostics) -> O
         duplicate: per_million(keys.duplicate),
         reorder: per_million(keys.reorder),
     })
-}
-
-/// Refuses a fault that would affect no connection of a service.
-fn check_routes(
-    network: &NetworkFault,
-    service: &Service,
-    fault: &FaultTable<'_>,
-    diagnostics: &mut Diagnostics,
-) {
-    let candidates = fault.candidates();
-    let Some(to) = candidates.first() else { return };
-    let names: Vec<&str> = service
-        .programs
-        .iter()
-        .map(|program| program.name.as_str())
-        .collect();
-    if let Some(from) = network.from.as_deref().filter(|from| !names.contains(from)) {
-        fault
-            .invalid(
-                "from",
-                "F0507",
-                format!("no program is named `{from}`"),
-                diagnostics,
-            )
-            .label("refers to nothing")
-            .help(one_of(from, names));
-    } else if !service
-        .routes()
-        .iter()
-        .any(|(from, to)| network.may_affect(from, to, candidates))
-    {
-        fault
-            .invalid(
-                "program",
-                "F0701",
-                format!("no such connection to `{to}` passes through Tally"),
-                diagnostics,
-            )
-            .label("it would have no effect")
-            .help(format!(
-                "have the program that connects to it find it by `{{{{ port.{to} }}}}` in its command"
-            ));
-    }
 }
 
 impl FaultAction for Network {
@@ -270,6 +252,30 @@ impl FaultAction for Network {
             Direction::Downstream => parts.push("only downstream".to_owned()),
         }
         parts.extend(self.0.from.as_ref().map(|from| format!("only from {from}")));
+        let links = &self.0.links;
+        let list = |names: &Vec<String>| {
+            let names = names.iter().map(|name| {
+                if name == LOAD {
+                    tally_history::CLIENTS
+                } else {
+                    name
+                }
+            });
+            names.collect::<Vec<_>>().join(" ")
+        };
+        let sets: Vec<String> = links.sets.iter().map(list).collect();
+        let filters = [
+            ("only with", list(&links.peers)),
+            ("only the ports", list(&links.ports)),
+            ("as the bridge of", list(&links.bridged)),
+            ("between", sets.join(" | ")),
+        ];
+        parts.extend(
+            filters
+                .iter()
+                .filter(|(_, names)| !names.is_empty())
+                .map(|(what, names)| format!("{what} {names}")),
+        );
         parts.join(", ")
     }
 }

@@ -59,7 +59,7 @@ mod throttle {
             Some(Primitive::Network(NetworkFault {
                 failure,
                 direction: Direction::Both,
-                from: None,
+                ..NetworkFault::PARTITION
             }))
         }
 

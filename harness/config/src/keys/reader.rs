@@ -146,6 +146,16 @@ impl Reader {
         reader
     }
 
+    /// A copy with the entries that `keep` accepts, as it has changed them.
+    pub(crate) fn map_entries(&self, keep: impl FnMut(&mut Entry) -> bool) -> Self {
+        let mut entries = self.entries.to_vec();
+        entries.retain_mut(keep);
+        Self {
+            entries: entries.into(),
+            ..self.clone()
+        }
+    }
+
     fn missing_keys(&self) -> impl Iterator<Item = &Key> {
         self.keys.iter().filter(|key| key.required && !self.has(key.name))
     }

@@ -28,8 +28,8 @@ keys! {
         trials: u32 = Kind::integer(1, 1_000), default 1;
         /// The service under test.
         target: Option<Table<TargetKeys>>;
-        /// Programs that the service depends on. They are started before it.
-        program: Vec<Table<ProgramKeys>>;
+        /// Programs and clusters that Tally starts, in this order and before the `command` of the target.
+        program: Vec<Reader> = Kind::Tables(ProgramKeys::SECTION);
         /// The requests to send; at least one table.
         load: Vec<Table<LoadKeys>>, required;
         /// Conditions that your service's responses must meet.

@@ -1,44 +1,209 @@
-//! The network routes to a service's programs that Tally can proxy when a fault needs it.
+//! The network of a service: which nodes receive the load, and the links that a fault can affect.
 
-use tally_request::Name;
+use serde::{Deserialize, Serialize};
+use tally_core::NetworkFault;
 
-use super::{Program, Service};
+use super::program::{FIXED_PORTS, Ports, unknown_name};
+use super::{Port, Service};
+use crate::diagnose::Diagnostics;
+use crate::keys::{Kind, Reader};
+use crate::{choices, keys};
 
 /// The name that stands for the load as the source of connections; no program can have it.
 pub const LOAD: &str = "";
 /// The default name of a service.
 const SERVICE: &str = "service";
 
+choices! {
+    /// How Tally gets between programs.
+    #[derive(Serialize, Deserialize)]
+    #[serde(rename_all = "lowercase")]
+    pub enum LinkMode {
+        /// Each node runs in its own network namespace, and Tally relays every TCP connection between them.
+        Namespaces = "namespaces",
+        /// Programs share the host's network. Tally relays the load, and connections that `{{ port.NAME }}` configures.
+        Proxy = "proxy",
+    }
+}
+
+keys! {
+    /// Where the load goes, and how programs reach each other.
+    #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+    pub struct Topology in "[target]" {
+        /// The `[[program]]` whose nodes receive the load. Default: the last one.
+        program: Option<String> = Kind::Name;
+        /// The name of its port that receives the load. Default: the first.
+        port: Option<String> = Kind::Name;
+        /// Servers that already run on this host, by name and port: `{ db = 5432 }`. Network faults can hit your programs'
+        /// connections to them.
+        dependencies: Ports = FIXED_PORTS;
+        /// How network faults reach the connections between programs. Default: namespaces for clusters and fixed ports, otherwise
+        /// the proxy.
+        links: Option<LinkMode>;
+    }
+}
+
+impl Topology {
+    pub(super) fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+/// The connections from the load or a node to one port of another.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Link {
+    /// A node, or [`LOAD`].
+    pub from: String,
+    /// A node or a dependency.
+    pub to: String,
+    /// The port of `to`. Its key is empty for the `url` of the target.
+    pub port: Port,
+    /// Whether `from` can be given a proxy's port instead, so that no namespace is needed.
+    pub can_redirect: bool,
+}
+
+impl Link {
+    /// Whether `fault` can affect it if some of `among` are victims.
+    pub fn may_be_hit(&self, fault: &NetworkFault, among: &[String]) -> bool {
+        fault.links.has_port(&self.port.name) && fault.may_affect(&self.from, &self.to, among)
+    }
+}
+
 impl Service {
-    /// The name of the program that receives the load.
+    /// The name of the first node that receives the load.
     pub fn asked(&self) -> &str {
-        match self.programs.last() {
-            Some(last) if self.url.is_none() => &last.name,
+        match self.targets().first() {
+            Some(first) if self.url.is_none() => &first.name,
             _ => SERVICE,
         }
     }
 
-    /// Every route that Tally can proxy, as (client, server): that of the load, and those of programs that reach another by `{{
-    /// port.NAME }}`.
-    pub fn routes(&self) -> Vec<(&str, &str)> {
-        let mut routes = vec![(LOAD, self.asked())];
-        let known = |port: &str| self.programs.iter().any(|other| other.name == port);
-        for program in &self.programs {
-            for port in ports(program).filter(|port| *port != program.name && known(port)) {
-                if !routes.contains(&(&program.name, port)) {
-                    routes.push((&program.name, port));
-                }
+    /// Every port of a node or a dependency, with the name of its owner.
+    pub fn ports(&self) -> Vec<(&str, Port)> {
+        let mut ports = Vec::new();
+        for node in &self.programs {
+            ports.extend(node.ports.iter().map(|port| (node.name.as_str(), port.clone())));
+            let mut references = self.programs.iter().flat_map(|other| other.port_references());
+            if node.ports.is_empty() && references.any(|key| key == node.name) {
+                ports.push((
+                    &node.name,
+                    Port {
+                        key: node.name.clone(),
+                        ..Port::default()
+                    },
+                ));
             }
         }
-        routes
+        ports.extend(
+            self.topology
+                .dependencies
+                .0
+                .iter()
+                .map(|port| (port.name.as_str(), port.clone())),
+        );
+        ports.dedup();
+        ports
     }
-}
 
-/// The names of the ports in a program's command and environment.
-fn ports(program: &Program) -> impl Iterator<Item = &str> {
-    let names = program.words().flat_map(tally_request::Template::names);
-    names.filter_map(|name| match name {
-        Name::Port(Some(port)) => Some(port.as_str()),
-        _ => None,
-    })
+    /// Every link that Tally may relay.
+    pub fn links(&self) -> Vec<Link> {
+        let (ports, targets) = (self.ports(), self.targets());
+        let link = |from: &str, to: &str, port: &Port, can_redirect| Link {
+            from: from.to_owned(),
+            to: to.to_owned(),
+            port: port.clone(),
+            can_redirect,
+        };
+        let mut links = Vec::new();
+        for (to, port) in ports.iter().filter(|(to, _)| !self.nodes_of(to).is_empty()) {
+            let is_loaded = targets
+                .iter()
+                .any(|node| node.port_key(self.topology.port.as_deref()) == port.key);
+            links.push(link(LOAD, to, port, is_loaded && self.url.is_none()));
+        }
+        if !links.iter().any(|link| link.can_redirect) {
+            links.insert(0, link(LOAD, self.asked(), &Port::default(), true));
+        }
+        for from in &self.programs {
+            let (peers, references) = (
+                self.nodes_of(from.group()),
+                from.port_references().collect::<Vec<_>>(),
+            );
+            for (to, port) in ports.iter().filter(|(to, _)| *to != from.name) {
+                // The nodes of a cluster compare and exchange addresses, so all of them must know the same ones.
+                let is_peer = peers.iter().any(|peer| peer.name == *to);
+                links.push(link(
+                    &from.name,
+                    to,
+                    port,
+                    !is_peer && references.contains(&port.key.as_str()),
+                ));
+            }
+        }
+        let has_fixed_port = ports.iter().any(|(_, port)| port.fixed.is_some());
+        if !self.has_cluster() && !has_fixed_port && self.topology.links != Some(LinkMode::Namespaces) {
+            links.retain(|link| link.can_redirect);
+        }
+        links
+    }
+
+    /// A link of `fault` that would bypass a proxy, so that the fault needs network namespaces.
+    pub fn link_beyond_proxy(&self, fault: &NetworkFault, among: &[String]) -> Option<Link> {
+        let hit = self
+            .links()
+            .into_iter()
+            .filter(|link| link.may_be_hit(fault, among));
+        let (proxied, direct): (Vec<Link>, Vec<Link>) = hit.partition(|link| link.can_redirect);
+        let is_member = |name: &str| self.nodes_of(name).iter().any(|node| node.cluster.is_some());
+        let is_used = |link: &Link| {
+            link.from != LOAD && (link.port.fixed.is_some() || is_member(&link.from) && is_member(&link.to))
+        };
+        let used = direct.iter().find(|link| is_used(link));
+        used.or(direct.first().filter(|_| proxied.is_empty())).cloned()
+    }
+
+    /// Reports the keys of [`Topology`] that refer to nothing or have no effect.
+    pub(super) fn check_topology(&self, table: &Reader, diagnostics: &mut Diagnostics) {
+        for other in ["url", "command", "workload"]
+            .into_iter()
+            .filter(|key| table.has(key))
+            .take(1)
+        {
+            let help = format!("`{other}` already says where the load goes: remove one of them");
+            table.refuse(&["program", "port"], &help, diagnostics);
+        }
+        if self.programs.is_empty() {
+            table.refuse(
+                &["dependencies", "links"],
+                "it applies to programs that Tally starts: add `command`",
+                diagnostics,
+            );
+        }
+        let names = self.program_names();
+        for twice in self
+            .topology
+            .dependencies
+            .0
+            .iter()
+            .filter(|port| names.contains(&port.name.as_str()))
+        {
+            diagnostics.same_name(
+                &table.place_of("dependencies"),
+                "program or dependency",
+                &twice.name,
+            );
+        }
+        let targets = self.targets();
+        let ports = targets.iter().take(1).flat_map(|node| &node.ports);
+        let ports: Vec<&str> = ports.map(|port| port.name.as_str()).collect();
+        match (&self.topology.program, &self.topology.port) {
+            (Some(program), _) if targets.is_empty() => {
+                unknown_name(table, "program", ("program", program), &names, diagnostics)
+            }
+            (_, Some(port)) if !ports.contains(&port.as_str()) => {
+                unknown_name(table, "port", ("port", port), &ports, diagnostics)
+            }
+            _ => {}
+        }
+    }
 }

@@ -3,12 +3,14 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use tally_request::{Name, Request, Template};
+use tally_request::{Request, Template};
 
 use super::client::{ClientKeys, DRIVER_PORT_VARIABLE};
+use super::program::{ProcessKeys, read_programs};
+use super::route::Topology;
 use super::runtime::{self, RuntimeKeys};
 use super::workload::{self, WorkloadKeys};
-use super::{CommandLine, Connection, Program, Proto, Service, Url};
+use super::{CommandLine, Connection, Proto, Service, Url};
 use crate::diagnose::Diagnostics;
 use crate::document::{Node, Value};
 use crate::keys::{Flat, HOUR, Kind, Reader, Table};
@@ -32,9 +34,11 @@ keys! {
         /// A workload on Kubernetes.
         workload: Flat<WorkloadKeys>;
         /// The program and arguments that Tally starts and stops: `["./orders", "--port", "{{ port }}"]`.
-        command: Option<CommandLine>;
+        _command as "command": Option<CommandLine>;
         /// The environment of `command`.
-        process: Flat<ProcessKeys>;
+        _process: Flat<ProcessKeys>;
+        /// The programs that receive the load, and their links.
+        topology: Flat<Topology>;
         /// The readiness probe, repeated until its status is below 400: `GET /healthz`. Default: any response to `GET /`;
         /// in other protocols a successful `ping` or `SELECT 1`.
         ready: Option<Request>;
@@ -65,34 +69,23 @@ keys! {
         "env" => "use `environment`",
         "cwd" => "use `working_dir`",
     }
-
-    pub(crate) struct ProgramKeys in "[[program]]" {
-        /// The name that faults and `{{ port.NAME }}` use.
-        name: Option<String> = Kind::Name, required;
-        /// The program and its arguments: `["redis-server", "--port", "{{ port.redis }}", "--dir", "{{ folder }}"]`.
-        command: Option<CommandLine>, required;
-        /// The environment of `command`.
-        process: Flat<ProcessKeys>;
-    }
-
-    pub(crate) struct ProcessKeys in "a program" {
-        /// Environment variables for `command`, in addition to Tally's own.
-        environment: Vec<(String, Template)> = Kind::Pairs;
-        /// The working directory of `command`. Default: the directory of the experiment file.
-        working_dir: Option<PathBuf>, alias "folder";
-    }
 }
 
 /// Reads a service without its requests and checks, and returns whether it is a gRPC service.
 pub(crate) fn read_target(
     file: &Reader,
     target: &Table<TargetKeys>,
-    programs: &[Table<ProgramKeys>],
+    programs: &[Reader],
     diagnostics: &mut Diagnostics,
 ) -> (Service, bool) {
     let keys = &target.keys;
     let driver = keys.client.0.embedded_driver(file, target);
-    let mut programs = read_programs(target, keys.command.as_ref().or(driver), programs, diagnostics);
+    let mut programs = read_programs(
+        target,
+        if driver.is_some() { "driver" } else { "command" },
+        programs,
+        diagnostics,
+    );
     if let (Some(_), Some(program), Ok(port)) = (driver, programs.last_mut(), Template::parse("{{ port }}")) {
         program.environment.push((DRIVER_PORT_VARIABLE.to_owned(), port));
     }
@@ -133,6 +126,7 @@ pub(crate) fn read_target(
         workload,
         managed,
         programs,
+        topology: keys.topology.0.clone(),
         ready: keys.ready.clone(),
         ready_timeout: keys.ready_timeout.unwrap_or(wait),
         headers: keys.headers.clone(),
@@ -154,75 +148,8 @@ pub(crate) fn read_target(
         folder: PathBuf::new(),
         hosts: Vec::new(),
     };
+    service.check_topology(target, diagnostics);
     (service, is_grpc)
-}
-
-/// Reads the programs in the order in which they start: the service's own `command` is the last.
-fn read_programs(
-    target: &Table<TargetKeys>,
-    command: Option<&CommandLine>,
-    tables: &[Table<ProgramKeys>],
-    diagnostics: &mut Diagnostics,
-) -> Vec<Program> {
-    let others = tables
-        .iter()
-        .map(|Table { keys, reader }| (reader, keys.name.as_deref(), &keys.command, &keys.process.0));
-    let own = (
-        &target.reader,
-        Some("service"),
-        &command.cloned(),
-        &target.keys.process.0,
-    );
-    let (tables, programs): (Vec<&Reader>, Vec<Program>) = others
-        .chain([own])
-        .filter_map(|(table, name, command, process)| {
-            let program = Program {
-                name: name?.to_owned(),
-                command: command.clone()?.0,
-                environment: process.environment.clone(),
-                folder: process.working_dir.clone(),
-            };
-            Some((table, program))
-        })
-        .unzip();
-    for (table, program) in tables.into_iter().zip(&programs) {
-        check_port_names(table, program, &programs, diagnostics);
-    }
-    programs
-}
-
-/// Reports `{{ port.NAME }}` where NAME is a misspelled program. Any other unknown name gets a spare port.
-fn check_port_names(table: &Reader, program: &Program, all: &[Program], diagnostics: &mut Diagnostics) {
-    let command = program.command.iter().map(|word| ("command", word));
-    let environment = program
-        .environment
-        .iter()
-        .map(|(_, value)| ("environment", value));
-    for (key, template) in command.chain(environment) {
-        for name in template.names() {
-            let Name::Port(Some(name)) = name else { continue };
-            let exists = all.iter().any(|program| program.name == *name);
-            if let Some(meant) = all.iter().find(|program| !exists && is_typo(name, &program.name)) {
-                let help = format!(
-                    "did you mean `port.{}`? For a spare port, choose a more distinct name",
-                    meant.name
-                );
-                let message = format!("no program is named `{}`", name.escape_debug());
-                table
-                    .invalid(key, "F0460", message, diagnostics)
-                    .label("here")
-                    .help(help);
-            }
-        }
-    }
-}
-
-/// Short names (`db` and `lb`) and names that differ only in digits (`redis2` and `redis`) are similar on purpose.
-fn is_typo(written: &str, program: &str) -> bool {
-    let letters = |name: &str| name.replace(|c: char| c.is_ascii_digit(), "");
-    program.len() >= 4
-        && letters(written) != letters(program)
-        && strsim::damerau_levenshtein(&written.to_lowercase(), program) <= 1
 }
 
 /// Whether the file makes gRPC calls. Reports HTTP requests mixed with them, and keys of the other protocol.

@@ -24,7 +24,7 @@ pub(super) fn check(
         schedule(fault, all, measure, table, diagnostics);
         let overlap = all[..index]
             .iter()
-            .filter(|other| !fault.shares_schedule(other))
+            .filter(|other| !fault.shares_schedule(other) && !target.may_overlap(fault, other))
             .find_map(|other| {
                 Some((
                     other,

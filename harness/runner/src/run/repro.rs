@@ -55,8 +55,9 @@ pub(super) fn script(id: &str, plan: &str, experiment: &Experiment, settings: &S
 /// The programs' working directories and the certificate paths, which the file gives relative to its own folder.
 fn places(service: &Service) -> Vec<(String, String)> {
     let here = std::env::current_dir().unwrap_or_default().join(&service.folder);
-    let programs = service.programs.iter().map(|program| {
-        let key = match program.name.as_str() {
+    let groups = service.programs.chunk_by(|one, next| one.group() == next.group());
+    let programs = groups.map(|nodes| &nodes[0]).map(|program| {
+        let key = match program.group() {
             "service" => "target.working_dir".to_owned(),
             name => format!("program.{name}.working_dir"),
         };

@@ -70,6 +70,7 @@ impl Commands {
                 data: None,
                 breakable_disk: false,
                 port: None,
+                sandbox: crate::sandbox::Sandbox::default(),
             };
             program.command_line().map(Some)
         };

@@ -1,10 +1,23 @@
 //! The messages to and from a supervisor, each a line of JSON.
 
 use std::ffi::OsString;
+use std::os::unix::process::CommandExt as _;
+use std::process::Command;
 
 use serde::{Deserialize, Serialize};
 use tally_disk::{DiskFault, Loss};
 use tally_supervisor::CommandLine;
+
+/// This same executable, even if its file has been replaced or removed, and the arguments that make it a supervisor.
+pub(crate) const OWN_COMMAND: [&str; 4] = ["/proc/self/exe", "tally", "serve", "keeper"];
+
+/// The command of a process that reads an [`Assignment`].
+pub(crate) fn helper() -> Command {
+    let [executable, name, arguments @ ..] = OWN_COMMAND;
+    let mut command = Command::new(executable);
+    command.arg0(name).args(arguments);
+    command
+}
 
 /// What a supervisor runs. It is in the first line that it reads, with the secrets to mask in its log.
 #[derive(Debug, Serialize, Deserialize)]
@@ -12,6 +25,10 @@ use tally_supervisor::CommandLine;
 pub(crate) enum Assignment {
     Program(Config),
     Fault(Job),
+    /// A command that runs to its end.
+    Once(CommandLine),
+    /// No command: it holds a network namespace.
+    Namespace,
 }
 
 /// A program that runs until the supervisor's input ends.

@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{Access, access};
 use tally_supervisor::CommandLine;
 
+use crate::sandbox::Sandbox;
+
 /// One instance of a program.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Program {
@@ -25,6 +27,8 @@ pub struct Program {
     pub breakable_disk: bool,
     /// The port it listens on, as [`crate::reserve_port`] gave it; it must be closed after a kill.
     pub port: Option<u16>,
+    /// Its user and network.
+    pub sandbox: Sandbox,
 }
 
 impl fmt::Debug for Program {
@@ -100,12 +104,12 @@ pub enum StartError {
 impl Program {
     /// Resolves the command.
     pub(crate) fn command_line(&self) -> Result<CommandLine, StartError> {
-        Ok(CommandLine {
+        Ok(self.sandbox.wrap(CommandLine {
             executable: self.executable()?.into(),
             arguments: self.command.clone(),
             environment: self.environment.clone(),
             directory: self.folder.clone().map(Into::into),
-        })
+        }))
     }
 
     /// The file to execute.

@@ -24,7 +24,7 @@ pub(crate) use state::View;
 const READY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Running programs. [`stop`](Self::stop), or dropping this value, ends them and waits until they are gone.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Programs {
     instances: Vec<Instance>,
     shared: Arc<Shared>,
@@ -42,12 +42,26 @@ struct Instance {
 }
 
 /// What the supervisors reported, in the order of the instances.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Shared {
     views: Mutex<Vec<View>>,
     changed: Condvar,
     /// Set during shutdown, when the exit of a supervisor is expected.
     ending: AtomicBool,
+}
+
+/// See [`Programs::phases`].
+#[derive(Clone, Debug)]
+pub struct Phases(Arc<Shared>);
+
+impl Phases {
+    /// Whether the instance with this index has started, and is neither paused nor gone.
+    pub fn is_running(&self, index: usize) -> bool {
+        self.0
+            .views()
+            .get(index)
+            .is_some_and(|view| view.phase == Phase::Running)
+    }
 }
 
 impl Shared {
@@ -81,6 +95,21 @@ impl Programs {
     /// # Errors
     /// If one cannot be started; then none is left.
     pub fn start(programs: &[Program], logs: &Path) -> Result<Self, StartError> {
+        let mut all = Self::default();
+        all.add(programs, logs)?;
+        Ok(all)
+    }
+
+    /// A view of the instances for other threads, including those that are added later.
+    pub fn phases(&self) -> Phases {
+        Phases(Arc::clone(&self.shared))
+    }
+
+    /// Starts more programs, like [`start`](Self::start).
+    ///
+    /// # Errors
+    /// If one cannot be started.
+    pub fn add(&mut self, programs: &[Program], logs: &Path) -> Result<(), StartError> {
         let commands = programs
             .iter()
             .map(Program::command_line)
@@ -92,22 +121,16 @@ impl Programs {
         };
         std::fs::create_dir_all(logs).map_err(trouble)?;
         let logs = logs.canonicalize().map_err(trouble)?;
-        let shared = Arc::new(Shared {
-            views: Mutex::new(vec![View::default(); programs.len()]),
-            changed: Condvar::new(),
-            ending: AtomicBool::new(false),
-        });
-        let mut all = Self {
-            instances: Vec::new(),
-            shared,
-        };
         for ((program, command), label) in programs.iter().zip(commands).zip(labels) {
             let log = logs.join(format!("{label}.log"));
             let config = Config {
                 command,
                 data: program.data.clone().map(Into::into),
                 breakable_disk: program.breakable_disk,
-                port: program.port.filter(|port| is_alone(programs, *port)),
+                // The port of a program in a namespace is always open on the host, where Tally relays it.
+                port: program
+                    .port
+                    .filter(|port| is_alone(programs, *port) && program.sandbox.namespace.is_none()),
                 log: log.clone().into(),
             };
             let trouble = |source| StartError::Supervisor {
@@ -115,18 +138,19 @@ impl Programs {
                 source,
             };
             let mut child = supervisor::start(&Assignment::Program(config), &log).map_err(trouble)?;
+            self.shared.views().push(View::default());
             let instance = Instance {
                 program: program.clone(),
                 supervisor: child.id(),
                 log,
                 line: Mutex::new(child.stdin.take()),
-                listener: Some(listen(child, program, all.instances.len(), &all.shared)),
+                listener: Some(listen(child, program, self.instances.len(), &self.shared)),
                 label,
             };
-            all.instances.push(instance);
-            all.has_started(all.instances.len() - 1)?;
+            self.instances.push(instance);
+            self.has_started(self.instances.len() - 1)?;
         }
-        Ok(all)
+        Ok(())
     }
 
     fn has_started(&self, index: usize) -> Result<(), StartError> {

@@ -6,13 +6,13 @@
 mod command;
 mod disk;
 mod log;
+mod once;
 mod program;
 
 use std::fs::File;
 use std::io;
-use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Child, Command};
+use std::process::Child;
 
 use serde::de::DeserializeOwned;
 use tally_secrets::Secret;
@@ -21,23 +21,26 @@ use tokio::sync::mpsc;
 
 use crate::crash::sanitize;
 use crate::message::Assignment;
+use crate::{namespace, sandbox};
 
 pub use command::outlasted_undo;
 pub use log::last_lines;
+pub use once::{Exited, run_once};
 pub use program::GRACE;
 
 /// Capacity of the channel for instructions.
 const INSTRUCTIONS: usize = 16;
 
-/// Starts a supervisor from this same executable, even if its file has been replaced or removed.
+/// Starts a supervisor.
 pub(crate) fn start(assignment: &Assignment, log: &Path) -> io::Result<Child> {
     if let Some(folder) = log.parent() {
         std::fs::create_dir_all(folder)?;
     }
     let log = File::options().create(true).append(true).open(log)?;
-    let mut command = Command::new("/proc/self/exe");
-    command.arg0("tally").args(["serve", "keeper"]).stderr(log);
-    child::spawn(&mut command, &(assignment, tally_secrets::registered()))
+    child::spawn(
+        crate::message::helper().stderr(log),
+        &(assignment, tally_secrets::registered()),
+    )
 }
 
 /// Runs a supervisor until its input ends and none of its processes is left.
@@ -45,6 +48,9 @@ pub(crate) fn start(assignment: &Assignment, log: &Path) -> io::Result<Child> {
 /// # Errors
 /// If standard input does not start with an assignment, or a system call fails.
 pub fn serve() -> io::Result<()> {
+    if let Ok(launch) = std::env::var(sandbox::LAUNCH) {
+        return sandbox::launch(&launch);
+    }
     let (assignment, secrets): (Assignment, Vec<Secret>) = child::receive().map_err(|_| {
         io::Error::other(
             "no configuration on standard input; `tally serve keeper` is started by Tally itself",
@@ -59,6 +65,11 @@ pub fn serve() -> io::Result<()> {
         Assignment::Program(config) => {
             runtime.block_on(program::supervise(config, tree, output, instructions()?))
         }
+        Assignment::Once(line) => {
+            once::supervise(&line, tree, output);
+            Ok(())
+        }
+        Assignment::Namespace => namespace::serve(),
         Assignment::Fault(job) => runtime.block_on(command::supervise(&job, tree, output, instructions()?)),
     }
 }

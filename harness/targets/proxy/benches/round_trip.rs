@@ -34,7 +34,11 @@ fn measure(full: bool) {
         }
     });
     let to = vec![address];
-    let proxy = Proxy::start(vec![Route { port: 0, to }]).unwrap();
+    let proxy = Proxy::start(vec![Route {
+        to,
+        ..Route::default()
+    }])
+    .unwrap();
     let open = |port: u16| {
         let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap();
         stream.set_nodelay(true).unwrap();
@@ -53,11 +57,11 @@ fn measure(full: bool) {
             delay: Duration::from_millis(millis),
             ..Slow::default()
         };
-        proxy.inject(0, NetworkFault::Slow(slow, Direction::Both), 1);
+        let fault = proxy.inject(0, NetworkFault::Slow(slow, Direction::Both), 1);
         let mut late = Vec::new();
         turn(&mut proxied, delayed, &mut late);
         show(&format!("with {millis} ms of delay"), &mut late);
-        proxy.heal(0);
+        fault.heal();
     }
 }
 

@@ -4,14 +4,14 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::watch::Receiver;
 use tokio::task::JoinSet;
 
 use crate::fault::NetworkFault;
-use crate::link::{Link, State};
+use crate::link::{Faults, Link};
 use crate::relay::{Lane, relay};
-use crate::slowdown::Slowdown;
+use crate::route::socket;
 
 /// How long one address of the program may take to be reached.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -22,112 +22,103 @@ const SOON: Duration = Duration::from_millis(10);
 enum End {
     /// Both directions were closed normally.
     Closed,
-    /// The remaining sides get a reset.
-    Reset,
-    /// The program's side is ended; the client is not notified.
-    HalfOpen,
+    /// One side is gone, so the other gets a reset.
+    Failed,
+    /// These faults reset both sides.
+    Reset(Faults),
+    /// These faults end the program's side; the client is not notified.
+    HalfOpen(Faults),
 }
 
 /// Serves a client until it, the program or the link ends the connection.
 pub(crate) async fn serve(link: &Link, mut client: TcpStream, number: u64) {
     let mut state = link.state();
-    let begun = state.borrow_and_update().generation;
-    let reached = tokio::select! {
-        end = broken(&mut state, begun) => Err(end),
-        reached = reach(link, number) => reached.map_err(|_| End::Reset),
-    };
-    let mut program = match reached {
-        Ok(program) => program,
-        Err(_) => {
-            if is_broken(&link.state().borrow()) {
-                link.broke(number);
-            }
-            // If the reset cannot be set up, the socket is closed normally, which ends the connection too.
-            let _closes = client.set_zero_linger();
-            return;
-        }
-    };
-    link.reached();
-    let end = {
+    let earlier = state.borrow_and_update().clone();
+    let mut program = None;
+    let pass = async {
+        let (from_program, to_program) = program.insert(reach(link, number).await?).split();
+        link.status.note(|status| status.reached += 1);
         let (from_client, to_client) = client.split();
-        let (from_program, to_program) = program.split();
         let lane = |upstream| Lane {
             upstream,
             connection: number,
         };
-        tokio::select! {
-            end = broken(&mut state, begun) => end,
-            passed = async { tokio::try_join!(
-                relay(link, lane(true), from_client, to_program),
-                relay(link, lane(false), from_program, to_client),
-            ) } => if passed.is_ok() { End::Closed } else { End::Reset },
-        }
+        tokio::try_join!(
+            relay(link, lane(true), from_client, to_program),
+            relay(link, lane(false), from_program, to_client),
+        )
+    };
+    let end = tokio::select! {
+        biased;
+        end = broken(&mut state, &earlier) => end,
+        passed = pass => if passed.is_ok() { End::Closed } else { End::Failed },
     };
     match end {
-        End::Closed => {}
-        End::Reset => {
-            if is_broken(&link.state().borrow()) {
-                link.broke(number);
-            }
-            let _closes = (client.set_zero_linger(), program.set_zero_linger());
+        End::Closed => return,
+        End::Failed => {
+            // A reset does not cross a partition either.
+            let is_cut = |now: &Faults| now.any(|fault| fault.blocks(true) && fault.blocks(false));
+            let _healed = state.wait_for(|now| !is_cut(now)).await;
         }
-        End::HalfOpen => {
-            link.broke(number);
-            drop(program);
-            let generation = state.borrow_and_update().generation;
-            let _ended = state.wait_for(|now| now.generation != generation).await;
-            let _closes = client.set_zero_linger();
+        End::Reset(faults) => faults.count(number, 0),
+        End::HalfOpen(faults) => {
+            faults.count(number, 0);
+            program = None;
+            let _healed = state.wait_for(|now| !faults.without(now).0.is_empty()).await;
+        }
+    }
+    for stream in program.iter().chain([&client]) {
+        // If the reset cannot be set up, the socket is closed normally, which ends the connection too.
+        let _closes = stream.set_zero_linger();
+    }
+}
+
+/// Waits until the link breaks a connection that was made while the faults `earlier` were active.
+async fn broken(state: &mut Receiver<Faults>, earlier: &Faults) -> End {
+    loop {
+        let now = state.borrow_and_update().clone();
+        let resets = now.only(|fault| matches!(fault, NetworkFault::Refuse | NetworkFault::Reset));
+        let half_open = now.only(|fault| fault == NetworkFault::HalfOpen).without(earlier);
+        if resets.0.is_empty() && !half_open.0.is_empty() {
+            return End::HalfOpen(half_open);
+        }
+        if !resets.0.is_empty() || state.changed().await.is_err() {
+            return End::Reset(resets);
         }
     }
 }
 
-/// Whether connections are reset now.
-fn is_broken(state: &State) -> bool {
-    matches!(state.fault, Some(NetworkFault::Refuse | NetworkFault::Reset))
-}
-
-/// Waits until the link breaks a connection that was made in the turn `begun`.
-async fn broken(state: &mut Receiver<State>, begun: u64) -> End {
-    let breaks =
-        |now: &State| is_broken(now) || (now.fault == Some(NetworkFault::HalfOpen) && now.generation > begun);
-    match state.wait_for(breaks).await.map(|now| is_broken(&now)) {
-        Ok(false) => End::HalfOpen,
-        Ok(true) | Err(_) => End::Reset,
-    }
-}
-
-/// Connects to the program, after any delay that the current fault adds.
+/// Connects to the program, after any delay that the active faults add.
 async fn reach(link: &Link, number: u64) -> io::Result<TcpStream> {
     let mut state = link.state();
-    let blocked = |now: &State| now.fault.is_some_and(|fault| fault.blocks(true));
-    if blocked(&state.borrow_and_update()) {
-        link.held(number, 0);
-        let _over = state.wait_for(|now| !blocked(now)).await;
-    }
-    let now = *state.borrow_and_update();
-    if let Some(NetworkFault::Slow(slow, direction)) = now.fault {
-        // The delays of SYN and SYN-ACK.
-        let takes = [true, false].map(|upstream| {
-            let mut rng = Lane {
-                upstream,
-                connection: number,
-            }
-            .rng(!now.seed);
-            Slowdown::of(&slow, direction, upstream).map_or(0, |slowdown| slowdown.connecting(&mut rng))
-        });
-        let takes = takes[0].saturating_add(takes[1]);
-        if takes > 0 {
-            link.held(number, 0);
-        }
-        let due = link.now().saturating_add(takes);
+    let blocks = |fault: NetworkFault| fault.blocks(true);
+    state.borrow().only(blocks).count(number, 0);
+    let now = state
+        .wait_for(|now| !now.any(blocks))
+        .await
+        .map(|now| now.clone())
+        .unwrap_or_default();
+    // The delays of SYN and SYN-ACK.
+    let takes = [true, false].map(|upstream| {
+        let lane = Lane {
+            upstream,
+            connection: number,
+        };
+        now.slowdown(upstream)
+            .map_or(0, |(slowdown, seed)| slowdown.connecting(&mut lane.rng(!seed)))
+    });
+    let takes = takes[0].saturating_add(takes[1]);
+    if takes > 0 {
+        now.only(|fault| matches!(fault, NetworkFault::Slow(..)))
+            .count(number, 0);
         tokio::select! {
-            () = link.clock.until(due) => {}
+            () = link.clock.until(link.now().saturating_add(takes)) => {}
             _healed = state.changed() => {}
         }
     }
     let mut last_error = io::Error::other("the program has no address");
-    for address in &link.to {
-        match connect(*address).await {
+    for address in &link.route.to {
+        match connect(link, *address).await {
             Ok(program) => return Ok(program),
             Err(error) => last_error = error,
         }
@@ -135,8 +126,8 @@ async fn reach(link: &Link, number: u64) -> io::Result<TcpStream> {
     Err(last_error)
 }
 
-async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
-    let program = tokio::time::timeout(CONNECT_TIMEOUT, first(address)).await??;
+async fn connect(link: &Link, address: SocketAddr) -> io::Result<TcpStream> {
+    let program = tokio::time::timeout(CONNECT_TIMEOUT, first(link, address)).await??;
     program.set_nodelay(true)?;
     Ok(program)
 }
@@ -144,11 +135,13 @@ async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
 /// Connects; to a local address, starts another attempt whenever the previous one is not answered soon. If a program accepts too
 /// slowly, the kernel drops some connections and retries them a second later. Without the proxy the client would wait before it
 /// sends, but here it is connected already.
-async fn first(address: SocketAddr) -> io::Result<TcpStream> {
+async fn first(link: &Link, address: SocketAddr) -> io::Result<TcpStream> {
     let mut tries = JoinSet::new();
     let mut pause = SOON;
     loop {
-        tries.spawn(TcpStream::connect(address));
+        let socket = std::net::TcpStream::from(socket(link.route.connect_in.as_deref(), address)?);
+        socket.set_nonblocking(true)?;
+        tries.spawn(TcpSocket::from_std_stream(socket).connect(address));
         tokio::select! {
             Some(Ok(connected)) = tries.join_next() => return connected,
             () = tokio::time::sleep(pause), if address.ip().is_loopback() => pause *= 2,

@@ -10,8 +10,10 @@ mod fault;
 mod link;
 mod proxy;
 mod relay;
+mod route;
 mod slowdown;
 
 pub use fault::{Direction, NetworkFault, Slow};
-pub use link::Counts;
-pub use proxy::{Proxy, Route};
+pub use link::{Counts, Injected, Status};
+pub use proxy::Proxy;
+pub use route::{Network, Route};

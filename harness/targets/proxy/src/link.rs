@@ -1,126 +1,212 @@
-//! The state of one route: the program behind it, its current fault, and what that fault has affected.
+//! The state of one route: its active faults, and what each of them has affected.
 
-use std::net::SocketAddr;
+use std::collections::BTreeSet;
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rand::Rng;
 use tokio::sync::watch;
 
 use crate::clock::Clock;
 use crate::fault::NetworkFault;
+use crate::route::Route;
 use crate::slowdown::Slowdown;
 
-/// Counters of a route. All but `reached` count from the start of the last fault.
+/// The state of a route.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counts {
+pub struct Status {
     /// Connections that were made to the program since the proxy runs.
     pub reached: u64,
+    /// Nobody listens: new connections are refused.
+    pub is_closed: bool,
+}
+
+/// What one fault has affected.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Counts {
     /// Connections that were affected: some of their bytes were held, or they were broken off.
     pub connections: u64,
     /// Bytes that were delayed, for any length of time.
     pub bytes: u64,
     /// The longest that any of them was held, in nanoseconds; only of those that have passed since.
     pub longest: u64,
-    /// Nobody listens: new connections are refused.
-    pub is_closed: bool,
 }
 
+/// A value whose changes other threads can wait for.
 #[derive(Debug, Default)]
-pub(crate) struct Counters {
-    counts: Mutex<Counts>,
+pub(crate) struct Watched<T> {
+    value: Mutex<T>,
     changed: Condvar,
 }
 
-impl Counters {
-    fn lock(&self) -> MutexGuard<'_, Counts> {
-        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
+impl<T: Copy> Watched<T> {
+    fn lock(&self) -> MutexGuard<'_, T> {
+        self.value.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn now(&self) -> Counts {
+    pub(crate) fn now(&self) -> T {
         *self.lock()
     }
 
-    pub(crate) fn note(&self, change: impl FnOnce(&mut Counts)) {
+    pub(crate) fn note(&self, change: impl FnOnce(&mut T)) {
         change(&mut self.lock());
         self.changed.notify_all();
     }
 
-    /// Waits until `seen` holds of the counts; none if it does not within `limit`.
-    pub(crate) fn until(&self, limit: Duration, seen: impl Fn(&Counts) -> bool) -> Option<Counts> {
-        let begun = Instant::now();
-        let mut counts = self.lock();
-        loop {
-            if seen(&counts) {
-                return Some(*counts);
+    /// Waits until `seen` holds of the value; none if it does not within `limit`.
+    pub(crate) fn until(&self, limit: Duration, seen: impl Fn(&T) -> bool) -> Option<T> {
+        let waited = self
+            .changed
+            .wait_timeout_while(self.lock(), limit, |value| !seen(value));
+        Some(*waited.unwrap_or_else(PoisonError::into_inner).0).filter(&seen)
+    }
+}
+
+/// A fault on one route.
+#[derive(Debug)]
+pub(crate) struct Active {
+    pub(crate) fault: NetworkFault,
+    seed: u64,
+    counts: Watched<Counts>,
+    /// The numbers of the affected connections.
+    affected: Mutex<BTreeSet<u64>>,
+}
+
+/// Faults that are active together.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Faults(pub(crate) Vec<Arc<Active>>);
+
+impl Faults {
+    pub(crate) fn any(&self, is: impl Fn(NetworkFault) -> bool) -> bool {
+        self.0.iter().any(|active| is(active.fault))
+    }
+
+    pub(crate) fn only(&self, is: impl Fn(NetworkFault) -> bool) -> Self {
+        Self(self.0.iter().filter(|active| is(active.fault)).cloned().collect())
+    }
+
+    /// Those that are not among `others`.
+    pub(crate) fn without(&self, others: &Self) -> Self {
+        let is_new = |active: &&Arc<Active>| !others.0.iter().any(|other| Arc::ptr_eq(active, other));
+        Self(self.0.iter().filter(is_new).cloned().collect())
+    }
+
+    /// Those that hold bytes up in one direction. A blackhole hides a slow link.
+    pub(crate) fn holding(&self, upstream: bool) -> Self {
+        if self.any(|fault| fault.blocks(upstream)) {
+            return self.only(|fault| fault.blocks(upstream));
+        }
+        self.only(|fault| matches!(fault, NetworkFault::Slow(_, direction) if direction.includes(upstream)))
+    }
+
+    /// Their combined slowdown of one direction, and its seed.
+    pub(crate) fn slowdown(&self, upstream: bool) -> Option<(Slowdown, u64)> {
+        let each = self.0.iter().filter_map(|active| match active.fault {
+            NetworkFault::Slow(slow, direction) => {
+                Some((Slowdown::of(&slow, direction, upstream)?, active.seed))
             }
-            let rest = limit.checked_sub(begun.elapsed())?;
-            let waited = self.changed.wait_timeout(counts, rest);
-            counts = waited.unwrap_or_else(PoisonError::into_inner).0;
+            _ => None,
+        });
+        each.reduce(|(first, seed), (second, _)| (first.then(second), seed))
+    }
+
+    /// Counts a connection that they delayed or broke, and its delayed bytes.
+    pub(crate) fn count(&self, connection: u64, bytes: usize) {
+        for active in &self.0 {
+            let is_new = active
+                .affected
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .insert(connection);
+            active.counts.note(|counts| {
+                counts.connections += u64::from(is_new);
+                counts.bytes += bytes as u64;
+            });
+        }
+    }
+
+    /// Records that bytes were delivered after a delay of `nanos`.
+    pub(crate) fn passed(&self, nanos: u64) {
+        for active in &self.0 {
+            active
+                .counts
+                .note(|counts| counts.longest = counts.longest.max(nanos));
         }
     }
 }
 
-/// The current fault of a route.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct State {
-    pub(crate) fault: Option<NetworkFault>,
-    pub(crate) seed: u64,
-    /// Grows with every change.
-    pub(crate) generation: u64,
+/// A fault that was injected into a route. It lasts until it is healed or dropped.
+#[derive(Debug)]
+#[must_use]
+pub struct Injected {
+    link: Arc<Link>,
+    active: Arc<Active>,
+}
+
+impl Injected {
+    pub(crate) fn new(link: Arc<Link>, fault: NetworkFault, seed: u64) -> Self {
+        let active = Arc::new(Active {
+            fault,
+            seed,
+            counts: Watched::default(),
+            affected: Mutex::default(),
+        });
+        link.faults
+            .send_modify(|faults| faults.0.push(Arc::clone(&active)));
+        Self { link, active }
+    }
+
+    /// Ends it. What it held arrives at once, unless another fault holds it too.
+    pub fn heal(&self) {
+        self.link
+            .faults
+            .send_modify(|faults| faults.0.retain(|other| !Arc::ptr_eq(other, &self.active)));
+    }
+
+    /// What it has affected.
+    pub fn counts(&self) -> Counts {
+        self.active.counts.now()
+    }
+
+    /// Waits until `seen` holds of its counts; none if it does not within `limit`.
+    pub fn until(&self, limit: Duration, seen: impl Fn(&Counts) -> bool) -> Option<Counts> {
+        self.active.counts.until(limit, seen)
+    }
+}
+
+impl Drop for Injected {
+    fn drop(&mut self) {
+        self.heal();
+    }
 }
 
 #[derive(Debug)]
 pub(crate) struct Link {
-    /// Addresses of the program, tried in this order.
-    pub(crate) to: Vec<SocketAddr>,
-    pub(crate) counters: Counters,
+    pub(crate) route: Route,
+    pub(crate) status: Watched<Status>,
     pub(crate) clock: Arc<Clock>,
     /// Bytes that its connections hold back.
     pub(crate) buffered: AtomicUsize,
-    state: watch::Sender<State>,
+    faults: watch::Sender<Faults>,
     /// When each direction has nothing more to send.
     free: Mutex<[u64; 2]>,
-    /// Connections that were affected since the last change, by number.
-    affected: Mutex<Vec<u64>>,
 }
 
 impl Link {
-    pub(crate) fn new(to: Vec<SocketAddr>, clock: Arc<Clock>) -> Self {
+    pub(crate) fn new(route: Route, clock: Arc<Clock>) -> Self {
         Self {
-            to,
-            counters: Counters::default(),
+            route,
+            status: Watched::default(),
             clock,
             buffered: AtomicUsize::new(0),
-            state: watch::Sender::default(),
+            faults: watch::Sender::default(),
             free: Mutex::default(),
-            affected: Mutex::default(),
         }
     }
 
-    /// Replaces the current fault; each new fault resets the counts.
-    pub(crate) fn change(&self, fault: Option<NetworkFault>, seed: u64) {
-        if fault.is_some() {
-            self.affected
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .clear();
-            self.counters.note(|counts| {
-                (counts.connections, counts.bytes, counts.longest) = (0, 0, 0);
-            });
-        }
-        self.state.send_modify(|now| {
-            *now = State {
-                fault,
-                seed,
-                generation: now.generation + 1,
-            }
-        });
-    }
-
-    pub(crate) fn state(&self) -> watch::Receiver<State> {
-        self.state.subscribe()
+    pub(crate) fn state(&self) -> watch::Receiver<Faults> {
+        self.faults.subscribe()
     }
 
     /// Nanoseconds since the proxy was started.
@@ -139,33 +225,5 @@ impl Link {
     ) -> u64 {
         let mut free = self.free.lock().unwrap_or_else(PoisonError::into_inner);
         slowdown.arrival(now, bytes, &mut free[usize::from(upstream)], last, rng)
-    }
-
-    pub(crate) fn reached(&self) {
-        self.counters.note(|counts| counts.reached += 1);
-    }
-
-    /// Counts delayed bytes of a connection, or a delayed connection setup.
-    pub(crate) fn held(&self, connection: u64, bytes: usize) {
-        let mut affected = self.affected.lock().unwrap_or_else(PoisonError::into_inner);
-        let place = affected.binary_search(&connection);
-        if let Err(place) = place {
-            affected.insert(place, connection);
-        }
-        self.counters.note(|counts| {
-            counts.connections += u64::from(place.is_err());
-            counts.bytes += bytes as u64;
-        });
-    }
-
-    /// Counts a connection that was broken off.
-    pub(crate) fn broke(&self, connection: u64) {
-        self.held(connection, 0);
-    }
-
-    /// Records that bytes were delivered after a delay of `nanos`.
-    pub(crate) fn passed(&self, nanos: u64) {
-        self.counters
-            .note(|counts| counts.longest = counts.longest.max(nanos));
     }
 }

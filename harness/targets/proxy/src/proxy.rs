@@ -6,28 +6,20 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use rustix::net::{Shutdown, listen, shutdown};
+use rustix::net::{Shutdown, bind, connect, listen, shutdown, sockopt};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
 use crate::clock::Clock;
 use crate::connection;
 use crate::fault::NetworkFault;
-use crate::link::{Counts, Link};
+use crate::link::{Faults, Injected, Link, Status};
+use crate::route::{Route, socket};
 
 /// Length of the listen queue.
 const BACKLOG: i32 = 4_096;
 /// Delay after a failed accept; file descriptors become free as other connections end.
 const PAUSE: Duration = Duration::from_millis(50);
-
-/// The listening port and the destination of a route.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Route {
-    /// The loopback port (127.0.0.1) to listen on; 0 for any port, which then cannot be closed and reopened by a fault.
-    pub port: u16,
-    /// Addresses of the program, tried in this order for each connection.
-    pub to: Vec<SocketAddr>,
-}
 
 /// Routes that forward everything until a fault is injected. Dropping this closes them and all their connections.
 #[derive(Debug)]
@@ -46,13 +38,17 @@ impl Proxy {
     pub fn start(routes: Vec<Route>) -> io::Result<Self> {
         let (mut links, mut listeners, mut ports) = (Vec::new(), Vec::new(), Vec::new());
         let clock = Arc::new(Clock::start()?);
-        for Route { port, to } in routes {
-            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
+        for route in routes {
+            let address = SocketAddr::from((Ipv4Addr::LOCALHOST, route.port));
+            let listener = TcpListener::from(socket(route.listen_in.as_deref(), address)?);
+            sockopt::set_socket_reuseaddr(&listener, true)?;
+            bind(&listener, &address)
+                .map_err(|error| io::Error::new(error.kind(), format!("{address}: {error}")))?;
             listener.set_nonblocking(true)?;
             listen(&listener, BACKLOG)?;
             ports.push(listener.local_addr()?.port());
             listeners.push(listener);
-            links.push(Arc::new(Link::new(to, Arc::clone(&clock))));
+            links.push(Arc::new(Link::new(route, Arc::clone(&clock))));
         }
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
@@ -81,24 +77,24 @@ impl Proxy {
         self.ports[link]
     }
 
-    /// Applies `fault` to a route until it is healed, replacing any earlier fault. `seed` determines the random draws.
-    pub fn inject(&self, link: usize, fault: NetworkFault, seed: u64) {
-        self.links[link].change(Some(fault), seed);
+    /// Applies `fault` to a route, in addition to its other faults. `seed` determines the random draws.
+    pub fn inject(&self, link: usize, fault: NetworkFault, seed: u64) -> Injected {
+        Injected::new(Arc::clone(&self.links[link]), fault, seed)
     }
 
-    /// Everything passes again. What was held arrives at once.
-    pub fn heal(&self, link: usize) {
-        self.links[link].change(None, 0);
+    /// Whether any fault is active on a link.
+    pub fn has_fault(&self, link: usize) -> bool {
+        self.links[link].state().borrow().any(|_| true)
     }
 
-    /// What a link counted.
-    pub fn counts(&self, link: usize) -> Counts {
-        self.links[link].counters.now()
+    /// The state of a link.
+    pub fn status(&self, link: usize) -> Status {
+        self.links[link].status.now()
     }
 
-    /// Waits until `seen` holds of what a link counted; none if it does not within `limit`.
-    pub fn until(&self, link: usize, limit: Duration, seen: impl Fn(&Counts) -> bool) -> Option<Counts> {
-        self.links[link].counters.until(limit, seen)
+    /// Waits until `seen` holds of the state of a link; none if it does not within `limit`.
+    pub fn until(&self, link: usize, limit: Duration, seen: impl Fn(&Status) -> bool) -> Option<Status> {
+        self.links[link].status.until(limit, seen)
     }
 
     /// Tries to connect to a link as a client does.
@@ -106,7 +102,11 @@ impl Proxy {
     /// # Errors
     /// The kernel's error.
     pub fn connect(&self, link: usize, limit: Duration) -> io::Result<TcpStream> {
-        TcpStream::connect_timeout(&SocketAddr::from((Ipv4Addr::LOCALHOST, self.ports[link])), limit)
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, self.ports[link]));
+        let stream = TcpStream::from(socket(self.links[link].route.listen_in.as_deref(), address)?);
+        stream.set_write_timeout(Some(limit))?;
+        connect(&stream, &address)?;
+        Ok(stream)
     }
 }
 
@@ -128,11 +128,11 @@ async fn accept(link: Arc<Link>, port: TcpListener) -> io::Result<()> {
     let mut state = link.state();
     let mut connections = JoinSet::new();
     let mut number = 0;
-    let refuses = |fault: Option<NetworkFault>| fault == Some(NetworkFault::Refuse);
+    let refuses = |faults: &Faults| faults.any(|fault| fault == NetworkFault::Refuse);
     loop {
         // A new tokio listener for each period of listening: after a shutdown, the old one reports readiness for ever.
         let listener = tokio::net::TcpListener::from_std(port.try_clone()?)?;
-        while !refuses(state.borrow_and_update().fault) {
+        while !refuses(&state.borrow_and_update()) {
             tokio::select! {
                 changed = state.changed() => if changed.is_err() { return Ok(()) },
                 accepted = listener.accept() => match accepted {
@@ -152,11 +152,11 @@ async fn accept(link: Arc<Link>, port: TcpListener) -> io::Result<()> {
         drop(listener);
         // The port stays bound, so that nobody else gets it.
         shutdown(&port, Shutdown::Both)?;
-        link.counters.note(|counts| counts.is_closed = true);
-        if state.wait_for(|now| !refuses(now.fault)).await.is_err() {
+        link.status.note(|status| status.is_closed = true);
+        if state.wait_for(|now| !refuses(now)).await.is_err() {
             return Ok(());
         }
         listen(&port, BACKLOG)?;
-        link.counters.note(|counts| counts.is_closed = false);
+        link.status.note(|status| status.is_closed = false);
     }
 }

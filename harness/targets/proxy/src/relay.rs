@@ -9,8 +9,7 @@ use rand_chacha::ChaCha8Rng;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 
-use crate::fault::NetworkFault;
-use crate::link::{Link, State};
+use crate::link::{Faults, Link};
 use crate::slowdown::Slowdown;
 
 /// Bytes read at once.
@@ -68,6 +67,7 @@ struct Chunk {
     /// `u64::MAX` while the link is blocked.
     due: u64,
     bytes: Vec<u8>,
+    held_by: Faults,
 }
 
 /// How the link treats this direction now.
@@ -78,16 +78,11 @@ enum LinkState {
 }
 
 impl LinkState {
-    fn of(state: &State, lane: Lane) -> Self {
-        match state.fault {
-            Some(fault) if fault.blocks(lane.upstream) => Self::Blocked,
-            Some(NetworkFault::Slow(slow, direction)) => {
-                match Slowdown::of(&slow, direction, lane.upstream) {
-                    Some(slowdown) => Self::Slow(slowdown, Box::new(lane.rng(state.seed))),
-                    None => Self::Open,
-                }
-            }
-            _ => Self::Open,
+    fn of(faults: &Faults, lane: Lane) -> Self {
+        match faults.slowdown(lane.upstream) {
+            _ if faults.any(|fault| fault.blocks(lane.upstream)) => Self::Blocked,
+            Some((slowdown, seed)) => Self::Slow(slowdown, Box::new(lane.rng(seed))),
+            None => Self::Open,
         }
     }
 }
@@ -112,7 +107,8 @@ pub(crate) async fn relay(
     mut to: WriteHalf<'_>,
 ) -> io::Result<()> {
     let mut state = link.state();
-    let mut link_state = LinkState::of(&state.borrow_and_update(), lane);
+    let mut faults = state.borrow_and_update().holding(lane.upstream);
+    let mut link_state = LinkState::of(&faults, lane);
     let mut held: VecDeque<Chunk> = VecDeque::new();
     let mut buffered = Buffered {
         own: 0,
@@ -132,7 +128,11 @@ pub(crate) async fn relay(
                 if changed.is_err() {
                     return Ok(());
                 }
-                link_state = LinkState::of(&state.borrow_and_update(), lane);
+                let before = std::mem::replace(&mut faults, state.borrow_and_update().holding(lane.upstream));
+                if before.0.len() == faults.0.len() && before.without(&faults).0.is_empty() {
+                    continue;
+                }
+                link_state = LinkState::of(&faults, lane);
                 last = 0;
                 // Buffered bytes are delivered now, or held until the blackhole is over.
                 let due = if matches!(link_state, LinkState::Blocked) { u64::MAX } else { link.now() };
@@ -143,7 +143,7 @@ pub(crate) async fn relay(
             () = link.clock.until(due), if due < u64::MAX => {
                 let Some(chunk) = held.pop_front() else { continue };
                 buffered.remove(chunk.bytes.len());
-                link.passed(link.now().saturating_sub(chunk.read));
+                chunk.held_by.passed(link.now().saturating_sub(chunk.read));
                 if chunk.bytes.is_empty() {
                     return to.shutdown().await;
                 }
@@ -166,10 +166,10 @@ pub(crate) async fn relay(
                     LinkState::Blocked => u64::MAX,
                 };
                 if due > now {
-                    link.held(lane.connection, length);
+                    faults.count(lane.connection, length);
                 }
                 buffered.add(length);
-                held.push_back(Chunk { read: now, due, bytes: buffer[..length].to_vec() });
+                held.push_back(Chunk { read: now, due, bytes: buffer[..length].to_vec(), held_by: faults.clone() });
             }
         }
     }

@@ -36,6 +36,19 @@ impl Slowdown {
         })
     }
 
+    /// The slowdown of two links in series.
+    pub(crate) fn then(self, next: Self) -> Self {
+        let limits = [self.bandwidth, next.bandwidth]
+            .into_iter()
+            .filter(|rate| *rate > 0);
+        Self {
+            delay: self.delay.saturating_add(next.delay),
+            jitter: self.jitter.saturating_add(next.jitter),
+            bandwidth: limits.min().unwrap_or(0),
+            loss: 1.0 - (1.0 - self.loss) * (1.0 - next.loss),
+        }
+    }
+
     /// When a chunk arrives that is sent `now`. `free` is when the line has nothing more to send, `last` when the chunk before it on the
     /// same connection arrives, which it cannot overtake; both are moved on.
     pub(crate) fn arrival(

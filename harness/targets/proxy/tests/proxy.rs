@@ -69,6 +69,7 @@ fn proxy_to(echo: &Echo) -> Proxy {
     let route = Route {
         port: free_port(),
         to: vec![echo.address],
+        ..Route::default()
     };
     Proxy::start(vec![route]).unwrap()
 }
@@ -114,8 +115,7 @@ fn everything_passes_without_a_fault() {
         stream.read_to_end(&mut found).unwrap();
         assert!(found == sent);
     });
-    assert_eq!(proxy.counts(0).reached, 1);
-    assert_eq!(proxy.counts(0).bytes, 0);
+    assert_eq!(proxy.status(0).reached, 1);
 }
 
 /// Nothing arrives in a blackhole and nothing is lost by it, neither of old connections nor of new ones.
@@ -126,19 +126,23 @@ fn a_blackhole_holds_what_is_sent() {
     let mut old = client(&proxy);
     assert_eq!(round_trip(&mut old, b"before"), b"before");
     assert_eq!(echo.next(), Received::Bytes(b"before".to_vec()));
-    proxy.inject(0, NetworkFault::Blackhole(Direction::Both), 1);
+    let fault = proxy.inject(0, NetworkFault::Blackhole(Direction::Both), 1);
     old.write_all(b"old").unwrap();
     let mut new = client(&proxy);
     new.write_all(b"new").unwrap();
-    let counts = proxy.until(0, LONG, |counts| counts.connections == 2).unwrap();
-    assert_eq!((counts.bytes, counts.reached), (3, 1), "a new connection waits");
+    let counts = fault.until(LONG, |counts| counts.connections == 2).unwrap();
+    assert_eq!(
+        (counts.bytes, proxy.status(0).reached),
+        (3, 1),
+        "a new connection waits"
+    );
     assert!(echo.heard.try_recv().is_err());
-    proxy.heal(0);
+    fault.heal();
     assert_eq!(
         (read_reply(&mut old, 3), read_reply(&mut new, 3)),
         (b"old".to_vec(), b"new".to_vec())
     );
-    assert!(proxy.until(0, LONG, |counts| counts.longest > 0).is_some());
+    assert!(fault.until(LONG, |counts| counts.longest > 0).is_some());
 }
 
 /// With the return direction blocked, the program handles requests but its responses do not arrive.
@@ -147,17 +151,17 @@ fn a_blackhole_can_hold_responses_alone() {
     let echo = Echo::start();
     let proxy = proxy_to(&echo);
     let mut stream = client(&proxy);
-    proxy.inject(0, NetworkFault::Blackhole(Direction::Downstream), 1);
+    let fault = proxy.inject(0, NetworkFault::Blackhole(Direction::Downstream), 1);
     stream.write_all(b"done").unwrap();
     assert_eq!(echo.next(), Received::Bytes(b"done".to_vec()));
-    assert!(proxy.until(0, LONG, |counts| counts.bytes == 4).is_some());
+    assert!(fault.until(LONG, |counts| counts.bytes == 4).is_some());
     stream.set_nonblocking(true).unwrap();
     assert_eq!(
         stream.read(&mut [0; 4]).unwrap_err().kind(),
         ErrorKind::WouldBlock
     );
     stream.set_nonblocking(false).unwrap();
-    proxy.heal(0);
+    fault.heal();
     assert_eq!(read_reply(&mut stream, 4), b"done");
 }
 
@@ -169,18 +173,18 @@ fn a_link_that_refuses_opens_again() {
     for _ in 0..3 {
         let mut stream = client(&proxy);
         assert_eq!(round_trip(&mut stream, b"x"), b"x");
-        proxy.inject(0, NetworkFault::Refuse, 1);
+        let fault = proxy.inject(0, NetworkFault::Refuse, 1);
         assert!(is_reset(&mut stream));
-        proxy.until(0, LONG, |counts| counts.is_closed).unwrap();
+        proxy.until(0, LONG, |status| status.is_closed).unwrap();
         assert_eq!(
             proxy.connect(0, LONG).unwrap_err().kind(),
             ErrorKind::ConnectionRefused
         );
         // The connection of the round before may end later than this one begins.
-        let counts = proxy.until(0, LONG, |counts| counts.connections >= 1);
+        let counts = fault.until(LONG, |counts| counts.connections >= 1);
         assert!(counts.is_some());
-        proxy.heal(0);
-        proxy.until(0, LONG, |counts| !counts.is_closed).unwrap();
+        fault.heal();
+        proxy.until(0, LONG, |status| !status.is_closed).unwrap();
         assert_eq!(round_trip(&mut client(&proxy), b"y"), b"y");
     }
 }
@@ -192,7 +196,7 @@ fn a_reset_breaks_old_and_new_connections() {
     let proxy = proxy_to(&echo);
     let mut old = client(&proxy);
     assert_eq!(round_trip(&mut old, b"x"), b"x");
-    proxy.inject(0, NetworkFault::Reset, 1);
+    let fault = proxy.inject(0, NetworkFault::Reset, 1);
     assert!(is_reset(&mut old));
     // The reset may arrive before `connect` returns.
     let is_broken = match proxy.connect(0, LONG) {
@@ -200,8 +204,8 @@ fn a_reset_breaks_old_and_new_connections() {
         Err(error) => error.kind() == ErrorKind::ConnectionReset,
     };
     assert!(is_broken);
-    assert!(proxy.until(0, LONG, |counts| counts.connections == 2).is_some());
-    proxy.heal(0);
+    assert!(fault.until(LONG, |counts| counts.connections == 2).is_some());
+    fault.heal();
     assert_eq!(round_trip(&mut client(&proxy), b"y"), b"y");
 }
 
@@ -213,14 +217,14 @@ fn a_half_open_connection_ends_for_the_program_alone() {
     let mut old = client(&proxy);
     assert_eq!(round_trip(&mut old, b"x"), b"x");
     assert_eq!(echo.next(), Received::Bytes(b"x".to_vec()));
-    proxy.inject(0, NetworkFault::HalfOpen, 1);
+    let fault = proxy.inject(0, NetworkFault::HalfOpen, 1);
     assert_eq!(echo.next(), Received::End);
     old.write_all(b"is anybody there?").unwrap();
     assert_eq!(round_trip(&mut client(&proxy), b"new"), b"new");
     old.set_nonblocking(true).unwrap();
     assert_eq!(old.read(&mut [0; 4]).unwrap_err().kind(), ErrorKind::WouldBlock);
     old.set_nonblocking(false).unwrap();
-    proxy.heal(0);
+    fault.heal();
     assert!(is_reset(&mut old));
 }
 
@@ -236,22 +240,23 @@ fn a_slow_link_is_late_and_loses_nothing() {
         delay,
         ..Slow::default()
     };
-    proxy.inject(0, NetworkFault::Slow(slow, Direction::Both), 1);
+    let fault = proxy.inject(0, NetworkFault::Slow(slow, Direction::Both), 1);
     let begun = Instant::now();
     assert_eq!(round_trip(&mut stream, b"late"), b"late");
     assert!(begun.elapsed() >= delay);
-    assert_eq!(proxy.counts(0).connections, 1);
+    assert_eq!(fault.counts().connections, 1);
     let narrow = Slow {
         delay: LONG,
         bandwidth: NonZeroU64::new(10_000),
         loss: 0.5,
         ..Slow::default()
     };
-    proxy.inject(0, NetworkFault::Slow(narrow, Direction::Both), 1);
+    fault.heal();
+    let fault = proxy.inject(0, NetworkFault::Slow(narrow, Direction::Both), 1);
     let sent: Vec<u8> = (0..10_000_u32).map(|n| (n % 251) as u8).collect();
     stream.write_all(&sent).unwrap();
-    assert!(proxy.until(0, LONG, |counts| counts.bytes == 10_000).is_some());
-    proxy.heal(0);
+    assert!(fault.until(LONG, |counts| counts.bytes == 10_000).is_some());
+    fault.heal();
     assert!(read_reply(&mut stream, sent.len()) == sent);
 }
 
@@ -264,9 +269,9 @@ fn what_was_not_late_does_not_count() {
         loss: 1e-9,
         ..Slow::default()
     };
-    proxy.inject(0, NetworkFault::Slow(lucky, Direction::Both), 1);
+    let fault = proxy.inject(0, NetworkFault::Slow(lucky, Direction::Both), 1);
     assert_eq!(round_trip(&mut client(&proxy), b"in time"), b"in time");
-    assert_eq!((proxy.counts(0).connections, proxy.counts(0).bytes), (0, 0));
+    assert_eq!((fault.counts().connections, fault.counts().bytes), (0, 0));
 }
 
 /// Whatever is done to a link in between, every client gets its own responses, whole and in order.
@@ -302,9 +307,9 @@ fn each_client_gets_its_own_responses() {
                 if over.load(Ordering::Acquire) {
                     return;
                 }
-                proxy.inject(0, fault, seed as u64);
-                proxy.until(0, Duration::from_millis(5), |counts| counts.connections == 8);
-                proxy.heal(0);
+                let fault = proxy.inject(0, fault, seed as u64);
+                fault.until(Duration::from_millis(5), |counts| counts.connections == 8);
+                fault.heal();
                 std::thread::yield_now();
             }
         });
@@ -343,11 +348,29 @@ fn a_delay_does_not_limit_the_bandwidth() {
         delay: LONG * 10,
         ..Slow::default()
     };
-    proxy.inject(0, NetworkFault::Slow(slow, Direction::Upstream), 1);
+    let fault = proxy.inject(0, NetworkFault::Slow(slow, Direction::Upstream), 1);
     let sent = vec![7; 8 << 20];
     stream.set_write_timeout(Some(LONG)).unwrap();
     stream.write_all(&sent).unwrap();
-    assert!(proxy.until(0, LONG, |counts| counts.bytes == 8 << 20).is_some());
-    proxy.heal(0);
+    assert!(fault.until(LONG, |counts| counts.bytes == 8 << 20).is_some());
+    fault.heal();
     assert!(read_reply(&mut stream, sent.len()) == sent);
+}
+
+#[test]
+fn overlapping_faults_count_and_end_separately() {
+    let echo = Echo::start();
+    let proxy = proxy_to(&echo);
+    let mut stream = client(&proxy);
+    assert_eq!(round_trip(&mut stream, b"open"), b"open");
+    let responses = proxy.inject(0, NetworkFault::Blackhole(Direction::Downstream), 1);
+    let requests = proxy.inject(0, NetworkFault::Blackhole(Direction::Upstream), 2);
+    stream.write_all(b"abc").unwrap();
+    requests.until(LONG, |counts| counts.bytes == 3).unwrap();
+    assert_eq!(responses.counts().connections, 0);
+    requests.heal();
+    responses.until(LONG, |counts| counts.bytes == 3).unwrap();
+    assert!(proxy.has_fault(0));
+    responses.heal();
+    assert_eq!(read_reply(&mut stream, 3), b"abc");
 }

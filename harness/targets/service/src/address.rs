@@ -40,6 +40,18 @@ pub(crate) fn addresses(service: &Service, url: &Url) -> Result<Vec<SocketAddr>,
 /// Refuses to start a program on a port where another one listens, which would get the load. A port that is not in the program's
 /// command is not checked: it may belong to a proxy in front of the program.
 pub(crate) fn must_be_free(service: &Service, addresses: &[SocketAddr]) -> Result<(), TrialError> {
+    for node in &service.programs {
+        for port in node.ports.iter().filter_map(|port| port.fixed) {
+            if std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port))
+                .is_err_and(|error| error.kind() == std::io::ErrorKind::AddrInUse)
+            {
+                return Err(TrialError::Setup(format!(
+                    "port {port} of `{}` is in use: stop that server, or list it in `dependencies` of [target] instead of starting one",
+                    node.name
+                )));
+            }
+        }
+    }
     for address in addresses.iter().filter(|address| address.ip().is_loopback()) {
         let port = address.port().to_string();
         let mut words = service

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tally_config::{Service, Url};
@@ -9,6 +10,7 @@ use tally_core::Context as _;
 use tally_request::Scope;
 use tally_trial::{Trial, TrialError};
 
+use crate::nodes::Nodes;
 use crate::probe::Probe;
 use crate::requests::BoundLoads;
 use crate::{address, driver, inputs, schema, scope, secrets};
@@ -23,6 +25,7 @@ pub struct ServiceClient<'a> {
     pub(crate) url: Url,
     pub(crate) scope: Scope,
     pub(crate) probe: Probe,
+    pub(crate) nodes: Arc<Nodes>,
     /// Empty until the server has described its methods, if there is no schema file.
     pub(crate) loads: BoundLoads,
     /// The directory for the output of programs and commands.
@@ -52,6 +55,7 @@ impl<'a> ServiceClient<'a> {
         let mut client = Self {
             probe: Probe::new(trial.experiment, service, &url, addresses, &scope)?,
             service: service.clone(),
+            nodes: Arc::default(),
             loads: BoundLoads::default(),
             logs: trial.directory().join("logs"),
             driver: None,

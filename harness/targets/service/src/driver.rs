@@ -66,6 +66,7 @@ pub(crate) fn start_client(
         data: None,
         breakable_disk: false,
         port: Some(*port),
+        sandbox: tally_programs::Sandbox::default(),
     };
     host(&mut program)?;
     Programs::start(&[program], logs)

@@ -12,20 +12,19 @@ use tally_programs::{Action, CommandFault, Commands, ProgramFault, Programs, Sta
 use tally_request::{Scope, Template};
 use tally_trial::TrialError;
 
-use crate::probe::Probe;
+use crate::client::ServiceClient;
+use crate::cluster::Cluster;
 use crate::routes::ProxiedRoutes;
-use crate::scope::{scope_of, word};
+use crate::scope::{scope_of, words};
 
 /// The parts of a running service that faults use.
 #[derive(Clone, Copy)]
 pub(crate) struct ServiceFaults<'a> {
-    pub(crate) programs: Option<&'a Programs>,
+    pub(crate) cluster: Option<&'a Cluster>,
     pub(crate) routes: &'a ProxiedRoutes,
     /// See [`commands`].
     pub(crate) commands: &'a [(String, Commands)],
-    /// Where the output of commands goes.
-    pub(crate) logs: &'a Path,
-    pub(crate) probe: &'a Probe,
+    pub(crate) client: &'a ServiceClient<'a>,
     /// How long a program may take to be ready after a fault.
     pub(crate) restart_limit: Duration,
 }
@@ -41,10 +40,11 @@ impl<'a> ServiceFaults<'a> {
             host: true,
             ..Capabilities::default()
         };
-        if let Some(programs) = self.programs {
+        if let Some(cluster) = self.cluster {
+            capabilities.nodes = Some(cluster.roles.clone());
             let own = Arc::new(OwnPrograms {
-                programs,
-                is_ready: move |state: &State| self.probe.is_ready(state),
+                programs: &cluster.programs,
+                is_ready: move |state: &State| cluster.is_ready(state, self.client, self.routes),
                 restart_limit: self.restart_limit,
             });
             capabilities.processes = Some(own.clone());
@@ -57,7 +57,11 @@ impl<'a> ServiceFaults<'a> {
     fn prepared<'f>(&'f self, injection: Injection<'f>) -> Built<'f> {
         let found = self.commands.iter().find(|(name, _)| name == injection.name);
         let (_, commands) = found.ok_or_else(|| injection.unsupported())?;
-        Ok(Box::new(CommandFault::new(commands, injection, self.logs)))
+        Ok(Box::new(CommandFault::new(
+            commands,
+            injection,
+            &self.client.logs,
+        )))
     }
 }
 
@@ -75,7 +79,7 @@ impl Injector<ProcessFault> for ServiceFaults<'_> {
 
 impl Injector<NetworkFault> for ServiceFaults<'_> {
     fn fault<'a>(&'a self, fault: &NetworkFault, injection: Injection<'a>) -> Built<'a> {
-        let fault = network::ProxyFault::new(self.routes, self.probe, fault.clone(), injection)?;
+        let fault = network::ProxyFault::new(*self, fault.clone(), injection)?;
         Ok(Box::new(fault))
     }
 }
@@ -120,8 +124,7 @@ pub(crate) fn commands(
         };
         let words = |key: &str, templates: &[Template]| {
             let place = format!("`{key}` of the fault `{}`", fault.name);
-            let words = templates.iter().map(|template| word(template, &scope, &place));
-            words.collect::<Result<Vec<_>, _>>()
+            words(templates, &scope, &place)
         };
         let commands = Commands {
             begin: words("do", &commands.begin)?,

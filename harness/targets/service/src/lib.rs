@@ -6,6 +6,7 @@
 mod address;
 mod agent;
 mod client;
+mod cluster;
 mod disks;
 mod docker;
 mod driver;
@@ -15,6 +16,7 @@ mod inputs;
 mod lane;
 mod load;
 mod local;
+mod nodes;
 mod outcome;
 mod probe;
 mod programs;

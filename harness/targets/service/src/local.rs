@@ -7,12 +7,14 @@ use std::time::Duration;
 use tally_config::{Service, Url};
 use tally_core::{Capabilities, Context as _};
 use tally_history::FaultRecord;
-use tally_programs::{Commands, Programs, last_lines};
+use tally_programs::{Commands, last_lines};
 use tally_request::Scope;
 use tally_trial::{Crash, Trial, TrialError};
 
 use crate::client::ServiceClient;
+use crate::cluster::Cluster;
 use crate::fault::{self, ServiceFaults};
+use crate::nodes::{Nodes, TargetNode};
 use crate::routes::ProxiedRoutes;
 
 /// A service whose faults are injected from this host.
@@ -33,7 +35,22 @@ impl<'a> LocalService<'a> {
         scope: Scope,
     ) -> Result<Self, TrialError> {
         let routes = ProxiedRoutes::open(service, trial.plan, &addresses, &scope)?;
-        let client = ServiceClient::new(trial, service, url, &routes.entry().unwrap_or(addresses), scope)?;
+        let addresses = routes
+            .entry(service.asked())
+            .map_or(addresses, |entry| vec![entry]);
+        let mut client = ServiceClient::new(trial, service, url, &addresses, scope)?;
+        let targets = service
+            .targets()
+            .into_iter()
+            .filter(|node| node.cluster.is_some() && service.url.is_none());
+        let targets = targets.filter_map(|node| {
+            let direct = || routes.unaffected(node.port_key(service.topology.port.as_deref()), &client.scope);
+            Some(TargetNode {
+                name: node.name.clone(),
+                address: routes.entry(&node.name).or_else(direct)?,
+            })
+        });
+        client.nodes = Nodes::new(targets.collect()).into();
         let data = trial.run.data_directory(trial.number);
         let commands = fault::commands(service, trial.plan, &client.scope, &data)?;
         fault::must_be_there(&commands)?;
@@ -44,13 +61,12 @@ impl<'a> LocalService<'a> {
         })
     }
 
-    pub(crate) fn capabilities<'c>(&'c self, programs: Option<&'c Programs>) -> Capabilities<'c> {
+    pub(crate) fn capabilities<'c>(&'c self, cluster: Option<&'c Cluster>) -> Capabilities<'c> {
         let faults = ServiceFaults {
-            programs,
+            cluster,
             routes: &self.routes,
             commands: &self.commands,
-            logs: &self.client.logs,
-            probe: &self.client.probe,
+            client: &self.client,
             // Longer than at the first start, because a program must recover its data.
             restart_limit: self.client.service.ready_timeout * 2,
         };

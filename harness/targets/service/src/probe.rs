@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use tally_clients::{Endpoint, Options, Response};
 use tally_config::{Experiment, Service, Url};
-use tally_programs::State;
 use tally_request::Scope;
 
 use crate::protocol::{self, PreparedRequest, grpc};
@@ -31,8 +30,6 @@ pub(crate) struct Probe {
     options: Options,
     /// Whether the experiment names no probe of its own.
     is_default: bool,
-    /// The program that gets the load; others are ready when they take connections.
-    program: String,
 }
 
 impl Probe {
@@ -72,11 +69,6 @@ impl Probe {
             timeout,
             options: sender::options(experiment, service, first, None),
             is_default: service.ready.is_none(),
-            program: service
-                .programs
-                .last()
-                .map(|program| program.name.clone())
-                .unwrap_or_default(),
         })
     }
 
@@ -92,20 +84,12 @@ impl Probe {
         }
     }
 
-    /// Checks whether an instance of a program is usable; the error says why not.
-    pub(crate) fn is_ready(&self, state: &State) -> Result<(), String> {
-        if state.program == self.program {
-            return self.ask();
-        }
-        let Some(port) = state.port else { return Ok(()) };
-        let mut why = String::new();
-        for address in address::own(port) {
-            match std::net::TcpStream::connect_timeout(&address, MIN_TIMEOUT) {
-                Ok(_) => return Ok(()),
-                Err(error) => why = format!("port {port}: {error}"),
-            }
-        }
-        Err(why)
+    /// Probes one node of a cluster.
+    pub(crate) fn ask_at(&self, address: SocketAddr) -> Result<(), String> {
+        self.judge(&self.fetch(&Endpoint {
+            address,
+            ..self.endpoints[0].clone()
+        })?)
     }
 
     /// Probes the service at every address until one responds.

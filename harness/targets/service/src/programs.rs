@@ -1,18 +1,16 @@
 //! A service made of programs that Tally starts for each trial.
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
 
 use tally_config::Service;
 use tally_core::{Capabilities, Context as _};
 use tally_history::{DataAccess, FaultRecord, Sample};
-use tally_programs::{NotReady, Programs, State};
-use tally_request::Template;
+use tally_programs::{NotReady, State};
 use tally_trial::{Crash, Deployment, Load, Memory, Target, Trial, TrialError};
 
+use crate::cluster::Cluster;
 use crate::local::{LocalService, stayed_down};
-use crate::scope::{self, scope_of, word};
-use crate::{address, disks};
+use crate::{address, disks, scope};
 
 /// A service that Tally starts from its commands.
 #[derive(Clone, Copy, Debug)]
@@ -28,55 +26,18 @@ impl Target for ProgramsTarget<'_> {
             Some(url) => (address::addresses(service, url)?, url.clone()),
             None => scope::own_url(service, &scope).map(|url| (address::own(url.port), url))?,
         };
-        let local = LocalService::new(trial, service, url, addresses.clone(), scope)?;
         address::must_be_free(service, &addresses)?;
+        let local = LocalService::new(trial, service, url, addresses, scope)?;
         Ok(Box::new(RunningPrograms {
-            programs: start(&local, &data)?,
+            cluster: Cluster::new(&local.client, &local.routes, &data)?,
             service: local,
             _access: access,
         }))
     }
 }
 
-fn start(
-    LocalService { client, routes, .. }: &LocalService<'_>,
-    data: &Path,
-) -> Result<Programs, TrialError> {
-    let service = &client.service;
-    let mut programs = Vec::new();
-    for program in &service.programs {
-        let mut scope = scope_of(&program.name, &client.scope, data)?;
-        routes.lead(&program.name, &mut scope.ports);
-        let place = format!("the command of `{}`", program.name);
-        let render = |template: &Template| word(template, &scope, &place);
-        let folder = program
-            .folder
-            .as_ref()
-            .map_or_else(|| service.folder.clone(), |own| service.folder.join(own));
-        programs.push(tally_programs::Program {
-            name: program.name.clone(),
-            data: scope.folder.as_ref().map(PathBuf::from),
-            breakable_disk: disks::may_be_hit(client.trial.experiment, &program.name),
-            command: program.command.iter().map(render).collect::<Result<_, _>>()?,
-            environment: program
-                .environment
-                .iter()
-                .map(|(name, value)| Ok((name.clone(), render(value)?)))
-                .collect::<Result<_, TrialError>>()?,
-            folder: (!folder.as_os_str().is_empty()).then_some(folder),
-            port: scope
-                .ports
-                .iter()
-                .find(|(name, _)| *name == program.name)
-                .map(|(_, port)| *port),
-        });
-    }
-    programs.iter_mut().try_for_each(crate::driver::host)?;
-    Programs::start(&programs, &client.logs).map_err(|error| TrialError::Setup(error.to_string()))
-}
-
 struct RunningPrograms<'a> {
-    programs: Programs,
+    cluster: Cluster,
     service: LocalService<'a>,
     _access: DataAccess,
 }
@@ -84,8 +45,8 @@ struct RunningPrograms<'a> {
 impl RunningPrograms<'_> {
     fn until_ready(&self) -> Result<(), NotReady> {
         let client = &self.service.client;
-        let is_ready = |state: &State| client.probe.is_ready(state);
-        (self.programs).until_ready(client.service.ready_timeout, &is_ready, &|| {
+        let is_ready = |state: &State| self.cluster.is_ready(state, client, &self.service.routes);
+        (self.cluster.programs).until_ready(client.service.ready_timeout, &is_ready, &|| {
             client.trial.is_cancelled()
         })
     }
@@ -93,8 +54,7 @@ impl RunningPrograms<'_> {
 
 impl Deployment for RunningPrograms<'_> {
     fn wait_until_ready(&mut self) -> Result<(), TrialError> {
-        let ready = self.until_ready();
-        ready.map_err(|error| TrialError::Setup(error.to_string()))?;
+        self.cluster.start(&self.service.client, &self.service.routes)?;
         self.service.client.on_ready()
     }
 
@@ -106,12 +66,16 @@ impl Deployment for RunningPrograms<'_> {
         self.service.client.load()
     }
 
+    fn on_start(&self) -> Result<(), TrialError> {
+        self.cluster.observe(self.service.client.trial)
+    }
+
     fn capabilities(&self) -> Capabilities<'_> {
-        self.service.capabilities(Some(&self.programs))
+        self.service.capabilities(Some(&self.cluster))
     }
 
     fn sample(&self, mut sample: Sample, peaks: &mut Memory) -> Option<Sample> {
-        let states = self.programs.states();
+        let states = self.cluster.programs.states();
         sample.rss[0] = states.iter().map(|state| state.resident).max().unwrap_or(0);
         peaks.observe("largest program", sample.rss[0]);
         for state in states {
@@ -139,7 +103,7 @@ impl Deployment for RunningPrograms<'_> {
     }
 
     fn crashes(&self, faults: &[FaultRecord]) -> Vec<Crash> {
-        let crashes = self.programs.crashed().into_iter().map(|crash| {
+        let crashes = self.cluster.programs.crashed().into_iter().map(|crash| {
             let is_cause = |fault: &&FaultRecord| {
                 let is_victim = fault.target.split(", ").any(|victim| victim == crash.program);
                 is_victim && fault.effective.is_some() && fault.healed.is_none()
@@ -157,6 +121,6 @@ impl Deployment for RunningPrograms<'_> {
 
     /// Their data stays until the verdict is known.
     fn stop(self: Box<Self>) -> Result<(), String> {
-        self.programs.stop().map_err(|left| left.to_string())
+        self.cluster.stop()
     }
 }

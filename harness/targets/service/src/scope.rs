@@ -4,7 +4,7 @@ use std::path::Path;
 
 use tally_config::{Service, Url};
 use tally_programs::reserve_port;
-use tally_request::{Name, Scope, Template, Within};
+use tally_request::{Scope, Template, Within};
 use tally_trial::TrialError;
 
 use crate::requests::flawed;
@@ -31,14 +31,11 @@ pub(crate) fn with_ports(
         timeout: service.connection.timeout,
         ..Scope::default()
     };
-    for program in &service.programs {
-        for name in program.words().flat_map(Template::names) {
-            let Name::Port(name) = name else { continue };
-            let name = name.as_ref().unwrap_or(&program.name);
-            if scope.ports.iter().all(|(known, _)| known != name) {
-                scope.ports.push((name.clone(), port()?));
-            }
-        }
+    for (_, owned) in service.ports() {
+        scope.ports.push((owned.key, owned.fixed.map_or_else(&port, Ok)?));
+    }
+    for spare in service.spare_ports() {
+        scope.ports.push((spare.to_owned(), port()?));
     }
     if !service.client.driver.is_empty() {
         scope
@@ -46,29 +43,46 @@ pub(crate) fn with_ports(
             .push((crate::protocol::DRIVER_PORT.to_owned(), port()?));
     }
     // In requests, `{{ port }}` is the service's own port.
-    if let Some(last) = service.programs.last() {
-        own_first(&mut scope, &last.name);
-    }
+    own_first(&mut scope, loaded_port(service));
     Ok(scope)
 }
 
-/// The address of the last program.
+/// The key of the port on which the first target node receives the load.
+fn loaded_port(service: &Service) -> &str {
+    service
+        .targets()
+        .first()
+        .map_or("", |node| node.port_key(service.topology.port.as_deref()))
+}
+
+/// The number of the port with this key.
+pub(crate) fn port(scope: &Scope, key: &str) -> Option<u16> {
+    scope
+        .ports
+        .iter()
+        .find(|(known, _)| known == key)
+        .map(|(_, port)| *port)
+}
+
+/// The address of the first node that receives the load.
 pub(crate) fn own_url(service: &Service, scope: &Scope) -> Result<Url, TrialError> {
-    let last = service.programs.last().map(|program| program.name.as_str());
-    let port = scope.ports.iter().find(|(name, _)| Some(name.as_str()) == last);
-    let Some((_, port)) = port else {
+    let Some(port) = port(scope, loaded_port(service)) else {
         return Err(TrialError::input(
             "the program is not given its port",
             "put `{{ port }}` into `command`, or say where it listens with `url = \"http://127.0.0.1:8080\"`",
         ));
     };
-    Ok(Url {
+    Ok(loopback_url(port))
+}
+
+pub(crate) fn loopback_url(port: u16) -> Url {
+    Url {
         scheme: None,
         secure: false,
         host: "127.0.0.1".to_owned(),
-        port: *port,
+        port,
         path: "/".to_owned(),
-    })
+    }
 }
 
 /// Moves the port of `program` to the front, where `{{ port }}` finds it.
@@ -92,6 +106,14 @@ pub(crate) fn scope_of(program: &str, scope: &Scope, scratch: &Path) -> Result<S
     Ok(scope)
 }
 
+/// Renders a command.
+pub(crate) fn words(templates: &[Template], scope: &Scope, place: &str) -> Result<Vec<String>, TrialError> {
+    templates
+        .iter()
+        .map(|template| word(template, scope, place))
+        .collect()
+}
+
 /// Renders one word of a command; `place` names the command in errors.
 pub(crate) fn word(template: &Template, scope: &Scope, place: &str) -> Result<String, TrialError> {
     let bound = template
@@ -101,7 +123,7 @@ pub(crate) fn word(template: &Template, scope: &Scope, place: &str) -> Result<St
         Some(text) => Ok(text.to_owned()),
         None => Err(TrialError::input(
             format!("{place} has a value of requests"),
-            "a program knows `port`, `port.NAME`, `folder` and `env.VARIABLE`",
+            "a program knows `port`, `port.NAME`, `folder` and `env.VARIABLE`; in [[program]] also `node`, `index` and its `vars`",
         )),
     }
 }

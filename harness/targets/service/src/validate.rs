@@ -4,7 +4,9 @@ use tally_config::{Experiment, Plan, Service};
 use tally_request::Scope;
 use tally_trial::TrialError;
 
+use crate::cluster::Node;
 use crate::requests::BoundLoads;
+use crate::routes::ProxiedRoutes;
 use crate::{disks, fault, inputs, scope};
 
 /// Checks the files of `service`. Environment variables may be missing: only a run needs them.
@@ -38,6 +40,16 @@ pub fn check_files(experiment: &Experiment, service: &Service) -> Result<(), Tri
     let scratch =
         tempfile::tempdir().map_err(|error| TrialError::Setup(format!("no temporary directory: {error}")))?;
     fault::commands(service, &plan, &scope, scratch.path())?;
+    for program in &service.programs {
+        Node::bind(
+            program,
+            experiment,
+            service,
+            &ProxiedRoutes::default(),
+            &scope,
+            scratch.path(),
+        )?;
+    }
     let inputs = inputs::read(service, &plan, &authority)?;
     BoundLoads::bind(experiment, service, &plan, inputs, &scope, &authority, "0").map(drop)
 }

@@ -64,7 +64,7 @@ const PARTS: Kind = Kind::choice(&[
 
 keys! {
     pub(crate) struct MemberKeys in "[[fault]]" {
-        /// Which members of Tally's own platform are hit; needed there unless `member` names one.
+        /// Hits a node that has this role when the fault fires: one of the `roles` of its `[[program]]`. Tally's own platform needs one of its own roles, or `member`.
         role: Option<&'static str> = ROLES;
         /// One member of Tally's own platform by name, in place of `role`: `add-1/worker`, `add-1/replica-2`.
         member: Option<String>;
@@ -110,6 +110,21 @@ impl MemberSelector {
         }
         .to_owned()
     }
+}
+
+/// The keys that the platform adds to `[[fault]]`. The schema of `role` also admits the roles that a program declares.
+pub(crate) fn member_keys() -> Vec<tally_config::Key> {
+    const ANY_ROLE: Kind = Kind::Custom(&tally_config::CustomKind {
+        example: "\"leader\"",
+        words: ROLES.words(),
+        tables: &[],
+        schema: |_| json!({ "type": "string" }),
+    });
+    let mut keys = MemberKeys::SECTION.keys.to_vec();
+    for key in keys.iter_mut().filter(|key| key.name == "role") {
+        key.kind = ANY_ROLE;
+    }
+    keys
 }
 
 /// The name of a role in files.

@@ -65,7 +65,7 @@ impl Plugin for Platform {
             Addition {
                 table: "[[fault]]",
                 before: Some("program"),
-                keys: fault::MemberKeys::SECTION.keys.to_vec(),
+                keys: fault::member_keys(),
             },
         ]
     }

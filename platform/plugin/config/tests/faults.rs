@@ -118,8 +118,12 @@ fn a_fault_affects_the_routes_that_it_says() {
         let Some(Primitive::Network(network)) = experiment.faults[0].kind.primitive() else {
             panic!("{fault} is a fault of the network");
         };
-        let routes = service.routes().into_iter();
-        let hurt = routes.filter(|(from, to)| network.affects(from, to, |name| victims.contains(&name)));
+        let routes = service.links().into_iter().map(|link| (link.from, link.to));
+        let hurt = routes.filter(|(from, to)| {
+            network
+                .direction_on(from, to, |name| victims.contains(&name))
+                .is_some()
+        });
         hurt.map(|(from, to)| format!("{from}>{to}")).collect()
     };
     assert_eq!(LOAD, "");

@@ -49,6 +49,7 @@ impl<'w> PlatformFaults<'w> {
     pub(crate) fn capabilities(self) -> Capabilities<'w> {
         let platform = Arc::new(self);
         Capabilities {
+            nodes: None,
             processes: Some(platform.clone()),
             network: Some(platform.clone()),
             disk: Some(platform.clone()),

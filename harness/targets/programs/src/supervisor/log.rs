@@ -94,7 +94,7 @@ impl Log {
     }
 }
 
-fn tail(bytes: &[u8]) -> Vec<String> {
+pub(super) fn tail(bytes: &[u8]) -> Vec<String> {
     let text = String::from_utf8_lossy(bytes);
     let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
     let from = lines.len().saturating_sub(LINES);

@@ -1,5 +1,6 @@
 //! Faults of the network in front of a program. The proxy there injects them, and counts the bytes and connections that it hit.
 
+use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::num::NonZeroU64;
 use std::time::{Duration, Instant};
@@ -7,57 +8,77 @@ use std::time::{Duration, Instant};
 use rand::SeedableRng as _;
 use rand::seq::SliceRandom as _;
 use rand_chacha::ChaCha8Rng;
-use tally_config::LOAD;
+use tally_config::{LOAD, Link};
 use tally_core::{Fault, FaultError, Injection, NetworkFailure, NetworkFault};
-use tally_history::Effect;
-use tally_proxy::{Direction, Proxy, Slow};
+use tally_history::{CLIENTS, Effect, FaultScope, Victim};
+use tally_proxy::{Direction, Injected, Proxy, Slow};
 
-use crate::probe::Probe;
-use crate::routes::{Link, ProxiedRoutes};
+use super::ServiceFaults;
 
 /// Interval for polling whether the trial was cancelled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long the kernel may take to refuse, and a connection to be made.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a test connection may take to reach the program before another is made.
+const RETRY: Duration = Duration::from_millis(250);
 /// How long the service may take to respond again.
 const READY: Duration = Duration::from_mins(1);
 
 /// A network fault. It lasts until it is healed here, or until this process and its proxy end.
 pub(super) struct ProxyFault<'a> {
-    routes: &'a [Link],
-    probe: &'a Probe,
+    service: ServiceFaults<'a>,
     proxy: &'a Proxy,
     network: NetworkFault,
     injection: Injection<'a>,
-    /// Indices of the affected routes.
-    hit: Vec<usize>,
-    is_on: bool,
+    victims: Vec<String>,
+    /// The affected routes by index, each with its affected direction.
+    hit: Vec<(usize, tally_core::Direction)>,
+    /// In the order of `hit`.
+    injected: Vec<Injected>,
 }
 
 impl<'a> ProxyFault<'a> {
     pub(super) fn new(
-        routes: &'a ProxiedRoutes,
-        probe: &'a Probe,
+        service: ServiceFaults<'a>,
         network: NetworkFault,
         injection: Injection<'a>,
     ) -> Result<Self, FaultError> {
         Ok(Self {
-            proxy: routes.proxy.as_ref().ok_or("no route leads through a proxy")?,
-            routes: &routes.all,
-            probe,
+            proxy: service
+                .routes
+                .proxy
+                .as_ref()
+                .ok_or("no route leads through a proxy")?,
+            service,
             network,
             injection,
+            victims: Vec::new(),
             hit: Vec::new(),
-            is_on: false,
+            injected: Vec::new(),
         })
     }
 
     fn links(&self) -> impl Iterator<Item = (usize, &'a Link)> {
-        self.hit.iter().map(|index| (*index, &self.routes[*index]))
+        self.hit
+            .iter()
+            .map(|(index, _)| (*index, &self.service.routes.all[*index]))
     }
 
-    fn proxy_fault(&self) -> tally_proxy::NetworkFault {
-        let direction = match self.network.direction {
+    /// The links on which it affected a connection.
+    fn used_links(&self) -> impl Iterator<Item = (usize, &'a Link)> {
+        let used = self
+            .links()
+            .zip(&self.injected)
+            .filter(|(_, fault)| fault.counts().connections > 0);
+        used.map(|(link, _)| link)
+    }
+
+    fn is_in_cluster(&self) -> bool {
+        self.service.client.service.has_cluster()
+    }
+
+    fn proxy_fault(&self, direction: tally_core::Direction) -> tally_proxy::NetworkFault {
+        let direction = match direction {
             tally_core::Direction::Both => Direction::Both,
             tally_core::Direction::Upstream => Direction::Upstream,
             tally_core::Direction::Downstream => Direction::Downstream,
@@ -80,8 +101,9 @@ impl<'a> ProxyFault<'a> {
                 };
                 tally_proxy::NetworkFault::Slow(slow, direction)
             }
-            NetworkFailure::Blackhole => tally_proxy::NetworkFault::Blackhole(direction),
-            NetworkFailure::Partition => tally_proxy::NetworkFault::Blackhole(Direction::Both),
+            NetworkFailure::Blackhole | NetworkFailure::Partition => {
+                tally_proxy::NetworkFault::Blackhole(direction)
+            }
             NetworkFailure::Refuse => tally_proxy::NetworkFault::Refuse,
             NetworkFailure::Reset => tally_proxy::NetworkFault::Reset,
             NetworkFailure::HalfOpen => tally_proxy::NetworkFault::HalfOpen,
@@ -90,7 +112,7 @@ impl<'a> ProxyFault<'a> {
 
     /// What the routes counted since the fault began, in words.
     fn counted(&self) -> Option<String> {
-        let counts = self.hit.iter().map(|index| self.proxy.counts(*index));
+        let counts = self.injected.iter().map(Injected::counts);
         let (connections, bytes) = counts.fold((0, 0), |(connections, bytes), counts| {
             (connections + counts.connections, bytes + counts.bytes)
         });
@@ -114,7 +136,7 @@ impl<'a> ProxyFault<'a> {
         for (index, link) in self.links() {
             let closed = self
                 .proxy
-                .until(index, CONNECT_TIMEOUT, |counts| counts.is_closed);
+                .until(index, CONNECT_TIMEOUT, |status| status.is_closed);
             let connected = self.proxy.connect(index, CONNECT_TIMEOUT);
             let refused = connected
                 .as_ref()
@@ -129,32 +151,37 @@ impl<'a> ProxyFault<'a> {
         Ok(format!("a new connection was refused{reset}"))
     }
 
-    fn heal(&mut self) {
-        if std::mem::take(&mut self.is_on) {
-            self.hit.iter().for_each(|index| self.proxy.heal(*index));
-        }
+    /// Whether another fault keeps a link from being tested.
+    fn is_obstructed(&self, index: usize, link: &Link) -> bool {
+        self.proxy.has_fault(index)
+            || self
+                .service
+                .cluster
+                .is_some_and(|cluster| cluster.is_down(&link.to))
     }
 
     /// Makes a connection and sees that it gets to the program.
     fn passes(&self, index: usize, link: &Link) -> Result<(), String> {
-        let before = self.proxy.counts(index).reached;
+        let before = self.proxy.status(index).reached;
         let connected = self
             .proxy
             .connect(index, CONNECT_TIMEOUT)
             .map_err(|error| error.to_string())?;
-        let reached = self
-            .proxy
-            .until(index, CONNECT_TIMEOUT, |counts| counts.reached > before);
+        let reached = self.proxy.until(index, RETRY, |status| status.reached > before);
         drop(connected);
         if reached.is_none() {
             return Err(format!("nothing gets from {}", describe(link)));
         }
-        if link.from == LOAD {
-            self.probe.ask()
+        if link.from == LOAD && !self.is_in_cluster() {
+            self.service.client.probe.ask()
         } else {
             Ok(())
         }
     }
+}
+
+fn node_name(name: &str) -> &str {
+    if name == LOAD { CLIENTS } else { name }
 }
 
 fn client(link: &Link) -> &str {
@@ -173,9 +200,12 @@ impl Fault for ProxyFault<'_> {
         victims.shuffle(&mut ChaCha8Rng::seed_from_u64(self.injection.seed));
         victims.truncate(self.injection.selector.pick.of(among.len()));
         let is_hit = |name: &str| victims.iter().any(|victim| *victim == name);
-        let links = self.routes.iter().enumerate();
-        let hit = links.filter(|(_, link)| self.network.affects(&link.from, &link.to, is_hit));
-        self.hit = hit.map(|(index, _)| index).collect();
+        let links = self.service.routes.all.iter().enumerate();
+        let links = links.filter(|(_, link)| self.network.links.has_port(&link.port.name));
+        let hit = links.filter_map(|(index, link)| {
+            Some((index, self.network.direction_on(&link.from, &link.to, is_hit)?))
+        });
+        self.hit = hit.collect();
         if self.hit.is_empty() {
             let victims: Vec<&str> = victims.iter().map(|victim| victim.as_str()).collect();
             return Err(FaultError(format!(
@@ -183,22 +213,71 @@ impl Fault for ProxyFault<'_> {
                 victims.join(", ")
             )));
         }
+        if !self.network.links.sets.is_empty() {
+            let set = |set: &Vec<String>| {
+                set.iter()
+                    .map(|name| node_name(name))
+                    .collect::<Vec<_>>()
+                    .join(" ")
+            };
+            return Ok(self
+                .network
+                .links
+                .sets
+                .iter()
+                .map(set)
+                .collect::<Vec<_>>()
+                .join(" | "));
+        }
+        self.victims = among.iter().filter(|name| is_hit(name)).cloned().collect();
+        if self.is_in_cluster() {
+            return Ok(self.victims.join(", "));
+        }
         let links = self.links().map(|(_, link)| match (is_hit(&link.to), among) {
             (false, _) => format!("to {}", link.to),
             (true, [_]) => format!("from {}", client(link)),
             (true, _) => format!("{} from {}", link.to, client(link)),
         });
-        Ok(links.collect::<Vec<_>>().join(", "))
+        let mut links: Vec<String> = links.collect();
+        links.dedup();
+        Ok(links.join(", "))
     }
 
     fn inject(&mut self) -> Result<(), FaultError> {
         self.injection.begin();
-        self.is_on = true;
-        let proxy_fault = self.proxy_fault();
-        for index in &self.hit {
-            self.proxy.inject(*index, proxy_fault, self.injection.seed);
-        }
+        let inject = |&(index, direction): &(usize, _)| {
+            self.proxy
+                .inject(index, self.proxy_fault(direction), self.injection.seed)
+        };
+        self.injected = self.hit.iter().map(inject).collect();
         Ok(())
+    }
+
+    fn scope(&self) -> FaultScope {
+        let mut links = BTreeSet::new();
+        for ((_, link), (_, direction)) in self.links().zip(&self.hit) {
+            let (client, server) = (node_name(&link.from), link.to.as_str());
+            let ways = [
+                (client, server, tally_core::Direction::Downstream),
+                (server, client, tally_core::Direction::Upstream),
+            ];
+            let ways = ways.into_iter().filter(|(_, _, opposite)| opposite != direction);
+            links.extend(ways.map(|(from, to, _)| tally_history::Link {
+                from: from.to_owned(),
+                to: to.to_owned(),
+            }));
+        }
+        FaultScope {
+            victims: self
+                .victims
+                .iter()
+                .map(|node| Victim {
+                    node: node.clone(),
+                    roles: Vec::new(),
+                })
+                .collect(),
+            links: links.into_iter().collect(),
+        }
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
@@ -214,10 +293,7 @@ impl Fault for ProxyFault<'_> {
                         "nothing on its way was late or lost while it lasted, so nobody felt it",
                     ));
                 }
-                for index in &self.hit {
-                    let share = POLL_INTERVAL / self.hit.len() as u32;
-                    self.proxy.until(*index, share, |counts| counts.connections > 0);
-                }
+                self.injected[0].until(POLL_INTERVAL, |counts| counts.connections > 0);
             }
         };
         Ok(self.injection.effect(seen))
@@ -225,40 +301,56 @@ impl Fault for ProxyFault<'_> {
 
     fn recover(&mut self) -> Result<(), FaultError> {
         self.injection.wait();
-        self.heal();
+        self.injected.iter().for_each(Injected::heal);
         Ok(())
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
         let limit = Instant::now() + READY;
-        for (index, link) in self.links() {
-            while let Err(why) = self.passes(index, link) {
-                if Instant::now() >= limit || self.injection.cx.is_cancelled() {
-                    return Err(FaultError(why));
+        // Nothing may listen on a port that nobody used.
+        let mut links: Vec<_> = self.used_links().collect();
+        if links.is_empty() {
+            links.extend(self.links().take(1));
+        }
+        let mut proof = "it was removed from its links, which another fault still affects";
+        for (index, link) in links {
+            while !self.is_obstructed(index, link) {
+                match self.passes(index, link) {
+                    Ok(()) => {
+                        proof = "a new connection gets through";
+                        break;
+                    }
+                    Err(why) if Instant::now() >= limit || self.injection.cx.is_cancelled() => {
+                        return Err(FaultError(why));
+                    }
+                    Err(_) => std::thread::sleep(POLL_INTERVAL),
                 }
-                std::thread::sleep(POLL_INTERVAL);
             }
         }
         let at = self.injection.cx.now();
-        let longest = self
-            .hit
-            .iter()
-            .map(|index| self.proxy.counts(*index).longest)
-            .max();
+        let longest = self.injected.iter().map(|fault| fault.counts().longest).max();
         let longest = longest
             .filter(|longest| *longest > 0)
             .map_or_else(String::new, |nanos| {
                 format!(", for {:.1} ms at most", nanos as f64 / 1e6)
             });
-        let all = self.counted().unwrap_or_default();
+        let all = self
+            .counted()
+            .unwrap_or_else(|| "no open connection was affected".to_owned());
+        let used: BTreeSet<String> = self.used_links().map(|(_, link)| describe(link)).collect();
+        let used = if self.is_in_cluster() && !used.is_empty() {
+            format!(": {}", Vec::from_iter(used).join(", "))
+        } else {
+            String::new()
+        };
         Ok(Effect {
             at,
-            evidence: format!("a new connection gets through; in all {all}{longest}"),
+            evidence: format!("{proof}; in all {all}{longest}{used}"),
         })
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {
-        self.heal();
+        self.injected.clear();
         Ok(())
     }
 }

@@ -173,7 +173,7 @@ mod tests {
             let action = Action::network(&NetworkFault {
                 failure,
                 direction,
-                from: None,
+                ..NetworkFault::PARTITION
             });
             let Some(Action::Messages(MessageFault::Network { harm, .. })) = action else {
                 panic!("{action:?}");

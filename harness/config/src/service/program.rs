@@ -1,0 +1,373 @@
+//! `[[program]]`: the programs that Tally starts. One with `count` is a cluster, and becomes one [`Program`] per node.
+
+mod action;
+mod expand;
+mod port;
+
+use std::path::{Component, Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use tally_request::{Name, Template};
+
+use super::target::TargetKeys;
+use super::{CommandLine, Service};
+use crate::diagnose::{Diagnostics, one_of};
+use crate::document::Node;
+use crate::keys;
+use crate::keys::{Field, Flat, FromValue, Kind, Reader, Table};
+
+use action::{COMMANDS, List, Named, ROLES, STEPS};
+pub use action::{NodeAction, NodeCall, SetupNodes};
+use expand::Layout;
+pub(crate) use port::FIXED_PORTS;
+pub use port::{Port, Ports};
+
+/// The most nodes of all programs together. The links between them grow with the square of this.
+const MAX_NODES: usize = 64;
+/// The most named ports of all nodes together.
+const MAX_PORTS: usize = 128;
+
+/// A program under test or one that it depends on; of a cluster, one node.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Program {
+    /// The name by which faults refer to it: `db`, or `etcd-0` in a cluster.
+    pub name: String,
+    /// The name of its cluster, if it is one of several nodes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<String>,
+    /// The program and its arguments.
+    pub command: Vec<Template>,
+    /// Environment variables, in addition to Tally's own.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub environment: Vec<(String, Template)>,
+    /// The working directory; that of the experiment file if there is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub folder: Option<PathBuf>,
+    /// Its named ports.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub ports: Vec<Port>,
+    /// The user that it runs as if Tally runs as root.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// Files that are written to its data directory.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub files: Vec<ConfigFile>,
+    /// Commands that run before its first start.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub init: Vec<Vec<Template>>,
+    /// Its readiness probe.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ready: Option<NodeAction>,
+    /// Whether later programs start only once it is ready and set up.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_awaited: bool,
+    /// Steps that run once its cluster is ready.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub setup: Vec<NodeAction>,
+    /// The roles that it can have, each with its probe.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub roles: Vec<(String, NodeAction)>,
+}
+
+/// A file in a program's data directory.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ConfigFile {
+    /// Relative to the data directory.
+    pub path: PathBuf,
+    /// Its content.
+    pub text: Template,
+}
+
+impl Program {
+    /// The templates that configure it: its commands, environment and files.
+    pub fn words(&self) -> impl Iterator<Item = &Template> {
+        self.keyed_words().map(|(_, word)| word)
+    }
+
+    fn keyed_words(&self) -> impl Iterator<Item = (&'static str, &Template)> {
+        (self.command.iter().map(|word| ("command", word)))
+            .chain(self.environment.iter().map(|(_, value)| ("environment", value)))
+            .chain(self.files.iter().map(|file| ("files", &file.text)))
+            .chain(self.init.iter().flatten().map(|word| ("init", word)))
+    }
+
+    /// The name of its `[[program]]`.
+    pub fn group(&self) -> &str {
+        self.cluster.as_deref().unwrap_or(&self.name)
+    }
+
+    /// The [`Port::key`] of the port with this name, or of its first port.
+    pub fn port_key(&self, name: Option<&str>) -> &str {
+        let port = self.ports.iter().find(|port| Some(port.name.as_str()) == name);
+        port.map_or(&self.name, |port| &port.key)
+    }
+
+    /// The keys of the ports that its configuration refers to.
+    pub fn port_references(&self) -> impl Iterator<Item = &str> {
+        self.words()
+            .flat_map(Template::names)
+            .filter_map(|name| match name {
+                Name::Port(port) => Some(port.as_deref().unwrap_or(&self.name)),
+                _ => None,
+            })
+    }
+}
+
+impl Service {
+    /// The nodes that receive the load; none if Tally starts no program.
+    pub fn targets(&self) -> Vec<&Program> {
+        let last = self.programs.last().map(Program::group);
+        self.nodes_of(self.topology.program.as_deref().or(last).unwrap_or_default())
+    }
+
+    /// The nodes of the program with this name, or the node with this name.
+    pub fn nodes_of(&self, name: &str) -> Vec<&Program> {
+        let is_meant = |node: &&Program| node.name == name || node.group() == name;
+        self.programs.iter().filter(is_meant).collect()
+    }
+
+    /// The names of all clusters, nodes and single programs.
+    pub fn program_names(&self) -> Vec<&str> {
+        let mut names: Vec<&str> = self
+            .programs
+            .iter()
+            .filter_map(|node| node.cluster.as_deref())
+            .collect();
+        names.dedup();
+        names.extend(self.programs.iter().map(|node| node.name.as_str()));
+        names
+    }
+
+    /// Whether any program has several nodes.
+    pub fn has_cluster(&self) -> bool {
+        self.programs.iter().any(|node| node.cluster.is_some())
+    }
+}
+
+keys! {
+    pub(crate) struct ProgramKeys in "[[program]]" {
+        /// Its nodes and their ports.
+        _layout: Flat<Layout>;
+        /// The program and its arguments: `["redis-server", "--port", "{{ port }}", "--dir", "{{ folder }}"]`.
+        command: Option<CommandLine>, required;
+        /// The environment of `command`.
+        process: Flat<ProcessKeys>;
+        /// The readiness probe of each node: a request in the target's protocol, a command as a list, or a table. Default: its
+        /// first port accepts connections.
+        ready: Option<NodeAction>;
+        /// Steps that run once, when all its nodes are ready. Each is written like `ready`.
+        setup: Option<List<NodeAction>> = STEPS;
+        /// Whether later programs start only once this one is ready and set up. Default: true if it has `ready` or `setup`.
+        wait: Option<bool>;
+        /// The roles that a node can have, each with a probe that is written like `ready`:
+        /// `roles.leader = { request = "GET /status", that = "json('$.leader') == true" }`.
+        roles: Option<Named<NodeAction>> = ROLES;
+    }
+    @instead {
+        "replicas" | "nodes" | "instances" => "use `count`",
+        "port" => "use `ports`: `ports = [\"client\"]`, or `ports = { sql = 5432 }` for a fixed port",
+    }
+
+    pub(crate) struct ProcessKeys in "a program" {
+        /// Environment variables for `command`, in addition to Tally's own.
+        environment: Vec<(String, Template)> = Kind::Pairs;
+        /// The working directory of `command`. Default: the directory of the experiment file.
+        working_dir: Option<PathBuf>, alias "folder";
+        /// The user that `command` runs as if Tally runs as root. Otherwise it runs as you.
+        user: Option<String>;
+        /// Files that are written to `{{ folder }}` before the first start: `files."app.conf" = "port {{ port }}"`.
+        files: Vec<ConfigFile> = Kind::Pairs;
+        /// Commands that run after `files` are written and before the first start: `[["initdb", "{{ folder }}/data"]]`.
+        init: Option<List<CommandLine>> = COMMANDS;
+    }
+}
+
+impl FromValue for ConfigFile {
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let path = Path::new(field.name);
+        if field.name.is_empty() || !path.components().all(|part| matches!(part, Component::Normal(_))) {
+            let message = format!("`{}` is not inside the data directory", field.name.escape_debug());
+            diagnostics
+                .at(&field.node.place, "F0301", message)
+                .label("this file")
+                .help("write a relative path without `..`");
+            return None;
+        }
+        Some(Self {
+            path: path.to_owned(),
+            text: Template::from_value(field, diagnostics)?,
+        })
+    }
+}
+
+impl ProcessKeys {
+    fn into_program(self, name: String, command: CommandLine) -> Program {
+        Program {
+            name,
+            command: command.0,
+            environment: self.environment,
+            folder: self.working_dir,
+            user: self.user,
+            files: self.files,
+            init: self
+                .init
+                .into_iter()
+                .flat_map(|list| list.0)
+                .map(|line| line.0)
+                .collect(),
+            ..Program::default()
+        }
+    }
+}
+
+/// Reads the programs in the order in which they start: the service's own, in the key `own` of `target`, is the last.
+pub(super) fn read_programs(
+    target: &Table<TargetKeys>,
+    own: &str,
+    tables: &[Reader],
+    diagnostics: &mut Diagnostics,
+) -> Vec<Program> {
+    let read = |table| Some((table, Layout::read(table, diagnostics)?));
+    let (tables, layouts): (Vec<&Reader>, Vec<Layout>) = tables.iter().filter_map(read).unzip();
+    let mut programs: Vec<(&Reader, Program)> = Vec::new();
+    let (mut nodes, mut ports) = (0, 0);
+    for (table, layout) in tables.into_iter().zip(&layouts) {
+        nodes += layout.count;
+        ports += layout.count * layout.ports_of(0).len();
+        if nodes > MAX_NODES || ports > MAX_PORTS {
+            table
+                .invalid(
+                    "count",
+                    "F0205",
+                    format!("the programs have {nodes} nodes with {ports} named ports"),
+                    diagnostics,
+                )
+                .label("too many")
+                .help(format!(
+                    "the limit is {MAX_NODES} nodes and {MAX_PORTS} named ports in all"
+                ));
+            break;
+        }
+        layout.check(table, &layouts, diagnostics);
+        let before = diagnostics.count();
+        for index in 0..layout.count {
+            // The other nodes would repeat the diagnostics of the first that has any.
+            let repeated = &mut Diagnostics::default();
+            let diagnostics = if diagnostics.count() > before {
+                repeated
+            } else {
+                &mut *diagnostics
+            };
+            let expanded = layout.expand(table, index, &layouts, diagnostics);
+            let Some(node) = read_node(&expanded, layout, index, diagnostics) else {
+                continue;
+            };
+            let clashes = |other: &Program| {
+                (node.cluster.is_some() || other.cluster.is_some())
+                    && ([&other.name, other.group()].contains(&node.name.as_str())
+                        || other.name == node.group())
+            };
+            if programs.iter().any(|(_, other)| clashes(other)) {
+                diagnostics.same_name(&table.place_of("name"), "program or node", &node.name);
+            }
+            programs.push((table, node));
+        }
+    }
+    target.only_with(&["user", "files", "init"], own, diagnostics);
+    if target.has(own) {
+        // Its keys have been reported on already.
+        let repeated = &mut Diagnostics::default();
+        let table = expand::resolve_ports(target, &layouts);
+        if let (Some(command), Some(process)) =
+            (table.get(own, repeated), ProcessKeys::read(&table, repeated))
+        {
+            programs.push((
+                &target.reader,
+                process.into_program("service".to_owned(), command),
+            ));
+        }
+    }
+    let (tables, programs): (Vec<&Reader>, Vec<Program>) = programs.into_iter().unzip();
+    let dependencies = &target.keys.topology.0.dependencies.0;
+    let mut reported = Vec::new();
+    for (table, program) in tables.into_iter().zip(&programs) {
+        let before = diagnostics.count();
+        if !reported.contains(&program.group()) {
+            port::check_references(table, program, &programs, dependencies, diagnostics);
+        }
+        reported.extend((diagnostics.count() > before).then(|| program.group()));
+    }
+    programs
+}
+
+fn read_node(
+    table: &Reader,
+    layout: &Layout,
+    index: usize,
+    diagnostics: &mut Diagnostics,
+) -> Option<Program> {
+    let keys = ProgramKeys::read(table, diagnostics)?;
+    layout.name.as_ref()?;
+    let node = Program {
+        cluster: layout.name.clone().filter(|_| layout.count > 1),
+        ports: layout.ports_of(index),
+        is_awaited: keys.wait.unwrap_or(keys.ready.is_some() || keys.setup.is_some()),
+        ready: keys.ready,
+        setup: keys.setup.map(|list| list.0).unwrap_or_default(),
+        roles: keys.roles.map(|named| named.0).unwrap_or_default(),
+        // An invalid command was reported; the node stays, so that references to it are not reported too.
+        ..keys.process.0.into_program(
+            layout.node(index),
+            keys.command.unwrap_or(CommandLine(Vec::new())),
+        )
+    };
+    action::check(&node, table, diagnostics);
+    Some(node)
+}
+
+/// Reports that the value of `key` names no `what` among `known`.
+pub fn unknown_name(
+    table: &Reader,
+    key: &str,
+    (what, name): (&str, &str),
+    known: &[&str],
+    diagnostics: &mut Diagnostics,
+) {
+    let help = match what {
+        _ if !known.is_empty() => one_of(name, known.iter().copied()),
+        "port" => format!("declare it in [[program]]: `ports = [\"{name}\"]`"),
+        "role" => {
+            format!("declare it in [[program]]: `roles.{name} = {{ request = \"...\", that = \"...\" }}`")
+        }
+        _ => "declare it with [[program]]".to_owned(),
+    };
+    table
+        .invalid(
+            key,
+            "F0507",
+            format!("no {what} is named `{}`", name.escape_debug()),
+            diagnostics,
+        )
+        .label("refers to nothing")
+        .help(help);
+}
+
+/// Checks a key that the user chose against the rules for names.
+fn key_as_name(field: &Field<'_>, entry: &crate::Entry, diagnostics: &mut Diagnostics) -> Option<String> {
+    let node = Node {
+        place: entry.key_place.clone(),
+        value: crate::Value::Text {
+            text: entry.key.clone(),
+            start: None,
+        },
+    };
+    String::from_value(
+        &Field {
+            kind: Kind::Name,
+            node: &node,
+            ..*field
+        },
+        diagnostics,
+    )
+}

@@ -1,0 +1,259 @@
+//! Readiness probes, role probes and setup steps: a request to a node or a command beside it, and a condition on the result.
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tally_request::{Check, Request, Template};
+
+use super::{Program, key_as_name, unknown_name};
+use crate::diagnose::Diagnostics;
+use crate::document::{Node, Value};
+use crate::keys;
+use crate::keys::{CustomKind, Field, FromValue, Kind, Reader};
+use crate::service::CommandLine;
+use crate::service::request::located;
+
+/// A probe or a setup step of a node.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct NodeAction {
+    /// What is sent or run.
+    #[serde(flatten)]
+    pub call: NodeCall,
+    /// The name of the port that a request goes to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub port: Option<String>,
+    /// The condition on the response, or on the output of a command.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub that: Option<Check>,
+    /// The nodes that a setup step runs on; none for the first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub on: Option<SetupNodes>,
+}
+
+/// How a node is addressed.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum NodeCall {
+    /// In the protocol of the target, with its credentials.
+    Request(Request),
+    /// In plain HTTP/1.1.
+    Http(Request),
+    /// By a program and its arguments.
+    Command(Vec<Template>),
+}
+
+/// The nodes that a setup step runs on.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum SetupNodes {
+    /// Every node.
+    All,
+    /// Those that have this role.
+    Role(String),
+}
+
+keys! {
+    struct ActionKeys in "a probe or setup step" {
+        /// A request in the protocol of the target, with its headers and credentials.
+        request: Option<Request>;
+        /// A plain HTTP request, whatever the target speaks: `GET /healthz`.
+        http: Option<(String, Node)>;
+        /// A program and its arguments, run as the node's user. It must exit with 0.
+        command: Option<CommandLine>;
+        /// The headers of the request.
+        headers: Vec<(String, Template)> = Kind::Headers;
+        /// The body of the request.
+        body: Option<Template>;
+        /// The name of the port that the request goes to. Default: the one that receives the load, or else the first.
+        port: Option<String> = Kind::Name;
+        /// A condition on the response. For a command, `body` is its output. Default: any success.
+        that: Option<Check>;
+        /// setup: the nodes that the step runs on: `first`, `all`, or a role. Default: `first`.
+        on: Option<String> = Kind::Name;
+    }
+}
+
+fn command_schema() -> serde_json::Value {
+    json!({ "type": "array", "items": { "type": "string" } })
+}
+
+fn schema(tables: &[serde_json::Value]) -> serde_json::Value {
+    json!({ "oneOf": [{ "type": "string" }, command_schema(), tables[0]] })
+}
+
+const ACTION: CustomKind = CustomKind {
+    example: "\"GET /health\"",
+    words: &[],
+    tables: &[ActionKeys::SECTION],
+    schema,
+};
+pub(super) const STEPS: Kind = Kind::Custom(&CustomKind {
+    example: "[\"PUT /tables/orders\"]",
+    schema: |tables| json!({ "type": "array", "items": schema(tables) }),
+    ..ACTION
+});
+pub(super) const ROLES: Kind = Kind::Custom(&CustomKind {
+    example: "{ leader = \"GET /leader\" }",
+    schema: |tables| json!({ "type": "object", "additionalProperties": schema(tables) }),
+    ..ACTION
+});
+pub(super) const COMMANDS: Kind = Kind::Custom(&CustomKind {
+    example: "[[\"initdb\", \"{{ folder }}/data\"]]",
+    words: &[],
+    tables: &[],
+    schema: |_| json!({ "type": "array", "items": command_schema() }),
+});
+
+impl FromValue for NodeAction {
+    const KIND: Kind = Kind::Custom(&ACTION);
+
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let call = match field.node.value {
+            Value::Table(_) => {
+                return from_table(&field.table(ActionKeys::SECTION, diagnostics)?, diagnostics);
+            }
+            Value::Array(_) => NodeCall::Command(CommandLine::from_value(field, diagnostics)?.0),
+            _ => NodeCall::Request(Request::from_value(field, diagnostics)?),
+        };
+        Some(Self {
+            call,
+            port: None,
+            that: None,
+            on: None,
+        })
+    }
+}
+
+fn from_table(table: &Reader, diagnostics: &mut Diagnostics) -> Option<NodeAction> {
+    let mut table = table.clone();
+    if !table.has("request") {
+        table.scheme = None;
+    }
+    let keys = ActionKeys::read(&table, diagnostics)?;
+    if ["request", "http", "command"]
+        .iter()
+        .filter(|key| table.has(key))
+        .count()
+        != 1
+    {
+        let message = "a probe or setup step needs exactly one of `request`, `http` and `command`";
+        table.lacks(message, "write `request = \"GET /health\"`", diagnostics);
+        return None;
+    }
+    if table.has("command") || table.scheme.is_some() {
+        table.refuse(
+            &["headers", "body"],
+            "it belongs to an HTTP request: remove it",
+            diagnostics,
+        );
+    }
+    let complete = |request: Request| Request {
+        headers: keys.headers,
+        body: keys.body.or(request.body),
+        ..request
+    };
+    let call = match (keys.request, keys.http) {
+        (Some(request), _) => NodeCall::Request(complete(request)),
+        (_, Some((text, node))) => {
+            NodeCall::Http(complete(located(Request::parse(&text), &node, diagnostics)?))
+        }
+        _ => {
+            let command = keys.command?.0;
+            table.refuse(&["port"], "pass `{{ port.NAME }}` to the command", diagnostics);
+            NodeCall::Command(command)
+        }
+    };
+    let on = keys.on.and_then(|on| match on.as_str() {
+        "first" => None,
+        "all" => Some(SetupNodes::All),
+        _ => Some(SetupNodes::Role(on)),
+    });
+    Some(NodeAction {
+        call,
+        port: keys.port,
+        that: keys.that,
+        on,
+    })
+}
+
+/// Reports the ports and roles that the actions of `node` name and that it does not declare.
+pub(super) fn check(node: &Program, table: &Reader, diagnostics: &mut Diagnostics) {
+    let ports: Vec<&str> = node.ports.iter().map(|port| port.name.as_str()).collect();
+    let roles: Vec<&str> = node.roles.iter().map(|(name, _)| name.as_str()).collect();
+    let actions = (node.ready.iter().map(|action| ("ready", action)))
+        .chain(node.setup.iter().map(|action| ("setup", action)))
+        .chain(node.roles.iter().map(|(_, action)| ("roles", action)));
+    for (key, action) in actions {
+        if let Some(port) = action.port.as_deref().filter(|port| !ports.contains(port)) {
+            unknown_name(table, key, ("port", port), &ports, diagnostics);
+        }
+        match &action.on {
+            Some(_) if key != "setup" => {
+                table
+                    .invalid(key, "F0210", "`on` has no effect in a probe", diagnostics)
+                    .label("every node is probed")
+                    .help("remove `on`");
+            }
+            Some(SetupNodes::Role(role)) if !roles.contains(&role.as_str()) => {
+                unknown_name(table, key, ("role", role), &roles, diagnostics)
+            }
+            _ => {}
+        }
+    }
+}
+
+/// A list whose elements need not be strings.
+pub(crate) struct List<T>(pub(super) Vec<T>);
+
+impl<T: FromValue> FromValue for List<T> {
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let fits = |item: &Node| !matches!(T::KIND, Kind::Texts) || matches!(item.value, Value::Array(_));
+        match &field.node.value {
+            Value::Array(items) if items.iter().all(fits) => {
+                let read = |node| {
+                    T::from_value(
+                        &Field {
+                            kind: T::KIND,
+                            node,
+                            ..*field
+                        },
+                        diagnostics,
+                    )
+                };
+                Some(Self(items.iter().filter_map(read).collect()))
+            }
+            _ => field.node.wrong_type(
+                format!(
+                    "write a list of steps: `{} = {}`",
+                    field.name,
+                    field.kind.example()
+                ),
+                diagnostics,
+            ),
+        }
+    }
+}
+
+/// A table whose keys are names that the user chooses.
+pub(crate) struct Named<T>(pub(super) Vec<(String, T)>);
+
+impl<T: FromValue> FromValue for Named<T> {
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let Value::Table(entries) = &field.node.value else {
+            return field.node.wrong_type(
+                format!("write `{} = {}`", field.name, field.kind.example()),
+                diagnostics,
+            );
+        };
+        let named = entries.iter().filter_map(|entry| {
+            let name = key_as_name(field, entry, diagnostics)?;
+            let value = Field {
+                name: &entry.key,
+                kind: T::KIND,
+                node: &entry.node,
+                ..*field
+            };
+            Some((name, T::from_value(&value, diagnostics)?))
+        });
+        Some(Self(named.collect()))
+    }
+}

@@ -1,0 +1,277 @@
+//! Fills in what differs between the nodes of a program: `{{ node }}`, `{{ index }}`, its `vars`, and the names of ports.
+//!
+//! This happens before the table's strings are parsed, so these values work in commands, files, conditions and requests of any
+//! protocol. Other placeholders are left for the trial.
+
+use std::cell::Cell;
+
+use serde_json::json;
+
+use super::action::Named;
+use super::{Port, Ports, unknown_name};
+use crate::diagnose::Diagnostics;
+use crate::document::{Node, Value};
+use crate::keys::{CustomKind, Field, FromValue, Kind, Reader};
+use crate::{MAX_FILE_BYTES, keys};
+
+/// Placeholders that a variable must not hide.
+const BUILT_IN: &[&str] = &["node", "index", "port", "folder", "env"];
+
+const VARS: Kind = Kind::Custom(&CustomKind {
+    example: "{ peers = { each = \"127.0.0.1:{{ port }}\" } }",
+    words: &[],
+    tables: &[NodeList::SECTION],
+    schema: |tables| {
+        let text = json!({ "type": "string" });
+        json!({ "type": "object", "additionalProperties": { "oneOf": [text, { "type": "array", "items": text }, tables[0]] } })
+    },
+});
+
+keys! {
+    pub(crate) struct Layout in "[[program]]" {
+        /// The name that faults and `{{ port.NAME }}` use.
+        name: Option<String> = Kind::Name, required;
+        /// How many nodes to start. Several form a [cluster](../guides/clusters.md), and are named `NAME-0`, `NAME-1` and so on.
+        count: usize = Kind::integer(1, 64), default 1;
+        /// The names of each node's ports, `["client", "peer"]`, or fixed ports: `{ sql = 5432 }`. `{{ port }}` is the first.
+        ports: Ports;
+        /// Values for `{{ NAME }}` in this table: a string, a list with one string per node whose last one repeats, or a list of
+        /// nodes: `vars.peers = { each = "{{ node }}=127.0.0.1:{{ port.peer }}" }`.
+        vars: Option<Named<Variable>> = VARS;
+    }
+
+    pub(crate) struct NodeList in "a list of nodes" {
+        /// The text for each node, with that node's `{{ node }}`, `{{ index }}` and ports.
+        each: String;
+        /// The separator.
+        join: String, default ",";
+        /// The program whose nodes are listed. Default: this one.
+        of: Option<String> = Kind::Name;
+        /// Leave out the node that gets the list.
+        others: bool, default false;
+    }
+}
+
+pub(crate) enum Variable {
+    PerNode(Vec<String>),
+    Nodes(NodeList),
+}
+
+impl FromValue for Variable {
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        Some(match field.node.value {
+            Value::Table(_) => Self::Nodes(NodeList::from_value(field, diagnostics)?),
+            Value::Array(_) => Self::PerNode(Vec::from_value(field, diagnostics)?),
+            _ => Self::PerNode(vec![String::from_value(field, diagnostics)?]),
+        })
+    }
+}
+
+impl Layout {
+    fn name(&self) -> &str {
+        self.name.as_deref().unwrap_or_default()
+    }
+
+    fn vars(&self) -> &[(String, Variable)] {
+        self.vars.as_ref().map_or(&[], |named| &named.0)
+    }
+
+    pub(super) fn node(&self, index: usize) -> String {
+        match self.count {
+            1 => self.name().to_owned(),
+            _ => format!("{}-{index}", self.name()),
+        }
+    }
+
+    pub(super) fn ports_of(&self, index: usize) -> Vec<Port> {
+        let with_key = |port: &Port| {
+            Some(Port {
+                key: self.port_key(index, Some(&port.name))?,
+                ..port.clone()
+            })
+        };
+        // More than the limit are refused, and need no key.
+        self.ports
+            .0
+            .iter()
+            .take(super::MAX_PORTS + 1)
+            .filter_map(with_key)
+            .collect()
+    }
+
+    fn port_key(&self, index: usize, name: Option<&str>) -> Option<String> {
+        let node = self.node(index);
+        match name {
+            Some(name) if self.ports.0.iter().position(|port| port.name == name)? > 0 => {
+                Some(format!("{node}.{name}"))
+            }
+            _ => Some(node),
+        }
+    }
+
+    pub(super) fn check(&self, table: &Reader, all: &[Self], diagnostics: &mut Diagnostics) {
+        if self.count > 1 && self.ports.0.iter().any(|port| port.fixed.is_some()) {
+            table
+                .invalid(
+                    "ports",
+                    "F0210",
+                    "the nodes of a cluster cannot share a fixed port",
+                    diagnostics,
+                )
+                .label("fixed")
+                .help("list only the names, and Tally chooses ports for each node: `ports = [\"client\"]`");
+        }
+        let programs: Vec<&str> = all.iter().map(Self::name).collect();
+        for (name, variable) in self.vars() {
+            if BUILT_IN.contains(&name.as_str()) {
+                table
+                    .invalid(
+                        "vars",
+                        "F0301",
+                        format!("`{name}` is a built-in placeholder"),
+                        diagnostics,
+                    )
+                    .label("here")
+                    .help("choose another name");
+            }
+            if let Variable::Nodes(NodeList { of: Some(of), .. }) = variable
+                && !programs.contains(&of.as_str())
+            {
+                unknown_name(table, "vars", ("program", of), &programs, diagnostics);
+            }
+        }
+    }
+
+    /// The table as node `index` sees it, without the keys of this struct.
+    pub(super) fn expand(
+        &self,
+        table: &Reader,
+        index: usize,
+        all: &[Self],
+        diagnostics: &mut Diagnostics,
+    ) -> Reader {
+        let added = Cell::new(0);
+        let value = |name: &str| match self.vars().iter().find(|(known, _)| known == name) {
+            Some(_) if added.get() > MAX_FILE_BYTES => Some(String::new()),
+            Some((_, variable)) => {
+                Some(self.value_of(variable, index, all)).inspect(|text| added.set(added.get() + text.len()))
+            }
+            None if name == "port" => None,
+            None => self.built_in(name, index, all),
+        };
+        let expanded = table.map_entries(|entry| {
+            let is_own = Self::SECTION.keys.iter().any(|key| key.is_called(&entry.key));
+            if !is_own {
+                rewrite(&mut entry.node, &value);
+            }
+            !is_own
+        });
+        if added.get() > MAX_FILE_BYTES {
+            table
+                .invalid(
+                    "vars",
+                    "F0205",
+                    "the variables expand to more than 1 MiB per node",
+                    diagnostics,
+                )
+                .label("too long")
+                .help("generate large files with `init`");
+        }
+        expanded
+    }
+
+    fn value_of(&self, variable: &Variable, index: usize, all: &[Self]) -> String {
+        match variable {
+            Variable::PerNode(values) => {
+                let text = values.get(index).or(values.last()).map_or("", String::as_str);
+                substitute(text, &|name| self.built_in(name, index, all))
+            }
+            Variable::Nodes(list) => {
+                let of = all.iter().find(|other| other.name == list.of).unwrap_or(self);
+                let listed =
+                    (0..of.count).filter(|other| !list.others || of.node(*other) != self.node(index));
+                let items = listed.map(|other| substitute(&list.each, &|name| of.built_in(name, other, all)));
+                items.collect::<Vec<_>>().join(&list.join)
+            }
+        }
+    }
+
+    fn built_in(&self, name: &str, index: usize, all: &[Self]) -> Option<String> {
+        match name {
+            "node" => Some(self.node(index)),
+            "index" => Some(index.to_string()),
+            "port" => Some(placeholder(self.node(index))),
+            _ => self
+                .port_key(index, Some(name.strip_prefix("port.")?))
+                .map(placeholder)
+                .or_else(|| other_port(name, all)),
+        }
+    }
+}
+
+fn placeholder(key: String) -> String {
+    format!("{{{{ port.{key} }}}}")
+}
+
+/// Rewrites `port.PROGRAM`, `port.PROGRAM.NAME` and `port.NODE.NAME` to the port's key. A cluster stands for its first node.
+fn other_port(name: &str, all: &[Layout]) -> Option<String> {
+    let path = name.strip_prefix("port.")?;
+    let (owner, port) = path
+        .split_once('.')
+        .map_or((path, None), |(owner, port)| (owner, Some(port)));
+    let key = all
+        .iter()
+        .filter(|layout| owner.starts_with(layout.name()))
+        .find_map(|layout| {
+            let index =
+                (0..layout.count).find(|index| layout.name() == owner || layout.node(*index) == owner)?;
+            layout.port_key(index, port)
+        });
+    key.filter(|key| key != path).map(placeholder)
+}
+
+/// `[target]`, with its references to the ports of programs resolved.
+pub(super) fn resolve_ports(table: &Reader, all: &[Layout]) -> Reader {
+    table.map_entries(|entry| {
+        rewrite(&mut entry.node, &|name| other_port(name, all));
+        true
+    })
+}
+
+/// Substitutes in every string. An element of a list that becomes empty is removed, so that a flag can be given to some nodes only.
+fn rewrite(node: &mut Node, value: &dyn Fn(&str) -> Option<String>) {
+    match &mut node.value {
+        Value::Text { text, start } => {
+            let changed = substitute(text, value);
+            if changed != *text {
+                (*text, *start) = (changed, None);
+            }
+        }
+        Value::Array(items) => items.retain_mut(|item| {
+            let was_empty = item.text() == Some("");
+            rewrite(item, value);
+            was_empty || item.text() != Some("")
+        }),
+        Value::Table(entries) => {
+            for entry in entries {
+                rewrite(&mut entry.node, value);
+            }
+        }
+        _ => {}
+    }
+}
+
+/// Replaces the placeholders that `value` knows.
+fn substitute(mut text: &str, value: &dyn Fn(&str) -> Option<String>) -> String {
+    let mut out = String::new();
+    while let Some((before, rest)) = text.split_once("{{")
+        && let Some((inside, after)) = rest.split_once("}}")
+    {
+        match value(inside.trim()) {
+            Some(found) => out.extend([before, &found]),
+            None => out.extend([before, "{{", inside, "}}"]),
+        }
+        text = after;
+    }
+    out + text
+}

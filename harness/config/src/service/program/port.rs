@@ -1,0 +1,147 @@
+//! Named ports, and the references to them in `{{ port.NAME }}`.
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tally_request::Name;
+
+use super::action::Named;
+use super::{Program, unknown_name};
+use crate::diagnose::Diagnostics;
+use crate::document::Value;
+use crate::keys::{CustomKind, Field, FromValue, Kind, Reader};
+
+/// A TCP port on the loopback.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Port {
+    /// Its name within its program: `peer`. Empty for the only port of a program that names none.
+    pub name: String,
+    /// Its name within the experiment: `etcd-0` for a node's first port, `etcd-0.peer` for the others.
+    pub key: String,
+    /// Its number, unless Tally chooses one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fixed: Option<u16>,
+}
+
+/// A list of names, or a table of names and numbers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ports(pub Vec<Port>);
+
+fn fixed_schema(_: &[serde_json::Value]) -> serde_json::Value {
+    json!({ "type": "object", "additionalProperties": { "type": "integer", "minimum": 1, "maximum": 65_535 } })
+}
+
+pub(crate) const FIXED_PORTS: Kind = Kind::Custom(&CustomKind {
+    example: "{ db = 5432 }",
+    words: &[],
+    tables: &[],
+    schema: fixed_schema,
+});
+
+struct Number(u16);
+
+impl FromValue for Number {
+    const KIND: Kind = Kind::integer(1, 65_535);
+
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        u16::from_value(field, diagnostics).map(Self)
+    }
+}
+
+impl FromValue for Ports {
+    const KIND: Kind = Kind::Custom(&CustomKind {
+        example: "[\"client\", \"peer\"]",
+        words: &[],
+        tables: &[],
+        schema: |_| json!({ "oneOf": [{ "type": "array", "items": { "type": "string" } }, fixed_schema(&[])] }),
+    });
+    const REQUIRED: bool = false;
+
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let port = |name: String, fixed| Port {
+            key: name.clone(),
+            name,
+            fixed,
+        };
+        let ports: Vec<Port> = if matches!(field.node.value, Value::Array(_)) && field.name == "ports" {
+            let names = Vec::from_value(
+                &Field {
+                    kind: Kind::Names,
+                    ..*field
+                },
+                diagnostics,
+            )?;
+            names.into_iter().map(|name| port(name, None)).collect()
+        } else {
+            let named = Named::from_value(field, diagnostics)?.0.into_iter();
+            named
+                .map(|(name, Number(number))| port(name, Some(number)))
+                .collect()
+        };
+        let mut seen = std::collections::BTreeSet::new();
+        if let Some(twice) = ports.iter().find(|port| !seen.insert(port.name.clone())) {
+            diagnostics.same_name(&field.node.place, "port", &twice.name);
+        }
+        Some(Self(ports))
+    }
+
+    fn absent() -> Option<Self> {
+        Some(Self::default())
+    }
+}
+
+/// Reports `{{ port.NAME }}` that nothing declares. A single program without `ports` gets a spare port for it instead, unless
+/// NAME is a misspelled program.
+pub(super) fn check_references(
+    table: &Reader,
+    program: &Program,
+    all: &[Program],
+    dependencies: &[Port],
+    diagnostics: &mut Diagnostics,
+) {
+    let ports = all
+        .iter()
+        .flat_map(|node| node.ports.iter().skip(1))
+        .chain(dependencies);
+    let known: Vec<&str> = (program.ports.iter().map(|port| port.name.as_str()))
+        .chain(all.iter().map(|node| node.name.as_str()))
+        .chain(ports.map(|port| port.key.as_str()))
+        .collect();
+    let mut reported = std::collections::BTreeSet::new();
+    for (key, template) in program.keyed_words() {
+        for name in template.names() {
+            let Name::Port(Some(name)) = name else { continue };
+            if known.contains(&name.as_str()) || !reported.insert(name) {
+                continue;
+            }
+            let is_of = |node: &Program| {
+                (node.cluster.is_some() || !node.ports.is_empty()) && name.starts_with(node.group())
+            };
+            if let Some(meant) = all.iter().find(|node| is_typo(name, node.group())) {
+                table
+                    .invalid(
+                        key,
+                        "F0460",
+                        format!("no program is named `{}`", name.escape_debug()),
+                        diagnostics,
+                    )
+                    .label("here")
+                    .help(format!(
+                        "did you mean `port.{}`? For a spare port, choose a more distinct name",
+                        meant.group()
+                    ));
+            } else if !program.ports.is_empty() || all.iter().any(is_of) {
+                unknown_name(table, key, ("port", name), &known, diagnostics);
+            } else if program.cluster.is_some() {
+                unknown_name(table, key, ("port", name), &[], diagnostics);
+            }
+        }
+    }
+}
+
+/// Short names (`db` and `lb`) and names that differ only in digits (`redis2` and `redis`) are similar on purpose.
+fn is_typo(written: &str, program: &str) -> bool {
+    let letters = |name: &str| name.replace(|c: char| c.is_ascii_digit(), "");
+    program.len() >= 4
+        && letters(written) != letters(program)
+        && strsim::damerau_levenshtein(&written.to_lowercase(), program) <= 1
+}

@@ -1,0 +1,94 @@
+//! Which links a network fault affects, and in which direction.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Direction, NetworkFailure, NetworkFault};
+
+/// Narrows a network fault to some links. The default narrows nothing.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct LinkFilter {
+    /// Only links between a victim and one of these.
+    pub peers: Vec<String>,
+    /// Only links to ports with these names.
+    pub ports: Vec<String>,
+    /// Also the connections that a victim opens: in a cluster, either end may have opened the one that carries the data.
+    pub outgoing: bool,
+    /// Instead of a victim's links, those between listed nodes that share no set.
+    pub sets: Vec<Vec<String>>,
+    /// These nodes are split into two sets that share only the victims.
+    pub bridged: Vec<String>,
+}
+
+impl LinkFilter {
+    /// Narrows nothing.
+    pub const NONE: Self = Self {
+        peers: Vec::new(),
+        ports: Vec::new(),
+        outgoing: false,
+        sets: Vec::new(),
+        bridged: Vec::new(),
+    };
+
+    pub(crate) fn is_none(&self) -> bool {
+        *self == Self::NONE
+    }
+
+    /// Whether links to the port with this name are included.
+    pub fn has_port(&self, name: &str) -> bool {
+        self.ports.is_empty() || self.ports.iter().any(|port| port == name)
+    }
+
+    /// Whether its sets or its bridge separate two nodes; none if it has neither.
+    fn separates(&self, ends: [&str; 2], is_victim: impl Fn(&str) -> bool) -> Option<bool> {
+        if !self.bridged.is_empty() {
+            let side = |end: &str| {
+                self.bridged
+                    .iter()
+                    .filter(|node| !is_victim(node))
+                    .position(|node| node == end)
+            };
+            return Some(matches!(ends.map(side), [Some(one), Some(other)] if one % 2 != other % 2));
+        }
+        let has = |set: &[String], end: &str| set.iter().any(|node| node == end);
+        let are_listed = ends.iter().all(|end| self.sets.iter().any(|set| has(set, end)));
+        let share_a_set = self.sets.iter().any(|set| ends.iter().all(|end| has(set, end)));
+        (!self.sets.is_empty()).then_some(are_listed && !share_a_set)
+    }
+}
+
+impl NetworkFault {
+    /// The affected traffic of connections from the client `from` to the server `to`, where upstream is towards the server.
+    pub fn direction_on(&self, from: &str, to: &str, is_victim: impl Fn(&str) -> bool) -> Option<Direction> {
+        if let Some(separates) = self.links.separates([from, to], &is_victim) {
+            return separates.then_some(Direction::Both);
+        }
+        let is_partition = self.failure == NetworkFailure::Partition;
+        let is_chosen = self
+            .from
+            .as_ref()
+            .is_none_or(|only| only == from || is_partition && only == to);
+        // Programs on the same side of a partition can still reach each other.
+        if !is_chosen || is_partition && is_victim(from) == is_victim(to) {
+            return None;
+        }
+        let is_peer =
+            |name: &str| self.links.peers.is_empty() || self.links.peers.iter().any(|peer| peer == name);
+        let incoming = is_victim(to) && is_peer(from);
+        let outgoing = (is_partition || self.links.outgoing) && is_victim(from) && is_peer(to);
+        match (incoming, outgoing, self.direction) {
+            (false, false, _) => None,
+            (true, false, direction) => Some(direction),
+            (false, true, Direction::Upstream) => Some(Direction::Downstream),
+            (false, true, Direction::Downstream) => Some(Direction::Upstream),
+            _ => Some(Direction::Both),
+        }
+    }
+
+    /// Whether the fault can affect connections from `from` to `to` if some of `among` are victims.
+    pub fn may_affect(&self, from: &str, to: &str, among: &[String]) -> bool {
+        among
+            .iter()
+            .any(|one| self.direction_on(from, to, |name| name == one).is_some())
+    }
+}

@@ -1,0 +1,98 @@
+//! Chooses the victims of a fault by their role, when the fault fires.
+
+use tally_history::{FaultRecord, Victim};
+
+use crate::fault::FaultError;
+use crate::selector::{Pick, Selector};
+
+/// A target whose nodes have roles, such as `leader`.
+pub trait RoleSource: Send + Sync {
+    /// Every node with its roles. They are probed now if `selector` has a role; otherwise they are the last known ones.
+    fn roles(&self, selector: &Selector) -> Vec<Victim>;
+}
+
+fn holders<'a>(selector: &'a Selector, role: &String, nodes: &[Victim]) -> (Vec<&'a str>, Vec<&'a str>) {
+    let has_role = |name: &&str| {
+        nodes
+            .iter()
+            .any(|node| node.node == *name && node.roles.contains(role))
+    };
+    selector.among.iter().map(String::as_str).partition(has_role)
+}
+
+/// Narrows a selector with a role to its victims. A minority or majority is one of all candidates, with the holders first.
+pub(crate) fn resolve(selector: &Selector, nodes: &[Victim], seed: u64) -> Result<Selector, FaultError> {
+    let Some(role) = &selector.node_role else {
+        return Ok(selector.clone());
+    };
+    let (mut holders, mut others) = holders(selector, role, nodes);
+    if holders.is_empty() {
+        return Err(FaultError(format!(
+            "no node of `{}` had the role `{role}` when the fault was due",
+            selector.name()
+        )));
+    }
+    let count = match selector.pick {
+        Pick::All => holders.len(),
+        pick => pick.of(selector.among.len()),
+    };
+    for names in [&mut holders, &mut others] {
+        let first = seed % names.len().max(1) as u64;
+        names.rotate_left(first as usize);
+    }
+    let victims = holders.into_iter().chain(others).take(count);
+    Ok(Selector::among(victims.map(str::to_owned).collect(), Pick::All))
+}
+
+/// Adds the victims' roles to the record, and says so if several nodes had the role that was selected.
+pub(crate) fn annotate(record: &mut FaultRecord, selector: &Selector, nodes: &[Victim]) {
+    let is_victim = |node: &&Victim| {
+        record.scope.victims.iter().any(|victim| victim.node == node.node)
+            || record.target.split(", ").any(|name| name == node.node)
+    };
+    let victims: Vec<Victim> = nodes.iter().filter(is_victim).cloned().collect();
+    if !victims.is_empty() {
+        record.scope.victims = victims;
+    }
+    let Some(role) = &selector.node_role else { return };
+    record.role = role.clone();
+    let (holders, _) = holders(selector, role, nodes);
+    if let (Some(effect), [_, _, ..]) = (&mut record.effective, &holders[..]) {
+        effect.evidence += &format!(
+            "; {} nodes had the role `{role}`: {}",
+            holders.len(),
+            holders.join(", ")
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn victims(leaders: &str, pick: Pick, seed: u64) -> Result<String, FaultError> {
+        let names = ["a", "b", "c", "d", "e"].map(str::to_owned);
+        let nodes = names.clone().map(|node| Victim {
+            roles: Vec::from_iter(leaders.contains(&node).then(|| "leader".to_owned())),
+            node,
+        });
+        let selector = Selector {
+            node_role: Some("leader".to_owned()),
+            ..Selector::among(names.into(), pick)
+        };
+        resolve(&selector, &nodes, seed).map(|resolved| resolved.among.concat())
+    }
+
+    #[test]
+    fn holders_of_the_role_are_hit_first() {
+        assert_eq!(victims("c", Pick::One, 7).unwrap(), "c");
+        assert_eq!(victims("c", Pick::Minority, 1).unwrap(), "cb");
+        assert_eq!(victims("c", Pick::Majority, 0).unwrap(), "cab");
+        assert_eq!(victims("bd", Pick::All, 0).unwrap(), "bd");
+        assert_eq!(
+            [0, 1].map(|seed| victims("bd", Pick::One, seed).unwrap()),
+            ["b", "d"]
+        );
+        assert!(victims("", Pick::One, 0).unwrap_err().0.contains("no node"));
+    }
+}

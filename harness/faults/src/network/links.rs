@@ -1,0 +1,182 @@
+//! The keys that choose the links of a network fault on a service: `from`, `ports`, `sets` and `topology`.
+
+use serde_json::json;
+use tally_config::{
+    CustomKind, Diagnostics, FaultTable, Field, FromValue, Kind, LOAD, LinkMode, Service, Value, unknown_name,
+};
+use tally_core::{NetworkFailure, NetworkFault};
+use tally_history::CLIENTS;
+
+use super::Keys;
+
+/// Stands for every node of every program.
+const PEERS: &str = "peers";
+
+/// Lists of names.
+pub(super) struct Sets(Vec<Vec<String>>);
+
+impl FromValue for Sets {
+    const KIND: Kind = Kind::Custom(&CustomKind {
+        example: "[[\"db-0\"], [\"db-1\", \"db-2\"]]",
+        words: &[],
+        tables: &[],
+        schema: |_| json!({ "type": "array", "minItems": 2, "items": { "type": ["array", "string"], "items": { "type": "string" } } }),
+    });
+
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        match &field.node.value {
+            Value::Array(sets) if sets.len() > 1 => {
+                let read = |node| {
+                    Vec::from_value(
+                        &Field {
+                            kind: Kind::Names,
+                            node,
+                            ..*field
+                        },
+                        diagnostics,
+                    )
+                };
+                sets.iter().map(read).collect::<Option<_>>().map(Self)
+            }
+            _ => field.node.wrong_type(
+                format!("write two or more sets: `sets = {}`", Self::KIND.example()),
+                diagnostics,
+            ),
+        }
+    }
+}
+
+/// Completes `network` with its links, and refuses a fault that would affect none.
+pub(super) fn read(
+    network: &mut NetworkFault,
+    keys: &Keys,
+    service: &Service,
+    fault: &FaultTable<'_>,
+    diagnostics: &mut Diagnostics,
+) {
+    let (candidates, before) = (fault.candidates(), diagnostics.count());
+    let Some(first) = candidates.first() else { return };
+    let mut nodes = candidates.iter().flat_map(|name| service.nodes_of(name));
+    let is_cluster = nodes.any(|node| node.cluster.is_some());
+    network.links.outgoing = is_cluster && network.failure != NetworkFailure::Refuse;
+    match &nodes_named(&keys.from, "from", service, fault, diagnostics)[..] {
+        [one] if one != LOAD && !is_cluster => network.from = Some(one.clone()),
+        several => network.links.peers = several.to_vec(),
+    }
+    let ports = service.programs.iter().flat_map(|node| &node.ports);
+    let mut ports: Vec<&str> = ports.map(|port| port.name.as_str()).collect();
+    ports.sort_unstable();
+    ports.dedup();
+    for port in keys.ports.iter().filter(|port| !ports.contains(&port.as_str())) {
+        unknown_name(fault, "ports", ("port", port), &ports, diagnostics);
+    }
+    network.links.ports = keys.ports.clone();
+    if let Some(Sets(sets)) = &keys.sets {
+        let others = ["program", "role", "pick", "from", "direction", "topology"];
+        fault.refuse(
+            &others,
+            "`sets` says which links are affected: remove it",
+            diagnostics,
+        );
+        network.links.sets = sets
+            .iter()
+            .map(|set| nodes_named(set, "sets", service, fault, diagnostics))
+            .collect();
+    } else if keys.topology == "bridge" {
+        fault.refuse(
+            &["pick", "from", "direction"],
+            "a bridge is one node between two halves: remove it",
+            diagnostics,
+        );
+        network.links.bridged = match &service.nodes_of(first)[..] {
+            [node] if candidates.len() == 1 => service
+                .nodes_of(node.group())
+                .iter()
+                .map(|node| node.name.clone())
+                .collect(),
+            _ => candidates.to_vec(),
+        };
+        if network.links.bridged.len() < 3 {
+            fault
+                .invalid(
+                    "topology",
+                    "F0701",
+                    "a bridge needs three or more nodes",
+                    diagnostics,
+                )
+                .label("too few nodes")
+                .help("raise `count` in [[program]]");
+        }
+    }
+    if diagnostics.count() == before {
+        check_links(network, first, service, fault, diagnostics);
+    }
+}
+
+/// The nodes that `names` stand for.
+fn nodes_named(
+    names: &[String],
+    key: &str,
+    service: &Service,
+    fault: &FaultTable<'_>,
+    diagnostics: &mut Diagnostics,
+) -> Vec<String> {
+    let mut found = std::collections::BTreeSet::new();
+    for name in names {
+        match (&service.nodes_of(name)[..], name.as_str()) {
+            ([], CLIENTS) => found.extend([LOAD.to_owned()]),
+            ([], PEERS) if !service.programs.is_empty() => {
+                found.extend(service.programs.iter().map(|node| node.name.clone()))
+            }
+            ([], _) => {
+                let known = [service.program_names(), vec![CLIENTS, PEERS]].concat();
+                unknown_name(fault, key, ("program", name), &known, diagnostics);
+            }
+            (nodes, _) => found.extend(nodes.iter().map(|node| node.name.clone())),
+        }
+    }
+    found.into_iter().collect()
+}
+
+fn check_links(
+    network: &NetworkFault,
+    to: &str,
+    service: &Service,
+    fault: &FaultTable<'_>,
+    diagnostics: &mut Diagnostics,
+) {
+    let among = fault.candidates();
+    if !service.links().iter().any(|link| link.may_be_hit(network, among)) {
+        let (key, message, help) = if fault.has("sets") {
+            (
+                "sets",
+                "no link runs between these sets".to_owned(),
+                "two nodes are separated if no set has both".to_owned(),
+            )
+        } else {
+            (
+                "program",
+                format!("no such connection to `{to}` passes through Tally"),
+                format!(
+                    "have the program that connects to it find it by `{{{{ port.{to} }}}}` in its command, or declare a fixed port: `ports = {{ main = 5432 }}`"
+                ),
+            )
+        };
+        fault
+            .invalid(key, "F0701", message, diagnostics)
+            .label("it would have no effect")
+            .help(help);
+    } else if service.topology.links == Some(LinkMode::Proxy)
+        && let Some(link) = service.link_beyond_proxy(network, among)
+    {
+        fault
+            .invalid(
+                "kind",
+                "F0701",
+                format!("some connections to `{}` would bypass the proxy", link.to),
+                diagnostics,
+            )
+            .label("needs network namespaces")
+            .help("remove `links` from [target], or limit the fault with `from = \"clients\"`");
+    }
+}

@@ -1,0 +1,112 @@
+//! Runs a command to its end: a probe, or a step that prepares a program. Nothing that it started outlives it, or Tally.
+
+use std::io::{self, PipeReader, Read as _};
+use std::path::Path;
+use std::sync::mpsc::{RecvTimeoutError, sync_channel};
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+use tally_supervisor::{CommandLine, ProcessTree, Signal, child, describe_exit};
+
+use crate::message::Assignment;
+use crate::program::Program;
+
+/// How much of the end of the output is kept.
+const MAX_OUTPUT: usize = 1 << 20;
+/// Interval for polling whether the caller has cancelled, and whether killed processes are gone.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// A command that has exited.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Exited {
+    /// `exit code 1` or `signal 11`; none for exit code 0.
+    pub failure: Option<String>,
+    /// The last MiB of its standard output.
+    pub stdout: String,
+    stderr: String,
+}
+
+impl Exited {
+    /// Its last lines, escaped for display, each indented on a new line.
+    pub fn last_lines(&self) -> String {
+        let lines =
+            super::log::tail(tally_secrets::mask(&format!("{}\n{}", self.stdout, self.stderr)).as_bytes());
+        lines.iter().flat_map(|line| ["\n    ", line]).collect()
+    }
+}
+
+/// Runs the command of `program` to its end.
+///
+/// # Errors
+/// If it cannot be started, or is killed because `timeout` has passed or `is_cancelled` returned true.
+pub fn run_once(
+    program: &Program,
+    timeout: Duration,
+    is_cancelled: &dyn Fn() -> bool,
+) -> Result<Exited, String> {
+    let line = program.command_line().map_err(|error| error.to_string())?;
+    let mut supervisor =
+        super::start(&Assignment::Once(line), Path::new("/dev/null")).map_err(|error| error.to_string())?;
+    let mut messages = child::messages::<Result<Exited, String>>(&mut supervisor);
+    let (sender, results) = sync_channel(1);
+    std::thread::spawn(move || messages.next().map(|result| sender.send(result)));
+    let until = Instant::now() + timeout;
+    let result = loop {
+        match results.recv_timeout(POLL_INTERVAL) {
+            Ok(result) => break result,
+            Err(RecvTimeoutError::Disconnected) => break Err("its supervisor was killed".to_owned()),
+            Err(_) if is_cancelled() => break Err("it was interrupted".to_owned()),
+            Err(_) if Instant::now() >= until => break Err(format!("it did not exit within {timeout:?}")),
+            Err(_) => {}
+        }
+    };
+    // This closes its input first, which kills the command.
+    let _ended = supervisor.wait();
+    result
+}
+
+pub(super) fn supervise(line: &CommandLine, tree: ProcessTree, stderr: PipeReader) {
+    child::report(&run(line, tree, stderr).map_err(|error| error.to_string()));
+}
+
+fn run(line: &CommandLine, tree: ProcessTree, stderr: PipeReader) -> io::Result<Exited> {
+    let (stdout, writer) = io::pipe()?;
+    let mut command = tree.command(line)?.stdout(writer).spawn()?;
+    let readers = [stdout, stderr].map(|pipe| std::thread::spawn(move || read_end(pipe)));
+    let (on_exit, ended) = sync_channel(2);
+    let on_close = on_exit.clone();
+    std::thread::spawn(move || on_exit.send(command.wait()));
+    std::thread::spawn(move || {
+        on_close.send(child::receive::<()>().and(Err(io::ErrorKind::Interrupted.into())))
+    });
+    let status = ended.recv().map_err(io::Error::other)?;
+    let until = Instant::now() + super::GRACE;
+    while !tree.reap(|_, _| {}) {
+        if Instant::now() >= until {
+            return Err(io::Error::other("it left processes that cannot be killed"));
+        }
+        tree.signal(Signal::KILL);
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    drop(tree);
+    let [stdout, stderr] = readers.map(|reader| reader.join().unwrap_or_default());
+    Ok(Exited {
+        failure: Some(status?)
+            .filter(|status| !status.success())
+            .map(describe_exit),
+        stdout,
+        stderr,
+    })
+}
+
+fn read_end(pipe: PipeReader) -> String {
+    let mut kept = Vec::new();
+    while (&pipe)
+        .take(MAX_OUTPUT as u64)
+        .read_to_end(&mut kept)
+        .is_ok_and(|length| length > 0)
+    {
+        kept.drain(..kept.len().saturating_sub(MAX_OUTPUT));
+    }
+    String::from_utf8_lossy(&kept).into_owned()
+}

@@ -1,0 +1,320 @@
+//! Brings up the programs of a trial in order: files, `init`, start, readiness, `setup`. Then observes their roles.
+
+mod action;
+mod node;
+mod roles;
+
+use std::net::TcpStream;
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+
+use tally_config::SetupNodes;
+use tally_core::Context as _;
+use tally_programs::{NotReady, Programs, State, last_lines};
+use tally_trial::{Trial, TrialError};
+
+use crate::address;
+use crate::client::ServiceClient;
+use crate::routes::ProxiedRoutes;
+
+pub(crate) use node::Node;
+use roles::{Observer, Roles};
+
+/// How long a role probe may take. A node that needs longer counts as unreachable.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Interval for polling whether a role has a holder yet.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The nodes of all programs of a trial.
+#[derive(Debug)]
+pub(crate) struct Cluster {
+    observer: OnceLock<Observer>,
+    /// In the order of `nodes`.
+    pub(crate) programs: Programs,
+    pub(crate) roles: Arc<Roles>,
+    nodes: Arc<[Node]>,
+}
+
+impl Cluster {
+    /// Fills in the values of every node, and starts none.
+    pub(crate) fn new(
+        client: &ServiceClient<'_>,
+        routes: &ProxiedRoutes,
+        data: &Path,
+    ) -> Result<Self, TrialError> {
+        let bind = |spec| {
+            Node::bind(
+                spec,
+                client.trial.experiment,
+                &client.service,
+                routes,
+                &client.scope,
+                data,
+            )
+        };
+        let nodes: Arc<[Node]> = client
+            .service
+            .programs
+            .iter()
+            .map(bind)
+            .collect::<Result<_, _>>()?;
+        let programs = Programs::default();
+        let roles = Roles::new(Arc::clone(&nodes), programs.phases(), Arc::clone(&client.nodes));
+        Ok(Self {
+            observer: OnceLock::new(),
+            programs,
+            roles: Arc::new(roles),
+            nodes,
+        })
+    }
+
+    /// Returns when every node is ready and set up, and the roles that the trial needs have holders.
+    pub(crate) fn start(
+        &mut self,
+        client: &ServiceClient<'_>,
+        routes: &ProxiedRoutes,
+    ) -> Result<(), TrialError> {
+        let nodes = Arc::clone(&self.nodes);
+        let same_program = |one: &Node, next: &Node| one.spec.group() == next.spec.group();
+        for stage in nodes.chunk_by(|one, next| !one.spec.is_awaited || same_program(one, next)) {
+            in_parallel(stage, |node| prepare(node, client))
+                .into_iter()
+                .collect::<Result<(), _>>()?;
+            let programs: Vec<_> = stage.iter().map(|node| node.program.clone()).collect();
+            self.programs
+                .add(&programs, &client.logs)
+                .map_err(|error| TrialError::Setup(error.to_string()))?;
+            if let Some(last) = stage
+                .chunk_by(same_program)
+                .next_back()
+                .filter(|last| last[0].spec.is_awaited)
+            {
+                self.set_up(last, client, routes)?;
+            }
+        }
+        for program in nodes
+            .chunk_by(same_program)
+            .filter(|nodes| !nodes[0].spec.is_awaited && !nodes[0].setup.is_empty())
+        {
+            self.set_up(program, client, routes)?;
+        }
+        self.until(client, &|state| self.is_ready(state, client, routes))?;
+        for first in nodes.chunk_by(same_program).map(|nodes| &nodes[0]) {
+            for (index, (role, _)) in first.roles.iter().enumerate() {
+                let is_selected =
+                    |fault: &tally_config::Fault| fault.selector.node_role.as_ref() == Some(role);
+                // Others may be rare, such as `candidate`.
+                if index == 0 || client.trial.experiment.faults.iter().any(is_selected) {
+                    self.until_held(first, role, client)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits for the nodes of one program, and runs its `setup`.
+    fn set_up(
+        &self,
+        nodes: &[Node],
+        client: &ServiceClient<'_>,
+        routes: &ProxiedRoutes,
+    ) -> Result<(), TrialError> {
+        let (first, trial) = (&nodes[0], client.trial);
+        trial.status(&format!("waiting for `{}`", first.spec.group()));
+        self.until(client, &|state| {
+            let node = nodes.iter().find(|node| node.spec.name == state.program);
+            node.map_or(Ok(()), |node| is_up(node, client, routes))
+        })?;
+        for (index, step) in first.setup.iter().enumerate() {
+            let chosen: Vec<&Node> = match &step.spec.on {
+                None => vec![first],
+                Some(SetupNodes::All) => nodes.iter().collect(),
+                Some(SetupNodes::Role(role)) => self.until_held(first, role, client)?,
+            };
+            for (node, step) in chosen
+                .into_iter()
+                .filter_map(|node| Some((node, node.setup.get(index)?)))
+            {
+                let place = format!("step {} of `setup` on `{}`", index + 1, node.spec.name);
+                trial.status(&place);
+                let done = step.run(client.service.ready_timeout, &|| trial.is_cancelled());
+                done.map_err(|why| {
+                    with_log(
+                        &format!("{place} failed: {}", String::from(why)),
+                        &node.spec.name,
+                        client,
+                    )
+                })?;
+            }
+        }
+        Ok(())
+    }
+
+    fn until(
+        &self,
+        client: &ServiceClient<'_>,
+        is_ready: &dyn Fn(&State) -> Result<(), String>,
+    ) -> Result<(), TrialError> {
+        // A node may be waiting for one that has exited.
+        let is_over = || client.trial.is_cancelled() || !self.programs.crashed().is_empty();
+        let ready = self
+            .programs
+            .until_ready(client.service.ready_timeout, is_ready, &is_over);
+        self.must_be_alive()?;
+        ready.map_err(|error| match error {
+            NotReady::Silent {
+                program,
+                tries,
+                reason,
+                ..
+            } => with_log(
+                &format!("`{program}` was not ready after {tries} tries: {reason}"),
+                &program,
+                client,
+            ),
+            NotReady::Ended(crash) => TrialError::Setup(crash.to_string()),
+        })
+    }
+
+    fn must_be_alive(&self) -> Result<(), TrialError> {
+        self.programs
+            .crashed()
+            .first()
+            .map_or(Ok(()), |crash| Err(TrialError::Setup(crash.to_string())))
+    }
+
+    /// Waits until a node of the program that begins with `first` has `role`, and returns all that have it.
+    fn until_held(
+        &self,
+        first: &Node,
+        role: &str,
+        client: &ServiceClient<'_>,
+    ) -> Result<Vec<&Node>, TrialError> {
+        let (program, name, timeout) = (first.spec.group(), &first.spec.name, client.service.ready_timeout);
+        client
+            .trial
+            .status(&format!("waiting for a `{role}` of `{program}`"));
+        let until = Instant::now() + timeout;
+        loop {
+            match self.roles.holders(program, role) {
+                Ok(holders) => return Ok(holders.into_iter().map(|index| &self.nodes[index]).collect()),
+                Err(why) if Instant::now() >= until || client.trial.is_cancelled() => {
+                    let message = format!(
+                        "no node of `{program}` has the role `{role}` after {timeout:?}; `roles.{role}` on `{name}`: {why}"
+                    );
+                    return Err(with_log(&message, name, client));
+                }
+                Err(_) => self.must_be_alive()?,
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+    }
+
+    /// Checks whether a node is usable; the error says why not.
+    pub(crate) fn is_ready(
+        &self,
+        state: &State,
+        client: &ServiceClient<'_>,
+        routes: &ProxiedRoutes,
+    ) -> Result<(), String> {
+        let Some(node) = self.nodes.iter().find(|node| node.spec.name == state.program) else {
+            return Ok(());
+        };
+        is_up(node, client, routes)?;
+        // The target's probe may need what `setup` creates, so it comes last.
+        if node.is_target && node.ready.is_some() {
+            probe_target(node, client)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Whether the node with this name is killed or paused.
+    pub(crate) fn is_down(&self, name: &str) -> bool {
+        let index = self.nodes.iter().position(|node| node.spec.name == name);
+        index.is_some_and(|index| !self.programs.phases().is_running(index))
+    }
+
+    /// Records the roles from now on.
+    pub(crate) fn observe(&self, trial: &Trial<'_>) -> Result<(), TrialError> {
+        let writer = trial.writer()?.clone();
+        self.observer
+            .get_or_init(|| self.roles.observe(writer, trial.start().start));
+        Ok(())
+    }
+
+    pub(crate) fn stop(self) -> Result<(), String> {
+        drop(self.observer);
+        self.programs.stop().map_err(|left| left.to_string())
+    }
+}
+
+/// Writes the files of a node, and runs its `init`.
+fn prepare(node: &Node, client: &ServiceClient<'_>) -> Result<(), TrialError> {
+    let name = &node.spec.name;
+    node.write_files().map_err(|error| {
+        TrialError::Setup(format!("cannot prepare the data directory of `{name}`: {error}"))
+    })?;
+    for (number, step) in (1..).zip(&node.init) {
+        let place = format!("step {number} of `init` on `{name}`");
+        client.trial.status(&place);
+        let done = step.run(client.service.ready_timeout, &|| client.trial.is_cancelled());
+        done.map_err(|why| TrialError::Setup(format!("{place} failed: {}", String::from(why))))?;
+    }
+    Ok(())
+}
+
+/// A node's own readiness probe; without one, that of the target, or whether its port is open.
+fn is_up(node: &Node, client: &ServiceClient<'_>, routes: &ProxiedRoutes) -> Result<(), String> {
+    if let Some(probe) = &node.ready {
+        let ready = probe.run(client.service.connection.timeout.max(PROBE_TIMEOUT), &|| {
+            client.trial.is_cancelled()
+        });
+        return ready.map_err(|why| format!("`ready`: {}", String::from(why)));
+    }
+    if node.is_target {
+        return probe_target(node, client);
+    }
+    let Some(port) = node.program.port else {
+        return Ok(());
+    };
+    let connected = match routes.namespace(&node.spec.name) {
+        Some(namespace) => namespace.accepts(port, PROBE_TIMEOUT),
+        None => {
+            let connect = |version: usize| {
+                TcpStream::connect_timeout(&address::own(port)[version], PROBE_TIMEOUT).map(drop)
+            };
+            connect(0).or_else(|error| connect(1).or(Err(error)))
+        }
+    };
+    connected.map_err(|error| format!("port {port}: {error}"))
+}
+
+fn probe_target(node: &Node, client: &ServiceClient<'_>) -> Result<(), String> {
+    match node.address {
+        Some(address) if !client.nodes.targets().is_empty() => client.probe.ask_at(address),
+        _ => client.probe.ask(),
+    }
+}
+
+/// An error that ends with the last lines of a node's log.
+fn with_log(message: &str, node: &str, client: &ServiceClient<'_>) -> TrialError {
+    let log = client.logs.join(format!("{node}.log"));
+    let lines = last_lines(&log).unwrap_or_default().join("\n    ");
+    TrialError::Setup(format!("{message}; its log is {}:\n    {lines}", log.display()))
+}
+
+fn in_parallel<T: Send, R: Send>(items: impl IntoIterator<Item = T>, work: impl Fn(T) -> R + Sync) -> Vec<R> {
+    let work = &work;
+    std::thread::scope(|scope| {
+        let threads: Vec<_> = items
+            .into_iter()
+            .map(|item| scope.spawn(move || work(item)))
+            .collect();
+        let joined = threads.into_iter().map(|thread| thread.join());
+        joined
+            .map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+            .collect()
+    })
+}

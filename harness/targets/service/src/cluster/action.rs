@@ -1,0 +1,168 @@
+//! Runs a probe or a setup step against one node.
+
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use tally_clients::{Endpoint, Response};
+use tally_config::{NodeAction, NodeCall, Service, Url};
+use tally_programs::{Exited, Program, run_once};
+use tally_request::{BoundCheck, CheckOutcome, Request, ResponseView, Scope, Values};
+use tally_trial::TrialError;
+
+use crate::protocol::PreparedRequest;
+use crate::requests::flawed;
+use crate::{address, scope};
+
+/// Why an action did not succeed.
+#[derive(Debug)]
+pub(super) enum Failure {
+    /// The node responded with an error, or the condition does not hold.
+    Refused(String),
+    /// It did not respond, or Tally cannot evaluate the response.
+    Unknown(String),
+}
+
+impl From<Failure> for String {
+    fn from((Failure::Refused(why) | Failure::Unknown(why)): Failure) -> Self {
+        why
+    }
+}
+
+/// A [`NodeAction`] with its values filled in.
+#[derive(Debug)]
+pub(super) struct Action {
+    pub(super) spec: NodeAction,
+    call: Call,
+    that: Option<BoundCheck>,
+}
+
+#[derive(Debug)]
+enum Call {
+    Request(Box<(PreparedRequest, Endpoint)>),
+    Command(Box<Program>),
+}
+
+pub(super) enum Reply {
+    Response(Response, Duration),
+    Exited(Exited, Duration),
+}
+
+impl Action {
+    /// A request goes to `address`; a command runs like `program`. `place` names the action in errors.
+    pub(super) fn bind(
+        spec: &NodeAction,
+        service: &Service,
+        program: &Program,
+        address: Option<SocketAddr>,
+        scope: &Scope,
+        place: &str,
+    ) -> Result<Self, TrialError> {
+        let request = |request: &Request, service: &Service| {
+            let no_port = || {
+                TrialError::input(
+                    format!("{place}: the program has no port"),
+                    "put `{{ port }}` into its command, or declare `ports`",
+                )
+            };
+            let address = address.ok_or_else(no_port)?;
+            let url = Url {
+                port: address.port(),
+                ..service.url.clone().unwrap_or_else(|| scope::loopback_url(0))
+            };
+            let request = PreparedRequest::new(request, service, scope, &url.authority())
+                .map_err(|error| flawed(place, error))?;
+            Ok::<_, TrialError>(Call::Request(Box::new((
+                request,
+                address::endpoint(service, &url, address, scope)?,
+            ))))
+        };
+        let call = match &spec.call {
+            NodeCall::Request(own) => request(own, service)?,
+            NodeCall::Http(own) => request(own, &plain_http(service))?,
+            NodeCall::Command(words) => Call::Command(Box::new(Program {
+                command: scope::words(words, scope, place)?,
+                ..program.clone()
+            })),
+        };
+        let that = spec.that.as_ref().map(|that| that.bind(scope)).transpose();
+        Ok(Self {
+            spec: spec.clone(),
+            call,
+            that: that.map_err(|error| flawed(place, error))?,
+        })
+    }
+
+    pub(super) fn run(&self, timeout: Duration, is_cancelled: &dyn Fn() -> bool) -> Result<(), Failure> {
+        self.judge(&self.call(timeout, is_cancelled)?)
+    }
+
+    /// Whether the two differ at most in their conditions, so that one reply serves both.
+    pub(super) fn has_same_call(&self, other: &Self) -> bool {
+        (&self.spec.call, &self.spec.port) == (&other.spec.call, &other.spec.port)
+    }
+
+    pub(super) fn call(&self, timeout: Duration, is_cancelled: &dyn Fn() -> bool) -> Result<Reply, Failure> {
+        let begun = Instant::now();
+        let reply = match &self.call {
+            Call::Request(call) => {
+                let response = call
+                    .0
+                    .fetch(&call.1, "probe", timeout)
+                    .map_err(|error| error.to_string());
+                response.map(|response| Reply::Response(response, begun.elapsed()))
+            }
+            Call::Command(program) => {
+                run_once(program, timeout, is_cancelled).map(|exited| Reply::Exited(exited, begun.elapsed()))
+            }
+        };
+        reply.map_err(Failure::Unknown)
+    }
+
+    pub(super) fn judge(&self, reply: &Reply) -> Result<(), Failure> {
+        let holds =
+            |view: &ResponseView<'_>| match self.that.as_ref().map(|that| that.judge(view, &Values::NONE)) {
+                None | Some(CheckOutcome::Passed) => Ok(()),
+                Some(CheckOutcome::Undecided(why)) => Err(Failure::Unknown(why)),
+                Some(CheckOutcome::Failed(why) | CheckOutcome::Gone(why) | CheckOutcome::NotJson(why)) => {
+                    Err(Failure::Refused(why))
+                }
+            };
+        match (reply, &self.call) {
+            (Reply::Exited(exited, took), _) => match &exited.failure {
+                Some(how) => Err(Failure::Refused(format!(
+                    "the command ended with {how}{}",
+                    exited.last_lines()
+                ))),
+                None => holds(&ResponseView::new(
+                    200,
+                    &|_| None,
+                    exited.stdout.trim_end().as_bytes(),
+                    *took,
+                )),
+            },
+            (Reply::Response(response, took), Call::Request(call)) => {
+                let request = &call.0;
+                if !self.that.as_ref().is_some_and(BoundCheck::asks_status) {
+                    request
+                        .protocol
+                        .is_ready(&request.bound, response, false)
+                        .map_err(Failure::Refused)?;
+                }
+                request.decode(response, *took, holds).map_err(Failure::Unknown)?
+            }
+            (Reply::Response(..), Call::Command(_)) => unreachable!("a command gets no response"),
+        }
+    }
+}
+
+/// The service without its protocol, TLS and credentials.
+fn plain_http(service: &Service) -> Service {
+    Service {
+        url: None,
+        client: Default::default(),
+        headers: Vec::new(),
+        loads: Vec::new(),
+        connection: tally_config::Connection::default(),
+        ..service.clone()
+    }
+}

@@ -1,0 +1,166 @@
+//! One node with all its values filled in, and the preparation of its data directory.
+
+use std::fs::File;
+use std::io::{self, Write as _};
+use std::net::SocketAddr;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+
+use tally_config::{Experiment, NodeAction, NodeCall, Service};
+use tally_programs::{Namespace, Program, Sandbox, User};
+use tally_request::Scope;
+use tally_trial::TrialError;
+
+use super::action::Action;
+use crate::disks;
+use crate::routes::ProxiedRoutes;
+use crate::scope::{self, scope_of, word};
+
+#[derive(Debug)]
+pub(crate) struct Node {
+    pub(super) spec: tally_config::Program,
+    pub(super) program: Program,
+    /// Whether it receives the load.
+    pub(super) is_target: bool,
+    /// Its port for the load, or else its first, as probes reach it.
+    pub(super) address: Option<SocketAddr>,
+    files: Vec<(PathBuf, String)>,
+    pub(super) init: Vec<Action>,
+    pub(super) ready: Option<Action>,
+    pub(super) setup: Vec<Action>,
+    pub(super) roles: Vec<(String, Action)>,
+}
+
+impl Node {
+    /// Creates its data directory in `data`, and starts nothing.
+    pub(crate) fn bind(
+        spec: &tally_config::Program,
+        experiment: &Experiment,
+        service: &Service,
+        routes: &ProxiedRoutes,
+        scope: &Scope,
+        data: &Path,
+    ) -> Result<Self, TrialError> {
+        let name = &spec.name;
+        let mut scope = scope_of(name, scope, data)?;
+        routes.redirect(name, &mut scope.ports);
+        let place = |what: &str| format!("{what} of `{}`", spec.group());
+        let folder = spec
+            .folder
+            .as_ref()
+            .map_or_else(|| service.folder.clone(), |own| service.folder.join(own));
+        // Like environment variables, the user has to exist only for a run.
+        let user = spec
+            .user
+            .as_deref()
+            .filter(|_| !scope.any_environment)
+            .map_or(Ok(None), User::if_root);
+        let user = user.map_err(|error| {
+            TrialError::input(
+                format!("{}: {error}", place("`user`")),
+                "name an existing user, such as `nobody`",
+            )
+        })?;
+        let environment = spec
+            .environment
+            .iter()
+            .map(|(name, value)| Ok((name.clone(), word(value, &scope, &place("the command"))?)));
+        let mut program = Program {
+            name: name.clone(),
+            data: scope.folder.as_ref().map(PathBuf::from),
+            breakable_disk: disks::may_be_hit(experiment, name),
+            command: scope::words(&spec.command, &scope, &place("the command"))?,
+            environment: environment.collect::<Result<_, TrialError>>()?,
+            folder: (!folder.as_os_str().is_empty()).then_some(folder),
+            port: scope::port(&scope, name),
+            sandbox: Sandbox {
+                user,
+                namespace: routes.namespace(name).map(Namespace::id),
+            },
+        };
+        crate::driver::host(&mut program)?;
+        let is_target = service.targets().iter().any(|target| target.name == *name);
+        let loaded = service.topology.port.as_deref().filter(|_| is_target);
+        let address = |port: Option<&str>| routes.unaffected(spec.port_key(port.or(loaded)), &scope);
+        let bind = |action: &NodeAction, key: &str| {
+            Action::bind(
+                action,
+                service,
+                &program,
+                address(action.port.as_deref()),
+                &scope,
+                &place(key),
+            )
+        };
+        let init = spec.init.iter().map(|words| {
+            bind(
+                &NodeAction {
+                    call: NodeCall::Command(words.clone()),
+                    port: None,
+                    that: None,
+                    on: None,
+                },
+                "`init`",
+            )
+        });
+        let files = spec
+            .files
+            .iter()
+            .map(|file| Ok((file.path.clone(), word(&file.text, &scope, &place("`files`"))?)));
+        let roles = spec
+            .roles
+            .iter()
+            .map(|(role, probe)| Ok((role.clone(), bind(probe, "`roles`")?)));
+        Ok(Self {
+            spec: spec.clone(),
+            is_target,
+            address: address(None),
+            files: files.collect::<Result<_, TrialError>>()?,
+            init: init.collect::<Result<_, _>>()?,
+            ready: spec
+                .ready
+                .as_ref()
+                .map(|probe| bind(probe, "`ready`"))
+                .transpose()?,
+            setup: spec
+                .setup
+                .iter()
+                .map(|step| bind(step, "`setup`"))
+                .collect::<Result<_, _>>()?,
+            roles: roles.collect::<Result<_, TrialError>>()?,
+            program,
+        })
+    }
+
+    /// Hands the data directory to its user, and writes its files. They may hold passwords, so only that user can read them.
+    pub(super) fn write_files(&self) -> io::Result<()> {
+        let Some(data) = &self.program.data else {
+            return Ok(());
+        };
+        let own = |path: &Path| {
+            self.program
+                .sandbox
+                .user
+                .as_ref()
+                .map_or(Ok(()), |user| user.own(path))
+        };
+        own(data)?;
+        for (name, text) in &self.files {
+            let mut path = data.clone();
+            for directory in name.parent().into_iter().flatten() {
+                path.push(directory);
+                std::fs::create_dir_all(&path)?;
+                own(&path)?;
+            }
+            let path = data.join(name);
+            File::options()
+                .write(true)
+                .create_new(true)
+                .mode(0o600)
+                .open(&path)?
+                .write_all(text.as_bytes())?;
+            own(&path)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,260 @@
+//! Probes which roles the nodes have: when a fault fires, and all through the trial for the report and for clients that follow one.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use tally_core::{RoleSource, Selector};
+use tally_history::{RoleObservation, Victim};
+use tally_programs::Phases;
+use tally_trial::SharedWriter;
+
+use super::action::{Action, Failure, Reply};
+use super::node::Node;
+use super::{PROBE_TIMEOUT, in_parallel};
+use crate::nodes::Nodes;
+
+/// The pause between two probes of a node is this many times what a probe takes, so that probes add little load.
+const PAUSE_FACTOR: u32 = 20;
+const MIN_PAUSE: Duration = Duration::from_millis(50);
+const MAX_PAUSE: Duration = Duration::from_secs(1);
+
+#[derive(Debug)]
+pub(crate) struct Roles {
+    nodes: Arc<[Node]>,
+    phases: Phases,
+    clients: Arc<Nodes>,
+    state: Mutex<State>,
+    is_over: AtomicBool,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// By node.
+    latest: BTreeMap<usize, Reading>,
+    /// The holders and unreachable nodes that were recorded last, by program and role.
+    published: BTreeMap<(String, String), RoleObservation>,
+    /// When each node claimed each role. A claim survives failed probes, so a deposed leader that comes back is not the newest.
+    claims: BTreeMap<(usize, String), Instant>,
+    /// The record, and time zero.
+    writer: Option<(SharedWriter, Instant)>,
+}
+
+/// The result of probing one node.
+#[derive(Debug)]
+struct Reading {
+    begun: Instant,
+    /// For each role that was probed, whether the node has it; if not, why.
+    roles: BTreeMap<String, Result<(), Failure>>,
+}
+
+impl Reading {
+    fn has(&self, role: &str) -> bool {
+        matches!(self.roles.get(role), Some(Ok(())))
+    }
+}
+
+impl Roles {
+    pub(super) fn new(nodes: Arc<[Node]>, phases: Phases, clients: Arc<Nodes>) -> Self {
+        Self {
+            nodes,
+            phases,
+            clients,
+            state: Mutex::default(),
+            is_over: AtomicBool::new(false),
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn read(&self, index: usize) -> Reading {
+        let node = &self.nodes[index];
+        let mut reading = Reading {
+            begun: Instant::now(),
+            roles: BTreeMap::new(),
+        };
+        let mut last: Option<(&Action, Result<Reply, String>)> = None;
+        for (role, probe) in node.roles.iter().filter(|_| self.phases.is_running(index)) {
+            last.take_if(|(other, _)| !other.has_same_call(probe));
+            let call = || probe.call(PROBE_TIMEOUT, &|| self.is_over.load(Ordering::Acquire));
+            let result = match &last
+                .get_or_insert_with(|| (probe, call().map_err(String::from)))
+                .1
+            {
+                Ok(reply) => probe.judge(reply),
+                Err(why) => Err(Failure::Unknown(why.clone())),
+            };
+            reading.roles.insert(role.clone(), result);
+        }
+        reading
+    }
+
+    fn read_all(&self, is_meant: impl Fn(usize) -> bool) -> Vec<(usize, Reading)> {
+        let meant =
+            (0..self.nodes.len()).filter(|index| !self.nodes[*index].roles.is_empty() && is_meant(*index));
+        in_parallel(meant, |index| (index, self.read(index)))
+    }
+
+    /// Probes the nodes of `program`. Returns those that have `role`, or else why the first has not.
+    pub(super) fn holders(&self, program: &str, role: &str) -> Result<Vec<usize>, String> {
+        let readings = self.read_all(|index| self.nodes[index].spec.group() == program);
+        let holders: Vec<usize> = readings
+            .iter()
+            .filter(|(_, reading)| reading.has(role))
+            .map(|(index, _)| *index)
+            .collect();
+        let why = match readings.first().and_then(|(_, reading)| reading.roles.get(role)) {
+            Some(Err(Failure::Refused(why) | Failure::Unknown(why))) => why.clone(),
+            _ => "it is not running".to_owned(),
+        };
+        self.publish(readings);
+        if holders.is_empty() { Err(why) } else { Ok(holders) }
+    }
+
+    /// Stores readings, records what they change, and points clients to the newest holder of each role.
+    fn publish(&self, readings: Vec<(usize, Reading)>) {
+        let state = &mut *self.state();
+        for (index, reading) in readings {
+            if state
+                .latest
+                .get(&index)
+                .is_none_or(|known| known.begun <= reading.begun)
+            {
+                state.latest.insert(index, reading);
+            }
+        }
+        let mut seen: BTreeMap<(String, String), (RoleObservation, Option<(Instant, &str)>)> =
+            BTreeMap::new();
+        for (index, Node { spec, roles, .. }) in self.nodes.iter().enumerate() {
+            let reading = state.latest.get(&index).filter(|_| self.phases.is_running(index));
+            for (role, _) in roles {
+                let (observation, newest) = seen.entry((spec.group().to_owned(), role.clone())).or_default();
+                match reading.and_then(|reading| reading.roles.get(role)) {
+                    Some(Ok(())) => {
+                        let since = *state
+                            .claims
+                            .entry((index, role.clone()))
+                            .or_insert_with(Instant::now);
+                        *newest = (*newest).max(Some((since, &spec.name)));
+                        observation.holders.push(spec.name.clone());
+                    }
+                    Some(Err(Failure::Refused(_))) => {
+                        state.claims.remove(&(index, role.clone()));
+                    }
+                    _ => observation.unreachable.push(spec.name.clone()),
+                }
+            }
+        }
+        for (key, (observation, newest)) in seen {
+            if let Some((_, node)) = newest {
+                self.clients.set_holder(&key.1, node);
+            }
+            if let Some((writer, start)) = &state.writer
+                && state.published.get(&key) != Some(&observation)
+            {
+                let (at, (program, role)) = (tally_base::nanos(start.elapsed()), key.clone());
+                writer.write(|writer| {
+                    writer.roles(&RoleObservation {
+                        at,
+                        program,
+                        role,
+                        ..observation.clone()
+                    })
+                });
+                state.published.insert(key, observation);
+            }
+        }
+    }
+
+    /// Probes every node that has roles, each on its own thread, until the result is dropped.
+    pub(super) fn observe(self: &Arc<Self>, writer: SharedWriter, start: Instant) -> Observer {
+        self.state().writer = Some((writer, start));
+        self.publish(Vec::new());
+        let probed = (0..self.nodes.len()).filter(|index| !self.nodes[*index].roles.is_empty());
+        let threads = probed.map(|index| {
+            let roles = Arc::clone(self);
+            std::thread::spawn(move || roles.observe_node(index))
+        });
+        Observer {
+            roles: Arc::clone(self),
+            threads: threads.collect(),
+        }
+    }
+
+    fn observe_node(&self, index: usize) {
+        let mut fastest = None;
+        while !self.is_over.load(Ordering::Acquire) {
+            let reading = self.read(index);
+            if reading
+                .roles
+                .values()
+                .any(|result| !matches!(result, Err(Failure::Unknown(_))))
+            {
+                fastest = Some(reading.begun.elapsed().min(fastest.unwrap_or(MAX_PAUSE)));
+            }
+            // Before a new claim is recorded, the other holders are probed again: stale readings must not look like two leaders.
+            let rivals = self.rivals(index, &reading);
+            let mut readings = self.read_all(|other| rivals.contains(&other));
+            readings.push((index, reading));
+            self.publish(readings);
+            std::thread::park_timeout(
+                (fastest.unwrap_or_default() * PAUSE_FACTOR).clamp(MIN_PAUSE, MAX_PAUSE),
+            );
+        }
+    }
+
+    /// The nodes that last had a role which node `index` has newly claimed.
+    fn rivals(&self, index: usize, reading: &Reading) -> Vec<usize> {
+        let latest = &self.state().latest;
+        let is_new =
+            |role: &&String| reading.has(role) && !latest.get(&index).is_some_and(|before| before.has(role));
+        let rivals = latest
+            .iter()
+            .filter(|(_, other)| reading.roles.keys().filter(is_new).any(|role| other.has(role)));
+        rivals.map(|(other, _)| *other).collect()
+    }
+}
+
+impl RoleSource for Roles {
+    fn roles(&self, selector: &Selector) -> Vec<Victim> {
+        if selector.node_role.is_some() {
+            self.publish(self.read_all(|index| selector.among.contains(&self.nodes[index].spec.name)));
+        }
+        let latest = &self.state().latest;
+        let nodes = self.nodes.iter().enumerate().map(|(index, node)| {
+            let has = |role: &&String| latest.get(&index).is_some_and(|reading| reading.has(role));
+            Victim {
+                node: node.spec.name.clone(),
+                roles: node
+                    .roles
+                    .iter()
+                    .map(|(role, _)| role)
+                    .filter(has)
+                    .cloned()
+                    .collect(),
+            }
+        });
+        nodes.collect()
+    }
+}
+
+/// The threads of [`Roles::observe`].
+#[derive(Debug)]
+pub(super) struct Observer {
+    roles: Arc<Roles>,
+    threads: Vec<JoinHandle<()>>,
+}
+
+impl Drop for Observer {
+    fn drop(&mut self) {
+        self.roles.is_over.store(true, Ordering::Release);
+        for thread in self.threads.drain(..) {
+            thread.thread().unpark();
+            let _ended = thread.join();
+        }
+    }
+}
