@@ -16,6 +16,8 @@ mod custom_autoscaler;
 mod disk;
 #[path = "commands/disk_full.rs"]
 mod disk_full;
+#[path = "commands/drivers.rs"]
+mod drivers;
 #[path = "commands/early_errors.rs"]
 mod early_errors;
 #[path = "commands/early_stop.rs"]
@@ -55,12 +57,16 @@ mod policies;
 #[path = "support/program.rs"]
 #[allow(dead_code, reason = "shared with tests that use more of it")]
 mod program;
+#[path = "commands/protocols.rs"]
+mod protocols;
 #[path = "commands/rate_limit.rs"]
 mod rate_limit;
 #[path = "commands/records.rs"]
 mod records;
 #[path = "commands/replay.rs"]
 mod replay;
+#[path = "commands/routing.rs"]
+mod routing;
 #[path = "commands/secrets.rs"]
 mod secrets;
 #[path = "commands/service.rs"]

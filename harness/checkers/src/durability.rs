@@ -34,6 +34,8 @@ struct Write {
 struct Read {
     id: u32,
     check: u16,
+    /// 0 unless the check reads from every node.
+    node: u16,
     at: u64,
     found: Found,
     provisional: bool,
@@ -121,7 +123,7 @@ impl Checker for Durability {
         }
         self.writes.sort_unstable_by_key(|write| write.id);
         self.reads
-            .sort_unstable_by_key(|read| (read.id, read.check, read.at, read.found));
+            .sort_unstable_by_key(|read| (read.id, read.check, read.node, read.at, read.found));
         report.reads += self
             .reads
             .chunk_by(|a, b| (a.id, a.check) == (b.id, b.check))
@@ -150,7 +152,8 @@ impl Checker for Durability {
         )?;
         let (mut violated, mut unread) = (false, Finding::default());
         for (state, group) in groups {
-            let explain = |verdict: &Verdict| Some(example(verdict, lines.get(&u64::from(verdict.id))?));
+            let explain =
+                |verdict: &Verdict| Some(example(verdict, lines.get(&u64::from(verdict.id))?, trial));
             let finding = Finding {
                 count: group.count,
                 examples: group.first.iter().filter_map(explain).collect(),
@@ -192,6 +195,7 @@ impl Durability {
         self.reads.push(Read {
             id: read.n as u32,
             check: read.check,
+            node: read.node.unwrap_or(0),
             at: read.at,
             found: read.found,
             provisional: read.provisional,
@@ -200,7 +204,7 @@ impl Durability {
         });
     }
 
-    /// The verdict on each write: the worst of its checks. Writes and reads must be sorted.
+    /// The verdict on each write: the worst of its checks and nodes. Writes and reads must be sorted.
     fn verdicts<'a>(&'a self, trial: &'a Trial<'_>) -> impl Iterator<Item = Verdict> + 'a {
         let mut reads = self.reads.chunk_by(|a, b| a.id == b.id).peekable();
         self.writes.iter().map(move |write| {
@@ -208,9 +212,12 @@ impl Durability {
             let own = reads.next_if(|reads| reads[0].id == write.id).unwrap_or_default();
             let load = trial.contract.loads.get(usize::from(write.load));
             let checks = load.map_or(&[][..], |load| &load.read_backs);
-            let states = (0..checks.len().max(1)).map(|check| {
-                let from = own.partition_point(|read| usize::from(read.check) < check);
-                let to = own.partition_point(|read| usize::from(read.check) <= check);
+            let nodes = |check: usize| checks.get(check).and_then(|check| check.nodes).unwrap_or(1);
+            let places =
+                (0..checks.len().max(1)).flat_map(|check| (0..nodes(check)).map(move |node| (check, node)));
+            let states = places.map(|(check, node)| {
+                let from = own.partition_point(|read| (usize::from(read.check), read.node) < (check, node));
+                let to = own.partition_point(|read| (usize::from(read.check), read.node) <= (check, node));
                 let is_strict = checks.get(check).is_some_and(|check| check.read_your_writes);
                 judge(&own[from..to], is_strict)
             });
@@ -264,14 +271,15 @@ impl Durability {
 }
 
 /// The write, the read that shows its state, and for a late write the read that found it.
-fn example(verdict: &Verdict, lines: &OpLines) -> Example {
+fn example(verdict: &Verdict, lines: &OpLines, trial: &Trial<'_>) -> Example {
     let shown = verdict.read.and_then(|read| {
         let is_it = |line: &&ReadBack| (line.check, line.at, line.found) == (read.check, read.at, read.found);
         lines.read_backs.iter().find(is_it)
     });
     let found = shown.filter(|_| matches!(verdict.state, State::Late | State::Stale));
     let found = found.and_then(|miss| {
-        let is_later = |line: &&ReadBack| line.check == miss.check && line.at >= miss.at;
+        let is_later =
+            |line: &&ReadBack| (line.check, line.node) == (miss.check, miss.node) && line.at >= miss.at;
         let mut later = lines.read_backs.iter().filter(is_later);
         later.find(|line| line.found == Found::Kept)
     });
@@ -285,8 +293,19 @@ fn example(verdict: &Verdict, lines: &OpLines) -> Example {
     if let Some(found) = found {
         detail += &format!("; found after {:.3} s", found.at as f64 / 1e9);
     }
+    if let (Some(miss), State::Missed(_)) = (shown, verdict.state) {
+        let has_it = |line: &&ReadBack| line.check == miss.check && line.found == Found::Kept && !line.early;
+        let name = |line: &ReadBack| Some(trial.contract.nodes.get(usize::from(line.node?))?.as_str());
+        let others: Vec<&str> = lines.read_backs.iter().filter(has_it).filter_map(name).collect();
+        if !others.is_empty() {
+            detail += &format!("; the replicas diverge: it is on `{}`", others.join("`, `"));
+        }
+    }
     let write = lines.record.as_ref().map(|record| {
         let mut write = step("write", &record.op, &record.done);
+        if trial.contract.has_named_statuses && record.done.transcript.is_none() {
+            write.transcript.response = write.transcript.response.replacen("200", "OK", 1);
+        }
         if let Some(sent) = shown.and_then(|read| read.write.as_ref()) {
             write.transcript.request.clone_from(sent);
         }
@@ -334,6 +353,7 @@ mod tests {
             reads.push(Read {
                 id: 0,
                 check: 0,
+                node: 0,
                 at: reads.len() as u64,
                 found,
                 provisional: false,

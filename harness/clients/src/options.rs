@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::endpoint::Endpoint;
 use crate::limits::Limits;
+use crate::routing::Routing;
 use crate::sent::{Exchange, Sent};
 
 /// How the last microseconds before a due time are spent. The thread spins only if that takes at most a tenth of the gap between two
@@ -81,6 +82,8 @@ pub enum Loop {
 pub struct Options {
     /// Where the requests go.
     pub endpoint: Endpoint,
+    /// None if any address of the endpoint may get any request.
+    pub routing: Option<Routing>,
     /// Sending threads; each has its own connections. One is enough for 50,000 requests a second. A closed loop uses one.
     pub threads: usize,
     /// Connections each thread opens before the run; it then also keeps a few in reserve. A server that serves one connection at
@@ -117,7 +120,7 @@ pub struct Options {
     pub deadline: Duration,
     /// See [`RetryPolicy`].
     pub retry: RetryPolicy,
-    /// Seeds the jitter of retries.
+    /// Seeds the jitter of retries, and the choice of nodes.
     pub seed: u64,
     /// Open or closed.
     pub mode: Loop,
@@ -147,6 +150,7 @@ impl Options {
     pub fn to(endpoint: impl Into<Endpoint>) -> Self {
         Self {
             endpoint: endpoint.into(),
+            routing: None,
             threads: 1,
             connections_min: 0,
             connections_max: 1024,

@@ -136,6 +136,23 @@ impl Pool {
         (!self.vacant.is_empty() && self.quota.acquire(true)).then_some(Choice::New(address))
     }
 
+    /// Like [`Self::choose`], for a request that must go to `address`. At the limit, a connection to another address makes room.
+    pub(crate) fn choose_at(&mut self, address: usize, now: u64) -> Option<Choice> {
+        if let Some(slot) = self.take_idle(address, now).or_else(|| self.least_busy(address)) {
+            return Some(Choice::Open(slot));
+        }
+        while self.vacant.is_empty() || !self.quota.acquire(self.room() == 0) {
+            if let Some(&slot) = self.addresses.iter().find_map(|other| other.idle.first()) {
+                self.close(slot);
+            } else {
+                let slot = *self.addresses.iter().find_map(|other| other.shared.first())?;
+                self.slots[slot as usize].is_draining = true;
+                self.relist(slot, None);
+            }
+        }
+        Some(Choice::New(address))
+    }
+
     fn next_address(&mut self, now: u64) -> usize {
         let count = self.addresses.len();
         let mut following = (1..=count).map(|step| (self.turn + step) % count);

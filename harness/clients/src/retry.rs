@@ -9,7 +9,8 @@ use crate::options::RetryPolicy;
 #[derive(Debug)]
 pub(crate) struct Retries {
     queue: BinaryHeap<Reverse<(u64, u32)>>,
-    state: u64,
+    seed: u64,
+    draws: u64,
 }
 
 impl Retries {
@@ -17,7 +18,8 @@ impl Retries {
     pub(crate) fn new(capacity: usize, seed: u64) -> Self {
         Self {
             queue: BinaryHeap::with_capacity(capacity),
-            state: seed,
+            seed,
+            draws: 0,
         }
     }
 
@@ -43,17 +45,17 @@ impl Retries {
         let doublings = u32::from(attempts.saturating_sub(1)).min(20);
         let pause = policy.base.saturating_mul(1 << doublings).min(policy.cap);
         let nanos = (pause.as_nanos() as u64).max(1);
-        nanos / 2 + self.draw() % nanos
+        self.draws += 1;
+        nanos / 2 + draw(self.seed, self.draws) % nanos
     }
+}
 
-    /// SplitMix64 (Steele, Lea, Flood, OOPSLA 2014).
-    fn draw(&mut self) -> u64 {
-        self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.state;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
+/// The number at `index` of the SplitMix64 stream from `seed` (Steele, Lea, Flood, OOPSLA 2014).
+pub(crate) const fn draw(seed: u64, index: u64) -> u64 {
+    let mut z = seed.wrapping_add(index.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+    z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    z ^ (z >> 31)
 }
 
 #[cfg(test)]

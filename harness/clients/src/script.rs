@@ -11,6 +11,12 @@ pub trait Script: Send {
     /// The due time and the user of the next request. The run ends when there is none and nothing is in flight.
     fn peek(&self) -> Option<(u64, u32)>;
 
+    /// Under [`Routing::Spread`](crate::Routing::Spread), the current or next request of `user` goes to the node with this
+    /// number, modulo the number of nodes.
+    fn client(&self, user: u32) -> u64 {
+        user.into()
+    }
+
     /// Appends the request that `peek` showed, and returns its number. If nothing is appended, the request fails as malformed.
     fn take(&mut self, bytes: &mut Vec<u8>) -> u64;
 

@@ -23,7 +23,8 @@ use crate::options::{Loop, Options};
 use crate::pool::{Choice, Pool};
 use crate::report::Counters;
 use crate::response::Response;
-use crate::retry::Retries;
+use crate::retry::{Retries, draw};
+use crate::routing::Routing;
 use crate::sent::{Failure, SendError};
 use crate::spin::Window;
 use crate::supply::Supply;
@@ -462,7 +463,7 @@ impl Sender<'_> {
                 self.counters.mark_starved(id);
                 break;
             }
-            let Some(choice) = self.pool.choose(now) else {
+            let Some(choice) = self.choose(id, now) else {
                 self.blocked_since.get_or_insert(now);
                 self.counters.mark_starved(id);
                 break;
@@ -499,7 +500,7 @@ impl Sender<'_> {
             self.follow_ups_held_until = self.ready_at(Priority::FollowUp);
             return false;
         } else {
-            let Some(choice) = self.pool.choose(now) else {
+            let Some(choice) = self.choose(id, now) else {
                 return false;
             };
             Some(choice)
@@ -519,6 +520,19 @@ impl Sender<'_> {
             None => self.give_up_waiting(id, Failure::NoConnection, now),
         }
         true
+    }
+
+    /// Finds the connection for an attempt of `id`.
+    fn choose(&mut self, id: u32, now: u64) -> Option<Choice> {
+        let number = match (&self.options.routing, &self.supply) {
+            (None, _) => return self.pool.choose(now),
+            (Some(Routing::To(node)), _) => node() as u64,
+            (Some(Routing::Spread), Supply::Scripted(scripted)) => scripted.script.client(id),
+            (Some(Routing::Spread), supply) => draw(self.options.seed, supply.slot(id).sent.n),
+        };
+        let node = number as usize % (1 + self.options.endpoint.others.len());
+        self.supply.slot_mut(id).sent.node = Some(node as u16);
+        self.pool.choose_at(node, now)
     }
 
     /// Counts an attempt of `id` that begins `at`; the first one is what lag is measured on.
@@ -588,7 +602,7 @@ impl Sender<'_> {
     /// Goes on to the server's next address, as other clients do; the attempt has failed if there is none.
     fn connect_failed(&mut self, address: usize, id: u32) {
         let now = self.clock.now();
-        if self.pool.avoid(address, now) && now < self.deadline(id) {
+        if self.options.routing.is_none() && self.pool.avoid(address, now) && now < self.deadline(id) {
             self.supply.slot_mut(id).continues = true;
             self.retries.push(now, id);
         } else {

@@ -67,6 +67,9 @@ pub struct Sent {
     pub id: Option<u128>,
     /// The number of attempts, including those that were `resent`.
     pub attempts: u16,
+    /// The index of the node that the last attempt was [routed](crate::Routing) to.
+    #[serde(default)]
+    pub node: Option<u16>,
     /// Seconds of `Retry-After`, if the last response had one.
     pub retry_after: Option<u32>,
     /// Why there is no status.
@@ -117,6 +120,7 @@ impl Sent {
             status: 0,
             id: None,
             attempts: 0,
+            node: None,
             retry_after: None,
             error: None,
             failure: None,

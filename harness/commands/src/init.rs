@@ -16,7 +16,7 @@ pub(crate) struct Init {
     // Not `dir`: an argument of that name is the global `--dir`.
     #[arg(value_name = "DIR", default_value = ".")]
     pub(crate) place: PathBuf,
-    /// The template to write [default: all].
+    /// The template to write [default: those that need no other server].
     #[arg(long, value_name = "NAME")]
     pub(crate) template: Option<String>,
     /// Begin with an experiment of the catalog instead, such as `burst`.
@@ -40,6 +40,26 @@ tally validate *.toml
 tally run *.toml
 ";
 
+/// Templates for other software, which are written only on request.
+const EXAMPLES: [Named; 5] = [
+    ("etcd", include_str!("../../../examples/etcd/cluster.toml")),
+    ("redis", include_str!("../../../examples/redis/replicas.toml")),
+    ("postgres", include_str!("../../../examples/postgres/kill.toml")),
+    ("nats", include_str!("../../../examples/drivers/nats.toml")),
+    ("driver", include_str!("../../../examples/drivers/sqlite.toml")),
+];
+/// Each is written beside a template that names it.
+const DRIVERS: [Named; 2] = [
+    (
+        "nats_driver.py",
+        include_str!("../../../examples/drivers/nats_driver.py"),
+    ),
+    (
+        "sqlite_driver.py",
+        include_str!("../../../examples/drivers/sqlite_driver.py"),
+    ),
+];
+
 /// The schema beside the experiments.
 const SCHEMA: &str = "tally.schema.json";
 /// Points editors to the schema; it must be the first line.
@@ -57,6 +77,11 @@ pub(crate) fn run(args: &Init, output: &Output) -> Exit {
         .into_iter()
         .map(|(name, source)| (format!("{name}.toml"), format!("{DIRECTIVE}{source}")))
         .collect();
+    for (name, source) in DRIVERS {
+        if files[0].1.contains(name) {
+            files.push((name.to_owned(), source.to_owned()));
+        }
+    }
     let schema = serde_json::to_string_pretty(&tally_config::schema(&tally_runner::registry().format))
         .unwrap_or_default();
     files.push((SCHEMA.to_owned(), schema + "\n"));
@@ -67,13 +92,17 @@ pub(crate) fn run(args: &Init, output: &Output) -> Exit {
 /// A name and a text.
 type Named = (&'static str, &'static str);
 
+fn templates() -> Vec<Named> {
+    [tally_runner::registry().format.templates(), EXAMPLES.to_vec()].concat()
+}
+
 fn catalog() -> Vec<Named> {
     CATALOG.iter().map(|entry| (entry.name, entry.source)).collect()
 }
 
 /// Lists the templates and the catalog.
 fn list(output: &Output) -> Exit {
-    let templates = tally_runner::registry().format.templates();
+    let templates = templates();
     let catalog = catalog();
     for (head, texts) in [
         ("Templates: --template NAME", &templates),
@@ -93,7 +122,7 @@ fn list(output: &Output) -> Exit {
 fn chosen(args: &Init, output: &Output) -> Option<Vec<Named>> {
     let (wanted, what, texts) = match (&args.from, &args.template) {
         (Some(from), _) => (from, "experiment in the catalog called", catalog()),
-        (None, Some(template)) => (template, "template", tally_runner::registry().format.templates()),
+        (None, Some(template)) => (template, "template", templates()),
         (None, None) => return Some(tally_runner::registry().format.templates()),
     };
     let found = texts.iter().find(|(name, _)| name == wanted);

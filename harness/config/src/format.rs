@@ -3,7 +3,6 @@
 use std::fmt::Debug;
 
 use tally_core::KindInfo;
-use tally_request::Scheme;
 
 use crate::diagnose::Diagnostics;
 use crate::fault_family::{self, FaultEntry};
@@ -20,8 +19,7 @@ pub struct Format {
     pub(crate) plugin: Option<&'static dyn Plugin>,
     /// Keys that other crates add.
     pub(crate) additions: Vec<Addition>,
-    /// The URL schemes of protocols outside the HTTP family.
-    pub(crate) schemes: Vec<Scheme>,
+
     /// The kinds of fault.
     pub(crate) faults: Vec<FaultEntry>,
 }
@@ -61,11 +59,6 @@ impl Format {
     /// The metrics that expectations can use, in the order of the manual.
     pub fn metrics(&self) -> Vec<Metric> {
         Metric::all(self.plugin.map_or(&[], |plugin| plugin.metrics()))
-    }
-
-    /// Allows these schemes in the `url` of `[target]`.
-    pub fn with_schemes(self, schemes: Vec<Scheme>) -> Self {
-        Self { schemes, ..self }
     }
 
     /// The names and texts of the templates for `tally init`, simplest first. Each is a valid experiment.

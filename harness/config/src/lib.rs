@@ -25,6 +25,7 @@ mod plan;
 mod read;
 mod schedule;
 mod schema;
+mod scheme;
 mod service;
 mod share;
 mod units;

@@ -32,7 +32,6 @@ pub use route::{LOAD, Link, LinkMode, Topology};
 pub use runtime::{Managed, Runtime};
 pub(crate) use target::{TargetKeys, read_target};
 pub use url::Url;
-pub(crate) use url::scheme_of;
 pub use workload::{Workload, WorkloadKind, WorkloadName};
 pub(crate) use workload::{WorkloadSafety, read_safety};
 

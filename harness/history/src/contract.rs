@@ -53,4 +53,7 @@ pub struct ReadBackContract {
     pub name: String,
     /// Whether a write that appears late is a failure.
     pub read_your_writes: bool,
+    /// The number of nodes, if each of them must have every write.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nodes: Option<u16>,
 }

@@ -38,6 +38,9 @@ pub struct ReadBack {
     /// The index of the check among the read-back checks of the write's load.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub check: u16,
+    /// The index of the node, if the check reads from every node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<u16>,
     /// When the read was sent, unless the write was simply found.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sent: Option<u64>,

@@ -33,7 +33,7 @@ pub use generated::{Draws, Generator, Random};
 pub use location::split_url;
 pub use number::canonical;
 pub use path::Path;
-pub use request::{Binary, BoundRequest, MAX_BODY, Method, Part, Request, Scheme, body_text};
+pub use request::{Binary, BoundRequest, MAX_BODY, Method, Part, Request, body_text};
 pub use response::{Headers, ResponseView};
 pub use schema::{Call, Files, Schema};
 pub use scope::{Name, Scope, Values};

@@ -56,19 +56,6 @@ impl Method {
     }
 }
 
-/// A URL scheme that selects a protocol outside the HTTP family, with what it takes to read an experiment file for it.
-#[derive(Clone, Copy, Debug)]
-pub struct Scheme {
-    /// Without `://`.
-    pub name: &'static str,
-    /// The default port.
-    pub port: u16,
-    /// Whether it uses TLS.
-    pub is_secure: bool,
-    /// The syntax of its requests.
-    pub syntax: Syntax,
-}
-
 /// A request made of templates.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {

@@ -74,7 +74,7 @@ pub(super) fn read(
         additions,
         diagnostics,
     );
-    file.scheme = service::scheme_of(&document.entries, &format.schemes);
+    file.scheme = crate::scheme::scheme_of(&document.entries);
     file.variables = service::variables::declared(&file).into();
     let keys = FileKeys::read(&file, diagnostics)?;
     let is_service = file.has("target");
@@ -92,7 +92,7 @@ pub(super) fn read(
     let mut service = keys.target.as_ref().map(|target| {
         let (service, is_grpc) = service::read_target(&file, target, &keys.program, diagnostics);
         Service {
-            checks: service::read_checks(&keys.check, is_grpc, diagnostics),
+            checks: service::read_checks(&keys.check, &service, is_grpc, diagnostics),
             ..service
         }
     });

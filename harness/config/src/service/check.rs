@@ -41,6 +41,9 @@ pub struct ReadBack {
     /// Whether a write that appears late is a failure.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub read_your_writes: bool,
+    /// Whether every node of the cluster must have the write.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub on_all_nodes: bool,
 }
 
 choices! {
@@ -49,6 +52,13 @@ choices! {
         Response = "response" | "answer",
         /// Acknowledged writes are read back with `request`: the most recent ones after each fault, and all of them after the load.
         After = "after",
+    }
+
+    pub(crate) enum Nodes {
+        /// One node, chosen as for the load.
+        Any = "any",
+        /// Every node. A write that one of them lacks is lost.
+        All = "all",
     }
 }
 
@@ -74,6 +84,8 @@ keys! {
         within: Option<Duration> = Kind::duration(0, HOUR);
         /// after: fail the run if a write is missing at first and appears later. Otherwise it is reported as late.
         read_your_writes: bool, default false;
+        /// after: the nodes of a cluster that each write is read back from.
+        nodes: Nodes, default "any";
     }
     @instead { "status" | "expect" => "put the whole condition in `that`: `that = \"status == 200\"`" }
 }
@@ -81,12 +93,14 @@ keys! {
 /// Reads the checks of a file; their conditions are about gRPC responses if `is_grpc`.
 pub(crate) fn read_checks(
     tables: &[Table<CheckKeys>],
+    service: &super::Service,
     is_grpc: bool,
     diagnostics: &mut Diagnostics,
 ) -> Vec<ServiceCheck> {
     let mut checks: Vec<ServiceCheck> = Vec::new();
     for table in tables {
         let keys = &table.keys;
+        service.only_with_cluster(table, "nodes", diagnostics);
         let parse = |text| match table.scheme {
             Some(scheme) => Check::of_commands(text, scheme.syntax),
             None if is_grpc => Check::of_grpc(text),
@@ -107,7 +121,7 @@ pub(crate) fn read_checks(
         let request = content.complete(keys.request.as_ref(), table, diagnostics);
         if keys.when == Moment::Response {
             let (only_after, help) = (
-                ["request", "count", "within", "read_your_writes"],
+                ["request", "count", "within", "read_your_writes", "nodes"],
                 "add `when = \"after\"`, or remove it",
             );
             table.no_effect(&only_after, "for responses to the load", help, diagnostics);
@@ -128,6 +142,7 @@ pub(crate) fn read_checks(
                 count: keys.count.clone(),
                 within: keys.within,
                 read_your_writes: keys.read_your_writes,
+                on_all_nodes: keys.nodes == Nodes::All,
             });
         checks.push(ServiceCheck {
             name,

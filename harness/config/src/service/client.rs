@@ -3,16 +3,18 @@
 use serde::{Deserialize, Serialize};
 use tally_request::{Name, Syntax, Template};
 
-use super::{CommandLine, Url};
+use super::program::{ProcessKeys, unknown_name};
+use super::{CommandLine, Program, Service, Url};
 use crate::diagnose::Diagnostics;
-use crate::keys::Reader;
+use crate::keys::{Kind, Reader};
+use crate::scheme::SCHEMES;
 use crate::{choices, keys};
 
 /// The environment variable that gives the host of a driver its port.
 pub const DRIVER_PORT_VARIABLE: &str = "TALLY_DRIVER_PORT";
 
 /// How Tally talks to a service. The default is HTTP or gRPC.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Client {
     /// The protocol; none for HTTP and gRPC.
@@ -21,11 +23,56 @@ pub struct Client {
     pub is_secure: bool,
     /// `username`, `password` and `database`, as far as they are given.
     pub login: Vec<(String, Template)>,
-    /// The command of a driver that is a client of the service. One that is the service is among the programs instead.
-    pub driver: Vec<Template>,
+    /// A driver that is a client of the service. One that is the service is among the programs instead.
+    pub driver: Option<Program>,
+    /// The role of the node that gets all requests.
+    pub follow: Option<String>,
+}
+
+impl Service {
+    /// The names of the nodes among which requests are routed; empty unless the load goes to a cluster.
+    pub fn routed_nodes(&self) -> Vec<String> {
+        let nodes = self
+            .targets()
+            .into_iter()
+            .filter(|node| node.cluster.is_some() && self.url.is_none());
+        nodes.map(|node| node.name.clone()).collect()
+    }
+
+    /// Reports `key` of `table` unless the load goes to a cluster.
+    pub(super) fn only_with_cluster(&self, table: &Reader, key: &str, diagnostics: &mut Diagnostics) {
+        if self.routed_nodes().is_empty() {
+            table.no_effect(
+                &[key],
+                "without a cluster",
+                "let `program` in [target] name a program with `count`, or remove it",
+                diagnostics,
+            );
+        }
+    }
+
+    pub(super) fn check_follow(&self, target: &Reader, diagnostics: &mut Diagnostics) {
+        self.only_with_cluster(target, "follow", diagnostics);
+        let targets = self.targets();
+        let (Some(role), Some(node)) = (&self.client.follow, targets.first()) else {
+            return;
+        };
+        let roles: Vec<&str> = node.roles.iter().map(|(name, _)| name.as_str()).collect();
+        if !roles.contains(&role.as_str()) {
+            unknown_name(target, "follow", ("role", role), &roles, diagnostics);
+        }
+    }
 }
 
 impl Client {
+    /// The URL scheme of the protocol; none for HTTP and gRPC.
+    pub fn scheme(&self) -> Option<String> {
+        SCHEMES
+            .iter()
+            .find(|scheme| Some(scheme.syntax) == self.syntax)
+            .map(|scheme| scheme.name.to_owned())
+    }
+
     pub(super) fn is_default(&self) -> bool {
         *self == Self::default()
     }
@@ -55,6 +102,9 @@ keys! {
         /// A [driver](../guides/drivers.md) for any other protocol: `["python3", "driver.py"]`. If the file names no other
         /// service, the driver is the service.
         driver: Option<CommandLine>;
+        /// A role of the target's cluster: all requests go to the node that has it. Default: each client stays with a node that is
+        /// [drawn from the seed](routing.md).
+        follow: Option<String> = Kind::Name;
     }
 }
 
@@ -70,6 +120,7 @@ impl ClientKeys {
 
     pub(super) fn to_client(
         &self,
+        process: &ProcessKeys,
         file: &Reader,
         target: &Reader,
         url: Option<&Url>,
@@ -79,6 +130,7 @@ impl ClientKeys {
         let mut client = Client {
             syntax,
             is_secure: file.scheme.is_some_and(|scheme| scheme.is_secure),
+            follow: self.follow.clone(),
             ..Client::default()
         };
         self.check_protocol(syntax, target, url, diagnostics);
@@ -89,7 +141,12 @@ impl ClientKeys {
                 diagnostics,
             );
             if let (Some(driver), None) = (&self.driver, self.embedded_driver(file, target)) {
-                client.driver = driver.0.clone();
+                client.driver = Some(Program {
+                    command: driver.0.clone(),
+                    environment: process.environment.clone(),
+                    folder: process.working_dir.clone(),
+                    ..Program::default()
+                });
             }
             return client;
         }

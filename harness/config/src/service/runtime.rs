@@ -75,11 +75,10 @@ pub(crate) fn read(top: &Reader, table: &Reader, diagnostics: &mut Diagnostics) 
         "the target is a {} that is already running: remove it",
         runtime.noun()
     );
-    table.refuse(
-        &["workload", "command", "environment", "working_dir"],
-        &help,
-        diagnostics,
-    );
+    table.refuse(&["workload", "command"], &help, diagnostics);
+    if !table.has("driver") {
+        table.refuse(&["environment", "working_dir"], &help, diagnostics);
+    }
     top.refuse(&["program"], &help, diagnostics);
     let mut options: BTreeMap<String, String> = keys
         .iter()

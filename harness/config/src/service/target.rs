@@ -43,7 +43,7 @@ keys! {
         /// in other protocols a successful `ping` or `SELECT 1`.
         ready: Option<Request>;
         /// How long to wait for the service to become ready; the last probe still gets its full `timeout`. Default: 30s for a
-        /// service that Tally starts and for a `workload`, otherwise 2s.
+        /// service that Tally starts and with `workload` or `driver`, otherwise 2s.
         ready_timeout: Option<Duration> = Kind::duration(1, HOUR), alias "patience";
         /// Headers for every request: `{ authorization = "Bearer {{ env.TOKEN }}" }`.
         headers: Vec<(String, Template)> = Kind::Headers;
@@ -116,11 +116,13 @@ pub(crate) fn read_target(
     }
     let is_grpc = is_grpc(file, target, diagnostics);
     // A service that Tally neither starts nor scales is up already or will not come up, so the wait is short.
-    let wait = Duration::from_secs(if programs.is_empty() && workload.is_none() {
-        2
-    } else {
-        30
-    });
+    let wait = Duration::from_secs(
+        if programs.is_empty() && workload.is_none() && !target.has("driver") {
+            2
+        } else {
+            30
+        },
+    );
     let service = Service {
         url: keys.url.clone(),
         workload,
@@ -133,7 +135,7 @@ pub(crate) fn read_target(
         client: keys
             .client
             .0
-            .to_client(file, target, keys.url.as_ref(), diagnostics),
+            .to_client(&keys.process.0, file, target, keys.url.as_ref(), diagnostics),
         connection: Connection {
             http2: is_grpc || keys.http == Some(Http::Two),
             identity: keys.cert.clone().zip(keys.key.clone()),
@@ -149,6 +151,7 @@ pub(crate) fn read_target(
         hosts: Vec::new(),
     };
     service.check_topology(target, diagnostics);
+    service.check_follow(target, diagnostics);
     (service, is_grpc)
 }
 

@@ -3,17 +3,16 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use tally_request::{Scheme, Syntax};
+use tally_request::Syntax;
 
 use crate::diagnose::Diagnostics;
-use crate::document::{Entry, Value};
 use crate::keys::{Field, FromValue};
 
 /// Scheme, host, port and path.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Url {
-    /// The name of its [`Scheme`]; none for HTTP and gRPC.
+    /// The name of its scheme; none for HTTP and gRPC.
     pub scheme: Option<String>,
     /// Whether it is `https`.
     pub secure: bool,
@@ -110,27 +109,6 @@ impl Url {
             path: path.to_owned(),
         })
     }
-}
-
-/// The one of `schemes` that `[target]` chooses. It is looked up first, because it decides how other keys are read.
-pub(crate) fn scheme_of(file: &[Entry], schemes: &[Scheme]) -> Option<Scheme> {
-    let Value::Table(target) = &file.iter().find(|entry| entry.key == "target")?.node.value else {
-        return None;
-    };
-    let node = |key: &str| {
-        target
-            .iter()
-            .find(|entry| entry.key == key)
-            .map(|entry| &entry.node)
-    };
-    let of_url = node("url").and_then(|url| Some(url.text()?.split_once("://")?.0));
-    let name = match node("driver") {
-        Some(_) => "driver",
-        None => of_url
-            .or_else(|| node("protocol")?.text())
-            .filter(|name| *name != "driver")?,
-    };
-    schemes.iter().find(|scheme| scheme.name == name).copied()
 }
 
 impl FromValue for Url {

@@ -56,14 +56,18 @@ pub(super) fn script(id: &str, plan: &str, experiment: &Experiment, settings: &S
 fn places(service: &Service) -> Vec<(String, String)> {
     let here = std::env::current_dir().unwrap_or_default().join(&service.folder);
     let groups = service.programs.chunk_by(|one, next| one.group() == next.group());
-    let programs = groups.map(|nodes| &nodes[0]).map(|program| {
-        let key = match program.group() {
-            "service" => "target.working_dir".to_owned(),
-            name => format!("program.{name}.working_dir"),
-        };
-        let folder = program.folder.as_ref();
-        (key, folder.map_or_else(|| here.clone(), |own| here.join(own)))
-    });
+    let programs = groups
+        .map(|nodes| &nodes[0])
+        .chain(&service.client.driver)
+        .map(|program| {
+            let key = match program.group() {
+                // A driver has no name.
+                "service" | "" => "target.working_dir".to_owned(),
+                name => format!("program.{name}.working_dir"),
+            };
+            let folder = program.folder.as_ref();
+            (key, folder.map_or_else(|| here.clone(), |own| here.join(own)))
+        });
     let identity = service.connection.identity.as_ref();
     let files = [
         ("ca", service.connection.authorities.as_ref()),

@@ -57,6 +57,12 @@ pub(crate) fn details(client: &ServiceClient<'_>) -> Result<serde_json::Value, T
             "run without agents",
         ));
     }
+    if service.client.follow.is_some() {
+        return Err(TrialError::input(
+            "agents cannot `follow` a role",
+            "run without agents",
+        ));
+    }
     let unwritten = |error: serde_json::Error| {
         TrialError::Setup(format!("the assignment of the agents cannot be encoded: {error}"))
     };

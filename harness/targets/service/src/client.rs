@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use tally_clients::{Options, Routing};
 use tally_config::{Service, Url};
 use tally_core::Context as _;
 use tally_request::Scope;
@@ -111,9 +112,15 @@ impl<'a> ServiceClient<'a> {
     /// If it does not in time, or does not have the methods that the experiment calls.
     pub fn wait_until_ready(&mut self) -> Result<(), TrialError> {
         if let Err((tries, why)) = self.poll(self.service.ready_timeout) {
+            self.check_driver()?;
+            let hint = if self.probe.rejected_since().is_some() {
+                ""
+            } else {
+                "; is the service running there?"
+            };
             let (url, word) = (&self.url, if tries == 1 { "try" } else { "tries" });
             return Err(TrialError::Setup(format!(
-                "{url} is not ready after {tries} {word}: {why}; is the service running there?{}",
+                "{url} is not ready after {tries} {word}: {why}{hint}{}",
                 driver::last_output(&self.logs)
             )));
         }
@@ -125,7 +132,7 @@ impl<'a> ServiceClient<'a> {
         let (until, mut tries) = (Instant::now() + timeout, 0);
         while let Err(why) = self.probe.ask() {
             tries += 1;
-            if Instant::now() >= until || self.trial.is_cancelled() {
+            if Instant::now() >= until || self.trial.is_cancelled() || self.probe.is_futile() {
                 return Err((tries, why));
             }
             std::thread::sleep(POLL_INTERVAL);
@@ -144,9 +151,23 @@ impl<'a> ServiceClient<'a> {
         Ok(())
     }
 
+    /// The generator options, with the nodes of a cluster and the routing among them.
+    pub(crate) fn options(&self) -> Options {
+        let mut options = self.probe.options();
+        if let Some((first, others)) = self.nodes.targets().split_first() {
+            options.endpoint.address = first.address;
+            options.endpoint.others = others.iter().map(|node| node.address).collect();
+        }
+        if let Some(role) = self.service.client.follow.clone() {
+            let nodes = Arc::clone(&self.nodes);
+            options.routing = Some(Routing::To(Arc::new(move || nodes.holder(&role).unwrap_or(0))));
+        }
+        options
+    }
+
     /// The addresses that were ready.
     pub fn endpoints(&self) -> Vec<SocketAddr> {
-        let endpoint = self.probe.endpoint();
+        let endpoint = self.options().endpoint;
         [&[endpoint.address][..], &endpoint.others].concat()
     }
 }

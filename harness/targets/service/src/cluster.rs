@@ -105,7 +105,10 @@ impl Cluster {
                 let is_selected =
                     |fault: &tally_config::Fault| fault.selector.node_role.as_ref() == Some(role);
                 // Others may be rare, such as `candidate`.
-                if index == 0 || client.trial.experiment.faults.iter().any(is_selected) {
+                if index == 0
+                    || first.is_target && client.service.client.follow.as_ref() == Some(role)
+                    || client.trial.experiment.faults.iter().any(is_selected)
+                {
                     self.until_held(first, role, client)?;
                 }
             }
@@ -157,11 +160,13 @@ impl Cluster {
         is_ready: &dyn Fn(&State) -> Result<(), String>,
     ) -> Result<(), TrialError> {
         // A node may be waiting for one that has exited.
-        let is_over = || client.trial.is_cancelled() || !self.programs.crashed().is_empty();
+        let is_over =
+            || client.trial.is_cancelled() || client.probe.is_futile() || !self.programs.crashed().is_empty();
         let ready = self
             .programs
             .until_ready(client.service.ready_timeout, is_ready, &is_over);
         self.must_be_alive()?;
+        client.check_driver()?;
         ready.map_err(|error| match error {
             NotReady::Silent {
                 program,
@@ -302,7 +307,11 @@ fn probe_target(node: &Node, client: &ServiceClient<'_>) -> Result<(), String> {
 fn with_log(message: &str, node: &str, client: &ServiceClient<'_>) -> TrialError {
     let log = client.logs.join(format!("{node}.log"));
     let lines = last_lines(&log).unwrap_or_default().join("\n    ");
-    TrialError::Setup(format!("{message}; its log is {}:\n    {lines}", log.display()))
+    TrialError::Setup(format!(
+        "{message}; its log is {}:\n    {lines}{}",
+        log.display(),
+        crate::driver::last_output(&client.logs)
+    ))
 }
 
 fn in_parallel<T: Send, R: Send>(items: impl IntoIterator<Item = T>, work: impl Fn(T) -> R + Sync) -> Vec<R> {

@@ -50,24 +50,29 @@ pub(crate) fn start_client(
     scope: &Scope,
     logs: &Path,
 ) -> Result<Option<Programs>, TrialError> {
-    let Some((_, port)) = scope.ports.iter().find(|(name, _)| name == DRIVER_PORT) else {
+    let Some(((_, port), driver)) = scope
+        .ports
+        .iter()
+        .find(|(name, _)| name == DRIVER_PORT)
+        .zip(service.client.driver.as_ref())
+    else {
         return Ok(None);
     };
-    let command = service
-        .client
-        .driver
-        .iter()
-        .map(|template| word(template, scope, "`driver` of [target]"));
+    let render = |template| word(template, scope, "`driver` of [target]");
     let mut program = Program {
         name: NAME.to_owned(),
-        command: command.collect::<Result<_, _>>()?,
+        command: driver.command.iter().map(render).collect::<Result<_, _>>()?,
         environment: vec![(DRIVER_PORT_VARIABLE.to_owned(), port.to_string())],
-        folder: Some(service.folder.clone()).filter(|folder| !folder.as_os_str().is_empty()),
+        folder: Some(service.folder.join(driver.folder.clone().unwrap_or_default()))
+            .filter(|folder| !folder.as_os_str().is_empty()),
         data: None,
         breakable_disk: false,
         port: Some(*port),
         sandbox: tally_programs::Sandbox::default(),
     };
+    for (name, value) in &driver.environment {
+        program.environment.push((name.clone(), render(value)?));
+    }
     host(&mut program)?;
     Programs::start(&[program], logs)
         .map(Some)

@@ -73,7 +73,7 @@ impl ServiceLoad<'_> {
         read: impl FnOnce(Reader<'_>) -> T,
     ) -> T {
         let network = Network {
-            options: self.client.probe.options(),
+            options: self.client.options(),
             timeout: self.client.scope.timeout,
             start: self.trial.start().start,
         };
@@ -103,11 +103,11 @@ impl Load for ServiceLoad<'_> {
     fn prepare(&self, clock_uncertainty: Option<u64>) -> Result<(), TrialError> {
         let contract = Contract {
             loads: contracts(self.trial.experiment, &self.client.service),
-            nodes: Vec::new(),
+            nodes: self.client.service.routed_nodes(),
             initial: initial_state(&self.client.service),
             clock_uncertainty,
             url: self.client.url.to_string(),
-            has_named_statuses: self.client.service.is_grpc(),
+            has_named_statuses: self.client.service.is_grpc() || self.client.service.syntax().is_some(),
         };
         self.trial.write(|writer| writer.contract(&contract));
         Ok(())
@@ -119,7 +119,7 @@ impl Load for ServiceLoad<'_> {
             plan: self.trial.plan,
             numbers: &self.numbers,
             loads: &self.client.loads,
-            options: self.client.probe.options(),
+            options: self.client.options(),
             share: Share::ALL,
             start: self.trial.start().start,
             on_complete: &|done| self.record(done),
@@ -169,6 +169,7 @@ impl Load for ServiceLoad<'_> {
         let requests = self.recorder.counts().sent.clamp(1, u64::from(u32::MAX)) as u32;
         let pace = Pace {
             readers: 1,
+            node: None,
             think: Duration::from_nanos(now) / requests * READ_BACK_SHARE,
         };
         self.with_reader(ended, &Silent(|| trial.now(), is_over), |reader| {

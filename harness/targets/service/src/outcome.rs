@@ -51,6 +51,7 @@ pub fn complete(loads: &BoundLoads, which: RequestPosition, exchange: &Exchange)
         });
     }
     let op = Op {
+        node: sent.node,
         register,
         ..Op::new(sent.n, which.load, loads.line(which), sent.intended_ns)
     };

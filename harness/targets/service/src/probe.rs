@@ -1,8 +1,8 @@
 //! Connects to a service: finds the address that responds, and whether the service is ready.
 
 use std::net::SocketAddr;
-use std::sync::OnceLock;
-use std::time::Duration;
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
 
 use tally_clients::{Endpoint, Options, Response};
 use tally_config::{Experiment, Service, Url};
@@ -15,6 +15,8 @@ use tally_trial::TrialError;
 
 /// How long one probe may take, if its requests have a shorter timeout.
 const MIN_TIMEOUT: Duration = Duration::from_secs(1);
+/// For how long a login may be rejected before it counts as wrong: a new user may not have reached a replica yet.
+const LOGIN_GRACE: Duration = Duration::from_secs(3);
 
 /// The addresses of a service, and its readiness probe.
 #[derive(Debug)]
@@ -30,6 +32,7 @@ pub(crate) struct Probe {
     options: Options,
     /// Whether the experiment names no probe of its own.
     is_default: bool,
+    rejected_since: Mutex<Option<Instant>>,
 }
 
 impl Probe {
@@ -68,6 +71,7 @@ impl Probe {
             request,
             timeout,
             options: sender::options(experiment, service, first, None),
+            rejected_since: Mutex::default(),
             is_default: service.ready.is_none(),
         })
     }
@@ -82,6 +86,19 @@ impl Probe {
             endpoint: self.endpoint().clone(),
             ..self.options.clone()
         }
+    }
+
+    /// Since when the service has rejected the login of every probe.
+    pub(crate) fn rejected_since(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.rejected_since.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether waiting cannot help, because the login is wrong or the driver is broken.
+    pub(crate) fn is_futile(&self) -> bool {
+        self.endpoint().codec.fatal_error().is_some()
+            || self
+                .rejected_since()
+                .is_some_and(|since| since.elapsed() > LOGIN_GRACE)
     }
 
     /// Probes one node of a cluster.
@@ -149,6 +166,12 @@ impl Probe {
 
     /// Whether a response shows that the service is ready; if not, why.
     fn judge(&self, response: &Response) -> Result<(), String> {
+        let mut since = self.rejected_since();
+        *since = self
+            .request
+            .protocol
+            .rejects_login(response)
+            .then(|| since.unwrap_or_else(Instant::now));
         self.request
             .protocol
             .is_ready(&self.request.bound, response, self.is_default)

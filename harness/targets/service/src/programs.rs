@@ -47,7 +47,7 @@ impl RunningPrograms<'_> {
         let client = &self.service.client;
         let is_ready = |state: &State| self.cluster.is_ready(state, client, &self.service.routes);
         (self.cluster.programs).until_ready(client.service.ready_timeout, &is_ready, &|| {
-            client.trial.is_cancelled()
+            client.trial.is_cancelled() || client.check_driver().is_err()
         })
     }
 }

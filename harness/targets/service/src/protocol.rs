@@ -1,4 +1,4 @@
-//! The protocols that a service may speak. A new one is a file in `protocol/` and a line in [`PROTOCOLS`].
+//! The protocols that a service may speak. A new one is a file in `protocol/` and a line in [`select`].
 
 mod commands;
 pub(crate) mod grpc;
@@ -10,28 +10,15 @@ use std::time::Duration;
 use tally_clients::{CodecFactory, Endpoint, FetchError, Response, fetch};
 use tally_config::Service;
 use tally_request::{
-    BoundRequest, Headers, Meaning, ParseError, Request, ResponseView, Scheme, Scope, Status, Syntax, Values,
+    BoundRequest, Headers, Meaning, ParseError, Request, ResponseView, Scope, Status, Syntax, Values,
 };
 
 use crate::transcript::excerpt;
 use commands::Commands;
 pub(crate) use commands::DRIVER_PORT;
 
-const PROTOCOLS: &[&dyn Protocol] = &[
-    &http::Http,
-    &grpc::Grpc,
-    &Commands(Syntax::Resp),
-    &Commands(Syntax::Sql),
-    &Commands(Syntax::Driver),
-];
-
 /// How requests are written, and what responses mean. The defaults suit a codec that reports the nearest HTTP status.
 pub(crate) trait Protocol: Debug + Sync {
-    /// The URL schemes that select it. The HTTP family needs none: it is the default.
-    fn schemes(&self) -> &'static [Scheme] {
-        &[]
-    }
-
     /// Its wire format.
     fn codec(&self, service: &Service, scope: &Scope) -> Result<CodecFactory, ParseError>;
 
@@ -96,15 +83,6 @@ pub(crate) trait Protocol: Debug + Sync {
     }
 }
 
-/// The URL schemes that experiment files may use beside those of HTTP and gRPC.
-pub fn schemes() -> Vec<Scheme> {
-    PROTOCOLS
-        .iter()
-        .flat_map(|protocol| protocol.schemes())
-        .copied()
-        .collect()
-}
-
 /// The protocol of the service's connections.
 pub(crate) fn of(service: &Service) -> &'static dyn Protocol {
     select(service.syntax(), service.is_grpc())
@@ -112,14 +90,10 @@ pub(crate) fn of(service: &Service) -> &'static dyn Protocol {
 
 /// gRPC is selected by the request, not by the URL: the same connection can carry other HTTP/2 requests.
 fn select(syntax: Option<Syntax>, is_call: bool) -> &'static dyn Protocol {
-    let has_syntax = |protocol: &&dyn Protocol| {
-        protocol
-            .schemes()
-            .iter()
-            .any(|scheme| Some(scheme.syntax) == syntax)
-    };
-    match PROTOCOLS.iter().copied().find(has_syntax) {
-        Some(protocol) => protocol,
+    match syntax {
+        Some(Syntax::Resp) => &Commands(Syntax::Resp),
+        Some(Syntax::Sql) => &Commands(Syntax::Sql),
+        Some(Syntax::Driver) => &Commands(Syntax::Driver),
         None if is_call => &grpc::Grpc,
         None => &http::Http,
     }

@@ -28,12 +28,15 @@ pub struct Pace {
     pub readers: u32,
     /// Between a response and the next request of the same reader.
     pub think: Duration,
+    /// The node to read from; none to route the reads like the load.
+    pub node: Option<u16>,
 }
 
 impl Pace {
     /// The pace when no other load is running.
     const ALONE: Self = Self {
         readers: 32,
+        node: None,
         think: Duration::ZERO,
     };
 }
@@ -89,6 +92,8 @@ struct Pass<'a> {
     index: u16,
     check: &'a ReadBackCheck,
     pace: Pace,
+    /// Until when a missing write is read again.
+    deadline: u64,
     /// The load is still running: only misses and their ends are recorded.
     early: bool,
     /// How long to go on while no response is conclusive.
@@ -147,11 +152,16 @@ impl Reader<'_> {
                     index,
                     check,
                     pace: early.unwrap_or(Pace::ALONE),
+                    deadline: self.transport.now() + check.within.as_nanos() as u64,
                     early: early.is_some(),
                     timeout,
                     progress,
                 };
-                writes = self.run(&pass, writes)?;
+                writes = if check.on_all_nodes {
+                    self.run_on_all_nodes(pass, &writes)?
+                } else {
+                    self.run(&pass, writes)?
+                };
             }
             for write in writes {
                 self.recorder
@@ -159,6 +169,18 @@ impl Reader<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Returns the writes that every node has.
+    fn run_on_all_nodes(&self, mut pass: Pass<'_>, writes: &[u32]) -> Result<Vec<u32>, TrialError> {
+        let mut everywhere = writes.to_vec();
+        for node in 0..self.loads.nodes.len() as u16 {
+            pass.pace.node = Some(node);
+            let mut found = self.run(&pass, writes.to_vec())?;
+            found.sort_unstable();
+            everywhere.retain(|write| found.binary_search(write).is_ok());
+        }
+        Ok(everywhere)
     }
 
     /// Returns the writes that were found.
@@ -171,7 +193,7 @@ impl Reader<'_> {
                 ..Pending::default()
             })
             .collect();
-        let deadline = self.transport.now() + pass.check.within.as_nanos() as u64;
+        let deadline = pass.deadline;
         // The time of the last conclusive response, and whether the ones since have been inconclusive for too long.
         let (conclusive, is_silent) = (Cell::new(self.transport.now()), Cell::new(false));
         let (mut kept, settled, mut pause) = (Vec::new(), Cell::new(0), PAUSES.0);
@@ -286,6 +308,7 @@ impl Reader<'_> {
         let mut line = ReadBack {
             n: u64::from(write.which.n),
             check: pass.index,
+            node: pass.pace.node,
             at: exchange.sent.last_byte_ns,
             found,
             provisional,
@@ -303,7 +326,16 @@ impl Reader<'_> {
         }
         if found != Found::Kept {
             let fault = culprit(self.faults, write).filter(|_| found.is_miss());
-            line.detail = format!("`{}`: {why}; acknowledged {}", check.name, moment(write, fault));
+            let node = exchange
+                .sent
+                .node
+                .and_then(|node| self.loads.nodes.get(usize::from(node)));
+            let on = node.map(|node| format!(" on `{node}`")).unwrap_or_default();
+            line.detail = format!(
+                "`{}`{on}: {why}; acknowledged {}",
+                check.name,
+                moment(write, fault)
+            );
             line.fault = fault.map(|fault| fault.name.clone());
             line.write = Some(self.loads.as_sent(write.which));
         }

@@ -28,6 +28,7 @@ pub(crate) struct ReadBackCheck {
     pub(crate) count: Option<BoundCheck>,
     /// How long a write may take to appear.
     pub(crate) within: Duration,
+    pub(crate) on_all_nodes: bool,
 }
 
 impl ReadBackCheck {
@@ -44,6 +45,7 @@ impl ReadBackCheck {
         };
         Ok(Some(Self {
             name: check.name.clone(),
+            on_all_nodes: after.on_all_nodes,
             within: after.within.unwrap_or(plan.phases.drain),
             request: PreparedRequest::new(&after.request, service, scope, authority)?,
             that: check.that.bind(scope)?,
@@ -92,6 +94,8 @@ pub struct BoundLoads {
     pub(crate) loads: Vec<BoundLoad>,
     /// Whether redirects are followed; if so, a redirect as the final response is one that could not be followed.
     pub(crate) follows: bool,
+    /// The names of the nodes, if the service is a cluster.
+    pub(crate) nodes: Vec<String>,
     /// Host and port of the service.
     authority: String,
     is_secure: bool,
@@ -187,6 +191,11 @@ pub fn contracts(experiment: &Experiment, service: &Service) -> Vec<LoadContract
             .map(|check| ReadBackContract {
                 name: check.name.clone(),
                 read_your_writes: check.after.as_ref().is_some_and(|after| after.read_your_writes),
+                nodes: check
+                    .after
+                    .as_ref()
+                    .filter(|after| after.on_all_nodes)
+                    .map(|_| service.routed_nodes().len() as u16),
             })
             .collect(),
     });
@@ -297,6 +306,7 @@ impl BoundLoads {
             }
             loads.push(BoundLoad {
                 has_users: spec.think.is_some()
+                    || load.pattern.users().is_some() && !service.routed_nodes().is_empty()
                     || matches!(load.pattern, Pattern::Users { .. })
                     || reads_clock(&templates, service),
                 requests,
@@ -318,6 +328,7 @@ impl BoundLoads {
             loads,
             authority: authority.to_owned(),
             is_secure: service.url.as_ref().is_some_and(|url| url.secure),
+            nodes: service.routed_nodes(),
             follows: service.connection.redirects > 0,
             tag: tag.to_owned(),
         };

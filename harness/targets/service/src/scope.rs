@@ -37,7 +37,7 @@ pub(crate) fn with_ports(
     for spare in service.spare_ports() {
         scope.ports.push((spare.to_owned(), port()?));
     }
-    if !service.client.driver.is_empty() {
+    if service.client.driver.is_some() {
         scope
             .ports
             .push((crate::protocol::DRIVER_PORT.to_owned(), port()?));
@@ -72,7 +72,10 @@ pub(crate) fn own_url(service: &Service, scope: &Scope) -> Result<Url, TrialErro
             "put `{{ port }}` into `command`, or say where it listens with `url = \"http://127.0.0.1:8080\"`",
         ));
     };
-    Ok(loopback_url(port))
+    Ok(Url {
+        scheme: service.client.scheme(),
+        ..loopback_url(port)
+    })
 }
 
 pub(crate) fn loopback_url(port: u16) -> Url {

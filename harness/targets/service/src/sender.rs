@@ -4,7 +4,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
-use tally_clients::{Control, Endpoint, Exchange, Limits, LoadError, Loop, Options, Report, RetryPolicy};
+use tally_clients::{
+    Control, Endpoint, Exchange, Limits, LoadError, Loop, Options, Report, RetryPolicy, Routing,
+};
 use tally_config::{Connection, Experiment, Plan, Service, Share};
 use tally_core::{Context, Silent};
 use tally_history::RequestRecord;
@@ -54,6 +56,7 @@ pub(crate) fn options(
         // The default is Tally's own limit, and reaching it is not the service's fault.
         queues: connection.max_connections != Connection::default().max_connections,
         shares_machine: service.managed.is_some() || endpoint.address.ip().to_canonical().is_loopback(),
+        routing: (!service.routed_nodes().is_empty()).then_some(Routing::Spread),
         keep: false,
         redirects: connection.redirects,
         response_limit: connection.max_response as usize,

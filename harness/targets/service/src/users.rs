@@ -227,6 +227,17 @@ impl Script for Users<'_> {
             .filter(|_| self.numbered < self.limit)
     }
 
+    fn client(&self, user: u32) -> u64 {
+        let share = self.requests.share;
+        if !self.is_open {
+            return self.seed / 2 + share.nth(user.into());
+        }
+        // Which user gets an iteration depends on timing, and at a low rate it is always the same.
+        let turn = self.users.get(user as usize).and_then(|user| user.turn);
+        let iteration = turn.map_or(share.nth(self.iterations), |turn| turn.which.ordinal.into());
+        Random::new(self.seed.rotate_left(32), iteration).word()
+    }
+
     fn take(&mut self, bytes: &mut Vec<u8>) -> u64 {
         let (user, n) = if let Some((arrival, user)) = self.next_arrival() {
             if self.idle.pop_front().is_none() {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tally_clients::{CodecFactory, Login, Response, end_command, error_code, push_argument};
 use tally_config::Service;
 use tally_request::{
-    BoundRequest, Headers, ParseError, Request, ResponseView, Scheme, Scope, Status, Syntax, Values, Within,
+    BoundRequest, Headers, ParseError, Request, ResponseView, Scope, Status, Syntax, Values, Within,
 };
 
 use super::Protocol;
@@ -18,27 +18,6 @@ const WRONG_LOGIN: [&str; 5] = ["WRONGPASS", "NOAUTH", "28000", "28P01", "3D000"
 
 #[derive(Debug)]
 pub(super) struct Commands(pub(super) Syntax);
-
-const fn scheme(name: &'static str, port: u16, is_secure: bool, syntax: Syntax) -> Scheme {
-    Scheme {
-        name,
-        port,
-        is_secure,
-        syntax,
-    }
-}
-
-const RESP: &[Scheme] = &[
-    scheme("redis", 6379, false, Syntax::Resp),
-    scheme("rediss", 6379, true, Syntax::Resp),
-    scheme("valkey", 6379, false, Syntax::Resp),
-    scheme("valkeys", 6379, true, Syntax::Resp),
-];
-const POSTGRES: &[Scheme] = &[
-    scheme("postgres", 5432, false, Syntax::Sql),
-    scheme("postgresql", 5432, false, Syntax::Sql),
-];
-const DRIVER: &[Scheme] = &[scheme("driver", 0, false, Syntax::Driver)];
 
 fn login(service: &Service, scope: &Scope) -> Result<Login, ParseError> {
     let value = |key: &str| -> Result<Option<String>, ParseError> {
@@ -56,14 +35,6 @@ fn login(service: &Service, scope: &Scope) -> Result<Login, ParseError> {
 }
 
 impl Protocol for Commands {
-    fn schemes(&self) -> &'static [Scheme] {
-        match self.0 {
-            Syntax::Resp => RESP,
-            Syntax::Sql => POSTGRES,
-            Syntax::Driver => DRIVER,
-        }
-    }
-
     fn codec(&self, service: &Service, scope: &Scope) -> Result<CodecFactory, ParseError> {
         Ok(match self.0 {
             Syntax::Resp => CodecFactory::resp(login(service, scope)?),

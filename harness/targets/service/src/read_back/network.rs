@@ -1,9 +1,10 @@
 //! Sends the requests of a read-back to the running service, in a closed loop.
 
+use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
-use tally_clients::{Control, Exchange, Loop, Options, RetryPolicy, ScheduledRequest, Source};
+use tally_clients::{Control, Exchange, Loop, Options, RetryPolicy, Routing, ScheduledRequest, Source};
 use tally_trial::TrialError;
 
 use super::{Pace, Transport, WriteRequest};
@@ -55,7 +56,13 @@ impl Transport for Network {
                 wait_for_result: false,
             },
             start,
-            connections_max: pace.readers as usize,
+            connections_max: pace.readers as usize * (1 + self.options.endpoint.others.len()),
+            routing: match pace.node {
+                Some(node) => Some(Routing::To(Arc::new(move || node.into()))),
+                None => self.options.routing.clone(),
+            },
+            // Each round draws other nodes, so that one that is down hides no write.
+            seed: offset,
             deadline: Duration::from_hours(24),
             retry: RetryPolicy {
                 attempts: 1,

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod grpc;
+mod protocols;
 mod rows;
 mod service;
 mod workload;
@@ -147,6 +148,7 @@ fn of_services() -> impl Iterator<Item = (&'static str, String, String)> {
     let of_workload = workload::KEYS.iter().map(|row| (workload::FILE, row));
     let of_grpc = grpc::KEYS.iter().map(|row| (grpc::FILE, row));
     of_service
+        .chain(protocols::KEYS.iter().map(|row| (protocols::FILE, row)))
         .chain(of_workload)
         .chain(of_grpc)
         .map(|(file, (key, from, to))| {
