@@ -1,1 +1,109 @@
+//! Drivers that work, die, or print nonsense.
 
+use tally_history::Outcome;
+
+use super::program::{Sandbox, installed, service_turn};
+use super::protocols::{OK, expect_outcomes, requests, run, says};
+
+const TARGET: &str = "[target]\ndriver = ['python3', 'driver.py']\n";
+
+/// A sandbox with a driver; none without Python.
+fn with_driver() -> Option<Sandbox> {
+    let sandbox = Sandbox::new();
+    let driver = r#"
+import json, sys
+held = []
+for line in sys.stdin:
+    id, op, args = json.loads(line).values()
+    if op == "exit" and args == ["1"]:
+        sys.exit(3)
+    held.append(args[0].replace("ID", str(id)) if op == "print" else json.dumps({"id": id, "outcome": "ok", "value": args}))
+    while held and (op != "swap" or int(args[0]) % 2):
+        print(held.pop(), end="\r\n", flush=True)
+"#;
+    sandbox.write("driver.py", driver);
+    installed(&["python3"]).then_some(sandbox)
+}
+
+fn load(request: &str) -> String {
+    format!("{TARGET}[[load]]\nname = 'a'\nusers = 1\nthink = '10ms'\nrequest = {request:?}")
+}
+
+#[test]
+fn the_driver_decides_the_outcome_in_any_order() {
+    let Some(sandbox) = with_driver() else { return };
+    let cases = [
+        (
+            "echo {{ row.text }}",
+            "json('$[0]') == row.text",
+            Outcome::Ok,
+            "OK",
+        ),
+        ("a; b {{ n }}", "json('$[1][1]') == n", Outcome::Ok, "OK"),
+        (
+            r#"print {"id":ID,"outcome":"fail","code":"full"}"#,
+            OK,
+            Outcome::Fail,
+            "FULL",
+        ),
+        (
+            r#"print {"id":ID,"outcome":"unknown"}"#,
+            OK,
+            Outcome::Unknown,
+            "UNKNOWN",
+        ),
+    ];
+    expect_outcomes(&sandbox, TARGET, &cases);
+    expect_outcomes(
+        &with_driver().unwrap(),
+        &format!("{TARGET}connections = 1"),
+        &[("swap {{ n }}", "json('$[0]') == n", Outcome::Ok, "OK")],
+    );
+}
+
+#[test]
+fn a_driver_that_exits_is_started_again() {
+    let Some(sandbox) = with_driver() else { return };
+    // The read-back is retried until a new process completes it.
+    let check =
+        "\n[[check]]\nname = 'c'\nwhen = 'after'\nrequest = 'echo {{ n }}'\nthat = \"json('$[0]') == n\"";
+    let done = run(
+        &sandbox,
+        &(load("exit {{ n }}").replace("users = 1\nthink = '10ms'", "rate = '2/s'") + check),
+    );
+    says(&done, "valid durability");
+    let open = &requests(&sandbox, 0)[1].done;
+    assert_eq!(
+        (open.outcome, open.code.as_deref()),
+        (Outcome::Unknown, Some("DRIVER_EXITED"))
+    );
+}
+
+#[test]
+fn nonsense_from_a_driver_is_an_error_and_no_violation() {
+    let Some(sandbox) = with_driver() else { return };
+    for (line, message) in [
+        ("connected!", "not JSON"),
+        (r#"{"id":ID,"outcome":"fine"}"#, "unknown variant `fine`"),
+        (r#"{"id":ID,"outcome":"ok","vaule":1}"#, "unknown field `vaule`"),
+        (r#"{"id":1,"outcome":"ok"}"#, "no open operation has the id 1"),
+    ] {
+        says(&run(&sandbox, &load(&format!("print {line}"))).expect(2), message);
+    }
+    says(
+        &run(&sandbox, &load("a").replace("python3", "./absent")).expect(2),
+        "`./absent` cannot be started",
+    );
+}
+
+/// `tests/service/run` runs the files of the other templates.
+#[test]
+fn the_driver_template_runs() {
+    let Some(sandbox) = with_driver() else { return };
+    let _turn = service_turn();
+    sandbox.tally(&["init", "new", "--template", "driver"]).expect(0);
+    says(
+        &sandbox.tally(&["run", "new/driver.toml"]).expect_of_run(0),
+        "valid durability",
+    );
+}

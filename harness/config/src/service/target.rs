@@ -36,7 +36,7 @@ keys! {
         /// The program and arguments that Tally starts and stops: `["./orders", "--port", "{{ port }}"]`.
         _command as "command": Option<CommandLine>;
         /// The environment of `command`.
-        _process: Flat<ProcessKeys>;
+        process: Flat<ProcessKeys>;
         /// The programs that receive the load, and their links.
         topology: Flat<Topology>;
         /// The readiness probe, repeated until its status is below 400: `GET /healthz`. Default: any response to `GET /`;

@@ -114,11 +114,10 @@ pub(super) fn read(keys: &WorkloadKeys, target: &Reader, diagnostics: &mut Diagn
         target.refuse_all(WorkloadKeys::SECTION, NEEDS_WORKLOAD, diagnostics);
         return None;
     }
-    target.refuse(
-        &["command", "environment", "working_dir"],
-        STARTS_NOTHING,
-        diagnostics,
-    );
+    target.refuse(&["command"], STARTS_NOTHING, diagnostics);
+    if !target.has("driver") {
+        target.refuse(&["environment", "working_dir"], STARTS_NOTHING, diagnostics);
+    }
     if target.has("url") {
         let help = "with a `url`, the load does not go through the workload's Service: remove it";
         target.refuse(&["service", "port", "port_forward"], help, diagnostics);
