@@ -137,6 +137,16 @@ impl Response {
         fields(head.split_once('\n').map_or("", |(_, rest)| rest))
     }
 
+    /// The values of its `Set-Cookie` headers. Faster than [`Response::headers`], since scenarios ask every response.
+    pub fn set_cookies(&self) -> impl Iterator<Item = &str> {
+        let head = &self.bytes[..self.body];
+        memchr::memchr_iter(b'\n', head).filter_map(move |at| {
+            let (name, rest) = head[at + 1..].split_at_checked("set-cookie:".len())?;
+            let rest = name.eq_ignore_ascii_case(b"set-cookie:").then_some(rest)?;
+            Some(std::str::from_utf8(rest).ok()?.lines().next()?.trim())
+        })
+    }
+
     /// The first field of this name that followed the body of an HTTP/2 response, in whatever case. It is no header: RFC 9110, section 6.5.1,
     /// keeps the two apart.
     pub fn trailer(&self, name: &str) -> Option<&str> {

@@ -86,11 +86,15 @@ fn write(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut String
     write!(out, "\n{}", target.target)?;
     timeline(experiment, plan, format, out)?;
     writeln!(out, "\nRequests of one trial")?;
-    for (planned, sends) in plan.loads.iter().zip(&target.loads) {
+    for (index, (planned, sends)) in plan.loads.iter().zip(&target.loads).enumerate() {
+        let is_scenario = experiment
+            .service()
+            .is_some_and(|service| service.loads[index].scenario.is_some());
         let count = match planned.pattern {
             Pattern::Closed { .. } | Pattern::Users { .. } => {
                 format!("closed loop, at most {}", target.max_closed)
             }
+            _ if is_scenario => format!("{} iterations", planned.requests),
             _ => format!("{} requests", planned.requests),
         };
         writeln!(

@@ -28,6 +28,7 @@ mod schema;
 mod scheme;
 mod service;
 mod share;
+mod think;
 mod units;
 mod validate;
 mod vocabulary;
@@ -50,12 +51,13 @@ pub use keys::{
     Addition, CustomKind, DAY, Field, Flat, FromValue, HOUR, Key, Kind, Reader, Section, Table, Word,
     defaults, join, optional, required,
 };
-pub use load::{Load, MAX_USERS, Think};
+pub use load::{Load, MAX_USERS};
 pub use plan::{ClosedLoad, MAX_CLOSED_SERVICE, MAX_REQUESTS, Plan, PlannedLoad};
 pub use read::{MAX_FILE_BYTES, parse, parse_variant, parse_with};
 pub use schedule::{Payload, PlannedRequest, Schedule};
 pub use schema::schema;
 pub use service::client::{Client, DRIVER_PORT_VARIABLE};
+pub use service::{Branch, Capture, Effect, Scenario, Step};
 pub use service::{
     COPIES, CommandLine, Connection, Data, LOAD, Managed, NEEDS_TARGET, Program, Proto, ReadBack, Register,
     RequestSpec, RowOrder, Runtime, Service, ServiceCheck, Url, Workload, WorkloadKind, WorkloadName,
@@ -65,6 +67,7 @@ pub use service::{
 };
 pub use share::Share;
 pub use tally_history::{Function, Metric};
+pub use think::Think;
 pub use units::{duration as parse_duration, format_duration};
 pub use vocabulary::{Meaning, meanings, vocabulary};
 pub use window::Window;

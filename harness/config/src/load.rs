@@ -1,7 +1,6 @@
 //! `[[load]]`: when requests are sent. Each pattern has its own keys and refuses those of the others.
 
 mod stages;
-mod think;
 
 use std::time::Duration;
 
@@ -11,9 +10,9 @@ use tally_workloads::{Pattern, Rate};
 use crate::diagnose::{Diagnostics, quoted};
 use crate::keys::{DAY, Flat, Kind, Table};
 use crate::service::RequestKeys;
+use crate::think::Think;
 use crate::{Extension, choices, keys};
 use stages::StageKeys;
-pub use think::Think;
 
 /// The most virtual users of a load.
 pub const MAX_USERS: u32 = 100_000;

@@ -2,10 +2,12 @@
 
 mod check;
 pub(crate) mod client;
+mod content;
 mod program;
 mod request;
 mod route;
 mod runtime;
+mod scenario;
 mod target;
 mod url;
 pub(crate) mod variables;
@@ -30,6 +32,7 @@ pub(crate) use request::RequestKeys;
 pub use request::{CommandLine, Data, Register, RequestSpec, RowOrder};
 pub use route::{LOAD, Link, LinkMode, Topology};
 pub use runtime::{Managed, Runtime};
+pub use scenario::{Branch, Capture, Effect, Scenario, Step};
 pub(crate) use target::{TargetKeys, read_target};
 pub use url::Url;
 pub use workload::{Workload, WorkloadKind, WorkloadName};

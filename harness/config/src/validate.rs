@@ -1,5 +1,6 @@
 //! Checks values against each other: the schedule, limits, and numbers of requests.
 
+mod checks;
 mod faults;
 mod metrics;
 mod selection;
@@ -23,6 +24,7 @@ const FEWEST_TRIALS: u32 = 6;
 pub(crate) struct Places {
     pub(crate) trials: Place,
     pub(crate) loads: Vec<Reader>,
+    pub(crate) checks: Vec<Reader>,
     pub(crate) faults: Vec<Reader>,
     pub(crate) expectations: Vec<Place>,
     pub(crate) expectation_tables: Vec<Reader>,
@@ -55,6 +57,7 @@ pub(crate) fn check(
     }
     amount(experiment, places, diagnostics);
     if let Some(service) = experiment.service() {
+        checks::check(experiment, service, places, diagnostics);
         service::check(experiment, service, places, diagnostics);
     }
     metrics::check(experiment, places, diagnostics);
@@ -148,6 +151,16 @@ fn amount(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostic
     }
 }
 
+/// Converts a number or rate of arrivals of the load with this `index` to one of requests.
+fn as_requests(experiment: &Experiment, index: usize, arrivals: u64) -> u64 {
+    let scenario = experiment
+        .service()
+        .and_then(|service| service.loads.get(index)?.scenario.as_ref());
+    scenario.map_or(arrivals, |scenario| {
+        (arrivals as f64 * scenario.requests_per_iteration()) as u64
+    })
+}
+
 fn statistics(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
     // A number of trials from `--set` is meant for this run only.
     let is_of_file = places.trials.set.is_none();
@@ -169,9 +182,14 @@ fn statistics(experiment: &Experiment, places: &Places, diagnostics: &mut Diagno
     let requests: u64 = experiment
         .loads
         .iter()
-        .map(|load| {
-            load.pattern
-                .expected_requests(Duration::ZERO, experiment.phases.measure)
+        .enumerate()
+        .map(|(index, load)| {
+            let phases = experiment.phases;
+            let arrivals = match &load.pattern {
+                stages @ Pattern::Stages { .. } => stages.expected_requests(phases.warmup, phases.measure),
+                other => other.expected_requests(Duration::ZERO, phases.measure),
+            };
+            as_requests(experiment, index, arrivals)
         })
         .fold(0, u64::saturating_add);
     for (expectation, place) in experiment.expectations.iter().zip(&places.expectations) {

@@ -61,7 +61,8 @@ impl Draws {
         }
     }
 
-    pub(crate) fn next_seed(&self) -> u64 {
+    /// The next seed of the sequence.
+    pub fn next_seed(&self) -> u64 {
         Random::new(self.seed, self.bound.fetch_add(1, Ordering::Relaxed)).word()
     }
 }

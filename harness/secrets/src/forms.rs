@@ -7,7 +7,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use crate::Secret;
 
 /// Shorter parts and fragments of base64 would match by chance.
-const MIN_PART: usize = 8;
+pub(crate) const MIN_PART: usize = 8;
 /// RFC 3986, section 2.3.
 const UNRESERVED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
@@ -94,7 +94,7 @@ pub(crate) fn is_word(value: &str) -> bool {
     value.len() <= 20 && (value.chars().all(is_plain) || value.chars().all(|c| c.is_ascii_digit()))
 }
 
-fn encodings(text: &str) -> Vec<(&'static str, String)> {
+pub(crate) fn encodings(text: &str) -> Vec<(&'static str, String)> {
     let mut all = vec![("", text.to_owned())];
     for set in PERCENT_SETS {
         let encoded = utf8_percent_encode(text, set).to_string();

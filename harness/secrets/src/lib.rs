@@ -9,6 +9,7 @@
 
 mod discover;
 mod forms;
+mod issued;
 mod masker;
 mod names;
 
@@ -18,6 +19,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use serde::{Deserialize, Serialize};
 
 pub use discover::discover;
+pub use issued::with_issued;
 use masker::{Masker, Words};
 pub use names::{is_credential_field, is_credential_header};
 
@@ -81,7 +83,7 @@ pub fn any_registered() -> bool {
 
 /// `text` without secrets.
 pub fn mask(text: &str) -> Cow<'_, str> {
-    masker().map_or(Cow::Borrowed(text), |masker| masker.text(text, Words::Masked))
+    issued::mask(masker().map_or(Cow::Borrowed(text), |masker| masker.text(text, Words::Masked)))
 }
 
 /// Like [`mask`], for bytes that need not be UTF-8.

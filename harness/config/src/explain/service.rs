@@ -99,10 +99,16 @@ fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> 
 /// Describes the requests of a load.
 fn spec(spec: &RequestSpec) -> String {
     let what = match (&spec.requests[..], &spec.targets) {
+        _ if spec.scenario.is_some() => format!("a scenario of the steps {}", spec.step_names().join(", ")),
         (_, Some(file)) => format!("the requests of {}", file.display()),
         ([one], None) => one.line(),
         (several, None) => format!("{} requests in rotation", several.len()),
     };
+    let what = what
+        + &spec
+            .think
+            .map(|think| format!(", thinking for {think}"))
+            .unwrap_or_default();
     match &spec.data {
         None => what,
         Some(data) => {

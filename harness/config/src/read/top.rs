@@ -90,6 +90,7 @@ pub(super) fn read(
         }
     };
     let mut service = keys.target.as_ref().map(|target| {
+        service::variables::require_in_request(target, &[], diagnostics);
         let (service, is_grpc) = service::read_target(&file, target, &keys.program, diagnostics);
         Service {
             checks: service::read_checks(&keys.check, &service, is_grpc, diagnostics),
@@ -101,6 +102,7 @@ pub(super) fn read(
     }
     let mut places = Places {
         trials: file.place_of("trials"),
+        checks: keys.check.iter().map(|table| table.reader.clone()).collect(),
         ..Places::default()
     };
     let loads = read_loads(

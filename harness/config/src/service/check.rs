@@ -5,8 +5,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tally_request::{Check, Request, Template};
 
-use super::request::{Content, located};
-use super::variables::if_declared;
+use super::content::Content;
+use super::variables::condition;
 use crate::diagnose::Diagnostics;
 use crate::document::Node;
 use crate::keys::{HOUR, Kind, Table};
@@ -68,8 +68,8 @@ keys! {
         name: Option<String> = Kind::Name, required;
         /// A condition on a response: `status == 201 && json('$.key') == id`.
         that: Option<(String, Node)>, required;
-        /// Check only the responses to this load. Default: all loads.
-        load: Option<String> = Kind::Name;
+        /// Check only the responses to this load, or to one of its steps: `shopper.read`. Default: all loads.
+        load: Option<String>;
         /// What is checked.
         when: Moment, default "response";
         /// after: the read-back request, with the placeholders of the acknowledged request: `GET /orders/{{ id }}`.
@@ -101,22 +101,14 @@ pub(crate) fn read_checks(
     for table in tables {
         let keys = &table.keys;
         service.only_with_cluster(table, "nodes", diagnostics);
-        let parse = |text| match table.scheme {
-            Some(scheme) => Check::of_commands(text, scheme.syntax),
-            None if is_grpc => Check::of_grpc(text),
-            None => Check::parse(text),
-        };
-        let that = keys.that.as_ref().and_then(|(text, node)| {
-            located(
-                if_declared(parse(text), table, Check::unknown_variables),
-                node,
-                diagnostics,
-            )
-        });
+        let that = keys
+            .that
+            .as_ref()
+            .and_then(|(text, node)| condition(text, node, table, is_grpc, diagnostics));
         let content = Content {
             headers: keys.headers.clone(),
             body: keys.body.clone(),
-            body_file: None,
+            ..Content::default()
         };
         let request = content.complete(keys.request.as_ref(), table, diagnostics);
         if keys.when == Moment::Response {

@@ -3,17 +3,19 @@
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use tally_request::{Check, ParseError, Request, Template};
+use tally_request::{Check, Name, Request, Template};
 use tally_workloads::Fingerprint;
 
-use super::variables::if_declared;
+use super::content::Content;
+use super::scenario::{self, Scenario, ScenarioKeys};
+use super::variables::{if_declared, located, require_in_request};
 use crate::diagnose::Diagnostics;
-use crate::document::{Node, Value};
+use crate::document::Value;
 use crate::keys::{Field, Flat, FromValue, Kind, Reader, Table};
 use crate::{Think, choices, keys};
 
 /// The requests of a load.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequestSpec {
     /// Sent in rotation; at least one, unless `targets` supplies them.
     pub requests: Vec<Request>,
@@ -29,6 +31,9 @@ pub struct RequestSpec {
     /// A table, a row for each request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<Data>,
+    /// How users go through the requests, if they are not sent in rotation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scenario: Option<Scenario>,
     /// The think time, unless the load's pattern holds it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub think: Option<Think>,
@@ -40,9 +45,16 @@ pub struct RequestSpec {
 impl RequestSpec {
     /// The files with request bodies.
     pub fn body_files(&self) -> impl Iterator<Item = &Path> {
-        self.requests
-            .iter()
-            .filter_map(|request| request.body_file.as_deref())
+        self.requests.iter().flat_map(|request| {
+            let parts = request.parts.iter().filter_map(|part| part.file.as_deref());
+            parts.chain(request.body_file.as_deref())
+        })
+    }
+
+    /// The names of the steps that are measured, in the order in which the history numbers them.
+    pub fn step_names(&self) -> Vec<String> {
+        let steps = self.scenario.iter().flat_map(Scenario::measured);
+        steps.map(|step| step.name.clone()).collect()
     }
 
     /// Records what its files contain. The fingerprint then covers their contents instead of their paths.
@@ -58,10 +70,13 @@ impl RequestSpec {
     pub(super) fn fingerprinted(&self) -> String {
         let mut spec = self.clone();
         if spec.contents.is_some() {
-            let bodies = spec
-                .requests
-                .iter_mut()
-                .filter_map(|request| request.body_file.as_mut());
+            let bodies = spec.requests.iter_mut().flat_map(|request| {
+                request
+                    .parts
+                    .iter_mut()
+                    .filter_map(|part| part.file.as_mut())
+                    .chain(&mut request.body_file)
+            });
             let data = spec.data.as_mut().map(|data| &mut data.file);
             for path in bodies.chain(data).chain(&mut spec.targets) {
                 *path = PathBuf::new();
@@ -127,9 +142,11 @@ keys! {
         request: Option<Request>;
         /// Its headers and body.
         content: Flat<Content>;
-        /// Several requests that are sent in rotation, instead of `request`. `tally import` writes them.
+        /// Several requests that are sent in rotation, instead of `request`.
         requests: Vec<Table<ListedRequest>>;
-        /// A CSV or JSON Lines file that supplies one row per request. The path is relative to the experiment file.
+        /// A scenario.
+        scenario: Flat<ScenarioKeys>;
+        /// A CSV or JSON Lines file that supplies one row per request or iteration, or with `login` one per user. The path is relative to the experiment file.
         data: Option<PathBuf>;
         /// The order in which the rows of `data` are used.
         rows: RowOrder, default "circular";
@@ -150,16 +167,6 @@ keys! {
         request: Option<Request>, required;
         /// Its headers and body.
         content: Flat<Content>;
-    }
-
-    pub(crate) struct Content in "a request" {
-        /// Request headers, in addition to those of `[target]`. A list repeats a header. An empty `accept`, `user-agent` or
-        /// `content-type` is not sent.
-        headers: Vec<(String, Template)> = Kind::Headers;
-        /// The request body.
-        body: Option<Template>;
-        /// A file with the request body, instead of `body`. A text file may contain placeholders; a binary file is sent unchanged.
-        body_file: Option<PathBuf>;
     }
 
     pub(crate) struct Write in "`writes`" {
@@ -188,6 +195,27 @@ impl RequestKeys {
                 diagnostics,
             );
         }
+        let data = self.data.clone().map(|file| Data {
+            file,
+            order: self.rows,
+        });
+        if scenario::KEYS.iter().any(|key| load.has(key)) {
+            let (scenario, requests) = scenario::read(
+                &self.scenario.0,
+                self.request.as_ref(),
+                &self.content.0,
+                load,
+                diagnostics,
+            );
+            return Some(RequestSpec {
+                requests,
+                scenario: Some(scenario),
+                data,
+                ..RequestSpec::default()
+            });
+        }
+        require_in_request(load, &[], diagnostics);
+        self.refuse_generated_keys(load, diagnostics);
         let mut requests = Vec::from_iter(self.content.0.complete(self.request.as_ref(), load, diagnostics));
         for table in &self.requests {
             requests.extend(
@@ -246,62 +274,30 @@ impl RequestKeys {
             register,
             capture: self.capture.clone(),
             targets: self.targets.clone(),
-            data: self.data.clone().map(|file| Data {
-                file,
-                order: self.rows,
-            }),
-            think: None,
-            contents: None,
+            data,
+            ..RequestSpec::default()
         })
     }
-}
 
-impl Content {
-    /// Adds the headers and body to the `request` of `table`.
-    pub(super) fn complete(
-        &self,
-        request: Option<&Request>,
-        table: &Reader,
-        diagnostics: &mut Diagnostics,
-    ) -> Option<Request> {
-        table.only_with(&["headers", "body", "body_file"], "request", diagnostics);
-        let request = request?.clone();
-        if request.syntax.is_some() {
-            table.refuse(
-                &["headers", "body", "body_file"],
-                "it only applies to HTTP: write the whole command in `request`",
-                diagnostics,
-            );
+    /// A generated value in `reads` or `writes` would not be the one that the request has.
+    fn refuse_generated_keys(&self, load: &Reader, diagnostics: &mut Diagnostics) {
+        let writes = self
+            .writes
+            .iter()
+            .flat_map(|write| [("writes", &write.key), ("writes", &write.value)]);
+        for (key, template) in writes.chain(self.reads.iter().map(|read| ("reads", &read.key))) {
+            if template.names().any(|name| matches!(name, Name::Generated(_))) {
+                load.invalid(
+                    key,
+                    "F0460",
+                    "a generated value is new wherever it appears",
+                    diagnostics,
+                )
+                .label("not the value of the request")
+                .help("use `{{ id }}` or `{{ row.COLUMN }}`");
+            }
         }
-        table.not_both(
-            ["body", "body_file"],
-            "a request has `body` or `body_file`, not both",
-            "leave one of them out",
-            diagnostics,
-        );
-        Some(Request {
-            headers: self.headers.clone(),
-            body: self.body.clone().or(request.body),
-            body_file: self.body_file.clone(),
-            ..request
-        })
     }
-}
-
-/// Reports a syntax error in the string `node` at its place in the file.
-pub(super) fn located<T>(
-    parsed: Result<T, ParseError>,
-    node: &Node,
-    diagnostics: &mut Diagnostics,
-) -> Option<T> {
-    let report = |error: ParseError| {
-        let place = node.inside(error.start, error.end);
-        diagnostics
-            .at(&place, "F0460", error.message)
-            .label("here")
-            .help(error.help);
-    };
-    parsed.map_err(report).ok()
 }
 
 impl FromValue for Template {

@@ -200,7 +200,8 @@ fn requests(file: &Reader) -> Vec<&Node> {
             Value::Table(entries) => {
                 let of = |name: &'static str| entries.iter().filter(move |entry| entry.key == name);
                 found.extend(of("request").chain(of("targets")).map(|entry| &entry.node));
-                open.extend(of("requests").map(|entry| &entry.node));
+                let lists = ["requests", "steps", "one_of", "login", "setup", "teardown"];
+                open.extend(lists.into_iter().flat_map(of).map(|entry| &entry.node));
             }
             _ => {}
         }

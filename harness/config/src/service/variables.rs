@@ -1,7 +1,8 @@
-//! Finds the variables that a file declares, before its templates and checks are read.
+//! The variables of a file: which it declares, and whether they are set where templates and checks use them.
 
-use tally_request::ParseError;
+use tally_request::{Check, ParseError, Template};
 
+use crate::diagnose::Diagnostics;
 use crate::document::{Node, Value};
 use crate::keys::Reader;
 
@@ -42,4 +43,101 @@ pub(crate) fn if_declared<T>(
         .into_iter()
         .next()
         .map_or(Ok(parsed), Err)
+}
+
+/// Reports a syntax error in the string `node` at its place in the file.
+pub(super) fn located<T>(
+    parsed: Result<T, ParseError>,
+    node: &Node,
+    diagnostics: &mut Diagnostics,
+) -> Option<T> {
+    let report = |error: ParseError| {
+        let place = node.inside(error.start, error.end);
+        diagnostics
+            .at(&place, "F0460", error.message)
+            .label("here")
+            .help(error.help);
+    };
+    parsed.map_err(report).ok()
+}
+
+/// Reads a condition on responses in the protocol of the file.
+pub(super) fn condition(
+    text: &str,
+    node: &Node,
+    table: &Reader,
+    is_grpc: bool,
+    diagnostics: &mut Diagnostics,
+) -> Option<Check> {
+    let check = match table.scheme {
+        Some(scheme) => Check::of_commands(text, scheme.syntax),
+        None if is_grpc => Check::of_grpc(text),
+        None => Check::parse(text),
+    };
+    located(
+        if_declared(check, table, Check::unknown_variables),
+        node,
+        diagnostics,
+    )
+}
+
+/// Reports the variables that the request of `table` uses, and that are not among `known`.
+pub(crate) fn require_in_request(table: &Reader, known: &[String], diagnostics: &mut Diagnostics) {
+    for key in ["request", "headers", "body", "form", "multipart"] {
+        require_in_templates(table.node(key), table, known, diagnostics);
+    }
+}
+
+/// The same for all templates in `node`.
+pub(super) fn require_in_templates(
+    node: Option<&Node>,
+    table: &Reader,
+    known: &[String],
+    diagnostics: &mut Diagnostics,
+) {
+    let unknown = |text: &str| Template::parse(text).map(|template| template.unknown_variables(known));
+    report_unset(Vec::from_iter(node), table, &unknown, diagnostics);
+}
+
+/// The same for the conditions under `keys`.
+pub(crate) fn require_in_conditions(
+    keys: &[&str],
+    table: &Reader,
+    known: &[String],
+    diagnostics: &mut Diagnostics,
+) {
+    let unknown = |text: &str| Check::try_from(text.to_owned()).map(|check| check.unknown_variables(known));
+    report_unset(
+        keys.iter().filter_map(|key| table.node(key)).collect(),
+        table,
+        &unknown,
+        diagnostics,
+    );
+}
+
+/// Syntax errors, and names that the file does not declare at all, were reported when the strings were read.
+fn report_unset(
+    mut open: Vec<&Node>,
+    table: &Reader,
+    unknown: &dyn Fn(&str) -> Result<Vec<ParseError>, ParseError>,
+    diagnostics: &mut Diagnostics,
+) {
+    while let Some(node) = open.pop().filter(|_| !table.variables.is_empty()) {
+        match &node.value {
+            Value::Array(items) => open.extend(items),
+            Value::Table(entries) => open.extend(entries.iter().map(|entry| &entry.node)),
+            Value::Text { text, .. } => {
+                for ParseError { start, end, .. } in unknown(text).unwrap_or_default() {
+                    let name = &text[start..end];
+                    if table.variables.iter().any(|declared| declared == name) {
+                        diagnostics
+                            .at(&node.inside(start, end), "F0461", format!("`{name}` is used before it is set"))
+                            .label("no value yet")
+                            .help("it is set only later, in a step that may be skipped, or in another load: capture or set it in an earlier step that always runs");
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
 }

@@ -2,8 +2,8 @@
 
 use tally_workloads::Rate;
 
-use super::Places;
-use crate::diagnose::{Diagnostics, Place, one_of};
+use super::{Places, as_requests};
+use crate::diagnose::{Diagnostics, Place};
 use crate::{Experiment, Service};
 
 /// Checks what was read.
@@ -13,26 +13,8 @@ pub(super) fn check(
     places: &Places,
     diagnostics: &mut Diagnostics,
 ) {
-    let loads = experiment.loads.iter().map(|load| load.name.as_str());
-    for check in &service.checks {
-        let unknown = check
-            .load
-            .as_deref()
-            .filter(|load| !loads.clone().any(|name| name == *load));
-        if let Some(load) = unknown {
-            diagnostics
-                .at(
-                    &Place::top(),
-                    "F0507",
-                    format!(
-                        "check `{}` refers to the load `{load}`, which does not exist",
-                        check.name
-                    ),
-                )
-                .help(one_of(load, loads.clone().collect::<Vec<_>>()));
-        }
-    }
-    let peak = experiment.loads.iter().map(|load| load.pattern.peak().micro());
+    let peak = (0..service.loads.len())
+        .map(|index| as_requests(experiment, index, experiment.loads[index].pattern.peak().micro()));
     let peak = Rate::from_micro(peak.fold(0, u64::saturating_add));
     if peak > experiment.safety.max_rate {
         let largest = experiment

@@ -60,6 +60,9 @@ pub(super) fn capture(
     view: &ResponseView<'_>,
     values: &Values<'_>,
 ) -> Result<Option<Cell>, String> {
+    if matches!(root, Node::Json(_)) && view.raw_json().is_err_and(|why| why == Unreadable::NotJson) {
+        return Ok(None);
+    }
     if let Node::Matches { left, pattern } = root {
         return Ok(
             extract(left, view, values)?.and_then(|value| group(pattern, &value.text()).map(Cell::from))

@@ -24,8 +24,18 @@ pub(crate) struct Input {
 /// Reads the files of every load.
 pub(crate) fn read(service: &Service, plan: &Plan, authority: &str) -> Result<Vec<Input>, TrialError> {
     let loads = service.loads.iter().zip(&plan.loads);
-    let inputs =
-        loads.map(|(ask, planned)| input(service, ask, planned.requests, plan.seed, Some(authority)));
+    let inputs = loads.map(|(ask, planned)| {
+        let has_login = ask
+            .scenario
+            .as_ref()
+            .is_some_and(|scenario| !scenario.login.is_empty());
+        let rows = planned
+            .pattern
+            .users()
+            .filter(|_| has_login)
+            .map_or(planned.requests, u64::from);
+        input(service, ask, rows, plan.seed, Some(authority))
+    });
     inputs.collect()
 }
 
@@ -102,9 +112,20 @@ fn check_size(file: &Path, limit: u64) -> Result<(), TrialError> {
     }
 }
 
-/// The request, with the content of its `body_file` as its body.
+/// The request, with the content of its `body_file` as its body, and with that of its uploads.
 fn with_body(service: &Service, request: &Request) -> Result<Request, TrialError> {
     let mut request = request.clone();
+    for part in &mut request.parts {
+        if let Some(named) = part.file.take() {
+            let bytes = tally_tables::read_bytes(&service.file(&named), MAX_BODY);
+            let help = "`file` is relative to the experiment file";
+            part.content = Some(
+                bytes
+                    .map_err(|problem| TrialError::input(problem.to_string(), help))?
+                    .into(),
+            );
+        }
+    }
     let Some(named) = request.body_file.take() else {
         return Ok(request);
     };
@@ -144,14 +165,7 @@ pub(crate) fn environment(service: &Service) -> Result<BTreeMap<String, String>,
         .chain(&service.ready)
         .chain(after.map(|after| &after.request));
     let templates = requests
-        .flat_map(|request| {
-            request
-                .headers
-                .iter()
-                .map(|(_, value)| value)
-                .chain(&request.body)
-                .chain([&request.path])
-        })
+        .flat_map(Request::templates)
         .chain(service.headers.iter().map(|(_, value)| value))
         .chain(service.programs.iter().flat_map(Program::words));
     let missing = templates.flat_map(Template::names).filter_map(|name| match name {

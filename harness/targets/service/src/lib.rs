@@ -28,6 +28,7 @@ mod recovery;
 mod requests;
 mod routes;
 mod rows;
+mod scenario;
 mod schema;
 mod scope;
 mod secrets;

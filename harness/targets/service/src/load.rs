@@ -1,7 +1,7 @@
 //! The load on a service: sends the requests, records their results, and reads back what was acknowledged.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use tally_agents::Data;
@@ -15,11 +15,13 @@ use tally_trial::{LaneReport, Load, Trial, TrialError};
 use crate::agent;
 use crate::client::ServiceClient;
 use crate::lane::Numbers;
+use crate::outcome::Completed;
 use crate::read_back::{Network, Pace, Reader};
 use crate::recorder::Recorder;
 use crate::recovery::{self, Availability};
-use crate::requests::contracts;
-use crate::sender::{Completed, Sender, connections_for_load};
+use crate::requests::{BoundLoad, contracts};
+use crate::scenario::untimed;
+use crate::sender::{Sender, connections_for_load};
 
 /// Time limit for the read-back if the trial was cancelled.
 const GRACE: Duration = Duration::from_secs(4);
@@ -40,6 +42,7 @@ impl ServiceClient<'_> {
             limits: self.probe.options().limits,
             recorder: Recorder::new(self.trial.writer()?.clone()),
             started: AtomicU64::new(0),
+            teardown: OnceLock::new(),
             availability: Mutex::default(),
         }))
     }
@@ -53,6 +56,8 @@ struct ServiceLoad<'a> {
     recorder: Recorder,
     /// The requests that this process has started, including those in flight; 0 once the load is sent.
     started: AtomicU64,
+    /// The failures of the scenarios' teardown, once that has run.
+    teardown: OnceLock<Vec<String>>,
     /// Collected only if there are faults.
     availability: Mutex<Vec<Availability>>,
 }
@@ -97,6 +102,17 @@ impl Load for ServiceLoad<'_> {
                 "raise `connections` in [target], or use fewer agents",
             ));
         }
+        let needs_sessions = |load: &BoundLoad| {
+            load.scenario
+                .as_ref()
+                .is_some_and(|scenario| scenario.spec.login.start > 0 || !load.read_backs.is_empty())
+        };
+        if self.client.loads.loads.iter().any(needs_sessions) {
+            return Err(TrialError::input(
+                "agents cannot run a scenario that has `setup` or a read-back",
+                "leave out --agents",
+            ));
+        }
         agent::details(self.client)
     }
 
@@ -110,7 +126,11 @@ impl Load for ServiceLoad<'_> {
             has_named_statuses: self.client.service.is_grpc() || self.client.service.syntax().is_some(),
         };
         self.trial.write(|writer| writer.contract(&contract));
-        Ok(())
+        untimed::set_up(
+            &self.client.loads,
+            &self.client.probe.options(),
+            self.client.scope.timeout,
+        )
     }
 
     fn send(&self) -> Result<Vec<LaneReport>, TrialError> {
@@ -188,10 +208,24 @@ impl Load for ServiceLoad<'_> {
         self.client.check_driver()?;
         let trial = self.trial;
         let progress = |done, all| trial.show_counts(&format!("read back {done} of {all},"), &self.counts());
-        self.with_reader(faults, &trial.with_grace(GRACE), |reader| {
+        let read = self.with_reader(faults, &trial.with_grace(GRACE), |reader| {
             reader.read_all(trial.plan.phases.drain, &progress)
-        })?;
-        self.client.check_driver()
+        });
+        self.teardown
+            .get_or_init(|| untimed::tear_down(&self.client.loads));
+        read.and_then(|()| self.client.check_driver())
+    }
+
+    fn warnings(&self) -> Vec<(String, String)> {
+        let failures = self.teardown.get().into_iter().flatten();
+        failures
+            .map(|why| {
+                (
+                    why.clone(),
+                    "the teardown did not finish: clean up by hand".to_owned(),
+                )
+            })
+            .collect()
     }
 }
 

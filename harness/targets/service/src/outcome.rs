@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
 use tally_clients::{Exchange, Failure, Response, SendError, Sent};
 use tally_history::{Cause, Completion, Found, Observed, Op, Outcome, RequestRecord, Timing, Transcript};
 use tally_request::{BoundCheck, CheckOutcome, Meaning, ResponseView, Status, Values, canonical};
@@ -15,6 +16,15 @@ use crate::transcript;
 
 /// Maximum length of a value that is captured from a response.
 const MAX_CAPTURE: usize = 1_024;
+
+/// A completed request.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Completed {
+    pub(crate) which: RequestPosition,
+    pub(crate) record: RequestRecord,
+    /// The id that was captured from the response.
+    pub(crate) captured: String,
+}
 
 /// Why a response is no success.
 #[derive(Debug)]
@@ -30,9 +40,36 @@ enum Objection {
 /// Completes a request of the load. Also returns the value that was captured from its response.
 pub fn complete(loads: &BoundLoads, which: RequestPosition, exchange: &Exchange) -> (RequestRecord, String) {
     let sent = &exchange.sent;
+    let (load, request) = (loads.load(which.load), loads.request(which));
+    let (mut done, captured) =
+        loads.values(which, |values| completion(loads, load, request, values, exchange));
+    let register = loads.register_op(which);
+    if sent.sent_ns.is_some() && (register.is_some() || done.outcome != Outcome::Ok) {
+        done.transcript = Some(Transcript {
+            request: loads.as_sent(which),
+            response: describe(exchange, request),
+        });
+    }
+    let op = Op {
+        node: sent.node,
+        register,
+        ..Op::new(sent.n, which.load, loads.line(which), sent.intended_ns)
+    };
+    (RequestRecord { op, done }, captured)
+}
+
+/// How a `request` of `load` ended, without a transcript, and the value that was captured from its response.
+pub(crate) fn completion(
+    loads: &BoundLoads,
+    load: &BoundLoad,
+    request: &PreparedRequest,
+    values: &Values<'_>,
+    exchange: &Exchange,
+) -> (Completion, String) {
+    let sent = &exchange.sent;
     let response = exchange.response.as_ref();
     let (mut done, captured) = match response {
-        Some(response) => loads.values(which, |values| responded(loads, which, sent, response, values)),
+        Some(response) => responded(loads, load, request, sent, response, values),
         None => (without_response(sent), String::new()),
     };
     done.attempts = u32::from(sent.attempts);
@@ -43,19 +80,7 @@ pub fn complete(loads: &BoundLoads, which: RequestPosition, exchange: &Exchange)
     if done.outcome == Outcome::Fail && (sent.indeterminate || sent.error == Some(SendError::Unknown)) {
         done.outcome = Outcome::Unknown;
     }
-    let register = loads.register_op(which);
-    if sent.sent_ns.is_some() && (register.is_some() || done.outcome != Outcome::Ok) {
-        done.transcript = Some(Transcript {
-            request: loads.as_sent(which),
-            response: describe(exchange, loads.request(which)),
-        });
-    }
-    let op = Op {
-        node: sent.node,
-        register,
-        ..Op::new(sent.n, which.load, loads.line(which), sent.intended_ns)
-    };
-    (RequestRecord { op, done }, captured)
+    (done, captured)
 }
 
 /// The cause of a request without a response, also in words.
@@ -95,12 +120,12 @@ fn without_response(sent: &Sent) -> Completion {
 
 fn responded(
     loads: &BoundLoads,
-    which: RequestPosition,
+    load: &BoundLoad,
+    request: &PreparedRequest,
     sent: &Sent,
     response: &Response,
     values: &Values<'_>,
 ) -> (Completion, String) {
-    let (load, request) = (loads.load(which.load), loads.request(which));
     let status = request.protocol.status(response);
     // A success needs no check that expects it, and asking the checks costs more than applying them.
     let is_expected = !(200..300).contains(&status.http())

@@ -14,6 +14,7 @@ use tally_trial::TrialError;
 use crate::outcome::{describe, found};
 use crate::recorder::{AckedWrite, Recorder};
 use crate::requests::{BoundLoads, ReadBackCheck};
+use crate::scenario::read_back as scenario;
 pub(crate) use network::Network;
 
 /// The pause between two rounds doubles from the first of these to the second.
@@ -217,7 +218,8 @@ impl Reader<'_> {
                     return;
                 };
                 let pending = &mut open[exchange.sent.n as usize];
-                let found = self.record(pass, pending, exchange);
+                let which = recorder.acked(pending.write).0.which;
+                let found = scenario::masked(loads, which, || self.record(pass, pending, exchange));
                 let at = exchange.sent.last_byte_ns;
                 if found != Found::Unknown {
                     conclusive.set(at);
@@ -247,6 +249,10 @@ impl Reader<'_> {
             for pending in &mut open {
                 pending.was_read = false;
             }
+            if scenario::log_in_again(loads, self.cx)? {
+                conclusive.set(self.transport.now());
+                continue;
+            }
             let now = self.transport.now();
             if open.is_empty() || ((is_silent.get() || is_stuck) && now >= deadline) {
                 break;
@@ -263,7 +269,7 @@ impl Reader<'_> {
     fn can_be_read(&self, pass: &Pass<'_>, index: u32) -> bool {
         let (write, captured) = self.recorder.acked(index);
         if captured.is_empty() {
-            return true;
+            return !scenario::is_changing(self.loads, write.which);
         }
         let checked = self.loads.values_after(write.which, &captured, |values| {
             pass.check.request.bound.check(values)
@@ -287,9 +293,11 @@ impl Reader<'_> {
     fn record(&self, pass: &Pass<'_>, pending: &mut Pending, exchange: &Exchange) -> Found {
         let (write, captured) = self.recorder.acked(pending.write);
         let (check, sent) = (pass.check, exchange.sent.sent_ns);
-        let (found, why) = self
-            .loads
-            .values_after(write.which, &captured, |values| found(check, exchange, values));
+        let (found, why) = scenario::found(self.loads, write.which, check, exchange, pass.early)
+            .unwrap_or_else(|| {
+                self.loads
+                    .values_after(write.which, &captured, |values| found(check, exchange, values))
+            });
         // After a fault the service gets `within` again, to catch up.
         let undisturbed = self
             .faults

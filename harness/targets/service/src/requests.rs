@@ -1,12 +1,14 @@
 //! Builds each request of a trial from its load and its index in that load.
 
+mod items;
 mod preconditions;
+mod steps;
 
 use std::fmt::Write as _;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tally_config::{Experiment, Plan, Register, Service, Url};
+use tally_config::{Experiment, Plan, Register, Scenario, Service, Url};
 use tally_history::{LoadContract, ReadBackContract, RegisterOp};
 use tally_request::{
     BoundCheck, BoundRequest, BoundTemplate, Call, Draws, Name, ParseError, Request, Scope, Template, Values,
@@ -17,6 +19,8 @@ use tally_workloads::{Pattern, Stream};
 use crate::inputs::{self, Input};
 use crate::protocol::PreparedRequest;
 use crate::rows::Rows;
+pub(crate) use items::{Item, Session, Version};
+pub(crate) use steps::BoundScenario;
 use tally_trial::TrialError;
 
 /// A check that reads back acknowledged requests.
@@ -55,12 +59,14 @@ impl ReadBackCheck {
 }
 
 /// The requests of one load, with everything resolved that is the same for all of them.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct BoundLoad {
     requests: Vec<PreparedRequest>,
     /// As the experiment has them, for the record.
     lines: Vec<String>,
-    rows: Rows,
+    pub(crate) rows: Rows,
+    /// Its steps, in place of `requests`.
+    pub(crate) scenario: Option<Box<BoundScenario>>,
     /// The checks on its responses, each with its name.
     pub(crate) checks: Vec<(String, BoundCheck)>,
     pub(crate) read_backs: Vec<ReadBackCheck>,
@@ -98,8 +104,8 @@ pub struct BoundLoads {
     pub(crate) nodes: Vec<String>,
     /// Host and port of the service.
     authority: String,
-    is_secure: bool,
-    tag: String,
+    pub(crate) is_secure: bool,
+    pub(crate) tag: String,
 }
 
 /// Which request: the load, its place there, and its number in the trial.
@@ -182,8 +188,15 @@ pub fn contracts(experiment: &Experiment, service: &Service) -> Vec<LoadContract
     let loads = experiment.loads.iter().zip(&service.loads);
     let contracts = loads.map(|(load, spec)| LoadContract {
         name: load.name.clone(),
-        steps: Vec::new(),
-        has_checks: service.checks_of(&load.name, false).next().is_some(),
+        steps: spec.step_names(),
+        has_checks: service.checks_of(&load.name, false).next().is_some()
+            || spec.scenario.iter().flat_map(Scenario::measured).any(|step| {
+                step.check.is_some()
+                    || service
+                        .checks_of(&format!("{}.{}", load.name, step.name), false)
+                        .next()
+                        .is_some()
+            }),
         model: None,
         reads_keys: matches!(spec.register, Some(Register::Reads { .. })),
         read_backs: service
@@ -253,6 +266,21 @@ impl BoundLoads {
                 draws: Draws::new(Stream::new(plan.seed, &load.name, "values").word()),
                 ..scope.clone()
             };
+            if let Some(scenario) = &spec.scenario {
+                loads.push(steps::bind(
+                    &load.name,
+                    scenario,
+                    Input {
+                        requests: templates,
+                        rows,
+                    },
+                    service,
+                    plan,
+                    scope,
+                    authority,
+                )?);
+                continue;
+            }
             let place = |what: &str| format!("{what} of the load `{}`", load.name);
             let requests = templates.iter().map(|request| {
                 let bound = PreparedRequest::new(request, service, &scope, authority);
@@ -319,6 +347,7 @@ impl BoundLoads {
                         Some(bound.map_err(|error| flawed(&place("`reads` or `writes`"), error))?)
                     }
                 },
+                scenario: None,
                 read_backs,
                 capture,
                 rows,
@@ -366,6 +395,14 @@ impl BoundLoads {
         captured: &str,
         with: impl FnOnce(&Values<'_>) -> T,
     ) -> T {
+        let load = self.load(which.load);
+        if let Some(session) = load
+            .scenario
+            .as_ref()
+            .and_then(|scenario| scenario.reader(which.ordinal))
+        {
+            return with(&session.values(&load.rows));
+        }
         // Sized at once: `format!` would grow it twice.
         let mut id = String::with_capacity(self.tag.len() + 11);
         id.extend([&self.tag, "-"]);
@@ -375,7 +412,7 @@ impl BoundLoads {
             id: &id,
             n: u64::from(which.n),
             draw: u64::from(which.ordinal),
-            row: self.load(which.load).rows.row(u64::from(which.ordinal)),
+            row: load.rows.row(u64::from(which.ordinal)),
             captured,
             ..Values::NONE
         })
@@ -412,7 +449,11 @@ impl BoundLoads {
 
     /// A request as evidence.
     pub(crate) fn as_sent(&self, which: RequestPosition) -> String {
-        self.values(which, |values| self.request(which).transcript(values))
+        let load = self.load(which.load);
+        match &load.scenario {
+            Some(scenario) => scenario.as_sent(which, &load.rows).unwrap_or_default(),
+            None => self.values(which, |values| self.request(which).transcript(values)),
+        }
     }
 
     /// `POST /orders`.

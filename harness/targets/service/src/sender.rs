@@ -3,32 +3,22 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use serde::{Deserialize, Serialize};
 use tally_clients::{
     Control, Endpoint, Exchange, Limits, LoadError, Loop, Options, Report, RetryPolicy, Routing,
 };
 use tally_config::{Connection, Experiment, Plan, Service, Share};
 use tally_core::{Context, Silent};
-use tally_history::RequestRecord;
 use tally_trial::{Lane, LaneReport, TrialError, run_lanes};
 
 use crate::lane::{Numbers, Requests};
-use crate::outcome::complete;
-use crate::requests::{BoundLoads, RequestPosition};
+use crate::outcome::{Completed, complete};
+use crate::requests::BoundLoads;
+use crate::scenario::{ScenarioUsers, Steps};
 use crate::users::{self, Behavior, Single};
 
 /// Maximum age of a connection if several pods share the address: a Service picks a pod per connection, so kept connections never
 /// reach new pods.
 const LIFE: Duration = Duration::from_secs(10);
-
-/// A completed request.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Completed {
-    pub(crate) which: RequestPosition,
-    pub(crate) record: RequestRecord,
-    /// The id that was captured from the response.
-    pub(crate) captured: String,
-}
 
 /// The connections that the load may have. With agents, the harness keeps one for reading back after faults.
 pub(crate) fn connections_for_load(experiment: &Experiment, service: &Service, has_agents: bool) -> u32 {
@@ -143,7 +133,9 @@ impl Sender<'_> {
 
     /// What the users of `load` send.
     fn behavior(&self, load: u16) -> Box<dyn Behavior + '_> {
-        let _ = load;
+        if let Some(steps) = Steps::of(self.loads, load) {
+            return Box::new(ScenarioUsers::new(steps));
+        }
         Box::new(Single(self.loads))
     }
 

@@ -16,9 +16,8 @@ use tally_request::Random;
 use tally_workloads::{Pattern, Stream, next_active};
 
 use crate::lane::Requests;
-use crate::outcome::complete;
+use crate::outcome::{Completed, complete};
 use crate::requests::{BoundLoads, RequestPosition};
-use crate::sender::Completed;
 use outbox::Outbox;
 
 /// One request of a user.

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use tally_config::{Experiment, Plan, Register, Service};
 use tally_history::RegisterOp;
-use tally_request::{Name, Request, Template};
+use tally_request::{Name, Template};
 use tally_trial::TrialError;
 
 use super::{BoundLoads, RequestPosition};
@@ -20,6 +20,9 @@ pub(super) fn check(
     let has_reads = loads.loads.iter().any(|load| load.read_value().is_some());
     let mut written = HashSet::new();
     for (load, (ask, planned)) in (0..).zip(service.loads.iter().zip(&plan.loads)) {
+        if ask.scenario.is_some() {
+            continue;
+        }
         let name = &experiment.loads[usize::from(load)].name;
         // Where only the row varies, a search for a repetition ends after one round of the table at the latest.
         let requests = || (0..planned.requests as u32).map(|ordinal| RequestPosition { load, ordinal, n: 0 });
@@ -44,7 +47,7 @@ pub(super) fn check(
             let is_shared = check
                 .after
                 .as_ref()
-                .is_some_and(|after| !is_unique(templates(&after.request)));
+                .is_some_and(|after| !is_unique(after.request.templates()));
             if !is_shared || !check.that.singles_out_a_request() {
                 continue;
             }
@@ -67,11 +70,6 @@ pub(super) fn check(
         }
     }
     Ok(())
-}
-
-fn templates(request: &Request) -> impl Iterator<Item = &Template> {
-    let headers = request.headers.iter().map(|(_, value)| value);
-    headers.chain(&request.body).chain([&request.path])
 }
 
 /// Whether the templates differ for any two requests.

@@ -4,7 +4,7 @@ use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::Duration;
 
-use crate::sender::Completed;
+use crate::outcome::Completed;
 
 /// How often the records are collected. Waking the recording thread for each would cost more than the request.
 const INTERVAL: Duration = Duration::from_millis(10);

@@ -1,0 +1,164 @@
+//! The headers and the body of a request.
+
+use std::path::{Path, PathBuf};
+
+use tally_request::{Part, Request, Template};
+
+use crate::diagnose::Diagnostics;
+use crate::keys;
+use crate::keys::{Kind, Reader, Table};
+
+/// The keys that give a body.
+pub(super) const BODIES: [&str; 4] = ["body", "body_file", "form", "multipart"];
+
+keys! {
+    #[derive(Default)]
+    pub(crate) struct Content in "a request" {
+        /// Request headers, in addition to those of `[target]`. A list repeats a header. An empty `accept`, `user-agent` or
+        /// `content-type` is not sent.
+        headers: Vec<(String, Template)> = Kind::Headers;
+        /// The request body.
+        body: Option<Template>;
+        /// A file with the request body, instead of `body`. A text file may contain placeholders; a binary file is sent unchanged.
+        body_file: Option<PathBuf>;
+        /// The fields of a URL-encoded form, instead of `body`: `{ user = "{{ row.user }}" }`. A list repeats a field.
+        form: Vec<FormField> = Kind::Headers;
+        /// The fields and files of a `multipart/form-data` body, instead of `body`.
+        multipart: Vec<Table<PartKeys>>;
+    }
+
+    pub(crate) struct PartKeys in "`multipart`" {
+        /// The name of the field.
+        name: String;
+        /// Its text.
+        value: Option<Template>;
+        /// A file to upload unchanged, instead of `value`.
+        file: Option<PathBuf>;
+        /// The file name that the server sees. Default: that of `file`.
+        filename: Option<Template>;
+        /// The media type of the part. Default: for a file, by its extension.
+        content_type: Option<String>;
+    }
+}
+
+/// A field of a form; unlike a header, it may have any name.
+pub(crate) struct FormField(String, Template);
+
+impl crate::FromValue for FormField {
+    fn from_value(field: &crate::Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        Some(Self(
+            field.name.to_owned(),
+            Template::from_value(field, diagnostics)?,
+        ))
+    }
+}
+
+impl Content {
+    /// Adds the headers and body to the `request` of `table`.
+    pub(super) fn complete(
+        &self,
+        request: Option<&Request>,
+        table: &Reader,
+        diagnostics: &mut Diagnostics,
+    ) -> Option<Request> {
+        let keys = [&["headers"][..], &BODIES].concat();
+        table.only_with(&keys, "request", diagnostics);
+        let mut request = request?.clone();
+        if request.syntax.is_some() {
+            table.refuse(
+                &keys,
+                "it only applies to HTTP: write the whole command in `request`",
+                diagnostics,
+            );
+        } else if request.is_call() {
+            table.refuse(
+                &["form", "multipart"],
+                "write the message as JSON in `body`",
+                diagnostics,
+            );
+        }
+        let mut bodies = BODIES.into_iter().filter(|key| table.has(key));
+        if let (Some(first), Some(second)) = (bodies.next(), bodies.next()) {
+            let message = format!("a request has `{first}` or `{second}`, not both");
+            table.not_both([first, second], &message, "leave one of them out", diagnostics);
+        }
+        request.headers = self.headers.clone();
+        request.body = self.body.clone().or(request.body);
+        request.body_file = self.body_file.clone();
+        request.parts = self
+            .multipart
+            .iter()
+            .map(|table| part(table, diagnostics))
+            .collect();
+        if table.has("form") {
+            let fields: Vec<_> = self
+                .form
+                .iter()
+                .map(|field| (field.0.clone(), field.1.clone()))
+                .collect();
+            request.body = Template::form(&fields).ok();
+        }
+        // An empty type overrides that of `[target]`; the real one has the boundary, and is added with the body.
+        for (key, kind) in [("form", "application/x-www-form-urlencoded"), ("multipart", "")] {
+            if table.has(key) && !add_header(&mut request, "content-type", &Template::literal(kind)) {
+                let message = format!("`{key}` sets the header `content-type` itself");
+                table
+                    .invalid("headers", "F0210", message, diagnostics)
+                    .label("here")
+                    .help("remove that header");
+            }
+        }
+        Some(request)
+    }
+}
+
+/// Adds a header, unless the request has one of that name. Returns whether it did.
+fn add_header(request: &mut Request, name: &str, value: &Template) -> bool {
+    let is_new = !request
+        .headers
+        .iter()
+        .any(|(own, _)| own.eq_ignore_ascii_case(name));
+    request
+        .headers
+        .extend(is_new.then(|| (name.to_owned(), value.clone())));
+    is_new
+}
+
+fn part(table: &Table<PartKeys>, diagnostics: &mut Diagnostics) -> Part {
+    let keys = &table.keys;
+    if table.has("value") == table.has("file") {
+        table.lacks(
+            "a part has either `value` or `file`",
+            "write `{ name = \"photo\", file = \"cat.png\" }`",
+            diagnostics,
+        );
+    }
+    let file = keys.file.as_deref();
+    let own_name = file
+        .and_then(Path::file_name)
+        .map(|name| Template::literal(&name.to_string_lossy()));
+    Part {
+        name: keys.name.clone(),
+        value: keys.value.clone(),
+        file: keys.file.clone(),
+        content: None,
+        filename: keys.filename.clone().or(own_name),
+        content_type: keys.content_type.clone().or_else(|| file.map(media_type)),
+    }
+}
+
+fn media_type(file: &Path) -> String {
+    match &*file
+        .extension()
+        .unwrap_or_default()
+        .to_string_lossy()
+        .to_lowercase()
+    {
+        "jpg" => "image/jpeg".to_owned(),
+        "txt" => "text/plain".to_owned(),
+        kind @ ("jpeg" | "png" | "gif" | "webp") => format!("image/{kind}"),
+        kind @ ("csv" | "html") => format!("text/{kind}"),
+        kind @ ("json" | "pdf" | "xml" | "zip") => format!("application/{kind}"),
+        _ => "application/octet-stream".to_owned(),
+    }
+}

@@ -1,0 +1,178 @@
+//! Checks each `[[check]]` against the loads that it applies to.
+
+use tally_request::{Generator, Name, Request, Template};
+
+use super::Places;
+use crate::diagnose::{Diagnostics, one_of};
+use crate::keys::Reader;
+use crate::service::variables::{require_in_conditions, require_in_request};
+use crate::{Experiment, ReadBack, Scenario, Service, ServiceCheck};
+
+pub(super) fn check(
+    experiment: &Experiment,
+    service: &Service,
+    places: &Places,
+    diagnostics: &mut Diagnostics,
+) {
+    let loads = || experiment.loads.iter().map(|load| &load.name).zip(&service.loads);
+    // An invalid step or check is missing here, and one mistake is reported once.
+    let is_complete = diagnostics.count() == 0;
+    for check in &service.checks {
+        let is_own = |table: &&Reader| table.node("name").and_then(|name| name.text()) == Some(&check.name);
+        let Some(table) = places.checks.iter().find(is_own) else {
+            continue;
+        };
+        let mut names = Vec::new();
+        for (load, spec) in loads() {
+            let steps = spec
+                .scenario
+                .iter()
+                .flat_map(Scenario::measured)
+                .filter(|_| check.after.is_none());
+            names.extend(
+                steps
+                    .map(|step| format!("{load}.{}", step.name))
+                    .chain([load.clone()]),
+            );
+            let applies = check
+                .load
+                .as_ref()
+                .is_none_or(|own| own.split('.').next() == Some(load));
+            match (
+                spec.scenario.as_ref().filter(|_| applies && is_complete),
+                &check.after,
+            ) {
+                (Some(scenario), Some(after)) => read_back(check, after, load, scenario, table, diagnostics),
+                (Some(_), None)
+                    if check
+                        .that
+                        .names()
+                        .iter()
+                        .any(|name| matches!(name, Name::Variable(_))) =>
+                {
+                    table
+                        .invalid("that", "F0461", "this check has no variables", diagnostics)
+                        .label("here")
+                        .help("write it as `check` of the step");
+                }
+                _ => {}
+            }
+        }
+        if let Some(load) = check.load.as_ref().filter(|load| !names.contains(load)) {
+            let message = format!(
+                "check `{}` refers to the load `{}`, which does not exist",
+                check.name,
+                load.escape_debug()
+            );
+            table
+                .invalid("load", "F0507", message, diagnostics)
+                .label("here")
+                .help(one_of(load, names.iter().map(String::as_str)));
+        }
+        if check
+            .after
+            .iter()
+            .flat_map(|after| item_names(&after.request))
+            .any(|name| matches!(name, Name::Generated(_)))
+        {
+            table
+                .invalid(
+                    "request",
+                    "F0462",
+                    "a generated value is new wherever it appears",
+                    diagnostics,
+                )
+                .label("not the value that was written")
+                .help("give the load `set.key = \"{{ uuid }}\"`, and write `{{ key }}` in both requests");
+        }
+    }
+    for ((load, spec), table) in loads().zip(&places.loads).filter(|_| is_complete) {
+        let has_effects = spec.scenario.as_ref().is_some_and(has_effects) && table.has("steps");
+        if has_effects && service.checks_of(load, true).next().is_none() {
+            table
+                .invalid(
+                    "name",
+                    "F0210",
+                    "steps have an `effect`, but nothing reads it back",
+                    diagnostics,
+                )
+                .label("in this load")
+                .help("add a `[[check]]` with `when = \"after\"`, or remove `effect`");
+        }
+    }
+}
+
+fn has_effects(scenario: &Scenario) -> bool {
+    scenario.steps.iter().any(|step| step.effect.is_some())
+}
+
+/// The names in the path and body of a request.
+fn item_names(request: &Request) -> impl Iterator<Item = &Name> {
+    request
+        .body
+        .iter()
+        .chain([&request.path])
+        .flat_map(Template::names)
+}
+
+fn read_back(
+    check: &ServiceCheck,
+    after: &ReadBack,
+    load: &str,
+    scenario: &Scenario,
+    table: &Reader,
+    diagnostics: &mut Diagnostics,
+) {
+    if !has_effects(scenario) {
+        table
+            .invalid(
+                "when",
+                "F0462",
+                format!("no step of `{load}` says that it writes"),
+                diagnostics,
+            )
+            .label("nothing to read back")
+            .help("give the steps that change the item `effect = \"write\"` or `effect = \"delete\"`");
+        return;
+    }
+    let before = diagnostics.count();
+    require_in_request(table, &scenario.at_effects, diagnostics);
+    require_in_conditions(&["that", "count"], table, &scenario.at_effects, diagnostics);
+    let unique = unique_variables(scenario);
+    let in_request = after
+        .request
+        .templates()
+        .flat_map(Template::names)
+        .any(|name| is_unique(name, &unique));
+    let in_list =
+        !check.that.singles_out_a_request() && check.that.names().iter().any(|name| is_unique(name, &unique));
+    if !in_request && !in_list && diagnostics.count() == before {
+        table.invalid("request", "F0462", "several iterations may write the item that this reads back", diagnostics)
+            .label("one would overwrite another")
+            .help("name the item by `{{ id }}`, by a variable that is set to `{{ uuid }}`, or by one that a step with an `effect` captures");
+    }
+}
+
+/// The variables whose values belong to one iteration.
+fn unique_variables(scenario: &Scenario) -> Vec<&String> {
+    let steps = &scenario.steps[scenario.login.end..scenario.teardown];
+    let captured = steps
+        .iter()
+        .filter(|step| step.effect.is_some())
+        .flat_map(|step| &step.captures);
+    let mut unique: Vec<&String> = captured.map(|capture| &capture.name).collect();
+    for (variable, value) in scenario.set.iter().chain(steps.iter().flat_map(|step| &step.set)) {
+        if value.names().any(|name| is_unique(name, &unique)) {
+            unique.push(variable);
+        }
+    }
+    unique
+}
+
+fn is_unique(name: &Name, variables: &[&String]) -> bool {
+    match name {
+        Name::Id | Name::Number | Name::Generated(Generator::Uuid | Generator::Text(12.., _)) => true,
+        Name::Variable(name) => variables.contains(&name),
+        _ => false,
+    }
+}

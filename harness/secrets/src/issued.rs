@@ -1,0 +1,49 @@
+//! Secrets that the service issues during a run: tokens and cookies. There may be millions, so they are not registered for the whole
+//! process. Instead, a thread masks those of one user while it describes that user's request and response.
+
+use std::borrow::Cow;
+use std::cell::RefCell;
+
+use crate::forms::{MIN_PART, encodings};
+
+thread_local! {
+    static ISSUED: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
+}
+
+/// Runs `describe`, during which [`crate::mask`] on this thread also replaces `values` with `***`. Short ones stay, since they also
+/// occur in unrelated text.
+pub fn with_issued<T>(mut values: Vec<String>, describe: impl FnOnce() -> T) -> T {
+    values.retain(|value| value.len() >= MIN_PART);
+    // One may be a part of another.
+    values.sort_by_key(|value| std::cmp::Reverse(value.len()));
+    let outer = ISSUED.replace(values);
+    let described = describe();
+    ISSUED.set(outer);
+    described
+}
+
+pub(crate) fn mask(mut text: Cow<'_, str>) -> Cow<'_, str> {
+    ISSUED.with_borrow(|values| {
+        let length = text.len();
+        for (_, form) in values
+            .iter()
+            .filter(|value| value.len() <= length)
+            .flat_map(|value| encodings(value))
+        {
+            if text.contains(&form) {
+                text = text.replace(&form, "***").into();
+            }
+        }
+    });
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn an_issued_secret_is_masked_in_any_encoding_and_only_meanwhile() {
+        let text = "7 a/b+c/d+e ?t=a%2Fb%2Bc%2Fd%2Be";
+        let masked = super::with_issued(vec!["7".into(), "a/b+c/d+e".into()], || crate::mask(text));
+        assert_eq!((&*masked, &*crate::mask(text)), ("7 *** ?t=***", text));
+    }
+}

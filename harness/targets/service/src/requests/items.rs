@@ -1,0 +1,127 @@
+//! What the iterations of a scenario wrote, and with which credentials, for the read-back.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tally_config::Effect;
+use tally_request::{Cell, CookieJar, Values};
+
+use crate::rows::Rows;
+
+/// What a user knows. A clone is a snapshot.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Session {
+    pub(crate) variables: Vec<Cell>,
+    pub(crate) cookies: Arc<CookieJar>,
+    /// `{{ id }}` and `{{ n }}`: those of the iteration, or during a login those of the user.
+    pub(crate) id: String,
+    pub(crate) n: u64,
+    /// The index of its row.
+    pub(crate) row: u64,
+    pub(crate) draw: u64,
+}
+
+impl Session {
+    pub(crate) fn values<'a>(&'a self, rows: &'a Rows) -> Values<'a> {
+        Values {
+            id: &self.id,
+            n: self.n,
+            row: rows.row(self.row),
+            variables: &self.variables,
+            cookies: Some(&self.cookies),
+            draw: self.draw,
+            ..Values::NONE
+        }
+    }
+}
+
+/// A change of an item that was acknowledged, or may have happened.
+#[derive(Debug)]
+pub(crate) struct Version {
+    /// The number of its request, and the index of its step.
+    pub(crate) n: u32,
+    pub(crate) step: usize,
+    pub(crate) effect: Effect,
+    pub(crate) is_acknowledged: bool,
+    /// An attempt got no response, so it may take effect after later changes.
+    pub(crate) may_be_late: bool,
+    /// When it was sent, and when it ended.
+    pub(crate) span: (u64, u64),
+    /// As it was after the step.
+    pub(crate) session: Session,
+}
+
+/// The item of one iteration.
+#[derive(Debug)]
+pub(crate) struct Item {
+    pub(crate) user: u32,
+    /// In order.
+    pub(crate) versions: Box<[Version]>,
+    /// The index of the last acknowledged version.
+    pub(crate) latest: usize,
+    /// The values by which it is read back, if a later item may get them too.
+    key: Option<String>,
+}
+
+/// The items of the iterations that have ended.
+#[derive(Debug, Default)]
+pub(crate) struct Items(Mutex<Table>);
+
+#[derive(Debug, Default)]
+pub(crate) struct Table {
+    by_iteration: BTreeMap<u32, Arc<Item>>,
+    /// When each key was last given to a new item.
+    created: BTreeMap<String, u64>,
+    /// The users who logged in again for the read-back, with their new session unless that failed.
+    pub(crate) logins: BTreeMap<u32, Option<Session>>,
+    /// The users who have to.
+    pub(crate) logged_out: BTreeSet<u32>,
+}
+
+impl Items {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Table> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Stores an item, if a version of it was acknowledged. `key` are the variables by which it is read back.
+    pub(crate) fn insert(&self, iteration: u32, user: u32, versions: Vec<Version>, key: &[usize]) {
+        let Some(latest) = versions.iter().rposition(|version| version.is_acknowledged) else {
+            return;
+        };
+        let variables = &versions[latest].session.variables;
+        let key = (!key.is_empty()).then(|| {
+            key.iter()
+                .flat_map(|index| [variables[*index].text(), "\n"])
+                .collect::<String>()
+        });
+        let mut table = self.lock();
+        if let (Some(key), Effect::Write) = (&key, versions[0].effect) {
+            let created = table.created.entry(key.clone()).or_default();
+            *created = versions[0].span.1.max(*created);
+        }
+        table.by_iteration.insert(
+            iteration,
+            Arc::new(Item {
+                user,
+                versions: versions.into(),
+                latest,
+                key,
+            }),
+        );
+    }
+
+    /// None while the iteration is running.
+    pub(crate) fn get(&self, iteration: u32) -> Option<Arc<Item>> {
+        self.lock().by_iteration.get(&iteration).cloned()
+    }
+
+    /// Whether the service gave the item's key to another one after `since`, as SQLite does with the id of a deleted row.
+    pub(crate) fn is_reused(&self, item: &Item, since: u64) -> bool {
+        item.key.as_ref().is_some_and(|key| {
+            self.lock()
+                .created
+                .get(key)
+                .is_some_and(|created| *created > since)
+        })
+    }
+}

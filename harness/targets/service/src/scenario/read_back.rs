@@ -1,0 +1,151 @@
+//! Judges the read-back of a scenario's write: the item must be as that write left it, or as a later change may have.
+
+use tally_clients::Exchange;
+use tally_config::Effect;
+use tally_core::Context;
+use tally_history::Found;
+use tally_trial::TrialError;
+
+use super::step::Steps;
+use super::untimed;
+use crate::outcome;
+use crate::requests::{BoundLoads, Item, ReadBackCheck, RequestPosition};
+
+/// How many users log in at once.
+const LOGINS: usize = 8;
+
+/// Whether a write's iteration is still running, so that its item may yet change.
+pub(crate) fn is_changing(loads: &BoundLoads, which: RequestPosition) -> bool {
+    Steps::of(loads, which.load).is_some_and(|steps| steps.scenario.items.get(which.ordinal).is_none())
+}
+
+/// Runs `describe` with the credentials of a write's reader masked.
+pub(crate) fn masked<T>(loads: &BoundLoads, which: RequestPosition, describe: impl FnOnce() -> T) -> T {
+    match Steps::of(loads, which.load) {
+        Some(steps) => tally_secrets::with_issued(
+            loads.values(which, |values| steps.scenario.secrets(values)),
+            describe,
+        ),
+        None => describe(),
+    }
+}
+
+/// What `exchange` shows of a write, and why; none unless it is a scenario's. While the load runs (`is_early`) nobody logs in again
+/// and not all items are known, so a miss proves nothing yet.
+pub(crate) fn found(
+    loads: &BoundLoads,
+    which: RequestPosition,
+    check: &ReadBackCheck,
+    exchange: &Exchange,
+    is_early: bool,
+) -> Option<(Found, String)> {
+    let steps = Steps::of(loads, which.load)?;
+    let (scenario, item) = (steps.scenario, steps.scenario.items.get(which.ordinal)?);
+    let seen: Vec<_> = item
+        .versions
+        .iter()
+        .map(|version| outcome::found(check, exchange, &steps.values(&version.session)))
+        .collect();
+    let own = item.versions.iter().position(|version| version.n == which.n)?;
+    let (found, why) = judge(steps, &item, own, &seen);
+    if found == Found::Kept {
+        return Some((found, why));
+    } else if is_early {
+        return Some((Found::Unknown, why));
+    }
+    // A service may hide an item from an expired session instead of refusing the request.
+    let is_hidden = seen
+        .iter()
+        .all(|(found, _)| matches!(found, Found::Gone | Found::Changed));
+    let status = exchange
+        .response
+        .as_ref()
+        .map(|response| check.request.protocol.status(response).http());
+    let is_denied = found == Found::Unknown && matches!(status, Some(200..=403));
+    let mut table = scenario.items.lock();
+    let login = table.logins.get(&item.user).map(Option::is_some);
+    if !scenario.spec.login.is_empty() && (is_denied || (is_hidden && login != Some(true))) {
+        table.logged_out.insert(item.user);
+        if login.is_none() {
+            return Some((Found::Unknown, why));
+        }
+    }
+    Some((found, why))
+}
+
+/// `seen` is the result of the check with the values of each version; `own` is the index of the write in question.
+fn judge(steps: Steps<'_>, item: &Item, own: usize, seen: &[(Found, String)]) -> (Found, String) {
+    let (scenario, versions) = (steps.scenario, &item.versions);
+    let name = |index: usize| &scenario.spec.steps[versions[index].step].name;
+    let first = |wanted: Found| seen.iter().position(|(found, _)| *found == wanted);
+    let is_absent = seen
+        .iter()
+        .all(|(found, _)| matches!(found, Found::Gone | Found::Changed));
+    let mut allowed = versions
+        .iter()
+        .enumerate()
+        .filter(|(index, version)| *index >= own || version.may_be_late);
+    if allowed.any(|(index, version)| match version.effect {
+        Effect::Write => seen[index].0 == Found::Kept,
+        Effect::Delete => is_absent || scenario.items.is_reused(item, version.span.0),
+    }) {
+        return (Found::Kept, String::new());
+    }
+    if let Some(index) = first(Found::Unknown).or_else(|| first(Found::Doubled)) {
+        return seen[index].clone();
+    }
+    if let Some(index) =
+        (item.latest + 1..versions.len()).find(|index| scenario.steps[versions[*index].step].needs_response)
+    {
+        return (
+            Found::Unknown,
+            format!(
+                "the step `{}` was not acknowledged, so it is not known what to expect",
+                name(index)
+            ),
+        );
+    }
+    match (first(Found::Kept), versions[own].effect) {
+        (Some(_), Effect::Delete) => (
+            Found::Gone,
+            format!(
+                "the item is still there, although the step `{}` deleted it",
+                name(own)
+            ),
+        ),
+        (Some(older), Effect::Write) => (
+            Found::Gone,
+            format!(
+                "the item is as the step `{}` left it, without the later `{}`: {}",
+                name(older),
+                name(own),
+                seen[own].1
+            ),
+        ),
+        (None, _) => seen[own].clone(),
+    }
+}
+
+/// Logs in the users whose credentials a read-back has put in doubt. Returns whether that was the first time for any of them.
+pub(crate) fn log_in_again(loads: &BoundLoads, cx: &dyn Context) -> Result<bool, TrialError> {
+    let mut is_first = false;
+    for steps in Steps::all(loads) {
+        let scenario = steps.scenario;
+        let Some((_, options)) = scenario.prepared.get() else {
+            continue;
+        };
+        let users = Vec::from_iter(std::mem::take(&mut scenario.items.lock().logged_out));
+        for users in users.chunks(LOGINS).take_while(|_| !cx.is_cancelled()) {
+            let sessions = users.iter().map(|user| {
+                let mut session = steps.new_session();
+                steps.act_as_user(&mut session, *user);
+                session
+            });
+            let sessions = untimed::run(steps, scenario.spec.login.clone(), sessions.collect(), options)?;
+            for (user, session) in users.iter().zip(sessions) {
+                is_first |= scenario.items.lock().logins.insert(*user, session.ok()).is_none();
+            }
+        }
+    }
+    Ok(is_first)
+}
