@@ -68,11 +68,11 @@ END
       cat >nginx.conf <<END
 daemon off;
 pid nginx.pid;
-events { worker_connections 4096; }
+events { worker_connections 8192; }
 http {
   access_log off;
   client_body_temp_path .; proxy_temp_path .; fastcgi_temp_path .; uwsgi_temp_path .; scgi_temp_path .;
-  server { listen 127.0.0.1:$port $protocol; return 200 hello; ${NGINX_DIRECTIVES:-} }
+  server { listen 127.0.0.1:$port $protocol; ${NGINX_DIRECTIVES:-} return 200 hello; }
 }
 END
       exec nginx -e stderr -p "$folder" -c nginx.conf

@@ -2,6 +2,7 @@
 
 mod requests;
 mod secrets;
+mod steps;
 mod written;
 
 use std::fmt::Write as _;

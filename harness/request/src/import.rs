@@ -9,6 +9,7 @@ mod curl;
 mod flags;
 mod foreign;
 mod har;
+mod issued;
 mod secrets;
 mod shell;
 mod text;
@@ -48,6 +49,10 @@ pub struct Recorded {
     pub origin: String,
     /// The request itself.
     pub request: Request,
+    /// The variables that later requests need from its response, each with its expression.
+    pub captures: Vec<(String, String)>,
+    /// When it began and ended, in milliseconds of Unix time, if that was recorded.
+    pub span: Option<(i64, i64)>,
 }
 
 /// curl's connection options; unset where no flag was given.
@@ -116,6 +121,7 @@ fn recorded(
         request.body = Some(template(&secrets.body(body, &kind))?);
     }
     Ok(Recorded {
+captures: Vec::new(), span: None,
         origin: url.origin,
         request,
     })

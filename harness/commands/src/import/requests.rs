@@ -1,4 +1,4 @@
-//! Makes experiments from HAR files and curl commands: the requests to one host in turns, with secrets read from the
+//! Makes experiments from HAR files and curl commands: the requests to one host, with secrets read from the
 //! environment.
 
 use std::borrow::Cow;
@@ -147,7 +147,7 @@ fn make(args: &Import, source: &str) -> Result<Converted, TableError> {
         let message = format!("{} requests are more than {MOST_REQUESTS}", requests.len());
         return Err(TableError::new(message, "record a part of it"));
     }
-    let text = written::experiment(args, &imported.connection, &requests)
+    let text = written::experiment(args, &imported.connection, &requests, is_har(&source))
         .map_err(|(problem, help)| TableError::new(problem, help))?;
     match tally_config::parse(&text, &tally_runner::registry().format) {
         Ok(_) => Ok(Converted {

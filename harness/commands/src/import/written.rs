@@ -7,18 +7,19 @@ use tally_request::Template;
 use tally_request::import::{ConnectionOptions, Recorded};
 use toml::{Table, Value};
 
-use super::Import;
+use super::{Import, steps};
 use crate::experiment_file::{USUAL, Wrong, connect_to, file, table, text};
 use crate::load::MOST_REDIRECTS;
 
 /// A header.
 type Pair = (String, Template);
 
-/// The experiment file that sends `requests`, all to one server, in turns.
+/// The experiment file that sends `requests`, all to one server: as a scenario if they are one session, or else in turns.
 pub(super) fn experiment(
     args: &Import,
     wishes: &ConnectionOptions,
     requests: &[&Recorded],
+is_session: bool,
 ) -> Result<String, Wrong> {
     // Headers common to all requests are written once.
     let common: Vec<&Pair> = match requests {
@@ -53,8 +54,15 @@ pub(super) fn experiment(
         .map(|(key, value)| (key.to_owned(), text(value)))
         .into_iter()
         .collect();
+    let mut drain = 10;
     match requests {
         [single] => load.extend(one(single)),
+        several if is_session => {
+            let (all, thinking) = steps::steps(several, one);
+            load.insert("rate".to_owned(), text(&steps::iteration_rate(&args.rate, all.len())));
+            load.insert("steps".to_owned(), Value::Array(all));
+            drain += thinking.as_secs();
+        }
         several => {
             let all = several.iter().map(|recorded| Value::Table(one(recorded)));
             load.insert("requests".to_owned(), Value::Array(all.collect()));
@@ -66,7 +74,7 @@ pub(super) fn experiment(
         ("name", text(&name(&args.file))),
         (
             "phases",
-            table([("measure", text(&args.length)), ("drain", text("10s"))]),
+            table([("measure", text(&args.length)), ("drain", text(&format!("{drain}s")))]),
         ),
         ("target", target(origin, &common, wishes)?),
         ("load", Value::Array(vec![Value::Table(load)])),

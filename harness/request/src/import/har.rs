@@ -1,43 +1,67 @@
 //! HAR 1.2 (*HTTP Archive*), as browsers and proxies save what they asked.
 
+use std::collections::BTreeMap;
+
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
+use serde_json::value::RawValue;
 
+use super::issued::Issued;
 use super::secrets::Secrets;
 use super::url::parts;
 use super::{Imported, Recorded, is_of_the_connection, put, recorded};
 use crate::error::ParseError;
-use crate::location::encode_value;
+use crate::location::{encode_value, split_origin};
 use crate::request::Method;
 
+/// The largest response that is searched for tokens, in bytes of the file.
+const MAX_SEARCHED: usize = 4 << 20;
+
 #[derive(Deserialize)]
-struct File {
-    log: Log,
+struct File<'a> { #[serde(borrow)] log: Log<'a>,
 }
 
 #[derive(Deserialize)]
-struct Log {
-    entries: Vec<Entry>,
+struct Log<'a> { #[serde(borrow)] entries: Vec<Entry<'a>>,
 }
 
 #[derive(Deserialize)]
-struct Entry {
+struct Entry<'a> {
     request: HarRequest,
-    response: Option<HarResponse>,
+    #[serde(borrow)] response: Option<HarResponse<'a>>,
+    #[serde(default, rename = "startedDateTime")]
+    started: Value,
+    /// In milliseconds.
+    #[serde(default)]
+    time: Value,
     /// Set by Chromium if the response came from the cache.
     #[serde(rename = "_fromCache")]
     from_cache: Option<IgnoredAny>,
 }
 
 #[derive(Deserialize)]
-struct HarResponse {
+struct HarResponse<'a> {
     /// A number, which some programs write as a text or with a point.
     #[serde(default)]
     status: Value,
+#[serde(borrow)] headers: Option<&'a RawValue>,
+#[serde(borrow)] content: Option<&'a RawValue>,
 }
 
-impl HarResponse {
+impl HarResponse<'_> {
+    /// Notes what it issued; it is the response to the request with this index.
+    fn note(&self, request: usize, issued: &mut Issued) {
+        let headers = self.headers.and_then(|raw| serde_json::from_str::<Vec<Pair>>(raw.get()).ok());
+        for header in headers.iter().flatten().filter(|header| header.name.eq_ignore_ascii_case("set-cookie")) {
+            issued.note_cookies(&header.value);
+        }
+        let content = self.content.map(RawValue::get).filter(|raw| raw.len() <= MAX_SEARCHED);
+        if let Some(text) = content.and_then(|raw| serde_json::from_str::<Body>(raw).ok()?.text) {
+            issued.note_body(request, &text);
+        }
+    }
+
     fn status(&self) -> i64 {
         let text = self.status.as_str().and_then(|text| text.trim().parse().ok());
         text.or_else(|| self.status.as_f64())
@@ -79,7 +103,7 @@ struct Body {
 /// # Errors
 /// If the text is not HAR, with the position; or if it has no request that can be replayed.
 pub fn har(source: &str) -> Result<Imported, ParseError> {
-    let file: File = serde_json::from_str(source).map_err(|error| {
+    let file: File<'_> = serde_json::from_str(source).map_err(|error| {
         let place = offset(source, error.line(), error.column());
         let reason = error.to_string();
         let reason = reason.split(" at line ").next().unwrap_or_default().to_owned();
@@ -92,8 +116,13 @@ pub fn har(source: &str) -> Result<Imported, ParseError> {
     })?;
     let mut imported = Imported::default();
     let mut secrets = Secrets::default();
+    let mut servers = BTreeMap::<String, Issued>::new();
     for entry in file.log.entries {
-        match taken(entry, &mut secrets) {
+        let issued = servers.entry(split_origin(&entry.request.url).0).or_default();
+        secrets.issued = std::mem::take(issued);
+        let recorded = taken(entry, imported.requests.len(), &mut secrets);
+        *issued = std::mem::take(&mut secrets.issued);
+        match recorded {
             Ok(recorded) => imported.requests.push(recorded),
             Err(reason) => *imported.left_out.entry(reason).or_default() += 1,
         }
@@ -107,6 +136,9 @@ pub fn har(source: &str) -> Result<Imported, ParseError> {
         let help = "open the developer tools, load the page again, and save then";
         return Err(ParseError::new(0, 0, message, help));
     }
+    for (request, variable, capture) in servers.into_values().flat_map(|issued| issued.captures) {
+        imported.requests[request].captures.push((variable, capture));
+    }
     imported.secrets = secrets.known;
     Ok(imported)
 }
@@ -118,11 +150,11 @@ fn offset(source: &str, line: usize, column: usize) -> usize {
     (start + column.saturating_sub(1)).min(source.len())
 }
 
-/// The request of an entry, or why there is none.
-fn taken(entry: Entry, secrets: &mut Secrets) -> Result<Recorded, &'static str> {
+/// The request of an entry, which will have this `index`, or why there is none.
+fn taken(entry: Entry<'_>, index: usize, secrets: &mut Secrets) -> Result<Recorded, &'static str> {
     let sent = entry.request;
     let url = parts(&sent.url.as_str().into()).map_err(|_| "not over http")?;
-    match entry.response.map(|response| response.status()) {
+    match entry.response.as_ref().map(|response| response.status()) {
         Some(..=0) => return Err("without a response"),
         Some(101) => return Err("a change to another protocol"),
         Some(400..) => return Err("with an error status"),
@@ -137,7 +169,11 @@ fn taken(entry: Entry, secrets: &mut Secrets) -> Result<Recorded, &'static str> 
         if name.starts_with(':') || is_of_the_connection(name) {
             continue;
         }
-        put(&mut headers, name, value.trim().into());
+        let is_cookie = name.eq_ignore_ascii_case("cookie");
+        let value = if is_cookie { secrets.issued.without_issued(&value) } else { value };
+        if !is_cookie || !value.is_empty() {
+            put(&mut headers, name, value.trim().into());
+        }
     }
     let has_type = headers
         .iter()
@@ -152,7 +188,13 @@ fn taken(entry: Entry, secrets: &mut Secrets) -> Result<Recorded, &'static str> 
     let body = sent.post_data.map(content).transpose()?.flatten();
     let body = body.map(|body| body.as_str().into());
     // Plain text always makes a valid template.
-    recorded(method, url, headers, body, secrets).map_err(|_| "not readable")
+    let recorded = recorded(method, url, headers, body, secrets).map_err(|_| "not readable")?;
+    if let Some(response) = &entry.response {
+        response.note(index, &mut secrets.issued);
+    }
+    let start = entry.started.as_str().and_then(|text| text.parse().ok()).map(jiff::Timestamp::as_millisecond);
+    let took = entry.time.as_f64().unwrap_or(0.0).max(0.0) as i64;
+    Ok(Recorded { span: start.map(|start| (start, start.saturating_add(took))), ..recorded })
 }
 
 /// Whether form fields are still percent-encoded. HAR does not say: Chromium leaves them so, and Firefox decodes them.

@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 use tally_secrets::{is_credential_field, is_credential_header};
 
+use super::issued::Issued;
 use super::text::Text;
 use super::url::decoded;
 use crate::template::Within;
@@ -43,11 +44,19 @@ static MULTIPART: Pattern =
 #[derive(Debug, Default)]
 pub(super) struct Secrets {
     pub(super) known: Vec<Secret>,
+    /// What the server of the current request has issued.
+    pub(super) issued: Issued,
 }
 
 impl Secrets {
     /// The variable for a value that `name` has at `place`.
     fn variable(&mut self, name: &str, place: String, value: &str) -> Text {
+        let (scheme, token) = value.split_at(value.find(' ').map_or(0, |at| at + 1));
+        if let Some(placeholder) = self.issued.placeholder(token) {
+            let mut text = Text::from(scheme);
+            text.push_placeholder(&placeholder);
+            return text;
+        }
         let fits = |c: char| {
             if c.is_ascii_alphanumeric() {
                 c.to_ascii_uppercase()

@@ -9,7 +9,7 @@ pub(super) struct Text {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Piece {
     Plain(String),
-    /// Its name, and filters behind it: `TOKEN`, `LOGIN | base64`.
+    /// Its name, and filters behind it: `env.TOKEN`, `env.LOGIN | base64`.
     Variable(String),
 }
 
@@ -39,6 +39,11 @@ impl Text {
 
     /// The value of a variable of the environment.
     pub(super) fn push_variable(&mut self, name: &str) {
+        self.push_placeholder(&format!("env.{name}"));
+    }
+
+    /// Any value that a template can name.
+    pub(super) fn push_placeholder(&mut self, name: &str) {
         self.pieces.push(Piece::Variable(name.to_owned()));
     }
 
@@ -46,7 +51,7 @@ impl Text {
         for piece in other.pieces {
             match piece {
                 Piece::Plain(text) => self.push_str(&text),
-                Piece::Variable(name) => self.push_variable(&name),
+                Piece::Variable(name) => self.push_placeholder(&name),
             }
         }
     }
@@ -115,7 +120,7 @@ impl Text {
         for piece in &self.pieces {
             match piece {
                 Piece::Plain(text) => whole.append(change(text)),
-                Piece::Variable(name) => whole.push_variable(name),
+                Piece::Variable(name) => whole.push_placeholder(name),
             }
         }
         whole
@@ -153,7 +158,7 @@ impl Text {
                     let is_last = place + 1 == self.pieces.len();
                     quote_braces(text, is_last, &mut out);
                 }
-                Piece::Variable(name) => out.push_str(&format!("{{{{ env.{name} }}}}")),
+                Piece::Variable(name) => out.push_str(&format!("{{{{ {name} }}}}")),
             }
         }
         out

@@ -1,0 +1,1 @@
+"""A Django site with its stock login, CSRF protection, sessions and generic views."""
