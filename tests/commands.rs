@@ -67,6 +67,8 @@ mod records;
 mod replay;
 #[path = "commands/routing.rs"]
 mod routing;
+#[path = "commands/scenarios.rs"]
+mod scenarios;
 #[path = "commands/secrets.rs"]
 mod secrets;
 #[path = "commands/service.rs"]

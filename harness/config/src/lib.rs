@@ -68,6 +68,6 @@ pub use service::{
 pub use share::Share;
 pub use tally_history::{Function, Metric};
 pub use think::Think;
-pub use units::{duration as parse_duration, format_duration};
+pub use units::{duration as parse_duration, format_duration, rate as parse_rate};
 pub use vocabulary::{Meaning, meanings, vocabulary};
 pub use window::Window;

@@ -8,7 +8,7 @@ pub(crate) use tally_condition::size;
 use tally_workloads::Rate;
 
 /// `400/s`, `30/m`, `0.5/s`.
-pub(crate) fn rate(text: &str) -> Option<Rate> {
+pub fn rate(text: &str) -> Option<Rate> {
     let (number, rest) = Decimal::split(text)?;
     let period = match rest.strip_prefix('/')? {
         "s" => 1,

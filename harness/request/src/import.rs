@@ -121,7 +121,8 @@ fn recorded(
         request.body = Some(template(&secrets.body(body, &kind))?);
     }
     Ok(Recorded {
-captures: Vec::new(), span: None,
+        captures: Vec::new(),
+        span: None,
         origin: url.origin,
         request,
     })

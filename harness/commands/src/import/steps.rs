@@ -24,7 +24,9 @@ pub(super) fn steps(requests: &[&Recorded], keys: impl Fn(&&Recorded) -> Table) 
         }
         let mut step = Table::from_iter([("name".to_owned(), text(&name))]);
         step.extend(keys(recorded));
-        let spans = recorded.span.zip(requests.get(index + 1).and_then(|next| next.span));
+        let spans = recorded
+            .span
+            .zip(requests.get(index + 1).and_then(|next| next.span));
         let gap = spans.map_or(0, |((_, end), (start, _))| start.saturating_sub(end));
         if gap >= PAUSES.0 {
             let think = Duration::from_millis(gap.min(PAUSES.1) as u64 / 100 * 100);
@@ -32,7 +34,10 @@ pub(super) fn steps(requests: &[&Recorded], keys: impl Fn(&&Recorded) -> Table) 
             thinking += think;
         }
         if !recorded.captures.is_empty() {
-            let captures = recorded.captures.iter().map(|(name, from)| (name.clone(), text(from)));
+            let captures = recorded
+                .captures
+                .iter()
+                .map(|(name, from)| (name.clone(), text(from)));
             step.insert("capture".to_owned(), Value::Table(captures.collect()));
         }
         steps.push(Value::Table(step));
@@ -42,15 +47,23 @@ pub(super) fn steps(requests: &[&Recorded], keys: impl Fn(&&Recorded) -> Table) 
 
 /// The rate of iterations at which `steps` steps make `requests`. An invalid rate stays, and is reported with the experiment.
 pub(super) fn iteration_rate(requests: &str, steps: usize) -> String {
-    let rate = tally_config::parse_rate(requests).map(|rate| Rate::from_micro(rate.micro().div_ceil(steps as u64)));
+    let rate =
+        tally_config::parse_rate(requests).map(|rate| Rate::from_micro(rate.micro().div_ceil(steps as u64)));
     rate.map_or_else(|| requests.to_owned(), |rate| rate.to_string())
 }
 
 /// `post-api-orders`, with room for a number.
 fn name(recorded: &Recorded) -> String {
     let line = recorded.request.line().to_lowercase();
-    let words = line.split('?').next().unwrap_or_default().split(|c: char| !c.is_ascii_alphanumeric());
-    let mut name = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join("-");
+    let words = line
+        .split('?')
+        .next()
+        .unwrap_or_default()
+        .split(|c: char| !c.is_ascii_alphanumeric());
+    let mut name = words
+        .filter(|word| !word.is_empty())
+        .collect::<Vec<_>>()
+        .join("-");
     name.truncate(35);
     name.trim_end_matches('-').to_owned()
 }

@@ -19,7 +19,7 @@ pub(super) fn experiment(
     args: &Import,
     wishes: &ConnectionOptions,
     requests: &[&Recorded],
-is_session: bool,
+    is_session: bool,
 ) -> Result<String, Wrong> {
     // Headers common to all requests are written once.
     let common: Vec<&Pair> = match requests {
@@ -59,7 +59,10 @@ is_session: bool,
         [single] => load.extend(one(single)),
         several if is_session => {
             let (all, thinking) = steps::steps(several, one);
-            load.insert("rate".to_owned(), text(&steps::iteration_rate(&args.rate, all.len())));
+            load.insert(
+                "rate".to_owned(),
+                text(&steps::iteration_rate(&args.rate, all.len())),
+            );
             load.insert("steps".to_owned(), Value::Array(all));
             drain += thinking.as_secs();
         }
@@ -74,7 +77,10 @@ is_session: bool,
         ("name", text(&name(&args.file))),
         (
             "phases",
-            table([("measure", text(&args.length)), ("drain", text(&format!("{drain}s")))]),
+            table([
+                ("measure", text(&args.length)),
+                ("drain", text(&format!("{drain}s"))),
+            ]),
         ),
         ("target", target(origin, &common, wishes)?),
         ("load", Value::Array(vec![Value::Table(load)])),

@@ -15,7 +15,11 @@ impl Experiment {
             .zip(self.service().into_iter().flat_map(|service| &service.loads))
         {
             names.push(load.name.clone());
-            let _ = spec; //STEPS
+            names.extend(
+                spec.step_names()
+                    .iter()
+                    .map(|step| format!("{}.{step}", load.name)),
+            );
         }
         names
     }

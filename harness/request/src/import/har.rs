@@ -19,17 +19,22 @@ use crate::request::Method;
 const MAX_SEARCHED: usize = 4 << 20;
 
 #[derive(Deserialize)]
-struct File<'a> { #[serde(borrow)] log: Log<'a>,
+struct File<'a> {
+    #[serde(borrow)]
+    log: Log<'a>,
 }
 
 #[derive(Deserialize)]
-struct Log<'a> { #[serde(borrow)] entries: Vec<Entry<'a>>,
+struct Log<'a> {
+    #[serde(borrow)]
+    entries: Vec<Entry<'a>>,
 }
 
 #[derive(Deserialize)]
 struct Entry<'a> {
     request: HarRequest,
-    #[serde(borrow)] response: Option<HarResponse<'a>>,
+    #[serde(borrow)]
+    response: Option<HarResponse<'a>>,
     #[serde(default, rename = "startedDateTime")]
     started: Value,
     /// In milliseconds.
@@ -45,18 +50,29 @@ struct HarResponse<'a> {
     /// A number, which some programs write as a text or with a point.
     #[serde(default)]
     status: Value,
-#[serde(borrow)] headers: Option<&'a RawValue>,
-#[serde(borrow)] content: Option<&'a RawValue>,
+    #[serde(borrow)]
+    headers: Option<&'a RawValue>,
+    #[serde(borrow)]
+    content: Option<&'a RawValue>,
 }
 
 impl HarResponse<'_> {
     /// Notes what it issued; it is the response to the request with this index.
     fn note(&self, request: usize, issued: &mut Issued) {
-        let headers = self.headers.and_then(|raw| serde_json::from_str::<Vec<Pair>>(raw.get()).ok());
-        for header in headers.iter().flatten().filter(|header| header.name.eq_ignore_ascii_case("set-cookie")) {
+        let headers = self
+            .headers
+            .and_then(|raw| serde_json::from_str::<Vec<Pair>>(raw.get()).ok());
+        for header in headers
+            .iter()
+            .flatten()
+            .filter(|header| header.name.eq_ignore_ascii_case("set-cookie"))
+        {
             issued.note_cookies(&header.value);
         }
-        let content = self.content.map(RawValue::get).filter(|raw| raw.len() <= MAX_SEARCHED);
+        let content = self
+            .content
+            .map(RawValue::get)
+            .filter(|raw| raw.len() <= MAX_SEARCHED);
         if let Some(text) = content.and_then(|raw| serde_json::from_str::<Body>(raw).ok()?.text) {
             issued.note_body(request, &text);
         }
@@ -170,7 +186,11 @@ fn taken(entry: Entry<'_>, index: usize, secrets: &mut Secrets) -> Result<Record
             continue;
         }
         let is_cookie = name.eq_ignore_ascii_case("cookie");
-        let value = if is_cookie { secrets.issued.without_issued(&value) } else { value };
+        let value = if is_cookie {
+            secrets.issued.without_issued(&value)
+        } else {
+            value
+        };
         if !is_cookie || !value.is_empty() {
             put(&mut headers, name, value.trim().into());
         }
@@ -192,9 +212,16 @@ fn taken(entry: Entry<'_>, index: usize, secrets: &mut Secrets) -> Result<Record
     if let Some(response) = &entry.response {
         response.note(index, &mut secrets.issued);
     }
-    let start = entry.started.as_str().and_then(|text| text.parse().ok()).map(jiff::Timestamp::as_millisecond);
+    let start = entry
+        .started
+        .as_str()
+        .and_then(|text| text.parse().ok())
+        .map(jiff::Timestamp::as_millisecond);
     let took = entry.time.as_f64().unwrap_or(0.0).max(0.0) as i64;
-    Ok(Recorded { span: start.map(|start| (start, start.saturating_add(took))), ..recorded })
+    Ok(Recorded {
+        span: start.map(|start| (start, start.saturating_add(took))),
+        ..recorded
+    })
 }
 
 /// Whether form fields are still percent-encoded. HAR does not say: Chromium leaves them so, and Firefox decodes them.

@@ -199,6 +199,7 @@ impl Behavior for ScenarioUsers<'_> {
         user.note_effect(steps, which, exchange, &mut done);
         let next = user.next(steps, &done, may_continue);
         let op = Op {
+            node: sent.node,
             step: Some((step - steps.scenario.spec.login.start) as u16),
             ..Op::new(
                 sent.n,

@@ -10,7 +10,7 @@ use crate::document::{Node, Value};
 use crate::keys;
 use crate::keys::{CustomKind, Field, FromValue, Kind, Reader};
 use crate::service::CommandLine;
-use crate::service::request::located;
+use crate::service::variables::located;
 
 /// A probe or a setup step of a node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

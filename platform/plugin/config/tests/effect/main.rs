@@ -5,6 +5,7 @@
 mod grpc;
 mod protocols;
 mod rows;
+mod scenario;
 mod service;
 mod workload;
 
@@ -101,6 +102,9 @@ fn every_key_makes_another_experiment() {
     }
     for (key, one, other) in at_the_top().into_iter().chain(of_services()) {
         differ(key, one, other);
+    }
+    for (key, one, other) in scenario::rows() {
+        differ(&key, one, other);
     }
 
     // Not covered: `version` has one value, `live` is read only for a live autoscaler, and tables are tested through their keys.

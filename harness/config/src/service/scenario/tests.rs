@@ -1,0 +1,78 @@
+//! Mistakes in a scenario are refused at their place.
+
+use crate::{Format, parse};
+
+/// A load with one mistake, the code of its error, and the text that the error points to.
+#[rustfmt::skip]
+const MISTAKES: &[(&str, &str, &str)] = &[
+    ("users = 1\nsteps = [{ request = '/{{ item }}' }]", "F0460", "item"),
+    ("users = 1\nsteps = [{ request = '/{{ item }}' }, { request = '/', capture.item = 'body' }]", "F0461", "item"),
+    ("users = 1\nsteps = [{ request = '/', capture.item = 'body', check = 'body == item' }]", "F0461", "item"),
+    ("users = 1\nsteps = [{ request = '/', chance = 0.5, capture.a = 'body' }, { request = '/', form.b = '{{ a }}' }]", "F0461", "a"),
+    ("users = 1\nsteps = [{ one_of = [{ request = '/', set.a = '1' }, { request = '/' }] }, { request = '/{{ a }}' }]", "F0461", "a"),
+    ("users = 1\nheaders.b = '{{ a }}'\nsteps = [{ request = '/', capture.a = 'body' }]", "F0461", "a"),
+    ("users = 1\nteardown.request = '/{{ a }}'\nsteps = [{ request = '/', capture.a = 'body' }]", "F0461", "a"),
+    ("users = 1\nsteps = [{ request = '/', capture.id = 'body' }]", "F0301", "'body'"),
+    ("users = 1\nsteps = [{ name = 'a', request = '/' }, { name = 'a', request = '/' }]", "F0302", "'a'"),
+    ("users = 1\nsteps = [{ name = 'a' }]", "F0202", "{ name = 'a' }"),
+    ("users = 1\nsteps = []", "F0205", "[]"),
+    ("users = 1\nsteps = [{ one_of = [] }]", "F0202", "{ one_of = [] }"),
+    ("users = 1\nbody = 'b'\nsteps = [{ request = '/' }]", "F0210", "body"),
+    ("users = 1\nsteps = [{ request = '/', effect = 'write' }]", "F0210", "'shop'"),
+    ("users = 1\nsteps = [{ request = '/' }]\nAFTER request = '/{{ id }}'", "F0462", "'after'"),
+    ("users = 1\nsteps = [{ request = '/', effect = 'write' }]\nAFTER request = '/shared'", "F0462", "'/shared'"),
+    ("users = 1\nsteps = [{ request = '/', effect = 'write' }, { request = '/', set.a = '1' }]\nAFTER request = '/{{ a }}'", "F0461", "a"),
+    ("users = 1\nrequest = 'PUT /{{ uuid }}'\nAFTER request = '/{{ uuid }}'", "F0462", "'/{{ uuid }}'"),
+    ("users = 1\nrequest = '/'\nwrites = { key = 'k', value = '{{ uuid }}' }", "F0460", "{ key = 'k', value = '{{ uuid }}' }"),
+    ("users = 1\nsteps = [{ request = '/' }]\n[[check]]\nname = 'c'\nthat = 'body'\nload = 'shop.read'", "F0507", "'shop.read'"),
+    ("users = 1\nrequest = '/{{ random(9, 1) }}'", "F0460", "random(9, 1)"),
+    ("users = 1\nrequest = '/'\nmultipart = [{ name = 'a' }]", "F0202", "{ name = 'a' }"),
+    ("users = 1\nrequest = '/'\nthink = '3s..1s'", "F0205", "'3s..1s'"),
+    ("users = 100001\nrequest = '/'", "F0205", "100001"),
+    ("rate = '1/s'\nrequest = '/'\nthink = '1s'", "F0210", "think"),
+    ("rate = '15000/s'\nsteps = [{ request = '/' }, { request = '/' }]", "F0901", "'shop'"),
+    ("request = '/'\nstages = [{ for = '11s', users = 1 }]", "F0604", "[{ for = '11s', users = 1 }]"),
+    ("request = '/'\nstages = [{ for = '1s', users = 1 }, { for = '1s', rate = '1/s' }]", "F0202", "{ for = '1s', rate = '1/s' }"),
+];
+
+fn file(load: &str) -> String {
+    let load = load.replace(
+        "AFTER ",
+        "[[check]]\nname = 'kept'\nwhen = 'after'\nthat = 'status == 200'\n",
+    );
+    format!(
+        "version = 1\nname = 'x'\nphases.measure = '10s'\ntarget.url = 'http://127.0.0.1:1'\n[[load]]\nname = 'shop'\n{load}"
+    )
+}
+
+#[test]
+fn each_mistake_is_reported_once_at_its_place() {
+    let long = format!(
+        "users = 1\nsteps = [{} {{ request = '/last' }}]",
+        "{ request = '/' },".repeat(2_000)
+    );
+    for (load, code, place) in MISTAKES
+        .iter()
+        .copied()
+        .chain([(&*long, "F0205", "{ request = '/last' }")])
+    {
+        let text = file(load);
+        let errors = parse(&text, &Format::default()).expect_err(load);
+        let found = errors
+            .iter()
+            .map(|error| (&*error.code, error.span.map(|span| &text[span.start..span.end])));
+        assert_eq!(found.collect::<Vec<_>>(), [(code, Some(place))], "{load}");
+    }
+}
+
+#[test]
+fn a_variable_that_every_branch_sets_can_be_used() {
+    let text = file(
+        "users = 1\nsteps = [{ one_of = [{ request = '/', set.a = '1' }, { request = '/', capture.a = 'body' }] }, { request = '/{{ a }}' }]",
+    );
+    let experiment = parse(&text, &Format::default()).unwrap();
+    assert_eq!(
+        experiment.load_names(),
+        ["shop", "shop.step-1", "shop.step-2", "shop.step-3"]
+    );
+}

@@ -1,0 +1,84 @@
+//! The keys of scenarios, stages, forms and uploads.
+
+/// A key of a request, and two ways to write it.
+#[rustfmt::skip]
+const CONTENT: &[(&str, &str, &str)] = &[
+    ("headers", "headers.a = '1'", "headers.a = '2'"),
+    ("body", "body = '1'", "body = '2'"),
+    ("body_file", "body_file = '1'", "body_file = '2'"),
+    ("form", "form.a = '1'", "form.a = '2'"),
+    ("multipart", "multipart = []", "multipart = [{ name = 'a', value = '1' }]"),
+    ("multipart.name", "multipart = [{ name = 'a', file = '1' }]", "multipart = [{ name = 'b', file = '1' }]"),
+    ("multipart.value", "multipart = [{ name = 'a', value = '1' }]", "multipart = [{ name = 'a', value = '2' }]"),
+    ("multipart.file", "multipart = [{ name = 'a', file = '1/f' }]", "multipart = [{ name = 'a', file = '2/f' }]"),
+    ("multipart.filename", "multipart = [{ name = 'a', file = '1' }]", "multipart = [{ name = 'a', file = '1', filename = 'f' }]"),
+    ("multipart.content_type", "multipart = [{ name = 'a', file = '1' }]", "multipart = [{ name = 'a', file = '1', content_type = 'a/b' }]"),
+];
+
+/// The same for a step.
+const STEP: &[(&str, &str, &str)] = &[
+    ("name", "name = 'a'", "name = 'b'"),
+    ("set", "set.a = '1'", "set.a = '2'"),
+    ("check", "check = 'size > 1'", "check = 'size > 2'"),
+    ("capture", "capture.a = 'body'", "capture.a = 'size'"),
+    ("think", "think = '1s'", "think = '1s..2s'"),
+    ("effect", "effect = 'write'", "effect = 'delete'"),
+];
+
+/// A key of a load, and a load in which it has the value `#`.
+#[rustfmt::skip]
+const LOAD: &[(&str, &str)] = &[
+    ("login", "users = 1, request = '/', login.request = '/#'"),
+    ("setup", "users = 1, request = '/', setup.request = '/#'"),
+    ("teardown", "users = 1, request = '/', teardown = [{ request = '/#' }]"),
+    ("set", "users = 1, request = '/', set.a = '#'"),
+    ("steps.chance", "users = 1, steps = [{ request = '/' }, { request = '/', chance = 0.# }]"),
+    ("steps.one_of.weight", "users = 1, steps = [{ one_of = [{ request = '/', weight = # }] }]"),
+    ("stages", "request = '/', stages = [{ for = '1s', users = 1 }, { for = '1s', users = # }]"),
+    ("stages.for", "request = '/', stages = [{ for = '#s', users = 1 }]"),
+    ("stages.users", "request = '/', stages = [{ for = '1s', users = # }]"),
+    ("stages.rate", "request = '/', stages = [{ for = '1s', rate = '#/s' }]"),
+];
+
+fn file(load: &str) -> String {
+    let check = "check = [{ name = 'c', when = 'after', request = '/{{ id }}', that = 'body' }]";
+    let check = if load.contains("effect") { check } else { "" };
+    format!(
+        "version = 1\nname = 'x'\nphases.measure = '9s'\ntarget.url = 'http://127.0.0.1:1'\nload = [{{ name = 'l', {load} }}]\n{check}"
+    )
+}
+
+/// Each key with two files that differ in it alone.
+pub(super) fn rows() -> Vec<(String, String, String)> {
+    let mut rows = Vec::new();
+    for (key, load) in LOAD {
+        rows.push((
+            format!("load.{key}"),
+            file(&load.replace('#', "1")),
+            file(&load.replace('#', "2")),
+        ));
+    }
+    for (path, around) in [
+        ("load", "#"),
+        ("load.requests", "requests = [{ # }]"),
+        ("load.steps", "steps = [{ # }]"),
+        ("load.steps.one_of", "steps = [{ one_of = [{ # }] }]"),
+        (
+            "load.steps.one_of.steps",
+            "steps = [{ one_of = [{ steps = [{ # }] }] }]",
+        ),
+    ] {
+        let with = |keys: &str| file(&format!("users = 1, {}", around.replace('#', keys)));
+        for key in [path.to_owned(), format!("{path}.request")] {
+            rows.push((key, with("request = '/1'"), with("request = '/2'")));
+        }
+        for (key, one, other) in CONTENT
+            .iter()
+            .chain(STEP.iter().filter(|_| path.contains("steps")))
+        {
+            let [one, other] = [one, other].map(|keys| with(&format!("request = '/', {keys}")));
+            rows.push((format!("{path}.{key}"), one, other));
+        }
+    }
+    rows
+}
